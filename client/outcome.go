@@ -34,7 +34,7 @@ func OutcomeUnknown(err error) bool {
 	}
 	var refusal rpctypes.EtcdError
 	if errors.As(err, &refusal) || errors.As(rpctypes.Error(err), &refusal) {
-		return !slices.Contains(neverDone, refusal.Code())
+		return mayFollowApply(refusal)
 	}
 	text := err.Error()
 	if status.Code(err) == codes.Unknown && strings.HasSuffix(text, "raft proposal dropped") {
@@ -45,3 +45,14 @@ func OutcomeUnknown(err error) bool {
 	return !errors.Is(err, clientv3.ErrNoAvailableEndpoints) && (status.Code(err) != codes.Unavailable || !refused ||
 		!strings.Contains(text, "transport: Error while dialing") && !strings.Contains(text, "transport: authentication handshake failed"))
 }
+
+// mayFollowApply reports whether etcd can return an error for a write that it has applied, or will apply.
+// NOSPACE has the code of a refusal, but etcd applies a Put, Txn or LeaseGrant that crosses the quota before it says so.
+func mayFollowApply(err rpctypes.EtcdError) bool {
+	return errors.Is(err, rpctypes.ErrNoSpace) || !slices.Contains(neverDone, err.Code())
+}
+
+// IsOutcomeUnknown is the former name of [OutcomeUnknown].
+//
+// Deprecated: Use [OutcomeUnknown].
+func IsOutcomeUnknown(err error) bool { return OutcomeUnknown(err) }

@@ -38,8 +38,9 @@ func TestOutcomeUnknown(t *testing.T) {
 		{rpctypes.ErrNoLeader, true},
 		{rpctypes.ErrStopped, true},
 		{rpctypes.ErrCorrupt, true},
-		{rpctypes.ErrNoSpace, false},
-		{rpctypes.ErrGRPCNoSpace, false},
+		{rpctypes.ErrNoSpace, true}, // etcd applies the write that crosses the quota, and then answers with this error.
+		{rpctypes.ErrGRPCNoSpace, true},
+		{fmt.Errorf("put: %w", rpctypes.ErrNoSpace), true},
 		{rpctypes.ErrRequestTooLarge, false},
 		{rpctypes.ErrTooManyRequests, false},
 		{rpctypes.ErrPermissionDenied, false},
@@ -54,6 +55,9 @@ func TestOutcomeUnknown(t *testing.T) {
 	} {
 		if got := client.OutcomeUnknown(tt.err); got != tt.want {
 			t.Errorf("%v: %v, want %v", tt.err, got, tt.want)
+		}
+		if got := client.IsOutcomeUnknown(tt.err); got != tt.want {
+			t.Errorf("%v: the deprecated name returns %v, want %v", tt.err, got, tt.want)
 		}
 	}
 }
