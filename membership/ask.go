@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -57,13 +56,7 @@ func Status(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) 
 	}
 	r := identity(resp.GetHeader())
 	r.Leader, r.Term, r.Learner, r.Version = ID(resp.GetLeader()), resp.GetRaftTerm(), resp.GetIsLearner(), resp.GetVersion()
-	// Alarms come as the text of a protobuf message, whose spacing differs from build to build.
-	text := strings.Join(resp.GetErrors(), " ")
-	for _, alarm := range []string{pb.AlarmType_NOSPACE.String(), pb.AlarmType_CORRUPT.String()} {
-		if strings.Contains(text, "alarm:") && strings.Contains(text, alarm) {
-			r.Alarms = append(r.Alarms, alarm)
-		}
-	}
+	r.Alarms, r.Corrupt = alarms(resp.GetErrors(), r.Member)
 	return r, nil
 }
 

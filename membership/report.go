@@ -23,4 +23,5 @@ type Report struct {
 	Alarms                  []string // "NOSPACE", "CORRUPT"
 	Reason                  string   // plain words why Quorum is false; "" otherwise
 	Version                 string   // of etcd; a shim does not tell it
+	Corrupt                 bool     // A CORRUPT alarm names this member. Alarms lists those of the whole cluster.
 }

@@ -1,0 +1,42 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+)
+
+// Identify returns Cluster, Member and Term of the member at conn. It needs neither a quorum nor a login.
+func Identify(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
+	if report, err := CheckRead(ctx, conn); err != nil || report.Member != 0 {
+		return report, err
+	}
+	// A refused read has no response header, but a refused watch has one.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := pb.NewWatchClient(conn).Watch(ctx)
+	if err != nil {
+		return Report{}, err
+	}
+	create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: probeKey}}
+	if err := stream.Send(&pb.WatchRequest{RequestUnion: create}); err != nil && !errors.Is(err, io.EOF) {
+		return Report{}, err // After io.EOF, Recv returns the cause.
+	}
+	resp, err := stream.Recv()
+	return identity(resp.GetHeader()), err
+}
+
+// IsUnknownUser reports whether etcd takes calls on conn for those of a user that does not exist. This happens when
+// they carry no token and the common name of the client certificate is no etcd user. etcd then logs a stack trace for
+// every quorum check.
+func IsUnknownUser(ctx context.Context, conn grpc.ClientConnInterface) bool {
+	// Only calls for administrators distinguish an unknown user from a missing permission. This one changes
+	// nothing, and hashes nothing because its revision is in the future.
+	_, err := pb.NewMaintenanceClient(conn).HashKV(ctx, &pb.HashKVRequest{Revision: math.MaxInt64})
+	return is(err, rpctypes.ErrGRPCUserNotFound)
+}

@@ -1,0 +1,129 @@
+package membership
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/cenkalti/backoff/v4"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+)
+
+// Logins are rate-limited, because each costs a member about 50 ms of CPU for bcrypt.
+const (
+	minLoginInterval = time.Second
+	maxLoginInterval = 10 * time.Second // Also the interval after a wrong password, which etcd logs.
+	loginResetAfter  = time.Minute      // After this long without a login, the interval is the minimum again.
+)
+
+// Login holds an etcd user's credentials and current token. It is safe for concurrent use, and one Login serves all
+// members of a cluster. A nil *Login stands for no credentials.
+type Login struct {
+	mu             sync.Mutex
+	user, password string
+	token          string
+	inFlight       chan struct{} // Closed when the current attempt ends; nil if there is none.
+	err            error         // The result of the latest attempt.
+	nextAttempt    time.Time
+	intervals      backoff.BackOff
+}
+
+// NewLogin returns a Login that authenticates when etcd first asks for it. With an empty user it only uses what
+// [Login.Adopt] gives it.
+func NewLogin(user, password string) *Login { return &Login{user: user, password: password} }
+
+// Adopt takes over a login that the application made itself, which saves a second one. With an empty user, the token
+// is used until it expires.
+func (l *Login) Adopt(user, password, token string) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.user, l.password, l.token, l.err = user, password, token, nil
+}
+
+// HasCredentials reports whether there is a token, or a user for which to get one.
+func (l *Login) HasCredentials() bool {
+	if l == nil {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.user != "" || l.token != ""
+}
+
+// String keeps the password and the token out of logs.
+func (l *Login) String() string { return "etcd login" }
+
+func (l *Login) currentToken() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.token
+}
+
+// discard forgets a token that etcd has rejected, because etcd logs each use of it.
+func (l *Login) discard(token string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.token == token {
+		l.token = ""
+	}
+}
+
+// obtainToken returns the current token, and logs in if there is none. Concurrent callers share one attempt. While
+// attempts are rate-limited it returns no token, and the error of the latest one if that failed.
+func (l *Login) obtainToken(ctx context.Context, conn grpc.ClientConnInterface) (string, error) {
+	request, done := l.beginAttempt(time.Now())
+	if request != nil {
+		resp, err := pb.NewAuthClient(conn).Authenticate(ctx, request)
+		l.endAttempt(time.Now(), resp.GetToken(), err)
+		close(done)
+	} else if done != nil {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return "", ctx.Err()
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.token != "" {
+		return l.token, nil
+	}
+	return "", l.err
+}
+
+// beginAttempt returns a request if the caller is to log in, and the channel of the attempt that is now in flight.
+func (l *Login) beginAttempt(now time.Time) (*pb.AuthenticateRequest, chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.token != "" || l.user == "" {
+		return nil, nil
+	}
+	if l.inFlight != nil || now.Before(l.nextAttempt) {
+		return nil, l.inFlight
+	}
+	l.inFlight = make(chan struct{})
+	return &pb.AuthenticateRequest{Name: l.user, Password: l.password}, l.inFlight
+}
+
+func (l *Login) endAttempt(now time.Time, token string, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.inFlight, l.err = nil, err
+	if err == nil {
+		l.token = token
+	}
+	if now.Sub(l.nextAttempt) > loginResetAfter {
+		l.intervals = backoff.NewExponentialBackOff(backoff.WithInitialInterval(minLoginInterval), backoff.WithMultiplier(2),
+			backoff.WithMaxInterval(maxLoginInterval), backoff.WithMaxElapsedTime(0))
+	}
+	interval := l.intervals.NextBackOff()
+	if is(err, rpctypes.ErrGRPCAuthFailed) {
+		interval = max(interval, maxLoginInterval)
+	}
+	l.nextAttempt = now.Add(interval)
+}

@@ -1,0 +1,80 @@
+package membership
+
+import (
+	"context"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+)
+
+// Conn returns conn with the token on every call. If etcd refuses a unary call for lack of a valid token, it logs in
+// through conn and repeats the call once. A failed login is returned as the call's error.
+func (l *Login) Conn(conn grpc.ClientConnInterface) grpc.ClientConnInterface {
+	if l == nil {
+		return conn
+	}
+	return loginConn{conn: conn, login: l, logsIn: true}
+}
+
+// TokenConn is like [Login.Conn] but never logs in. It is for quorum checks, which pass without a token and must not
+// wait for one.
+func (l *Login) TokenConn(conn grpc.ClientConnInterface) grpc.ClientConnInterface {
+	if l == nil {
+		return conn
+	}
+	return loginConn{conn: conn, login: l}
+}
+
+type loginConn struct {
+	conn   grpc.ClientConnInterface
+	login  *Login
+	logsIn bool
+}
+
+// Invoke implements [grpc.ClientConnInterface].
+func (c loginConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	token := c.login.currentToken()
+	err := c.conn.Invoke(withToken(ctx, token), method, args, reply, opts...)
+	if !needsLogin(err, token) {
+		return err
+	}
+	c.login.discard(token)
+	if !c.logsIn {
+		return err
+	}
+	token, loginErr := c.login.obtainToken(ctx, c.conn)
+	switch {
+	case loginErr != nil:
+		return loginErr
+	case token == "":
+		return err
+	}
+	return c.conn.Invoke(withToken(ctx, token), method, args, reply, opts...)
+}
+
+// NewStream implements [grpc.ClientConnInterface].
+func (c loginConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	return c.conn.NewStream(withToken(ctx, c.login.currentToken()), desc, method, opts...)
+}
+
+// needsLogin reports whether a new token could change etcd's answer to a call that carried the given one.
+func needsLogin(err error, token string) bool {
+	if token == "" {
+		// Without a token etcd takes the common name of the client certificate for the user.
+		return IsAuthError(err)
+	}
+	return is(err, rpctypes.ErrGRPCInvalidAuthToken) || is(err, rpctypes.ErrGRPCAuthOldRevision)
+}
+
+// IsAuthError reports whether etcd refused a call or a login because of who the caller is.
+func IsAuthError(err error) bool {
+	return refused(err) || is(err, rpctypes.ErrGRPCUserNotFound) || is(err, rpctypes.ErrGRPCAuthFailed)
+}
+
+func withToken(ctx context.Context, token string) context.Context {
+	if token == "" {
+		return ctx
+	}
+	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, token)
+}
