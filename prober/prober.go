@@ -9,6 +9,7 @@ package prober
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"net"
 	"slices"
 	"sync"
@@ -34,9 +35,10 @@ const (
 
 // Endpoint is one member to check.
 type Endpoint struct {
-	Address    string // as gRPC dials it
-	ServerName string // for the certificate
-	Shim       string // address of its shim; "" is port 2378 of the same host
+	Address    string        // as gRPC dials it
+	ServerName string        // for the certificate
+	Shim       string        // address of its shim; "" is port 2378 of the same host
+	Member     membership.ID // If set, Address is a load balancer, which is redialled until this member answers.
 }
 
 // Config says what to check, and how to get there.
@@ -46,7 +48,10 @@ type Config struct {
 	Dial        func(context.Context, string) (net.Conn, error)
 	// Identity tells probers apart that must not be shared, beside their endpoints. "" stands
 	// for Credentials.
-	Identity string
+	Identity       string
+	Login          *membership.Login
+	Logger         *slog.Logger
+	StallTolerance time.Duration
 }
 
 // Prober checks the members of one cluster.

@@ -13,19 +13,22 @@ import (
 
 // Snapshot is what a prober knows at one moment. Nobody changes it.
 type Snapshot struct {
-	Members []Member
-	Leader  Leader
-	Lost    time.Time // since when nobody passes a round; zero: somebody does
+	Members  []Member
+	Leader   Leader
+	Lost     time.Time // since when nobody passes a round; zero: somebody does
+	Warnings []Warning
 }
 
 // Member is one endpoint in a Snapshot.
 type Member struct {
-	Endpoint string
-	ID       membership.ID // 0: not known
-	State    State
-	Since    time.Time // of State
-	Reason   string    // why it is not healthy
-	Leads    bool
+	Endpoint    string
+	ID          membership.ID // 0: not known
+	State       State
+	Since       time.Time // of State
+	Reason      string    // why it is not healthy
+	Leads       bool
+	Draining    bool
+	Unreachable bool
 }
 
 // Judged reports whether there was anything to judge yet.
