@@ -3,26 +3,20 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/load"
-	"github.com/quorumwise/quorumwise/e2e/report"
 	"github.com/quorumwise/quorumwise/e2e/scenario"
 )
 
@@ -114,131 +108,4 @@ func choose(patterns []string) ([]scenario.Scenario, error) {
 		}
 	}
 	return chosen, nil
-}
-
-type settings struct {
-	etcd     string
-	mix      bool
-	dir      string
-	network  string
-	repeat   int
-	parallel int
-	lasts    time.Duration
-}
-
-func runCommand() *cobra.Command {
-	var s settings
-	cmd := &cobra.Command{
-		Use: "run [PATTERN...]", Short: "Play scenarios: 'all' (as without a pattern), 'quick', or those that match",
-		Example: `  partition run quick --parallel 2 --report report
-  partition run 'follower-disk-*' --network hosts
-  partition run follower-mute --etcd ./etcd --version-mix`,
-		RunE: func(cmd *cobra.Command, patterns []string) error { return s.run(cmd, patterns) },
-	}
-	f := cmd.Flags()
-	f.StringVar(&s.etcd, "etcd", "", "etcd `program` that the members run, 3.5 or later (default: the one built in)")
-	f.BoolVar(&s.mix, "version-mix", false, "every second member runs the built-in etcd, the others that of --etcd")
-	f.StringVar(&s.dir, "report", "", "`directory` for the report and the members' logs (default: a new one for temporary files)")
-	f.StringVar(&s.network, "network", "relay", "relay: on loopback, anywhere; hosts: network namespaces, Linux as root")
-	f.IntVar(&s.repeat, "repeat", 1, "play each scenario so many times")
-	f.DurationVar(&s.lasts, "for", 0, "how long each fault lasts, such as 1h of machine-busy (default: as the scenario says)")
-	f.IntVar(&s.parallel, "parallel", 1, "play so many at the same time; they share the processors")
-	return cmd
-}
-
-func (s settings) run(cmd *cobra.Command, patterns []string) error {
-	chosen, err := choose(patterns)
-	if err != nil {
-		return err
-	}
-	o, err := s.options()
-	if err != nil {
-		return err
-	}
-	chosen = slices.Clone(chosen)
-	for i := range chosen {
-		chosen[i].For = cmp.Or(s.lasts, chosen[i].For)
-	}
-	results := play(cmd.Context(), slices.Concat(slices.Repeat([][]scenario.Scenario{chosen}, s.repeat)...), o, s.parallel, cmd.OutOrStdout())
-	page, err := report.Write(o.Dir, results)
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n%s\n", report.Headline(results), page)
-	if cmd.Context().Err() != nil {
-		return errors.New("interrupted")
-	}
-	if !report.Well(results) {
-		return errFailed
-	}
-	return nil
-}
-
-// options checks everything that was asked for before anything is started.
-func (s settings) options() (o scenario.Options, err error) {
-	switch {
-	case s.repeat < 1 || s.parallel < 1:
-		return o, errors.New("--repeat and --parallel want 1 or more")
-	case s.lasts < 0:
-		return o, fmt.Errorf("--for %v: want more than 0", s.lasts)
-	case s.mix && s.etcd == "":
-		return o, errors.New("--version-mix mixes the built-in etcd with another one: name that with --etcd")
-	}
-	switch s.network {
-	case "relay":
-	case "hosts":
-		o.Hosts = true
-		n, err := cluster.NewHosts()
-		if err != nil {
-			return o, err
-		}
-		if err := n.Close(); err != nil {
-			return o, err
-		}
-	default:
-		return o, fmt.Errorf("--network %q: want relay or hosts", s.network)
-	}
-	if s.etcd != "" {
-		if s.etcd, err = checkEtcd(s.etcd); err != nil {
-			return o, err
-		}
-		o.Etcd = []string{s.etcd}
-		if s.mix {
-			o.Etcd = append(o.Etcd, "")
-		}
-	}
-	if s.dir == "" {
-		s.dir, err = os.MkdirTemp("", "partition-")
-	} else {
-		err = os.MkdirAll(s.dir, 0o755)
-	}
-	if err != nil {
-		return o, err
-	}
-	o.Dir, err = filepath.Abs(s.dir)
-	return o, err
-}
-
-var etcdVersion = regexp.MustCompile(`etcd Version: (\d+)\.(\d+)\.`)
-
-// checkEtcd finds the program and makes sure that it is an etcd of 3.5 or later.
-func checkEtcd(program string) (string, error) {
-	path, err := exec.LookPath(program)
-	if err != nil {
-		return "", fmt.Errorf("--etcd: %w", err)
-	}
-	out, err := exec.Command(path, "--version").CombinedOutput()
-	v := etcdVersion.FindStringSubmatch(string(out))
-	if v == nil {
-		return "", fmt.Errorf("--etcd %s is no etcd server: '%s --version' says %q (%v)", program, program, firstLine(out), err)
-	}
-	if v[1] == "3" && len(v[2]) == 1 && v[2] < "5" || v[1] < "3" {
-		return "", fmt.Errorf("--etcd %s is version %s.%s: want 3.5 or later", program, v[1], v[2])
-	}
-	return filepath.Abs(path)
-}
-
-func firstLine(text []byte) string {
-	line, _, _ := strings.Cut(strings.TrimSpace(string(text)), "\n")
-	return line
 }

@@ -1,0 +1,83 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/scenario"
+)
+
+// clusterFlags describe the cluster that a command starts.
+type clusterFlags struct {
+	etcd    string
+	mix     bool
+	network string
+}
+
+func (s *clusterFlags) register(f *pflag.FlagSet) {
+	f.StringVar(&s.etcd, "etcd", "", "etcd `program` that the members run, 3.5 or later (default: the one built in)")
+	f.BoolVar(&s.mix, "version-mix", false, "every second member runs the built-in etcd, the others that of --etcd")
+	f.StringVar(&s.network, "network", "relay", "relay: on loopback, anywhere; hosts: network namespaces, Linux as root")
+}
+
+// options validates the flags. The caller sets the directory.
+func (s clusterFlags) options() (o scenario.Options, err error) {
+	if s.mix && s.etcd == "" {
+		return o, errors.New("--version-mix mixes the built-in etcd with another one: name that with --etcd")
+	}
+	switch s.network {
+	case "relay":
+	case "hosts":
+		o.Hosts = true
+		n, err := cluster.NewHosts()
+		if err != nil {
+			return o, err
+		}
+		if err := n.Close(); err != nil {
+			return o, err
+		}
+	default:
+		return o, fmt.Errorf("--network %q: want relay or hosts", s.network)
+	}
+	if s.etcd != "" {
+		if s.etcd, err = checkEtcd(s.etcd); err != nil {
+			return o, err
+		}
+		o.Etcd = []string{s.etcd}
+		if s.mix {
+			o.Etcd = append(o.Etcd, "")
+		}
+	}
+	return o, nil
+}
+
+var etcdVersion = regexp.MustCompile(`etcd Version: (\d+)\.(\d+)\.`)
+
+// checkEtcd finds the program and makes sure that it is an etcd of 3.5 or later.
+func checkEtcd(program string) (string, error) {
+	path, err := exec.LookPath(program)
+	if err != nil {
+		return "", fmt.Errorf("--etcd: %w", err)
+	}
+	out, err := exec.Command(path, "--version").CombinedOutput()
+	v := etcdVersion.FindStringSubmatch(string(out))
+	if v == nil {
+		return "", fmt.Errorf("--etcd %s is no etcd server: '%s --version' says %q (%v)", program, program, firstLine(out), err)
+	}
+	if v[1] == "3" && len(v[2]) == 1 && v[2] < "5" || v[1] < "3" {
+		return "", fmt.Errorf("--etcd %s is version %s.%s: want 3.5 or later", program, v[1], v[2])
+	}
+	return filepath.Abs(path)
+}
+
+func firstLine(text []byte) string {
+	line, _, _ := strings.Cut(strings.TrimSpace(string(text)), "\n")
+	return line
+}

@@ -1,0 +1,93 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorumwise/quorumwise/e2e/report"
+	"github.com/quorumwise/quorumwise/e2e/scenario"
+)
+
+type runFlags struct {
+	clusterFlags
+	dir      string
+	repeat   int
+	parallel int
+	lasts    time.Duration
+}
+
+func runCommand() *cobra.Command {
+	var s runFlags
+	cmd := &cobra.Command{
+		Use: "run [PATTERN...]", Short: "Play scenarios: 'all' (as without a pattern), 'quick', or those that match",
+		Example: `  partition run quick --parallel 2 --report report
+  partition run 'follower-disk-*' --network hosts
+  partition run follower-mute --etcd ./etcd --version-mix`,
+		RunE: func(cmd *cobra.Command, patterns []string) error { return s.run(cmd, patterns) },
+	}
+	f := cmd.Flags()
+	s.register(f)
+	f.StringVar(&s.dir, "report", "", "`directory` for the report and the members' logs (default: a new one for temporary files)")
+	f.IntVar(&s.repeat, "repeat", 1, "play each scenario so many times")
+	f.DurationVar(&s.lasts, "for", 0, "how long each fault lasts, such as 1h of machine-busy (default: as the scenario says)")
+	f.IntVar(&s.parallel, "parallel", 1, "play so many at the same time; they share the processors")
+	return cmd
+}
+
+func (s runFlags) run(cmd *cobra.Command, patterns []string) error {
+	chosen, err := choose(patterns)
+	if err != nil {
+		return err
+	}
+	o, err := s.options()
+	if err != nil {
+		return err
+	}
+	chosen = slices.Clone(chosen)
+	for i := range chosen {
+		chosen[i].For = cmp.Or(s.lasts, chosen[i].For)
+	}
+	results := play(cmd.Context(), slices.Concat(slices.Repeat([][]scenario.Scenario{chosen}, s.repeat)...), o, s.parallel, cmd.OutOrStdout())
+	page, err := report.Write(o.Dir, results)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n%s\n", report.Headline(results), page)
+	if cmd.Context().Err() != nil {
+		return errors.New("interrupted")
+	}
+	if !report.Well(results) {
+		return errFailed
+	}
+	return nil
+}
+
+// options validates the flags before anything is started, and creates the report directory.
+func (s runFlags) options() (o scenario.Options, err error) {
+	switch {
+	case s.repeat < 1 || s.parallel < 1:
+		return o, errors.New("--repeat and --parallel want 1 or more")
+	case s.lasts < 0:
+		return o, fmt.Errorf("--for %v: want more than 0", s.lasts)
+	}
+	if o, err = s.clusterFlags.options(); err != nil {
+		return o, err
+	}
+	if s.dir == "" {
+		s.dir, err = os.MkdirTemp("", "partition-")
+	} else {
+		err = os.MkdirAll(s.dir, 0o755)
+	}
+	if err != nil {
+		return o, err
+	}
+	o.Dir, err = filepath.Abs(s.dir)
+	return o, err
+}
