@@ -1,0 +1,216 @@
+// Package endpoint parses the addresses of etcd members and shims, so that the client, the
+// gateway, the shim and the command line all read them in the same way.
+package endpoint
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"strconv"
+	"strings"
+)
+
+// The default ports.
+const (
+	ClientPort = "2379" // etcd's client port
+	ShimPort   = "2378" // the shim, on the member's host
+)
+
+// maxLength is far above the longest host name or socket path.
+const maxLength = 1024
+
+// Scheme is the part of an endpoint before "://". It is empty for a bare host:port.
+type Scheme string
+
+// The schemes that etcd accepts.
+const (
+	HTTP  Scheme = "http"
+	HTTPS Scheme = "https"
+	Unix  Scheme = "unix"
+	Unixs Scheme = "unixs"
+)
+
+// Endpoint is either a host and a port, or the path of a Unix socket.
+type Endpoint struct {
+	Scheme Scheme
+	Host   string // a name or an IP address, without brackets
+	Port   string
+	Path   string // set only for a Unix socket
+}
+
+// Parse reads one endpoint: a URL, host:port, or a host, which gets [ClientPort]. It ignores
+// surrounding white space, quotes and commas, and the path of an HTTP URL.
+func Parse(text string) (Endpoint, error) { return parseOne(text, ClientPort) }
+
+// ParseShim is like [Parse], but the default port is [ShimPort].
+func ParseShim(text string) (Endpoint, error) { return parseOne(text, ShimPort) }
+
+func parseOne(text, defaultPort string) (Endpoint, error) {
+	list, err := parseList([]string{text}, defaultPort)
+	switch {
+	case err != nil:
+		return Endpoint{}, err
+	case len(list) == 0:
+		return Endpoint{}, fmt.Errorf("the endpoint is empty: want one host and port, such as http://127.0.0.1:%s", defaultPort)
+	case len(list) > 1:
+		return Endpoint{}, fmt.Errorf("%d endpoints are listed, starting with %s,%s: want one host and port", len(list), list[0], list[1])
+	}
+	return list[0], nil
+}
+
+// parseEntry reads one entry of a list, from which separators and quotes have been removed.
+func parseEntry(entry, defaultPort string) (Endpoint, error) {
+	if len(entry) > maxLength {
+		return Endpoint{}, fmt.Errorf("it is longer than %d bytes", maxLength)
+	}
+	if socket, ok := cutSocket(entry); ok {
+		if socket.Path == "" {
+			return Endpoint{}, errors.New("the socket path is missing")
+		}
+		return socket, nil
+	}
+	var e Endpoint
+	authority := strings.TrimRight(entry, "/")
+	if scheme, rest, ok := strings.Cut(entry, "://"); ok {
+		e.Scheme = Scheme(strings.ToLower(scheme))
+		if e.Scheme != HTTP && e.Scheme != HTTPS {
+			return Endpoint{}, errors.New("the scheme is not http, https, unix or unixs")
+		}
+		authority, _, _ = strings.Cut(rest, "/")
+		authority = strings.Replace(authority, "%25", "%", 1) // A URL escapes the sign before an IPv6 zone.
+	}
+	var err error
+	e.Host, e.Port, err = splitAuthority(authority, defaultPort)
+	return e, err
+}
+
+// cutSocket recognizes unix:PATH and unix://PATH, and the same with unixs.
+func cutSocket(text string) (Endpoint, bool) {
+	before, path, found := strings.Cut(text, ":")
+	scheme := Scheme(before)
+	if !found || (scheme != Unix && scheme != Unixs) {
+		return Endpoint{}, false
+	}
+	return Endpoint{Scheme: scheme, Path: strings.TrimPrefix(path, "//")}, true
+}
+
+func splitAuthority(authority, defaultPort string) (host, port string, err error) {
+	host, port, err = net.SplitHostPort(authority)
+	if err != nil {
+		host, port = authority, defaultPort
+		if strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]") {
+			host = host[1 : len(host)-1]
+		}
+	}
+	if !isHost(host) {
+		return "", "", errors.New("the host is not a name or an IP address")
+	}
+	number, err := strconv.ParseUint(port, 10, 16)
+	if err != nil || number == 0 {
+		return "", "", errors.New("the port is not a number from 1 to 65535")
+	}
+	return host, strconv.FormatUint(number, 10), nil
+}
+
+func isHost(host string) bool {
+	const nameCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return strings.Trim(ip.Zone(), nameCharacters) == ""
+	}
+	if Scheme(host) == Unix || Scheme(host) == Unixs {
+		return false // With a port it would be read as a socket.
+	}
+	// Digits and dots alone are a lone port or a mistyped IPv4 address.
+	return strings.Trim(host, nameCharacters) == "" && strings.Trim(host, "0123456789.") != ""
+}
+
+// IsSocket reports whether e is a Unix socket.
+func (e Endpoint) IsSocket() bool { return e.Scheme == Unix || e.Scheme == Unixs }
+
+// UsesTLS reports whether e is reached over TLS. Without a scheme it is if the user has configured TLS.
+func (e Endpoint) UsesTLS(configured bool) bool {
+	if e.Scheme == "" {
+		return configured
+	}
+	return e.Scheme == HTTPS || e.Scheme == Unixs
+}
+
+// Address returns what a gRPC dialer is given for e: host:port, or "unix:" and a path.
+func (e Endpoint) Address() string {
+	switch {
+	case !e.IsSocket():
+		return net.JoinHostPort(e.Host, e.Port)
+	case strings.HasPrefix(e.Path, "/"):
+		return "unix://" + e.Path
+	default:
+		return "unix:" + e.Path
+	}
+}
+
+// Target returns the target of e for grpc.NewClient.
+func (e Endpoint) Target() string {
+	if e.IsSocket() {
+		return "unix:" + e.Path
+	}
+	return (&url.URL{Scheme: "dns", Path: "/" + e.Address()}).String()
+}
+
+// String returns e in a form that [Parse] and clientv3 accept.
+func (e Endpoint) String() string {
+	switch {
+	case e.IsSocket():
+		return string(e.Scheme) + "://" + e.Path
+	case e.Scheme == "":
+		return e.Address()
+	default:
+		return (&url.URL{Scheme: string(e.Scheme), Host: e.Address()}).String()
+	}
+}
+
+// WithPort returns another port on the same host. A Unix socket is returned unchanged.
+func (e Endpoint) WithPort(port string) Endpoint {
+	if !e.IsSocket() {
+		e.Port = port
+	}
+	return e
+}
+
+// Key is equal for endpoints that differ only in the scheme, in the case or final dot of a name,
+// or in the notation of an IP address. It has the form of [Endpoint.Address].
+func (e Endpoint) Key() string {
+	if ip, err := netip.ParseAddr(e.Host); err == nil {
+		e.Host = ip.Unmap().String()
+	} else {
+		e.Host = strings.ToLower(strings.TrimSuffix(e.Host, "."))
+	}
+	return e.Address()
+}
+
+// DialAddress returns the address that clientv3 has gRPC dial for an entry of
+// clientv3.Config.Endpoints. Unlike [Parse] it corrects and refuses nothing, because a custom
+// dialer may understand any text.
+func DialAddress(text string) string {
+	if socket, ok := cutSocket(text); ok {
+		if _, rest, _ := strings.Cut(text, ":"); !strings.HasPrefix(rest, "//") {
+			return "unix:" + rest
+		}
+		return socket.Address()
+	}
+	if !strings.Contains(text, "://") {
+		return text
+	}
+	if u, err := url.Parse(text); err == nil && (Scheme(u.Scheme) == HTTP || Scheme(u.Scheme) == HTTPS) {
+		return u.Host
+	}
+	return text
+}
+
+// Network turns the address that a gRPC dialer is given into the arguments of [net.Dial].
+func Network(address string) (network, target string) {
+	if socket, ok := cutSocket(address); ok {
+		return "unix", socket.Path
+	}
+	return "tcp", address
+}
