@@ -3,8 +3,6 @@ package healthsvc
 import (
 	"context"
 	"fmt"
-	"net"
-	"net/netip"
 	"time"
 
 	"google.golang.org/grpc"
@@ -40,14 +38,6 @@ func mayDrain(ctx context.Context) error {
 		return nil
 	}
 	return status.Errorf(codes.PermissionDenied, "%v may not drain this member: do it on the member's host, or with a client certificate that the shim verifies (--trusted-ca-file)", p.Addr)
-}
-
-func ip(a net.Addr) netip.Addr {
-	if a == nil {
-		return netip.Addr{}
-	}
-	at, _ := netip.ParseAddrPort(a.String())
-	return at.Addr().Unmap()
 }
 
 // HoldDrain makes the member of the shim at conn drain until ctx ends, also past restarts of the shim. It calls

@@ -51,6 +51,15 @@ type State struct {
 	Checked   time.Time     // when the newest quorum check that passed began; zero: none has
 	RoundTrip time.Duration // of quorum checks, smoothed
 	Fault     string        // what else is wrong, and does not keep the member from serving
+
+	// DiskLatency is the recent duration of a WAL fsync. It is zero when the shim cannot read
+	// etcd's metrics or the cluster has had too few writes lately. See [SlowDisk].
+	DiskLatency time.Duration
+	// LeaderMoved is when a shim of this cluster last began to replace a slow leader, as far as
+	// this shim knows. Shims pass it on to each other to share one cool-down.
+	LeaderMoved time.Time
+	// Warnings lists what this shim cannot do as it is deployed.
+	Warnings []Warning
 }
 
 func (s *State) holds(service string) bool {
