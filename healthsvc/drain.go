@@ -1,65 +1,117 @@
 package healthsvc
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
+	"strings"
 	"time"
 
+	"github.com/cenkalti/backoff/v4"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 )
+
+// maxDrains limits the clients that hold a drain at one time. It is separate from maxListeners,
+// so that a full server can be drained.
+const maxDrains = 100
 
 // Draining reports whether somebody watches [Drain].
 func (s *Server) Draining() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for l := range s.listeners {
-		if l.service == Drain {
-			return true
-		}
-	}
-	return false
+	return s.drains > 0
 }
 
-// mayDrain refuses clients that could be anybody.
-func mayDrain(ctx context.Context) error {
-	p, ok := peer.FromContext(ctx)
-	if !ok {
-		return status.Error(codes.PermissionDenied, "only clients with an address may drain a member")
+// SetDrainPolicy says who may drain the member from now on. Unless log is nil, it receives the
+// address and certificate name of each client that drains the member or is refused.
+func (s *Server) SetDrainPolicy(policy DrainPolicy, log *slog.Logger) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.drainPolicy, s.drainLog = policy, log
+}
+
+// beginDrain drains the member on behalf of c, until end is called.
+func (s *Server) beginDrain(c caller) (end func(), err error) {
+	s.mu.Lock()
+	log := cmp.Or(s.drainLog, slog.New(slog.DiscardHandler))
+	if err = s.mayDrain(c); err == nil {
+		s.drains++
 	}
-	if tls, ok := p.AuthInfo.(credentials.TLSInfo); ok && len(tls.State.VerifiedChains) > 0 {
-		return nil
+	s.mu.Unlock()
+
+	log = log.With("client", c.address, "cn", c.commonName)
+	if err != nil {
+		s.refusalLog.Do(func() { log.Warn("drain refused", "reason", status.Convert(err).Message()) })
+		return nil, err
 	}
-	if from := ip(p.Addr); from.IsLoopback() || from.IsValid() && from == ip(p.LocalAddr) {
-		return nil
+	log.Warn("drain started")
+	began := time.Now()
+	return func() {
+		s.mu.Lock()
+		s.drains--
+		s.mu.Unlock()
+		log.Info("drain ended", "after", time.Since(began).Round(time.Millisecond))
+	}, nil
+}
+
+// mayDrain returns the reason to refuse c, if there is one. Callers hold mu.
+func (s *Server) mayDrain(c caller) error {
+	if !s.drainPolicy.allows(c) {
+		return status.Errorf(codes.PermissionDenied,
+			"%s may not drain this member: its shim has --allow-drain=%s (local: from the member's host; verified, cn: with a "+
+				"client certificate of its --trusted-ca-file); SIGTERM to the shim always drains",
+			c.address, strings.Join(s.drainPolicy.rules(), ","))
 	}
-	return status.Errorf(codes.PermissionDenied, "%v may not drain this member: do it on the member's host, or with a client certificate that the shim verifies (--trusted-ca-file)", p.Addr)
+	if s.drains >= maxDrains {
+		return status.Errorf(codes.ResourceExhausted, "%d clients already drain this member", maxDrains)
+	}
+	return nil
 }
 
 // HoldDrain makes the member of the shim at conn drain until ctx ends, also past restarts of the shim. It calls
 // began each time that the shim says so. An error is the shim's refusal.
 func HoldDrain(ctx context.Context, conn grpc.ClientConnInterface, began func()) error {
-	for ctx.Err() == nil {
-		stream, err := healthpb.NewHealthClient(conn).Watch(ctx, &healthpb.HealthCheckRequest{Service: Drain}, grpc.WaitForReady(true))
-		for err == nil {
-			var answer *healthpb.HealthCheckResponse
-			if answer, err = stream.Recv(); err == nil && answer.GetStatus() == healthpb.HealthCheckResponse_SERVING {
-				began()
-			} else if err == nil && answer.GetStatus() == healthpb.HealthCheckResponse_SERVICE_UNKNOWN {
-				return fmt.Errorf("%w that knows %s", ErrNoShim, Drain)
-			}
+	retries := backoff.NewExponentialBackOff(backoff.WithInitialInterval(50*time.Millisecond),
+		backoff.WithMaxInterval(time.Second), backoff.WithMaxElapsedTime(0))
+	err := backoff.Retry(func() error {
+		err := watchDrain(ctx, conn, func() {
+			retries.Reset()
+			began()
+		})
+		if errors.Is(err, ErrNoShim) || status.Code(err) == codes.PermissionDenied {
+			return backoff.Permanent(err)
 		}
-		if code := status.Code(err); code == codes.PermissionDenied || code == codes.Unimplemented {
+		return err
+	}, backoff.WithContext(retries, ctx))
+	if errors.Is(err, ctx.Err()) {
+		return nil
+	}
+	return err
+}
+
+// watchDrain holds one stream open, and returns why it ended.
+func watchDrain(ctx context.Context, conn grpc.ClientConnInterface, began func()) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := healthpb.NewHealthClient(conn).Watch(ctx, &healthpb.HealthCheckRequest{Service: Drain}, grpc.WaitForReady(true))
+	if err != nil {
+		return noShim(err)
+	}
+	for {
+		answer, err := stream.Recv()
+		if err != nil {
 			return noShim(err)
 		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
+		switch answer.GetStatus() {
+		case healthpb.HealthCheckResponse_SERVING:
+			began()
+		case healthpb.HealthCheckResponse_SERVICE_UNKNOWN:
+			return fmt.Errorf("%w that knows %s", ErrNoShim, Drain)
 		}
 	}
-	return nil
 }

@@ -2,6 +2,7 @@ package healthsvc
 
 import (
 	"context"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -25,6 +26,12 @@ const (
 	headerAge       = "etcd-proof-age-ms"  // since the newest quorum check that passed began, at least 1
 	headerRoundTrip = "etcd-proof-rtt-us"  // of quorum checks, smoothed
 	headerSince     = "etcd-health-age-ms" // since the health or its reason changed last, at least 1
+
+	headerDraining    = "etcd-draining"            // 1 while the member drains
+	headerCorrupt     = "etcd-corrupt"             // 1 while a CORRUPT alarm names the member
+	headerDiskLatency = "etcd-disk-latency-us"     // of a WAL fsync
+	headerLeaderMoved = "etcd-leader-moved-age-ms" // since a shim began to replace a slow leader, at least 1
+	headerWarning     = "etcd-shim-warning"        // "cause|detail|remedy", once for each
 )
 
 func (s *State) headers(now time.Time) metadata.MD {
@@ -39,7 +46,17 @@ func (s *State) headers(now time.Time) metadata.MD {
 	set(headerLeader, uint64(s.Leader), 16)
 	set(headerTerm, s.Term, 10)
 	set(headerRoundTrip, uint64(s.RoundTrip.Microseconds()), 10)
-	for key, t := range map[string]time.Time{headerAge: s.Checked, headerSince: s.Since} {
+	set(headerDiskLatency, uint64(s.DiskLatency.Microseconds()), 10)
+	if s.Draining {
+		md.Set(headerDraining, "1")
+	}
+	if s.Corrupt {
+		md.Set(headerCorrupt, "1")
+	}
+	for _, w := range s.Warnings {
+		md.Append(headerWarning, w.header())
+	}
+	for key, t := range map[string]time.Time{headerAge: s.Checked, headerSince: s.Since, headerLeaderMoved: s.LeaderMoved} {
 		if !t.IsZero() {
 			set(key, uint64(max(now.Sub(t).Milliseconds(), 1)), 10)
 		}
@@ -56,6 +73,8 @@ func (s *State) Why() string {
 	switch {
 	case s.Draining:
 		return "draining"
+	case s.Corrupt:
+		return "a CORRUPT alarm names this member"
 	case s.Reason != "":
 		return s.Reason
 	case len(s.Alarms) > 0:
@@ -85,26 +104,76 @@ func Ask(ctx context.Context, conn grpc.ClientConnInterface) (State, error) {
 	if _, ok := list.GetStatuses()[Quorum]; !ok {
 		return State{}, ErrNoShim
 	}
+	return parseState(list, md, time.Now()), nil
+}
+
+// parseState reads the answer to List. A malformed or overflowing number counts as absent.
+func parseState(list *healthpb.HealthListResponse, md metadata.MD, now time.Time) State {
 	serves := func(service string) bool {
 		return list.GetStatuses()[service].GetStatus() == healthpb.HealthCheckResponse_SERVING
 	}
-	get := func(key string, base int) uint64 {
-		n, _ := strconv.ParseUint(strings.Join(md.Get(key), ""), base, 64) // 0 where there is none
-		return n
-	}
-	ago := func(key string) (t time.Time) {
-		if age := get(key, 10); age != 0 {
-			t = time.Now().Add(-time.Duration(age) * time.Millisecond)
-		}
-		return t
-	}
-	s := State{Serving: serves(Serving), Read: serves(Read), RoundTrip: time.Duration(get(headerRoundTrip, 10)) * time.Microsecond,
-		Checked: ago(headerAge), Since: ago(headerSince)}
-	s.Report = membership.Report{
-		Cluster: membership.ID(get(headerCluster, 16)), Member: membership.ID(get(headerMember, 16)),
-		Leader: membership.ID(get(headerLeader, 16)), Term: get(headerTerm, 10),
-		Quorum: serves(Quorum), Draining: serves(Drain), Reason: strings.Join(md.Get(headerReason), ""), Alarms: md.Get(headerAlarm),
+	h := headerValues(md)
+	s := State{
+		Report: membership.Report{
+			Cluster:  h.id(headerCluster),
+			Member:   h.id(headerMember),
+			Leader:   h.id(headerLeader),
+			Term:     h.number(headerTerm, 10),
+			Quorum:   serves(Quorum),
+			Draining: h.isSet(headerDraining) || serves(Drain), // Older shims list the service instead.
+			Corrupt:  h.isSet(headerCorrupt),
+			Reason:   h.text(headerReason),
+			Alarms:   md.Get(headerAlarm),
+		},
+		Serving:     serves(Serving),
+		Read:        serves(Read),
+		RoundTrip:   h.duration(headerRoundTrip, time.Microsecond),
+		DiskLatency: h.duration(headerDiskLatency, time.Microsecond),
+		Checked:     h.ago(headerAge, now),
+		Since:       h.ago(headerSince, now),
+		LeaderMoved: h.ago(headerLeaderMoved, now),
 	}
 	s.Learner = (s.Member != 0 || !s.Checked.IsZero()) && !serves(Voter)
-	return s, nil
+	for _, text := range md.Get(headerWarning) {
+		s.Warnings = append(s.Warnings, parseWarning(text))
+	}
+	return s
+}
+
+// headerValues reads typed values from headers. An absent header yields the zero value.
+type headerValues metadata.MD
+
+func (h headerValues) text(key string) string {
+	if len(h[key]) == 0 {
+		return ""
+	}
+	return h[key][0]
+}
+
+func (h headerValues) number(key string, base int) uint64 {
+	n, err := strconv.ParseUint(h.text(key), base, 64)
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
+func (h headerValues) id(key string) membership.ID { return membership.ID(h.number(key, 16)) }
+
+func (h headerValues) isSet(key string) bool { return h.text(key) == "1" }
+
+func (h headerValues) duration(key string, unit time.Duration) time.Duration {
+	n := h.number(key, 10)
+	if n > uint64(math.MaxInt64/unit) {
+		return 0
+	}
+	return time.Duration(n) * unit
+}
+
+func (h headerValues) ago(key string, now time.Time) time.Time {
+	age := h.duration(key, time.Millisecond)
+	if age == 0 {
+		return time.Time{}
+	}
+	return now.Add(-age)
 }

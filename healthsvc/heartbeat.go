@@ -20,6 +20,7 @@ const (
 	fieldAlarms
 	fieldReason
 	fieldInterval
+	fieldCorrupt
 )
 
 // encode returns the fields of a heartbeat, but for the interval.
@@ -32,6 +33,7 @@ func encode(r membership.Report) []byte {
 	b = appendUint(b, fieldTerm, r.Term)
 	b = appendUint(b, fieldLearner, protowire.EncodeBool(r.Learner))
 	b = appendUint(b, fieldDraining, protowire.EncodeBool(r.Draining))
+	b = appendUint(b, fieldCorrupt, protowire.EncodeBool(r.Corrupt))
 	for _, alarm := range r.Alarms {
 		b = appendText(b, fieldAlarms, alarm)
 	}
@@ -84,6 +86,8 @@ func decode(resp *healthpb.HealthCheckResponse) (r membership.Report, interval t
 			r.Learner = number != 0
 		case fieldDraining:
 			r.Draining = number != 0
+		case fieldCorrupt:
+			r.Corrupt = number != 0
 		case fieldAlarms:
 			r.Alarms = append(r.Alarms, string(text))
 		case fieldReason:

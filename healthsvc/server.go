@@ -2,10 +2,12 @@ package healthsvc
 
 import (
 	"context"
+	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -25,6 +27,12 @@ type Server struct {
 	published time.Time
 	heartbeat string // the fields of state.Report
 	listeners map[*listener]struct{}
+
+	drainPolicy DrainPolicy
+	drainLog    *slog.Logger // nil: nothing is logged
+	drains      int          // open Watch streams of Drain
+
+	refusalLog rate.Sometimes
 }
 
 // Beat is the time between two calls of Publish. Heartbeats are spread over these.
@@ -45,7 +53,8 @@ var errStopped = status.Error(codes.Unavailable, "the health server of this memb
 // NewServer returns a server that is NOT_SERVING, but for etcd.live.
 func NewServer() *Server {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Server{stop: cancel, done: ctx.Done(), listeners: make(map[*listener]struct{})}
+	return &Server{stop: cancel, done: ctx.Done(), listeners: make(map[*listener]struct{}),
+		refusalLog: rate.Sometimes{Interval: 10 * time.Second}}
 }
 
 // Stop ends every Watch with Unavailable, which makes clients go elsewhere. Without it a graceful
@@ -130,9 +139,11 @@ func (s *Server) expire(now time.Time) {
 func (s *Server) Watch(req *healthpb.HealthCheckRequest, stream healthpb.Health_WatchServer) error {
 	l := &listener{service: name(req), answers: make(chan *healthpb.HealthCheckResponse, 1), phase: rand.N(time.Second)}
 	if l.service == Drain {
-		if err := mayDrain(stream.Context()); err != nil {
+		end, err := s.beginDrain(callerOf(stream.Context()))
+		if err != nil {
 			return err
 		}
+		defer end()
 	}
 	if err := s.enter(l, stream); err != nil {
 		return err
@@ -155,7 +166,7 @@ func (s *Server) Watch(req *healthpb.HealthCheckRequest, stream healthpb.Health_
 func (s *Server) enter(l *listener, stream healthpb.Health_WatchServer) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.listeners) >= maxListeners {
+	if l.service != Drain && len(s.listeners) >= maxListeners { // Drains have a limit of their own.
 		return status.Errorf(codes.ResourceExhausted, "%d clients listen to this shim already", maxListeners)
 	}
 	now := time.Now()
@@ -179,29 +190,42 @@ func (s *Server) Check(ctx context.Context, req *healthpb.HealthCheckRequest) (*
 	if !known(service) {
 		return nil, status.Errorf(codes.NotFound, "no service of that name: want one of %v", services)
 	}
-	list, err := s.List(ctx, nil)
-	return list.GetStatuses()[service], err
+	state, err := s.answer(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &healthpb.HealthCheckResponse{Status: state.status(service)}, nil
 }
 
-// List implements the health protocol.
+// List implements the health protocol. It does not list [Drain].
 func (s *Server) List(ctx context.Context, _ *healthpb.HealthListRequest) (*healthpb.HealthListResponse, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	state, err := s.answer(ctx)
+	if err != nil {
+		return nil, err
+	}
+	statuses := make(map[string]*healthpb.HealthCheckResponse, len(services)+1)
+	for _, service := range services {
+		statuses[service] = &healthpb.HealthCheckResponse{Status: state.status(service)}
+	}
+	statuses[""] = statuses[Serving]
+	return &healthpb.HealthListResponse{Statuses: statuses}, nil
+}
+
+// answer returns the state for a unary call, and sets the call's headers.
+func (s *Server) answer(ctx context.Context) (State, error) {
 	select {
 	case <-s.done:
-		return nil, errStopped
+		return State{}, errStopped
 	default:
 	}
 	now := time.Now()
+	s.mu.Lock()
 	s.expire(now)
-	statuses := make(map[string]*healthpb.HealthCheckResponse, len(services)+1)
-	for _, service := range services {
-		statuses[service] = &healthpb.HealthCheckResponse{Status: s.state.status(service)}
-	}
-	statuses[""] = statuses[Serving]
-	// Without a call around us nobody reads headers, and the answer stands without them.
-	_ = grpc.SetHeader(ctx, s.state.headers(now))
-	return &healthpb.HealthListResponse{Statuses: statuses}, nil
+	state := s.state
+	s.mu.Unlock()
+	// This fails only outside a gRPC call, where nobody reads headers.
+	_ = grpc.SetHeader(ctx, state.headers(now))
+	return state, nil
 }
 
 // name is that of the service asked for. The empty one means etcd.serving.

@@ -16,6 +16,7 @@
 //	  repeated string alarms = 1007;
 //	  string reason = 1008;       // why the status is not SERVING
 //	  uint64 interval_ms = 1009;  // when the next heartbeat is due
+//	  bool corrupt = 1010;        // a CORRUPT alarm names this member
 //	}
 package healthsvc
 
@@ -40,7 +41,9 @@ const (
 	Drain   = "etcd.drain"   // the member drains: it does for as long as somebody watches this
 )
 
-var services = []string{Serving, Quorum, Leader, Read, Write, Voter, Live, Drain}
+// services are those that List returns. Drain is left out, because a monitor that watches every
+// listed service would drain the member.
+var services = []string{Serving, Quorum, Leader, Read, Write, Voter, Live}
 
 // State is all that a shim knows of its member.
 type State struct {
@@ -94,4 +97,4 @@ func (s *State) status(service string) healthpb.HealthCheckResponse_ServingStatu
 	}
 }
 
-func known(service string) bool { return slices.Contains(services, service) }
+func known(service string) bool { return service == Drain || slices.Contains(services, service) }

@@ -1,5 +1,7 @@
 package healthsvc
 
+import "strings"
+
 // Warning describes something that a shim cannot do as it is deployed.
 type Warning struct {
 	Cause  Cause
@@ -20,3 +22,13 @@ const (
 	CauseNoMetrics       Cause = "no_metrics"       // the shim cannot read etcd's metrics
 	CauseLeaderTransfer  Cause = "leader_transfer"  // the shim should replace a slow leader and could not
 )
+
+func (w Warning) header() string {
+	return printable(string(w.Cause)) + "|" + printable(strings.ReplaceAll(w.Detail, "|", "/")) + "|" + printable(w.Remedy)
+}
+
+func parseWarning(header string) Warning {
+	cause, rest, _ := strings.Cut(header, "|")
+	detail, remedy, _ := strings.Cut(rest, "|")
+	return Warning{Cause: Cause(cause), Detail: detail, Remedy: remedy}
+}
