@@ -1,0 +1,259 @@
+package command
+
+// These tests list what scripts, dashboards and health checkers written for the release eba8bf5
+// rely on. Entries may be added, but never changed or removed. `.ci/run api` checks the Go API.
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/spf13/cobra"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/quorumwise/quorumwise/picker"
+)
+
+// releasedFlag is a flag with its default and another value that it accepts. Its environment
+// variable is QUORUMSHIM_ followed by the name in upper case, with underscores.
+type releasedFlag struct{ commands, name, byDefault, example string }
+
+var releasedFlags = []releasedFlag{
+	{"serve status drain gateway", "cacert", "", "ca.pem"},
+	{"serve status drain gateway", "cert", "", "client.pem"},
+	{"serve status drain gateway", "key", "", "client.key"},
+	{"serve status drain", "user", "", "name:secret"},
+	{"serve drain", "drain-time", "5s", "1s"},
+	{"serve gateway", "log-format", "text", "json"},
+	{"serve gateway", "log-level", "info", "debug"},
+	{"serve gateway", "metrics-listen", "", "127.0.0.1:9378"},
+	{"serve gateway", "trusted-ca-file", "", "ca.pem"},
+	{"serve", "cert-file", "", "server.pem"},
+	{"serve", "drop-late-writes", "true", "false"},
+	{"serve", "election-timeout", "1000", "5000"},
+	{"serve", "etcd-endpoint", "127.0.0.1:2379", "http://127.0.0.2:2379"},
+	{"serve", "key-file", "", "server.key"},
+	{"serve", "listen", "localhost:2378", ":2378"},
+	{"serve", "password", "", "secret"},
+	{"status drain gateway", "endpoints", "127.0.0.1:2379", "a:2379,b:2379"},
+	{"status drain", "command-timeout", "2s", "3s"},
+	{"status drain", "shim-port", "2378", "12378"},
+	{"status gateway", "cluster", "false", "true"},
+	{"status", "watch", "false", "true"},
+	{"status", "without", "", "m1"},
+	{"status", "write-out", "table", "json"},
+	{"gateway", "discovery-srv", "", "example.com"},
+	{"gateway", "discovery-srv-name", "", "blue"},
+	{"gateway", "insecure-discovery", "false", "true"},
+	{"gateway", "listen-addr", "127.0.0.1:23790", ":2379"},
+	{"gateway", "prefer", "any", "leader"},
+	{"gateway", "retry-delay", "1m", "5s"},
+}
+
+// parsedFlag returns the value that a command would run with.
+func parsedFlag(t *testing.T, command, flag string, args ...string) string {
+	t.Helper()
+	root := newCommand()
+	cmd, _, err := root.Find([]string{command})
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd.Args, cmd.RunE = nil, func(*cobra.Command, []string) error { return nil }
+	root.SetArgs(append([]string{command}, args...))
+	if err := root.Execute(); err != nil {
+		t.Fatal(err)
+	}
+	return cmd.Flag(flag).Value.String()
+}
+
+func TestReleasedFlagsAndVariables(t *testing.T) {
+	for _, f := range releasedFlags {
+		for command := range strings.FieldsSeq(f.commands) {
+			t.Run(command+"/"+f.name, func(t *testing.T) {
+				byDefault := parsedFlag(t, command, f.name, "--"+f.name+"="+f.byDefault)
+				if got := parsedFlag(t, command, f.name); got != byDefault {
+					t.Errorf("the default is %q, want %q", got, byDefault)
+				}
+				example := parsedFlag(t, command, f.name, "--"+f.name+"="+f.example)
+				variable := "QUORUMSHIM_" + strings.ToUpper(strings.ReplaceAll(f.name, "-", "_"))
+				t.Setenv(variable, f.example)
+				if got := parsedFlag(t, command, f.name); got != example || got == byDefault {
+					t.Errorf("%s=%s gives %q, and the flag gives %q", variable, f.example, got, example)
+				}
+			})
+		}
+	}
+}
+
+// stubMember is a member of a cluster that member 1 leads. It listens on loopback.
+type stubMember struct {
+	pb.UnimplementedKVServer
+	pb.UnimplementedClusterServer
+	pb.UnimplementedMaintenanceServer
+	address     string
+	header      *pb.ResponseHeader
+	roster      []*pb.Member
+	partitioned atomic.Bool
+}
+
+func startStubMembers(t *testing.T, count int) (members []*stubMember) {
+	roster := make([]*pb.Member, count)
+	for i := range roster {
+		lis, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		id := uint64(i + 1)
+		m := &stubMember{address: lis.Addr().String(), roster: roster, header: &pb.ResponseHeader{ClusterId: 0xc1, MemberId: id, RaftTerm: 2}}
+		roster[i] = &pb.Member{ID: id, Name: fmt.Sprint("m", id), ClientURLs: []string{"http://" + m.address}}
+		members = append(members, m)
+		server := grpc.NewServer()
+		pb.RegisterKVServer(server, m)
+		pb.RegisterClusterServer(server, m)
+		pb.RegisterMaintenanceServer(server, m)
+		t.Cleanup(server.Stop)
+		defer func() { go server.Serve(lis) }() // The roster has to be complete first.
+	}
+	return members
+}
+
+func (m *stubMember) Range(ctx context.Context, req *pb.RangeRequest) (*pb.RangeResponse, error) {
+	if m.partitioned.Load() && !req.GetSerializable() {
+		<-ctx.Done()
+	}
+	return &pb.RangeResponse{Header: m.header}, ctx.Err()
+}
+
+func (m *stubMember) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+	return &pb.StatusResponse{Header: m.header, Version: "3.7.4", Leader: 1, RaftTerm: 2}, nil
+}
+
+func (m *stubMember) MemberList(context.Context, *pb.MemberListRequest) (*pb.MemberListResponse, error) {
+	return &pb.MemberListResponse{Header: m.header, Members: m.roster}, nil
+}
+
+// awaitPage waits until a page is served with status 200 and has a line that starts with each pattern.
+func awaitPage(t *testing.T, url string, patterns ...string) {
+	t.Helper()
+	deadline := time.Now().Add(20 * time.Second)
+	var body []byte
+	for _, pattern := range patterns {
+		for line := regexp.MustCompile("(?m)^" + pattern); !line.Match(body); time.Sleep(10 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("%s has no line %s:\n%s", url, pattern, body)
+			}
+			if resp, err := http.Get(url); err == nil {
+				if resp.StatusCode == http.StatusOK {
+					body, _ = io.ReadAll(resp.Body)
+				}
+				resp.Body.Close()
+			}
+		}
+	}
+}
+
+// startStubShim runs a shim until it reports a healthy member, and returns its port and its metrics URL.
+func startStubShim(t *testing.T, m *stubMember) (port, metrics string) {
+	port, address := free(t), "127.0.0.1:"+free(t)
+	start(t, "serve", "--etcd-endpoint", m.address, "--listen", "127.0.0.1:"+port, "--metrics-listen", address, "--drain-time=0", "--drop-late-writes=false")
+	metrics = "http://" + address + "/metrics"
+	awaitPage(t, metrics, "quorumshim_serving 1", "quorumshim_check_seconds_count [1-9]")
+	return port, metrics
+}
+
+func TestReleasedShimMetricsAndHealthServices(t *testing.T) {
+	port, metrics := startStubShim(t, startStubMembers(t, 1)[0])
+	awaitPage(t, metrics, "quorumshim_quorum 1", "quorumshim_serving 1", "quorumshim_listeners 0",
+		`quorumshim_check_seconds_bucket{le=`, `quorumshim_checks_failed_total \d`, `go_goroutines \d`)
+
+	conn, err := grpc.NewClient("127.0.0.1:"+port, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	for _, service := range []string{"", "etcd.serving", "etcd.quorum", "etcd.leader", "etcd.read", "etcd.write", "etcd.voter", "etcd.live", "etcd.drain"} {
+		resp, err := healthpb.NewHealthClient(conn).Check(t.Context(), &healthpb.HealthCheckRequest{Service: service})
+		if err != nil || resp.GetStatus() == healthpb.HealthCheckResponse_SERVICE_UNKNOWN {
+			t.Errorf("service %q: %v, %v", service, resp, err)
+		}
+	}
+}
+
+func TestReleasedGatewayRoutesAndMetrics(t *testing.T) {
+	members := startStubMembers(t, 2)
+	first, address, metrics := members[0].address, "127.0.0.1:"+free(t), "127.0.0.1:"+free(t)
+	start(t, "gateway", "start", "--endpoints", first+","+members[1].address, "--prefer=first", "--listen-addr", address, "--metrics-listen", metrics)
+	awaitPage(t, "http://"+metrics+"/health", first+" healthy")
+	client, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	awaitPage(t, "http://"+metrics+"/metrics",
+		`quorumwise_gateway_connections{endpoint="`+first+`"} 1`,
+		`quorumwise_gateway_members{endpoint="`+first+`",state="healthy"} 1`)
+	members[0].partitioned.Store(true)
+	awaitPage(t, "http://"+metrics+"/metrics", `quorumwise_gateway_disconnects_total{endpoint="`+first+`",state="unhealthy"} 1`)
+}
+
+func TestReleasedClientMetrics(t *testing.T) {
+	descriptions := make(chan *prometheus.Desc)
+	go func() {
+		defer close(descriptions)
+		for _, collector := range picker.Metrics() {
+			collector.Describe(descriptions)
+		}
+	}()
+	var all strings.Builder
+	for description := range descriptions {
+		fmt.Fprintln(&all, description)
+	}
+	for name, labels := range map[string]string{"quorumwise_client_disconnects_total": "endpoint,state", "quorumwise_client_repeated_reads_total": ""} {
+		if !regexp.MustCompile(`"` + name + `".*variableLabels: {` + labels + `}`).MatchString(all.String()) {
+			t.Errorf("no metric %s{%s} among:\n%s", name, labels, &all)
+		}
+	}
+}
+
+func TestReleasedStatusJSON(t *testing.T) {
+	member := startStubMembers(t, 1)[0]
+	port, _ := startStubShim(t, member)
+	var out bytes.Buffer
+	cmd := newCommand()
+	cmd.SetOut(&out)
+	cmd.SetArgs([]string{"status", "-w", "json", "--shim-port", port, "--endpoints", "127.0.0.1:" + free(t) + "," + member.address})
+	if err := cmd.Execute(); err == nil {
+		t.Error("status succeeded although an endpoint is down")
+	}
+	var rows []map[string]json.RawMessage
+	if err := json.Unmarshal(out.Bytes(), &rows); err != nil || len(rows) != 2 {
+		t.Fatalf("got %s (%v), want an array of two objects", &out, err)
+	}
+	// Only the endpoint that is down has "why". All other fields come from the healthy member.
+	fields := map[string]json.RawMessage{"why": rows[0]["why"]}
+	maps.Copy(fields, rows[1])
+	const timestamp = `"\d{4}-\d\d-\d\dT.+"`
+	for name, want := range map[string]string{
+		"endpoint": `"` + member.address + `"`, "name": `"m1"`, "cluster": `"c1"`, "member": `"1"`, "version": `"3.7.4"`,
+		"leader": `"1"`, "is_leader": "true", "learner": "false", "term": "2", "serving": "true", "quorum": "true",
+		"state": `"healthy"`, "since": timestamp, "checked": timestamp, "round_trip_ns": `\d+`, "shim": `"yes"`, "why": `".+"`,
+	} {
+		if !regexp.MustCompile("^" + want + "$").Match(fields[name]) {
+			t.Errorf("%s is %s, want %s", name, fields[name], want)
+		}
+	}
+}
