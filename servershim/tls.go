@@ -1,117 +1,43 @@
 package servershim
 
 import (
-	"context"
 	"crypto/tls"
-	"errors"
-	"fmt"
-	"net"
-	"net/url"
-	"strconv"
-	"strings"
 	"time"
 
-	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/keepalive"
+
+	"github.com/quorumwise/quorumwise/membership/endpoint"
+	"github.com/quorumwise/quorumwise/servershim/internal/connect"
 )
 
-// TLS names PEM files. All are read again for each connection, so that they can be renewed.
+// TLS names PEM files. They are read again for each connection, so that they can be renewed.
 type TLS struct{ CA, Cert, Key string }
 
-func (f TLS) info() transport.TLSInfo {
-	return transport.TLSInfo{TrustedCAFile: f.CA, CertFile: f.Cert, KeyFile: f.Key}
-}
-
-// serverCredentials are plain text without files.
-func (f TLS) serverCredentials() (credentials.TransportCredentials, error) {
-	if f == (TLS{}) {
-		return insecure.NewCredentials(), nil
-	}
-	if f.Cert == "" || f.Key == "" {
-		return nil, errors.New("TLS towards clients needs both --cert-file and --key-file")
-	}
-	if _, err := f.info().ServerConfig(); err != nil {
-		return nil, fmt.Errorf("--cert-file, --key-file, --trusted-ca-file: %w", err)
-	}
-	return credentials.NewTLS(&tls.Config{
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return f.info().ServerConfig() },
-	}), nil
-}
-
-// Dial returns a connection to a client URL of etcd, or to another port on that host. It waits for
-// nothing, and is made anew within a second or two. Without a scheme the URL is https if there are files.
-func (f TLS) Dial(endpoint, port string) (*grpc.ClientConn, error) {
-	endpoint = strings.TrimSpace(endpoint) // as in "a:2379, b:2379"
-	if !strings.Contains(endpoint, "://") {
-		scheme := "http://"
-		if f != (TLS{}) {
-			scheme = "https://"
-		}
-		endpoint = scheme + endpoint
-	}
-	u, err := url.Parse(endpoint)
+// Dial returns a connection to a client URL of etcd or, if port is set, to that port on the same
+// host. It does not wait for the connection. A URL without a scheme is https if f names a file.
+func (f TLS) Dial(clientURL, port string) (*grpc.ClientConn, error) {
+	e, err := endpoint.Parse(clientURL)
 	if err != nil {
-		return nil, fmt.Errorf("%s: want one client URL of etcd, such as http://127.0.0.1:2379", endpoint)
+		return nil, err
 	}
-	target := url.URL{Scheme: "dns", Path: "/" + u.Host} // escapes the zone of an IPv6 address
-	switch u.Scheme {
-	case "http", "https":
-		if _, err := strconv.ParseUint(u.Port(), 10, 16); err != nil || u.Hostname() == "" || strings.Contains(u.Host, ",") {
-			return nil, fmt.Errorf("%s: want one host and port, such as http://127.0.0.1:2379", endpoint)
-		}
-		if port != "" {
-			target.Path = "/" + net.JoinHostPort(u.Hostname(), port)
-		}
-	case "unix", "unixs":
-		target = url.URL{Scheme: "unix", Opaque: u.Host + u.Path}
-	default:
-		return nil, fmt.Errorf("%s: want http, https, unix or unixs", endpoint)
+	if port != "" {
+		e = e.WithPort(port)
 	}
-	creds, err := f.ClientCredentials(strings.HasSuffix(u.Scheme, "s"))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", endpoint, err)
-	}
-	return grpc.NewClient(target.String(), grpc.WithTransportCredentials(creds), grpc.WithNoProxy(), grpc.WithDisableServiceConfig(),
-		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
-			MinConnectTimeout: time.Second,
-		}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}))
+	return f.dialer(connect.DefaultTimeout).Dial(e)
 }
 
-// ClientCredentials are plain text unless secure.
+// ClientCredentials returns the credentials of a client, which are plain text unless secure is set.
 func (f TLS) ClientCredentials(secure bool) (credentials.TransportCredentials, error) {
-	switch {
-	case !secure && f != (TLS{}):
-		return nil, errors.New("plain text, but --cacert or --cert is given: write https")
-	case !secure:
-		return insecure.NewCredentials(), nil
-	case (f.Cert == "") != (f.Key == ""):
-		return nil, errors.New("--cert and --key belong together: give both or none")
-	}
-	cfg, err := f.info().ClientConfig()
-	if err != nil {
-		return nil, fmt.Errorf("--cacert, --cert, --key: %w", err)
-	}
-	return &renewed{credentials.NewTLS(cfg), f}, nil
+	return connect.Files(f).ClientCredentials(secure)
 }
 
-// renewed reads the files for each connection. The embedded credentials are those of the beginning.
-type renewed struct {
-	credentials.TransportCredentials
-	files TLS
+func (f TLS) dialer(timeout time.Duration) connect.Dialer {
+	return connect.Dialer{Files: connect.Files(f), Timeout: timeout}
 }
 
-func (r *renewed) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	cfg, err := r.files.info().ClientConfig()
-	if err != nil {
-		return nil, nil, err
-	}
-	return credentials.NewTLS(cfg).ClientHandshake(ctx, authority, conn)
-}
+func (f TLS) clientConfig() (*tls.Config, error) { return connect.Files(f).ClientConfig() }
 
-func (r *renewed) Clone() credentials.TransportCredentials { return r }
+func (f TLS) serverCredentials() (credentials.TransportCredentials, error) {
+	return connect.Files(f).ServerCredentials()
+}

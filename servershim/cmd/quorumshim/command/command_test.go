@@ -9,8 +9,8 @@ import (
 func TestBadInput(t *testing.T) {
 	for args, want := range map[string]string{
 		"status --endpoints=":                         "--endpoints is empty",
-		"status --endpoints nowhere":                  "nowhere: want one host and port",
-		"status --endpoints 127.0.0.1:99999":          "127.0.0.1:99999: want one host and port",
+		"status --endpoints 127.0.0.1:":               `"127.0.0.1:": the port is not a number`,
+		"status --endpoints 127.0.0.1:99999":          `"127.0.0.1:99999": the port is not a number`,
 		"status --endpoints 127.0.0.1:1 -w xml":       "--write-out xml: want table or json",
 		"status --without a --endpoints 127.0.0.1:1":  "127.0.0.1:1 does not tell who the members are: nothing listens there",
 		"status --endpoints 127.0.0.1:1 --without=":   "127.0.0.1:1 does not tell who the members are",
@@ -20,9 +20,9 @@ func TestBadInput(t *testing.T) {
 		"drain a true":                                `"true": want one member, and -- before the command`,
 		"drain a -- no-such-command":                  "no-such-command",
 		"drain a --drain-time -1s":                    "--drain-time -1s: want 0 or more",
-		"serve --etcd-endpoint a:1,b:1":               "want one client URL of etcd",
-		"serve --etcd-endpoint ftp://a:1":             "want http, https, unix or unixs",
-		"serve --listen 256.0.0.1:1":                  "--listen: ",
+		"serve --etcd-endpoint a:1,b:1":               "a:1,b:1: want one host and port",
+		"serve --etcd-endpoint ftp://a:1":             "not http, https, unix or unixs",
+		"serve --listen 127.0.0.1:99999":              "--listen: ",
 		"serve --listen 127.0.0.1:0 --drain-time -1s": "--drain-time -1s: want 0 or more",
 		"serve --trusted-ca-file ca.pem":              "needs both --cert-file and --key-file",
 		"serve --cert-file no.pem --key-file no.pem":  "no.pem",

@@ -1,0 +1,97 @@
+package connect
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+)
+
+// Files names PEM files. They are read again for each connection, so that they can be renewed.
+type Files struct{ CA, Cert, Key string }
+
+// ClientConfig returns the TLS configuration of a client, from the files as they are now.
+func (f Files) ClientConfig() (*tls.Config, error) {
+	roots, err := ReadPool(f.CA)
+	if err != nil {
+		return nil, err
+	}
+	cfg := &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
+	if f.Cert == "" {
+		return cfg, nil
+	}
+	pair, err := readKeyPair(f.Cert, f.Key)
+	if err != nil {
+		return nil, err
+	}
+	// The certificate is sent even if the server asks for another CA, so that its alert names the cause.
+	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair, nil }
+	return cfg, nil
+}
+
+// serverConfig requires client certificates if there is a CA, as etcd does.
+func (f Files) serverConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
+	pair, err := readKeyPair(f.Cert, f.Key)
+	if err != nil {
+		return nil, err
+	}
+	cfg := &tls.Config{Certificates: []tls.Certificate{*pair}, MinVersion: tls.VersionTLS12, NextProtos: []string{"h2"}}
+	if f.CA != "" {
+		cfg.ClientAuth = tls.RequireAndVerifyClientCert
+	}
+	if cfg.ClientCAs, err = ReadPool(f.CA); err != nil {
+		return nil, err
+	}
+	return cfg, nil
+}
+
+// ServerCredentials returns the credentials of a server, which are plain text without files.
+func (f Files) ServerCredentials() (credentials.TransportCredentials, error) {
+	if f == (Files{}) {
+		return insecure.NewCredentials(), nil
+	}
+	if f.Cert == "" || f.Key == "" {
+		return nil, errors.New("serving TLS needs both --cert-file and --key-file")
+	}
+	if _, err := f.serverConfig(nil); err != nil {
+		return nil, fmt.Errorf("--cert-file, --key-file, --trusted-ca-file: %w", err)
+	}
+	return credentials.NewTLS(&tls.Config{GetConfigForClient: f.serverConfig}), nil
+}
+
+// ClientCredentials returns the credentials of a client, which are plain text unless secure is set.
+func (f Files) ClientCredentials(secure bool) (credentials.TransportCredentials, error) {
+	switch {
+	case !secure && f != (Files{}):
+		return nil, errors.New("plain text, but --cacert or --cert is given: write https")
+	case !secure:
+		return insecure.NewCredentials(), nil
+	case (f.Cert == "") != (f.Key == ""):
+		return nil, errors.New("--cert and --key belong together: give both or none")
+	}
+	cfg, err := f.ClientConfig()
+	if err != nil {
+		return nil, fmt.Errorf("--cacert, --cert, --key: %w", err)
+	}
+	return &reloadingCredentials{credentials.NewTLS(cfg), f}, nil
+}
+
+// reloadingCredentials reads the files for each handshake.
+type reloadingCredentials struct {
+	credentials.TransportCredentials
+	files Files
+}
+
+func (r *reloadingCredentials) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	cfg, err := r.files.ClientConfig()
+	if err != nil {
+		return nil, nil, err
+	}
+	return credentials.NewTLS(cfg).ClientHandshake(ctx, authority, conn)
+}
+
+func (r *reloadingCredentials) Clone() credentials.TransportCredentials { return r }
