@@ -4,13 +4,17 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 // Config says what [Start] starts. The zero value of a field is its default.
@@ -21,6 +25,23 @@ type Config struct {
 	Shims   int      // how many members have a shim beside them
 	Etcd    []string // programs that the members run in turn; "", or none: the etcd in this program
 	Disks   bool     // each member has a file system of its own, which can hang; Linux as root
+
+	SlowDisks       bool          // enables [Member.SlowDisk]; Linux only
+	TLS             bool          // members and shims require a client certificate
+	Auth            bool          // members require a password; shims log in as [AppUser]
+	Topology        Topology      // how clients find the members
+	ElectionTimeout time.Duration // of members and shims; default 1 s
+	EtcdFlags       []string      // added to each member's flags, which they override
+	ShimFlags       []string      // likewise for "quorumshim serve"
+
+	// StandardPorts makes each member advertise [Member.Endpoint], so that faults also affect clients
+	// that discover it. On relays, that is port 2379 of a loopback address of its own, with the shim on
+	// port 2378. Other ports of 127.0.0.1 are used where that is impossible, as on macOS.
+	StandardPorts bool
+
+	// ServerNames changes the names and addresses in each member's certificate. The first of the
+	// defaults is [Cluster.Name].
+	ServerNames func(defaults []string) []string
 }
 
 // Cluster is a running etcd cluster.
@@ -28,31 +49,90 @@ type Cluster struct {
 	cfg     Config
 	members []*Member
 	made    int
+
+	name     string
+	balancer *balancer  // nil unless the topology has one
+	ca       *authority // nil without TLS
+	certs    Certs
+	tls      *tls.Config // loaded from certs
 }
+
+// started counts the clusters of this process, to give each its own DNS name.
+var started atomic.Int64
 
 // Start starts a cluster and waits until it takes writes.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Members == 0 {
 		cfg.Members = 3
 	}
-	c := &Cluster{cfg: cfg}
-	for range cfg.Members {
-		if _, err := c.member(); err != nil {
-			return nil, errors.Join(err, c.Close())
-		}
-	}
-	for _, m := range c.members {
-		m.initial = c.initial()
-		if err := m.Start(); err != nil {
-			return nil, errors.Join(err, c.Close())
-		}
-		m.founded(ctx)
-	}
-	if err := c.ready(ctx); err != nil {
+	c := &Cluster{cfg: cfg, name: fmt.Sprintf("etcd%d%s", started.Add(1), testDomain)}
+	if err := c.start(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
+
+// prepare creates addresses, certificates and directories.
+func (c *Cluster) prepare(ctx context.Context) error {
+	if err := os.MkdirAll(filepath.Clean(c.cfg.Dir), 0o755); err != nil {
+		return err
+	}
+	if err := c.setUpTopology(ctx); err != nil {
+		return err
+	}
+	if c.cfg.TLS {
+		if err := c.setUpTLS(); err != nil {
+			return fmt.Errorf("create certificates: %w", err)
+		}
+	}
+	for range c.cfg.Members {
+		if _, err := c.member(); err != nil {
+			return err
+		}
+	}
+	return c.SetTargets(c.members...)
+}
+
+func (c *Cluster) start(ctx context.Context) error {
+	if err := c.prepare(ctx); err != nil {
+		return err
+	}
+	for _, m := range c.members {
+		m.initial = c.initial()
+		if err := m.startEtcd(); err != nil {
+			return err
+		}
+		m.founded(ctx)
+	}
+	if err := c.ready(ctx); err != nil {
+		return err
+	}
+	if c.cfg.Auth {
+		if err := c.enableAuth(ctx); err != nil {
+			return fmt.Errorf("enable authentication: %w", err)
+		}
+	}
+	return c.startShims(ctx)
+}
+
+// startShims returns when all shims listen, so that the first client finds them.
+func (c *Cluster) startShims(ctx context.Context) error {
+	members := slices.DeleteFunc(c.Members(), func(m *Member) bool { return !m.HasShim })
+	for _, m := range members {
+		if err := m.StartShim(); err != nil {
+			return err
+		}
+	}
+	for _, m := range members {
+		if err := m.shim.awaitListener(ctx, "the shim of "+m.Name, m.shimListen); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Network returns the network that the cluster runs on.
+func (c *Cluster) Network() Network { return c.cfg.Network }
 
 // Members are those that belong to the cluster now, in the order in which they came.
 func (c *Cluster) Members() []*Member { return slices.Clone(c.members) }
@@ -63,7 +143,7 @@ func (c *Cluster) Leader(ctx context.Context) (*Member, error) {
 		var leader uint64
 		var term uint64
 		for _, m := range c.members {
-			if s, err := m.status(ctx); err == nil && s.RaftTerm >= term && s.Leader != 0 {
+			if s, err := m.status(ctx, 300*time.Millisecond); err == nil && s.RaftTerm >= term && s.Leader != 0 {
 				leader, term = s.Leader, s.RaftTerm
 			}
 		}
@@ -72,7 +152,7 @@ func (c *Cluster) Leader(ctx context.Context) (*Member, error) {
 				return m, nil
 			}
 		}
-		if !sleep(ctx, 20*time.Millisecond) {
+		if !clock.Sleep(ctx, 20*time.Millisecond) {
 			return nil, fmt.Errorf("no member leads: %w", ctx.Err())
 		}
 	}
@@ -114,11 +194,19 @@ func (c *Cluster) Add(ctx context.Context, learner bool) (*Member, error) {
 	if err := again(ctx, func() error { _, err := add(ctx, []string{m.peerURL}); return err }); err != nil {
 		return nil, fmt.Errorf("add %s: %w", m.Name, err)
 	}
+	if c.cfg.Auth {
+		if err := m.logIn(leader); err != nil {
+			return nil, err
+		}
+	}
 	m.initial, m.joins = c.initial(), true
 	if err := m.Start(); err != nil {
 		return nil, err
 	}
-	return m, m.Ready(ctx)
+	if err := m.Ready(ctx); err != nil || learner {
+		return m, err
+	}
+	return m, c.SetTargets(c.members...)
 }
 
 // Promote gives a learner its vote, as soon as it has caught up.
@@ -127,7 +215,10 @@ func (c *Cluster) Promote(ctx context.Context, m *Member) error {
 	if err != nil {
 		return err
 	}
-	return again(ctx, func() error { _, err := leader.client.MemberPromote(ctx, m.id); return err })
+	if err := again(ctx, func() error { _, err := leader.client.MemberPromote(ctx, m.id); return err }); err != nil {
+		return err
+	}
+	return c.SetTargets(c.members...)
 }
 
 // Remove takes a member out of the cluster. Its process ends by itself.
@@ -140,11 +231,15 @@ func (c *Cluster) Remove(ctx context.Context, m *Member) error {
 		return fmt.Errorf("remove %s: %w", m.Name, err)
 	}
 	c.members = slices.DeleteFunc(c.members, func(o *Member) bool { return o == m })
-	return m.close()
+	return errors.Join(c.SetTargets(c.members...), m.close())
 }
 
 // Close ends all members and their shims.
 func (c *Cluster) Close() error {
+	SetRecords(c.name)
+	if c.balancer != nil {
+		c.balancer.process.Kill()
+	}
 	var errs []error
 	for _, m := range c.members {
 		errs = append(errs, m.close())
@@ -156,7 +251,7 @@ func (c *Cluster) Close() error {
 func (c *Cluster) member() (*Member, error) {
 	c.made++
 	name := fmt.Sprintf("m%d", c.made)
-	m := &Member{Name: name, network: c.cfg.Network, dir: filepath.Join(c.cfg.Dir, name), HasShim: c.made <= c.cfg.Shims}
+	m := &Member{Name: name, cluster: c, number: c.made, network: c.cfg.Network, dir: filepath.Join(c.cfg.Dir, name), HasShim: c.made <= c.cfg.Shims}
 	if n := len(c.cfg.Etcd); n > 0 {
 		m.program = c.cfg.Etcd[(c.made-1)%n]
 	}
@@ -198,18 +293,8 @@ func (c *Cluster) ready(ctx context.Context) error {
 func again(ctx context.Context, try func() error) error {
 	for {
 		err := try()
-		if err == nil || !sleep(ctx, 100*time.Millisecond) {
+		if err == nil || !clock.Sleep(ctx, 100*time.Millisecond) {
 			return err
 		}
-	}
-}
-
-// sleep is false if the context ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

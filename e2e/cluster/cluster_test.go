@@ -67,7 +67,7 @@ func TestCluster(t *testing.T) {
 
 func TestProgramThatIsNotEtcd(t *testing.T) {
 	onNetworks(t, func(t *testing.T, n Network) {
-		for program, want := range map[string]string{os.Args[0]: "must be etcd 3.5 or later", "nowhere": "not found"} {
+		for program, want := range map[string]string{os.Args[0]: "must be etcd 3.4 or later", "nowhere": "not found"} {
 			_, err := Start(t.Context(), Config{Network: n, Dir: t.TempDir(), Etcd: []string{program}})
 			if err == nil || !strings.Contains(err.Error(), program) || !strings.Contains(err.Error(), want) {
 				t.Errorf("a cluster of %s: %v, want an error that says %q", program, err, want)

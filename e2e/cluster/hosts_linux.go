@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"strings"
@@ -24,6 +25,12 @@ type hosts struct {
 
 	mu    sync.Mutex
 	known map[string]func() (host, error) // by name; the first call makes the host
+
+	shaping sync.Mutex
+	faults  map[direction]Fault // by IP addresses; guarded by shaping
+
+	dns        net.Listener // at the machine's address
+	dnsServing sync.WaitGroup
 }
 
 type host struct{ namespace, addr string }
@@ -61,9 +68,14 @@ func newHosts() (*hosts, error) {
 			name:   fmt.Sprintf("%s%d-%d", ownNames, os.Getpid(), made),
 			subnet: fmt.Sprintf("198.%d.%d.", 18+n/256, n%256),
 			known:  map[string]func() (host, error){},
+			faults: map[direction]Fault{},
 		}
 		err := h.addSwitch(fmt.Sprintf("quorumwise%d", n))
 		if err == nil {
+			h.dns, err = net.Listen("tcp", h.subnet+"254:0")
+		}
+		if err == nil {
+			acceptAll(h.dns, &h.dnsServing, serveDNS)
 			return h, nil
 		}
 		h.Close()
@@ -118,10 +130,12 @@ func (h *hosts) add(n int) (host, error) {
 	return added, added.filter(fmt.Sprintf(`table ip faults {
 		set drop_all { type ipv4_addr; }
 		set drop_large { type ipv4_addr; }
+		chain loss { }
 		chain input {
 			type filter hook input priority 0;
 			ip saddr @drop_all drop
 			ip saddr @drop_large ip length > %d drop
+			jump loss
 		}
 	}`, largePacket+headers))
 }
@@ -156,11 +170,15 @@ func (h *hosts) Command(name, program string, args ...string) (*exec.Cmd, error)
 	// ip replaces itself by the program: signals reach that.
 	cmd := exec.Command("ip", append([]string{"netns", "exec", at.namespace, path}, args...)...)
 	cmd.Env = append(os.Environ(), "NO_PROXY=*", "no_proxy=*") // none can be reached from there
+	cmd.Env = append(cmd.Env, dnsVariable+"="+h.dns.Addr().String())
 	return cmd, nil
 }
 
 // Set implements [Network].
 func (h *hosts) Set(from, to string, f Fault) error {
+	if err := f.validate(); err != nil {
+		return err
+	}
 	if f.Delay != 0 {
 		return errors.New("a network of hosts can't delay packets: use --network relay")
 	}
@@ -170,6 +188,9 @@ func (h *hosts) Set(from, to string, f Fault) error {
 	}
 	receiver, err := h.host(to)
 	if err != nil {
+		return err
+	}
+	if err := h.shape(sender, receiver, f); err != nil {
 		return err
 	}
 	return receiver.filter(listed("drop_all", sender.addr, f.Drop) + listed("drop_large", sender.addr, f.DropLarge))
@@ -186,6 +207,10 @@ func listed(set, addr string, yes bool) string {
 
 // Close implements [Network].
 func (h *hosts) Close() error {
+	if h.dns != nil {
+		h.dns.Close()
+		h.dnsServing.Wait()
+	}
 	errs := []error{ip(h.name, "link del machine")} // by itself it goes a moment after its namespace
 	for n := range len(h.known) {
 		errs = append(errs, ip("", fmt.Sprintf("netns del %s-%d", h.name, n+1)))

@@ -7,13 +7,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 // quickly is how a member that starts is found soon after it listens.
@@ -24,6 +27,9 @@ type Member struct {
 	Name    string // also that of its host
 	HasShim bool
 
+	cluster *Cluster
+	number  int // from 1, in the order of creation
+	certs   Certs
 	network Network
 	program string // "": the etcd in this program
 	dir     string
@@ -33,6 +39,10 @@ type Member struct {
 
 	listen, peerListen, shimListen string
 	peerURL                        string
+	public, publicShim             string // what clients at ClientHost dial
+
+	syncLatency atomic.Int64   // in nanoseconds; see SlowDisk
+	syncServers sync.WaitGroup // the goroutines that apply it
 
 	etcd, shim *Process
 	id         uint64
@@ -54,26 +64,78 @@ func (m *Member) place() (err error) {
 		return err
 	}
 	m.peerURL = "https://" + peer
-	m.client, err = clientv3.New(clientv3.Config{
-		Endpoints: []string{m.listen}, Logger: zap.NewNop(),
-		DialOptions: []grpc.DialOption{grpc.WithNoProxy(), grpc.WithConnectParams(grpc.ConnectParams{Backoff: quickly, MinConnectTimeout: time.Second})},
-	})
+	if m.public, err = m.network.Dial(ClientHost, m.Name, ClientPort); err != nil {
+		return err
+	}
+	if m.publicShim, err = m.network.Dial(ClientHost, m.Name, ShimPort); err != nil {
+		return err
+	}
+	if m.cluster.cfg.TLS {
+		names, err := m.serverNames()
+		if err != nil {
+			return err
+		}
+		if m.certs, err = m.cluster.ca.issue(m.Name, names); err != nil {
+			return err
+		}
+	}
+	m.client, err = clientv3.New(m.cluster.directConfig(m))
 	return err
 }
 
 // Start starts the member, and its shim if it has one, for the first time or again.
 func (m *Member) Start() error {
+	if err := m.startEtcd(); err != nil || !m.HasShim || m.shim != nil {
+		return err
+	}
+	return m.StartShim()
+}
+
+func (m *Member) etcdFlags() []string {
+	cfg := m.cluster.cfg
 	args := []string{
-		"--name", m.Name, "--data-dir", filepath.Join(m.dir, "data"), "--log-level", "warn",
-		"--listen-client-urls", "http://" + m.listen, "--advertise-client-urls", "http://" + m.listen,
+		"--name", m.Name, "--data-dir", filepath.Join(m.dir, "data"), "--logger", "zap", "--log-level", "warn",
+		"--listen-client-urls", m.cluster.URL(m.listen), "--advertise-client-urls", m.advertisedURLs(),
 		"--listen-peer-urls", "https://" + m.peerListen, "--initial-advertise-peer-urls", m.peerURL,
 		"--peer-auto-tls", // so that the relays carry bytes and not requests
 		"--initial-cluster", m.initial, "--initial-cluster-token", filepath.Dir(m.dir),
 		"--strict-reconfig-check=false", // else members can't be added or removed in the first 5 s after any start
-		"--unsafe-no-fsync",             // no scenario takes the power away; the machine's disk is not what is tested
+	}
+	if !cfg.SlowDisks {
+		// No scenario cuts the power, and the machine's disk is not under test.
+		args = append(args, "--unsafe-no-fsync")
+	}
+	if cfg.TLS {
+		args = append(append(args, "--client-cert-auth"), m.certs.serverFlags()...)
 	}
 	if m.joins {
 		args = append(args, "--initial-cluster-state", "existing")
+	}
+	return slices.Concat(args, cfg.electionFlags(), cfg.EtcdFlags)
+}
+
+func (m *Member) shimFlags() []string {
+	c := m.cluster
+	args := []string{"serve", "--etcd-endpoint", c.URL(m.listen), "--listen", m.shimListen}
+	if c.cfg.TLS {
+		args = append(args, m.certs.serverFlags()...)
+	}
+	return slices.Concat(args, c.ClientFlags(), c.cfg.electionFlags(), c.cfg.ShimFlags)
+}
+
+// electionFlags are the same for etcd and the shim.
+func (cfg Config) electionFlags() []string {
+	if cfg.ElectionTimeout == 0 {
+		return nil
+	}
+	return []string{"--election-timeout", fmt.Sprint(cfg.ElectionTimeout.Milliseconds())}
+}
+
+func (m *Member) startEtcd() (err error) {
+	args := m.etcdFlags()
+	if m.cluster.cfg.SlowDisks {
+		m.etcd, err = m.spawnOnSlowDisk(args)
+		return err
 	}
 	cmd, err := Role(m.network, m.Name, "etcd", args...)
 	if m.program != "" {
@@ -82,21 +144,28 @@ func (m *Member) Start() error {
 	if err != nil {
 		return err
 	}
-	if m.etcd, err = Spawn(cmd, m.log("etcd")); err != nil || !m.HasShim || m.shim != nil {
-		return err
-	}
-	return m.StartShim()
+	m.etcd, err = Spawn(cmd, m.log("etcd"))
+	return err
 }
 
 // StartShim starts the shim beside the member.
 func (m *Member) StartShim() error {
-	cmd, err := Role(m.network, m.Name, "shim", "serve", "--etcd-endpoint", "http://"+m.listen, "--listen", m.shimListen)
+	cmd, err := Role(m.network, m.Name, "shim", m.shimFlags()...)
 	if err != nil {
 		return err
 	}
 	m.shim, err = Spawn(cmd, m.log("shim"))
 	return err
 }
+
+// ID is the member's ID in etcd.
+func (m *Member) ID() uint64 { return m.id }
+
+// Endpoint is the URL at which clients at [ClientHost] reach the member, subject to faults.
+func (m *Member) Endpoint() string { return m.cluster.URL(m.public) }
+
+// ShimAddress is the host:port at which they reach its shim.
+func (m *Member) ShimAddress() string { return m.publicShim }
 
 // Etcd is the member's process.
 func (m *Member) Etcd() *Process { return m.etcd }
@@ -116,16 +185,18 @@ func (m *Member) HealDisk() error { return m.disk.heal() }
 
 func (m *Member) log(program string) string { return m.dir + "-" + program + ".log" }
 
-func (m *Member) status(ctx context.Context) (*clientv3.StatusResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+// status uses the open connection, because Client.Status dials and logs in for each call.
+func (m *Member) status(ctx context.Context, timeout time.Duration) (*clientv3.StatusResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return m.client.Status(ctx, m.listen)
+	remote := clientv3.RetryMaintenanceClient(m.client, m.client.ActiveConnection())
+	return clientv3.NewMaintenanceFromMaintenanceClient(remote, m.client).Status(ctx, m.listen)
 }
 
 // founded waits until the member has asked the others whether they know it already. Members
 // that are started at the same moment wait a second for each other's answer.
 func (m *Member) founded(ctx context.Context) {
-	for sleep(ctx, 10*time.Millisecond) {
+	for clock.Sleep(ctx, 10*time.Millisecond) {
 		select {
 		case <-m.etcd.Done:
 			return // Ready tells why
@@ -140,14 +211,14 @@ func (m *Member) founded(ctx context.Context) {
 // Ready waits until the member answers and knows a leader.
 func (m *Member) Ready(ctx context.Context) error {
 	for {
-		s, err := m.status(ctx)
+		s, err := m.status(ctx, time.Second) // long enough for a login after a restart
 		if err == nil && s.Leader != 0 {
 			m.id = s.Header.MemberId
 			return nil
 		}
 		select {
 		case <-m.etcd.Done:
-			return fmt.Errorf("%s, the program of member %s, ended right after its start; it must be etcd 3.5 or later, and says:\n%s",
+			return fmt.Errorf("%s, the program of member %s, ended right after its start; it must be etcd 3.4 or later, and says:\n%s",
 				cmp.Or(m.program, os.Args[0]), m.Name, lastLines(m.etcd.Log, 5))
 		case <-ctx.Done():
 			return fmt.Errorf("member %s is not ready: %w; its log: %s", m.Name, errors.Join(ctx.Err(), err), m.etcd.Log)
@@ -165,6 +236,7 @@ func (m *Member) close() error {
 			p.Kill()
 		}
 	}
+	m.syncServers.Wait()
 	var err error
 	if m.client != nil {
 		err = m.client.Close()

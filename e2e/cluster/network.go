@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"fmt"
+	"net"
 	"os/exec"
+	"sync"
 	"time"
 )
 
@@ -16,6 +19,10 @@ const (
 
 	GatewayPort Port = 23790 // at an application's host: the gateway
 )
+
+// ClientHost is the host of the load balancer, and of clients that use [Cluster.Endpoints]. On relays,
+// every process that dials those endpoints counts as running there.
+const ClientHost = "clients"
 
 // Network is where members and applications run, and what lies between them. A host
 // is known by name only and exists from the first time it is named.
@@ -40,4 +47,30 @@ type Fault struct {
 	Drop      bool          // nothing arrives
 	DropLarge bool          // only small packets arrive
 	Delay     time.Duration // everything arrives later by this; relays only
+
+	BitsPerSecond int     // the bandwidth that all connections share; 0 is unlimited
+	Loss          float64 // the probability that a packet is lost and retransmitted, below 1
+}
+
+func (f Fault) validate() error {
+	if f.BitsPerSecond < 0 {
+		return fmt.Errorf("bandwidth of %d bit/s: want 0 (unlimited) or more", f.BitsPerSecond)
+	}
+	if f.Loss < 0 || f.Loss >= 1 {
+		return fmt.Errorf("packet loss of %v: want at least 0 and less than 1, or use Drop", f.Loss)
+	}
+	return nil
+}
+
+// acceptAll serves each connection in a goroutine of the group, until the listener is closed.
+func acceptAll(listener net.Listener, group *sync.WaitGroup, serve func(net.Conn)) {
+	group.Go(func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			group.Go(func() { serve(conn) })
+		}
+	})
 }

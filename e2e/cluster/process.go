@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"log"
 	"net"
 	"os"
 	"os/exec"
@@ -19,15 +20,24 @@ import (
 // roleVariable tells a copy of this program what it is to be.
 const roleVariable = "QUORUMWISE_ROLE"
 
+// slowDiskRole runs etcd with its fdatasync calls intercepted.
+const slowDiskRole = "cluster-slow-disk"
+
 // Main must be the first call of every program, and of every TestMain, that starts a
 // cluster. The members are copies of the program itself: in those Main runs etcd, or a shim, or one of
 // the given other roles, and does not return.
 func Main(others map[string]func()) {
 	role := os.Getenv(roleVariable)
 	os.Unsetenv(roleVariable)
-	switch {
-	case role == "":
+	if role == "" {
 		return
+	}
+	useParentDNS()
+	switch {
+	case role == balancerRole:
+		log.Fatal(runBalancer(os.Args[1], os.Args[2]))
+	case role == slowDiskRole:
+		log.Fatal(execOnSlowDisk(os.Args[1], os.Args[2:]))
 	case role == "etcd":
 		etcdmain.Main(append([]string{"etcd"}, os.Args[1:]...))
 	case role == "shim":
@@ -74,17 +84,25 @@ func Gateway(ctx context.Context, n Network, host, role string, endpoints []stri
 	if err != nil {
 		return nil, "", err
 	}
+	if err := p.awaitListener(ctx, "the gateway", address); err != nil {
+		return nil, "", err
+	}
+	return p, address, nil
+}
+
+// awaitListener waits until the process accepts connections. On an error, the process has ended.
+func (p *Process) awaitListener(ctx context.Context, name, address string) error {
 	for {
 		select {
 		case <-p.Done:
-			return nil, "", fmt.Errorf("the gateway ended: %s", lastLines(log, 5))
+			return fmt.Errorf("%s ended: %s", name, lastLines(p.Log, 5))
 		case <-ctx.Done():
 			p.Kill()
-			return nil, "", fmt.Errorf("the gateway does not listen: %w", ctx.Err())
+			return fmt.Errorf("%s does not listen: %w", name, ctx.Err())
 		case <-time.After(20 * time.Millisecond):
 		}
 		if conn, err := net.Dial("tcp", address); err == nil {
-			return p, address, conn.Close()
+			return conn.Close()
 		}
 	}
 }
@@ -120,6 +138,21 @@ func Spawn(cmd *exec.Cmd, log string) (*Process, error) {
 		close(p.Done)
 	}()
 	return p, nil
+}
+
+// Pid is the process ID.
+func (p *Process) Pid() int { return p.cmd.Process.Pid }
+
+// Signal sends a signal to the process.
+func (p *Process) Signal(sig os.Signal) error { return p.cmd.Process.Signal(sig) }
+
+// Output returns the contents of the log file, or the reason why it cannot be read.
+func (p *Process) Output() string {
+	text, err := os.ReadFile(p.Log)
+	if err != nil {
+		return err.Error()
+	}
+	return string(text)
 }
 
 // Kill ends the process at once and waits for its end.

@@ -32,6 +32,9 @@ type Relays struct {
 	faults  map[direction]Fault   //
 	changed chan struct{}         // closed when the faults change
 	open    map[net.Conn]struct{} // to be closed at the end
+
+	busyUntil map[direction]time.Time // when a link with limited bandwidth is free again
+	loopbacks map[string]string       // the IP address of each host; nil without standard ports
 }
 
 type (
@@ -51,7 +54,7 @@ func NewRelays() *Relays {
 	return &Relays{
 		done: make(chan struct{}), changed: make(chan struct{}),
 		listen: map[place]string{}, doors: map[door]net.Listener{}, peers: map[string]string{},
-		faults: map[direction]Fault{}, open: map[net.Conn]struct{}{},
+		faults: map[direction]Fault{}, open: map[net.Conn]struct{}{}, busyUntil: map[direction]time.Time{},
 	}
 }
 
@@ -65,9 +68,53 @@ func (r *Relays) Listen(host string, port Port) (string, error) {
 		if err != nil {
 			return "", err
 		}
+		if at == (place{ClientHost, ClientPort}) {
+			if lis := r.listenStandard(at); lis != nil {
+				addr = lis.Addr().String()
+				lis.Close()
+			}
+		}
 		r.listen[at] = addr
 	}
 	return r.listen[at], nil
+}
+
+// useStandardPorts implements [Config.StandardPorts]. It is optional because it keeps other
+// programs from listening on these ports of all addresses.
+func (r *Relays) useStandardPorts() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.loopbacks == nil {
+		r.loopbacks = map[string]string{}
+	}
+}
+
+// listenStandard listens on the real port of the host's own loopback address. It returns nil if
+// that is not wanted or not possible. The caller holds r.mu and has reserved a block of ports.
+func (r *Relays) listenStandard(at place) net.Listener {
+	if r.loopbacks == nil {
+		return nil
+	}
+	if r.loopbacks[at.host] == "" {
+		// No other network on this machine has the same block, so none has the same addresses.
+		block := r.ports.guard.Addr().(*net.TCPAddr).Port / portBlock
+		r.loopbacks[at.host] = fmt.Sprintf("127.%d.%d.%d", 100+block/256, block%256, len(r.loopbacks)+1)
+	}
+	lis, err := net.Listen("tcp", joinPort(r.loopbacks[at.host], at.port))
+	if err != nil {
+		return nil
+	}
+	return lis
+}
+
+// listenFor opens the listener of a door. The caller holds r.mu.
+func (r *Relays) listenFor(d door) (net.Listener, error) {
+	if d.from == ClientHost && d.to.host != "" {
+		if lis := r.listenStandard(d.to); lis != nil {
+			return lis, nil
+		}
+	}
+	return net.Listen("tcp", "127.0.0.1:0")
 }
 
 // Dial implements [Network].
@@ -103,13 +150,22 @@ func (r *Relays) Command(host, program string, args ...string) (*exec.Cmd, error
 	if err != nil {
 		return nil, err
 	}
+	const dnsPort = 53
+	dns, err := r.door(door{to: place{port: dnsPort}}, serveDNS)
+	if err != nil {
+		return nil, err
+	}
 	cmd := exec.Command(program, args...)
-	cmd.Env = append(os.Environ(), "HTTPS_PROXY=http://"+proxy, "https_proxy=http://"+proxy, "NO_PROXY=", "no_proxy=")
+	cmd.Env = append(os.Environ(), "HTTPS_PROXY=http://"+proxy, "https_proxy=http://"+proxy,
+		"NO_PROXY="+testDomain, "no_proxy="+testDomain, dnsVariable+"="+dns)
 	return cmd, nil
 }
 
 // Set implements [Network].
 func (r *Relays) Set(from, to string, f Fault) error {
+	if err := f.validate(); err != nil {
+		return err
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.faults[direction{from, to}] = f
@@ -140,20 +196,12 @@ func (r *Relays) door(d door, serve func(net.Conn)) (string, error) {
 	if lis, ok := r.doors[d]; ok {
 		return lis.Addr().String(), nil
 	}
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
+	lis, err := r.listenFor(d)
 	if err != nil {
 		return "", fmt.Errorf("relay from %s to %s: %w", d.from, d.to.host, err)
 	}
 	r.doors[d] = lis
-	r.wg.Go(func() {
-		for {
-			conn, err := lis.Accept()
-			if err != nil {
-				return // closed: a listener on loopback has no other lasting failure
-			}
-			r.wg.Go(func() { serve(conn) })
-		}
-	})
+	acceptAll(lis, &r.wg, serve)
 	return lis.Addr().String(), nil
 }
 
@@ -234,7 +282,7 @@ func (r *Relays) pump(src io.Reader, from, to net.Conn, sender, receiver string)
 		if !r.pass(sender, receiver, p.at, len(p.data)) {
 			return
 		}
-		if _, err := to.Write(p.data); err != nil {
+		if err := r.deliver(to, p.data, direction{sender, receiver}); err != nil {
 			from.Close() // as the reset that answers data for a closed connection
 			return
 		}

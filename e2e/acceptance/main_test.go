@@ -1,0 +1,122 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"os/exec"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/client"
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// setupTimeout bounds steps that are not under test. It is generous because tests share the machine.
+const setupTimeout = time.Minute
+
+// roles are what child processes can run besides etcd and quorumshim. Test files add to it in init.
+var roles = maps.Clone(load.Role)
+
+func TestMain(m *testing.M) {
+	cluster.Main(roles)
+	cluster.UseDNS()
+	os.Exit(m.Run())
+}
+
+// start starts a cluster with standard ports that ends with the test. The default network is relays.
+func start(t testing.TB, cfg cluster.Config) *cluster.Cluster {
+	t.Helper()
+	if cfg.Network == nil {
+		cfg.Network = cluster.NewRelays()
+		t.Cleanup(func() { must(t, cfg.Network.Close()) })
+	}
+	if cfg.Dir == "" {
+		cfg.Dir = t.TempDir()
+	}
+	cfg.StandardPorts = true
+	ctx, cancel := context.WithTimeout(t.Context(), setupTimeout)
+	defer cancel()
+	c, err := cluster.Start(ctx, cfg)
+	if errors.Is(err, errors.ErrUnsupported) {
+		t.Skip(err)
+	}
+	must(t, err)
+	t.Cleanup(func() { must(t, c.Close()) })
+	return c
+}
+
+// hostsNetwork returns a network of namespaces, or skips the test where none can be created.
+// Client faults on it affect only processes started at [cluster.ClientHost], not the test itself.
+func hostsNetwork(t testing.TB) cluster.Network {
+	t.Helper()
+	n, err := cluster.NewHosts()
+	if errors.Is(err, os.ErrPermission) || errors.Is(err, exec.ErrNotFound) || errors.Is(err, errors.ErrUnsupported) {
+		t.Skip(err)
+	}
+	must(t, err)
+	t.Cleanup(func() { must(t, n.Close()) })
+	return n
+}
+
+func leaderOf(t testing.TB, c *cluster.Cluster) *cluster.Member {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), setupTimeout)
+	defer cancel()
+	leader, err := c.Leader(ctx)
+	must(t, err)
+	return leader
+}
+
+func followersOf(t testing.TB, c *cluster.Cluster) []*cluster.Member {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), setupTimeout)
+	defer cancel()
+	followers, err := c.Followers(ctx)
+	must(t, err)
+	return followers
+}
+
+// newClient returns our client, which is closed with the test.
+func newClient(t testing.TB, cfg clientv3.Config, opts ...client.Option) *clientv3.Client {
+	t.Helper()
+	cli, err := client.New(cfg, opts...)
+	must(t, err)
+	t.Cleanup(func() { cli.Close() })
+	return cli
+}
+
+// newOfficialClient returns the official client, which is closed with the test.
+func newOfficialClient(t testing.TB, cfg clientv3.Config) *clientv3.Client {
+	t.Helper()
+	cli, err := clientv3.New(cfg)
+	must(t, err)
+	t.Cleanup(func() { cli.Close() })
+	return cli
+}
+
+// eventually polls the condition, and ends the test if it does not hold within the timeout.
+func eventually(t testing.TB, timeout time.Duration, what string, condition func() bool) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	for !condition() {
+		if !clock.Sleep(ctx, 20*time.Millisecond) {
+			t.Fatalf("not within %v: %s", timeout, what)
+		}
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

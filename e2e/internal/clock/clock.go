@@ -1,0 +1,17 @@
+// Package clock has the sleep function that the end-to-end packages share.
+package clock
+
+import (
+	"context"
+	"time"
+)
+
+// Sleep waits for d. It returns false if ctx ended first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
