@@ -163,36 +163,3 @@ func (u unanswered) Error() string { return rpctypes.ErrTimeout.Error() + ": " +
 func (u unanswered) Is(target error) bool { return target == rpctypes.ErrTimeout }
 
 func (u unanswered) GRPCStatus() *status.Status { return status.New(codes.Unavailable, u.Error()) }
-
-// Stream makes an interceptor for one client. It lets the policy end keepalive streams, and keeps watches that are
-// refused for a new token.
-func Stream() grpc.StreamClientInterceptor {
-	refused := new(refusals)
-	return func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-		c := newCall(ctx, kindOf(method))
-		s, err := open(c, desc, cc, method, opts...)
-		if err != nil {
-			return nil, c.outcome(ctx, err)
-		}
-		return &stream{s, ctx, c, refused}, nil
-	}
-}
-
-type stream struct {
-	grpc.ClientStream
-	caller  context.Context
-	call    *call
-	refused *refusals
-}
-
-// RecvMsg implements grpc.ClientStream. An error is the stream's last word.
-func (s *stream) RecvMsg(m any) error {
-	err := s.ClientStream.RecvMsg(m)
-	if r, ok := m.(*pb.WatchResponse); err == nil && ok && s.refused.again(time.Now(), r) {
-		err = status.Error(codes.Unavailable, r.GetCancelReason())
-	}
-	if err == nil {
-		return nil
-	}
-	return s.call.outcome(s.caller, err)
-}

@@ -1,13 +1,10 @@
 package picker
 
 import (
-	"context"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"google.golang.org/grpc/credentials"
 )
 
 // member is one endpoint of a policy: its connection, and the calls in flight on it.
@@ -112,19 +109,9 @@ func (m *member) disconnect(why error) {
 	m.conn = nil
 }
 
-// memberKey is where a policy puts a member into the attributes of its address.
-type memberKey struct{}
-
-// Dialer makes a gRPC dialer that tells the policy of the connections that are for it. It returns them as they are:
-// gRPC needs 32 kB more for each that is not the system's own.
-func Dialer(dial func(context.Context, string) (net.Conn, error)) func(context.Context, string) (net.Conn, error) {
-	return func(ctx context.Context, address string) (net.Conn, error) {
-		conn, err := dial(ctx, address)
-		if m, ours := credentials.ClientHandshakeInfoFromContext(ctx).Attributes.Value(memberKey{}).(*member); ours && err == nil {
-			m.mu.Lock()
-			defer m.mu.Unlock()
-			m.conn, m.made = conn, time.Now()
-		}
-		return conn, err
-	}
+// dialed records the member's newest connection, so that disconnect can close it.
+func (m *member) dialed(conn net.Conn) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.conn, m.made = conn, time.Now()
 }

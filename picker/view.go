@@ -25,13 +25,10 @@ type candidate struct {
 }
 
 // candidates joins members, what the prober says of them, and their connections.
-func candidates(now time.Time, members []*member, s *prober.Snapshot, children []endpointsharding.ChildState) []candidate {
-	all := make([]candidate, len(members))
-	for i, m := range members {
-		all[i] = candidate{member: m, Member: prober.Member{State: prober.Unknown}}
-		if j := slices.IndexFunc(s.Members, func(v prober.Member) bool { return v.Endpoint == m.address }); j >= 0 {
-			all[i].Member = s.Members[j]
-		}
+func candidates(now time.Time, t topology, children []endpointsharding.ChildState) []candidate {
+	all := make([]candidate, len(t.members))
+	for i, m := range t.members {
+		all[i] = candidate{member: m, Member: t.health(m)}
 		for _, c := range children {
 			if c.Endpoint.Addresses[0].Attributes.Value(memberKey{}) != m {
 				continue
