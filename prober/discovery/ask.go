@@ -1,0 +1,180 @@
+package discovery
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/url"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
+
+	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+const (
+	// askTimeout limits one connection with its handshake and calls.
+	askTimeout = 3 * time.Second
+	// hedgeAfter is when the next connection starts beside one that has not answered, because a load
+	// balancer may have sent that one to a frozen member.
+	hedgeAfter = 250 * time.Millisecond
+	// proxyCalls is how many calls on one connection have to reach the same member to rule out a
+	// proxy that balances calls.
+	proxyCalls = 12
+)
+
+// asker makes the connections and calls of a survey.
+type asker struct {
+	config  Config
+	cluster membership.ID // if not zero, the only cluster that gets the login
+	usesTCP atomic.Bool   // the dialer has made or attempted a TCP connection
+}
+
+// question is the work on one connection.
+type question func(context.Context, grpc.ClientConnInterface) (answer, error)
+
+// sample asks on new connections to target until the answers are enough or the attempts are used up.
+// All connections stay open until then, so that a least-connections balancer moves on.
+func (a *asker) sample(ctx context.Context, target prober.Endpoint, ask question, attempts int, enough func([]answer) bool) site {
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	replies := make(chan reply, attempts)
+	found := site{serverName: target.ServerName}
+	for started, ended := 0, 0; ended < attempts && !enough(found.answers) && ctx.Err() == nil; {
+		if started < attempts {
+			started++
+			running.Go(func() { a.askOnce(ctx, target, ask, replies) })
+		}
+		select {
+		case r := <-replies:
+			ended++
+			if r.err != nil {
+				found.problem = membership.Explain(r.err)
+			} else {
+				found.answers = append(found.answers, r.answer)
+			}
+		case <-time.After(hedgeAfter):
+		}
+	}
+	return found
+}
+
+type reply struct {
+	answer answer
+	err    error
+}
+
+// askOnce sends exactly one reply. After a success it holds the connection until ctx ends.
+func (a *asker) askOnce(ctx context.Context, target prober.Endpoint, ask question, replies chan<- reply) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	conn, err := a.connect(ctx, target)
+	var got answer
+	if err == nil {
+		defer conn.Close()
+		got, err = ask(ctx, conn)
+	}
+	replies <- reply{got, err}
+	if err == nil {
+		<-ctx.Done()
+	}
+	cancel()
+}
+
+// connect returns a channel whose socket is closed when ctx ends. gRPC alone would wait 5 s for a
+// frozen member to read the end of the connection.
+func (a *asker) connect(ctx context.Context, target prober.Endpoint) (*grpc.ClientConn, error) {
+	creds := a.config.Credentials
+	if creds == nil {
+		creds = insecure.NewCredentials()
+	}
+	addresses := manual.NewBuilderWithScheme("discovery")
+	addresses.InitialState(resolver.State{Addresses: []resolver.Address{{Addr: target.Address, ServerName: target.ServerName}}})
+	return grpc.NewClient("discovery:///"+url.PathEscape(target.Address),
+		grpc.WithResolvers(addresses),
+		grpc.WithTransportCredentials(creds),
+		grpc.WithDisableServiceConfig(),
+		grpc.WithContextDialer(func(dialCtx context.Context, address string) (net.Conn, error) {
+			conn, err := a.dial(dialCtx, address)
+			if isTCP(conn, err) {
+				a.usesTCP.Store(true)
+			}
+			if err == nil {
+				context.AfterFunc(ctx, func() { conn.Close() })
+			}
+			return conn, err
+		}))
+}
+
+func (a *asker) dial(ctx context.Context, address string) (net.Conn, error) {
+	if a.config.Dial != nil {
+		return a.config.Dial(ctx, address)
+	}
+	network, target := endpoint.Network(address)
+	return new(net.Dialer).DialContext(ctx, network, target)
+}
+
+// isTCP reports whether the result of a dial names a TCP address.
+func isTCP(conn net.Conn, err error) bool {
+	var peer net.Addr
+	if err == nil {
+		peer = conn.RemoteAddr()
+	} else if failed, ok := errors.AsType[*net.OpError](err); ok {
+		peer = failed.Addr
+	}
+	_, ok := peer.(*net.TCPAddr)
+	return ok
+}
+
+// identify asks who answers, without the login. It tries MemberList first, because a read by a
+// client certificate that names no user makes etcd log an error.
+func identify(ctx context.Context, conn grpc.ClientConnInterface) (answer, error) {
+	roster, err := membership.List(ctx, conn)
+	if membership.IsAuthError(err) {
+		var report membership.Report
+		report, err = membership.Identify(ctx, conn)
+		roster = membership.Roster{Cluster: report.Cluster, Responder: report.Member}
+	}
+	return answerFrom(roster), err
+}
+
+// identifyAndList adds the member list. It shows the login only after the cluster has been verified.
+func (a *asker) identifyAndList(ctx context.Context, conn grpc.ClientConnInterface) (answer, error) {
+	got, err := identify(ctx, conn)
+	foreign := a.cluster != 0 && got.cluster != a.cluster
+	if err != nil || got.members != nil || got.proxy || foreign || !a.config.Login.HasCredentials() {
+		return got, err
+	}
+	roster, err := membership.List(ctx, a.config.Login.Conn(conn))
+	if membership.IsAuthError(err) {
+		return got, nil
+	}
+	return answerFrom(roster), err
+}
+
+// detectProxy finds out whether calls on one connection reach different members.
+func detectProxy(ctx context.Context, conn grpc.ClientConnInterface) (answer, error) {
+	answers := make([]answer, proxyCalls)
+	var calls errgroup.Group
+	for i := range answers {
+		calls.Go(func() (err error) {
+			answers[i], err = identify(ctx, conn)
+			return err
+		})
+	}
+	err := calls.Wait()
+	if len(responders(answers)) > 1 {
+		return answer{proxy: true}, nil
+	}
+	return answers[0], err
+}

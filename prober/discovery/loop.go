@@ -1,0 +1,143 @@
+package discovery
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cenkalti/backoff/v4"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+const (
+	// The interval between surveys doubles from minInterval to maxInterval.
+	minInterval = time.Second
+	maxInterval = 20 * time.Second
+	// idleInterval is the longest interval while the given endpoints are used as they are.
+	idleInterval = 5 * time.Minute
+	// fullSurveyEvery is how often a survey runs to its end although nothing seems to have changed.
+	fullSurveyEvery = 16
+)
+
+// loop repeats the survey for all handles with one configuration.
+type loop struct {
+	config    Config
+	users     int // guarded by loopsMu
+	cancel    context.CancelFunc
+	running   sync.WaitGroup
+	refresh   chan struct{}
+	published atomic.Pointer[publication] // written only by run
+}
+
+// publication is an immutable state of a loop.
+type publication struct {
+	plan     plan
+	result   *Result
+	notes    []string
+	outdated chan struct{}
+}
+
+func startLoop(c Config, initial plan) *loop {
+	ctx, cancel := context.WithCancel(context.Background())
+	l := &loop{config: c, users: 1, cancel: cancel, refresh: make(chan struct{}, 1)}
+	l.published.Store(&publication{plan: initial, result: initial.result(c.Endpoints), outdated: make(chan struct{})})
+	l.running.Go(func() { l.run(ctx, initial) })
+	return l
+}
+
+func (l *loop) run(ctx context.Context, current plan) {
+	if !l.config.needsSurvey() {
+		l.publish(current, unsurveyedWarnings(l.config), nil)
+		return
+	}
+	intervals := backoff.NewExponentialBackOff(backoff.WithInitialInterval(minInterval), backoff.WithMultiplier(2), backoff.WithMaxElapsedTime(0))
+	var settled *findings // the latest full survey, unless it has to be repeated
+	for n := 1; ; n++ {
+		found := survey(ctx, l.config, current, settled)
+		if ctx.Err() != nil {
+			return
+		}
+		current = found.plan()
+		warnings := found.warnings()
+		l.publish(current, warnings, found.notes())
+
+		intervals.MaxInterval = idleInterval
+		if found.wantsMembers() || !found.isComplete() {
+			intervals.MaxInterval = maxInterval
+		} else if len(warnings) == 0 {
+			// A list of members is protected as it is.
+			intervals.InitialInterval = idleInterval
+			intervals.Reset()
+			intervals.InitialInterval = minInterval
+		}
+		refreshed := l.sleep(ctx, intervals.NextBackOff())
+		if ctx.Err() != nil {
+			return
+		}
+		if refreshed {
+			intervals.Reset()
+		}
+		settled = found
+		if refreshed || !found.isComplete() || n%fullSurveyEvery == 0 {
+			settled = nil
+		}
+	}
+}
+
+// sleep waits for the next survey, and reports whether Refresh asked for it. It waits at least
+// minInterval, which limits the rate of refreshes.
+func (l *loop) sleep(ctx context.Context, interval time.Duration) bool {
+	due := time.After(interval)
+	select {
+	case <-time.After(minInterval):
+	case <-ctx.Done():
+	}
+	select {
+	case <-l.refresh:
+		return true
+	case <-due:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// publish logs what is new, and wakes the users if the result has changed.
+func (l *loop) publish(p plan, warnings []prober.Warning, notes []string) {
+	old := l.published.Load()
+	next := &publication{plan: p, result: p.result(l.config.Endpoints), notes: notes, outdated: make(chan struct{})}
+	next.result.Warnings = warnings
+	l.logChanges(old, next)
+	if next.result.equal(old.result) {
+		next.result, next.outdated = old.result, old.outdated
+	} else {
+		defer close(old.outdated)
+	}
+	l.published.Store(next)
+}
+
+func (l *loop) logChanges(old, next *publication) {
+	logger := cmp.Or(l.config.Logger, slog.Default())
+	for _, note := range next.notes {
+		if !slices.Contains(old.notes, note) {
+			logger.Warn("quorumwise: discovery skipped an address", "detail", note)
+		}
+	}
+	if !slices.Equal(old.result.Endpoints, next.result.Endpoints) {
+		logger.Info("quorumwise: discovered etcd members", "endpoints", describe(l.config.Endpoints), "members", describe(next.result.Endpoints))
+	}
+	for _, w := range next.result.Warnings {
+		if !slices.ContainsFunc(old.result.Warnings, func(known prober.Warning) bool { return known.Cause == w.Cause }) {
+			logger.Warn("quorumwise: not fully protected", "cause", w.Cause, "detail", w.Detail, "remedy", w.Remedy)
+		}
+	}
+}
+
+func (r *Result) equal(other *Result) bool {
+	return r.Cluster == other.Cluster && slices.Equal(r.Endpoints, other.Endpoints) &&
+		slices.Equal(r.Fallback, other.Fallback) && slices.Equal(r.Warnings, other.Warnings)
+}

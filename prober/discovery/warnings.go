@@ -1,0 +1,151 @@
+package discovery
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// The causes of the warnings in a [Result].
+const (
+	// CauseSingleEndpoint means that the only endpoint is used as the address of one member.
+	CauseSingleEndpoint prober.Cause = "single_endpoint"
+	// CauseSingleMember means that the cluster has only one voting member.
+	CauseSingleMember prober.Cause = "single_member"
+	// CauseMembersUnreachable means that fewer than two members can be reached individually.
+	CauseMembersUnreachable prober.Cause = "members_unreachable"
+	// CauseMixedClusters means that the endpoints lead to more than one cluster.
+	CauseMixedClusters prober.Cause = "mixed_clusters"
+	// CauseProxy means that the only endpoint is a gRPC proxy, which chooses the members itself.
+	CauseProxy prober.Cause = "grpc_proxy"
+	// CauseDiscoveryFailed means that the endpoint does not answer, or refuses to list the members.
+	CauseDiscoveryFailed prober.Cause = "discovery_failed"
+)
+
+const remedyListMembers = "list every member as an endpoint, or turn discovery on (client.WithDiscovery, or --cluster for the gateway)"
+
+func warn(cause prober.Cause, detail, remedy string) []prober.Warning {
+	return []prober.Warning{{Cause: cause, Detail: detail, Remedy: remedy}}
+}
+
+func unsurveyedWarnings(c Config) []prober.Warning {
+	if len(c.Endpoints) != 1 {
+		return nil
+	}
+	return warn(CauseSingleEndpoint, describe(c.Endpoints)+" is the only endpoint, so there is no member to fail over to", remedyListMembers)
+}
+
+// warnings says why the plan gives no failover.
+func (f *findings) warnings() []prober.Warning {
+	given, members := f.config.Endpoints, f.roster()
+	name, answers := describe(given), f.answersAt(given...)
+	switch {
+	case f.mixesClusters():
+		return warn(CauseMixedClusters,
+			fmt.Sprintf("%s leads to the separate clusters %v, and failover never moves between clusters", name, clustersOf(answers)),
+			"use endpoints that lead to one cluster only")
+	case f.plan().inUse():
+		return nil
+	case len(given) > 1 && !f.wantsMembers():
+		return nil // The prober compares the endpoints of a list, and warns if it cannot.
+	case len(answers) == 0 || f.isUndecided(given[0]):
+		return warn(CauseDiscoveryFailed,
+			fmt.Sprintf("cannot find the members behind %s: %s", name, cmp.Or(f.sites[given[0].Address].problem, membership.NoAnswer)),
+			"check the endpoint and the TLS settings; discovery keeps trying")
+	case f.isProxy(given[0]):
+		return warn(CauseProxy, name+" is a gRPC proxy, which chooses the member for each call",
+			"connect to the members or to a TCP load balancer, or put quorumshim gateway between the proxy and the members")
+	case len(members) == 1:
+		return warn(CauseSingleMember, "the cluster at "+name+" has one voting member, so there is none to fail over to", "run three or five members")
+	case !f.wantsMembers():
+		return warn(CauseSingleEndpoint,
+			fmt.Sprintf("only member %v answers at %s: it is that member's address, or a load balancer with session affinity", answers[0].member, name),
+			remedyListMembers)
+	case len(members) == 0:
+		return warn(CauseDiscoveryFailed, "etcd at "+name+" lists its members only after a login",
+			"give a valid user and password (clientv3.Config, or --user for the gateway), or list every member as an endpoint")
+	}
+	remedy := "make each member's --advertise-client-urls reachable from here, or use a load balancer without session affinity"
+	if f.config.NoPinning {
+		remedy = "make each member's --advertise-client-urls reachable from here, or use a name with one address per member"
+	}
+	return warn(CauseMembersUnreachable,
+		fmt.Sprintf("the members behind %s cannot be reached individually: %s", name, strings.Join(f.skippedURLs(), "; ")), remedy)
+}
+
+// mixesClusters reports whether a foreign cluster is in the way. In a list of members it is not,
+// because the prober excludes the foreign one.
+func (f *findings) mixesClusters() bool {
+	given := f.config.Endpoints
+	if f.config.Mode == Always && f.cluster() == 0 {
+		return len(clustersOf(f.answersAt(given...))) > 1
+	}
+	return slices.ContainsFunc(given, func(e prober.Endpoint) bool { return len(clustersOf(f.answersAt(e))) > 1 })
+}
+
+// notes explains the addresses that were left out, where no warning does.
+func (f *findings) notes() []string {
+	var notes []string
+	for _, e := range f.config.Endpoints {
+		if n := f.ignored[e.Address]; n > 0 {
+			notes = append(notes, fmt.Sprintf("%s has %d addresses, of which only %d are tried", e.Address, maxRecords+n, maxRecords))
+		}
+	}
+	if f.plan().inUse() {
+		notes = append(notes, f.skippedURLs()...)
+	}
+	return notes
+}
+
+// skippedURLs says what is wrong with the client URLs of the members that have no direct route.
+func (f *findings) skippedURLs() []string {
+	members, routes := f.roster(), f.plan().routes
+	var reasons []string
+	for _, id := range f.membersWithoutAddress() {
+		if r, ok := routes[id]; ok && r.Member == 0 {
+			continue // The member is down, which the prober reports.
+		}
+		for _, text := range members[id] {
+			if url, err := endpoint.Parse(text); err != nil {
+				reasons = append(reasons, fmt.Sprintf("member %v advertises an invalid URL: %v", id, err))
+			} else {
+				reasons = append(reasons, fmt.Sprintf("member %v advertises %v: %s", id, url, f.problemOf(url, members)))
+			}
+		}
+	}
+	return reasons
+}
+
+func (f *findings) problemOf(url endpoint.Endpoint, members roster) string {
+	if err := f.admit(url, members); err != nil {
+		return err.Error()
+	}
+	s := f.sites[url.Address()]
+	switch {
+	case len(s.answers) == 0:
+		return s.problem
+	case s.answers[0].proxy:
+		return "a gRPC proxy answers there"
+	case s.answers[0].cluster != f.cluster():
+		return fmt.Sprintf("another cluster, %v, answers there", s.answers[0].cluster)
+	}
+	return "another member answers there"
+}
+
+// describe formats endpoints for a message.
+func describe(endpoints []prober.Endpoint) string {
+	var names []string
+	for _, e := range endpoints {
+		if e.Member != 0 {
+			names = append(names, fmt.Sprintf("%v via %s", e.Member, e.Address))
+		} else {
+			names = append(names, e.Address)
+		}
+	}
+	return strings.Join(names, ", ")
+}
