@@ -129,6 +129,15 @@ func isHost(host string) bool {
 // IsSocket reports whether e is a Unix socket.
 func (e Endpoint) IsSocket() bool { return e.Scheme == Unix || e.Scheme == Unixs }
 
+// IsLocal reports whether e leads to the host of whoever dials it: a Unix socket, localhost, or a
+// loopback or unspecified address. It resolves no name.
+func (e Endpoint) IsLocal() bool {
+	if ip, err := netip.ParseAddr(e.Host); err == nil {
+		return ip.IsLoopback() || ip.IsUnspecified()
+	}
+	return e.IsSocket() || strings.EqualFold(strings.TrimSuffix(e.Host, "."), "localhost")
+}
+
 // UsesTLS reports whether e is reached over TLS. Without a scheme it is if the user has configured TLS.
 func (e Endpoint) UsesTLS(configured bool) bool {
 	if e.Scheme == "" {

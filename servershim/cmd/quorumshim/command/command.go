@@ -18,6 +18,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
+// defaultEndpoint is also etcdctl's.
+const defaultEndpoint = "127.0.0.1:2379"
+
 // Run runs the command with args, without its name, and returns the exit status: 3 for bad input. It ends with
 // SIGINT or SIGTERM; a second one ends the process.
 func Run(args []string) int {

@@ -26,7 +26,7 @@ func TestBadInput(t *testing.T) {
 		"serve --listen 127.0.0.1:0 --drain-time -1s": "--drain-time -1s: want 0 or more",
 		"serve --trusted-ca-file ca.pem":              "needs both --cert-file and --key-file",
 		"serve --cert-file no.pem --key-file no.pem":  "no.pem",
-		"serve --election-timeout 5":                  "--election-timeout 5: want that of etcd, in milliseconds",
+		"serve --election-timeout 5":                  "--election-timeout 5: want etcd's value, in milliseconds",
 		"serve --log-format xml":                      "--log-format xml: want text or json",
 		"serve there":                                 `unexpected argument "there": name members with --etcd-endpoint`,
 		"status a:2379":                               `unexpected argument "a:2379": name members with --endpoints`,

@@ -1,86 +1,142 @@
 package command
 
 import (
+	"errors"
 	"fmt"
-	"io"
-	"log/slog"
-	"strings"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/servershim"
+	"github.com/quorumwise/quorumwise/servershim/internal/connect"
 )
 
+// minElectionTimeout catches a number that was meant as seconds.
+const minElectionTimeout = 50 * time.Millisecond
+
+type serveOptions struct {
+	config          servershim.Config
+	connection      connectionFlags
+	logs            logFlags
+	etcdConfig      string
+	electionTimeout string
+	clientCertAuth  bool
+}
+
 func newServeCommand() *cobra.Command {
-	var cfg servershim.Config
-	var level slog.Level
-	var format string
-	var election uint
+	var o serveOptions
 	cmd := &cobra.Command{
 		Use:   "serve",
-		Short: "Run beside one etcd member and tell its health",
-		Long: `Run beside one etcd member and tell its health.
+		Short: "Run beside one etcd member and publish its health",
+		Long: `Run beside one etcd member and publish its health over the gRPC health protocol.
 
-After SIGTERM the member is reported as draining for --drain-time, so that clients leave it: stop
-the shim first, etcd when it has ended. A second SIGTERM ends it at once.
+With --etcd-config, the shim takes the endpoint, certificates, election timeout and metrics URL from
+etcd's own configuration, and listens on port 2378 of etcd's client address. Other flags override it.
 
-Quorum checks need no credentials. With authentication enabled, etcd tells who leads, and its alarms,
-to logged-in users only: give --user; it needs no role.
+If etcd has authentication enabled, give --user so that the shim can learn the leader, the members and
+alarms. The user needs no role, except root for --move-slow-leader.
 
-These services are SERVING exactly when:
+After SIGTERM the shim reports the member as draining for --drain-time, so that clients move away.
+Stop the shim first, and etcd after it has exited. A second SIGTERM stops it immediately.
 
-  etcd.serving    a client that cannot compare members may use this one (also the empty name)
-  etcd.quorum     a linearizable read begun within 250 ms, or 3 round trips, has passed
-  etcd.leader     it leads, with quorum
-  etcd.read       it answers reads that need no other member
-  etcd.write      quorum, and no alarm
-  etcd.voter      it has a vote
-  etcd.live       the shim runs`,
+Each health service is SERVING when:
+
+  etcd.serving  the member is usable; for load balancers and probes (also the empty service name)
+  etcd.quorum   a recent quorum check (a linearizable read) has passed
+  etcd.leader   the member is the leader and has quorum
+  etcd.read     it answers serializable reads
+  etcd.write    it has quorum and there is no alarm
+  etcd.voter    it is a voting member
+  etcd.live     the shim is running`,
 		Example: `  quorumshim serve --listen :2378
+  quorumshim serve --etcd-config /etc/default/etcd --user shim --password-file /etc/quorumshim/password
   quorumshim serve --etcd-endpoint https://127.0.0.1:2379 --cacert ca.pem --cert client.pem --key client.key \
     --listen :2378 --cert-file server.pem --key-file server.key --trusted-ca-file ca.pem`,
 		Args: flagsOnly("--etcd-endpoint"),
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if cfg.Logger, err = newLogger(cmd.ErrOrStderr(), level, format); err != nil {
-				return err
-			}
-			if name, password, ok := strings.Cut(cfg.User, ":"); ok && cfg.Password == "" {
-				cfg.User, cfg.Password = name, password
-			}
-			if election < 50 {
-				return fmt.Errorf("--election-timeout %d: want that of etcd, in milliseconds", election)
-			}
-			cfg.ElectionTimeout = time.Duration(election) * time.Millisecond
-			return servershim.Serve(cmd.Context(), cfg)
-		},
+		RunE: o.run,
 	}
-	f := cmd.Flags()
-	f.StringVar(&cfg.EtcdEndpoint, "etcd-endpoint", "127.0.0.1:2379", "client URL of the member beside this shim")
-	clientFlags(f, &cfg.Client)
-	f.StringVar(&cfg.User, "user", "", "name[:password] of etcd's authentication")
-	f.StringVar(&cfg.Password, "password", "", "password of --user")
-	f.StringVar(&cfg.Listen, "listen", "localhost:2378", "`host:port` to serve health checks on")
-	f.StringVar(&cfg.Server.Cert, "cert-file", "", "certificate to serve TLS with (default: plain text)")
-	f.StringVar(&cfg.Server.Key, "key-file", "", "key of --cert-file")
-	f.StringVar(&cfg.Server.CA, "trusted-ca-file", "", "let in only clients with a certificate of this CA")
-	f.StringVar(&cfg.MetricsListen, "metrics-listen", "", "host:port to serve /metrics on (default: none)")
-	f.UintVar(&election, "election-timeout", 1000, "etcd's --election-timeout, in milliseconds")
-	f.BoolVar(&cfg.DropLateWrites, "drop-late-writes", true, "reset connections to members that are cut off, so that no write given up meanwhile arrives later; Linux with CAP_NET_ADMIN")
-	f.DurationVar(&cfg.DrainTime, "drain-time", 5*time.Second, "how long to report draining before the end, while etcd answers")
-	f.TextVar(&level, "log-level", slog.LevelInfo, "`level`: debug, info, warn or error")
-	f.StringVar(&format, "log-format", "text", "text or json")
+	o.register(cmd.Flags())
 	return cmd
 }
 
-func newLogger(w io.Writer, level slog.Level, format string) (*slog.Logger, error) {
-	opts := &slog.HandlerOptions{Level: level}
-	switch format {
-	case "text":
-		return slog.New(slog.NewTextHandler(w, opts)), nil
-	case "json":
-		return slog.New(slog.NewJSONHandler(w, opts)), nil
-	default:
-		return nil, fmt.Errorf("--log-format %s: want text or json", format)
+func (o *serveOptions) register(f *pflag.FlagSet) {
+	c := &o.config
+	o.connection.register(f, connect.DefaultTimeout)
+	o.logs.register(f)
+	f.StringVar(&o.etcdConfig, "etcd-config", "", "take defaults from etcd's YAML or environment `file`")
+	f.StringVar(&c.EtcdEndpoint, "etcd-endpoint", defaultEndpoint, "client `URL` of the member beside this shim")
+	f.StringVar(&c.EtcdMetricsURL, "etcd-metrics-url", "", "`URL` of the member's metrics, for its disk latency (default: --etcd-endpoint)")
+	f.StringVar(&o.electionTimeout, "election-timeout", "1000", "etcd's election timeout, in milliseconds or as a `duration` such as 1s")
+
+	f.StringVar(&c.Listen, "listen", "localhost:"+endpoint.ShimPort, "`host:port` to serve health checks on")
+	f.StringVar(&c.Server.Cert, "cert-file", "", "serve TLS with this certificate `file` (default: plain text)")
+	f.StringVar(&c.Server.Key, "key-file", "", "private key `file` for --cert-file")
+	f.StringVar(&c.Server.CA, "trusted-ca-file", "", "require client certificates signed by a CA in this `file`")
+	f.IntVar(&c.MaxConnections, "max-connections", 0, "limit on client connections (default: 10000, or what the descriptor limit allows)")
+	f.StringVar(&c.MetricsListen, "metrics-listen", "", "`host:port` to serve /metrics on (default: none)")
+
+	f.BoolVar(&c.DropLateWrites, "drop-late-writes", true, "reset connections to partitioned peers, so that abandoned writes cannot arrive late; needs Linux and CAP_NET_ADMIN")
+	f.BoolVar(&c.MoveSlowLeader, "move-slow-leader", false, "transfer the leadership when this member's disk is persistently slower than another voter's")
+	f.StringVar(&c.PeerShims, "peer-shims", "", "`addresses` of the other shims, for --move-slow-leader (default: the members' hosts, at the port of --listen)")
+	f.StringVar((*string)(&c.AllowDrain), "allow-drain", "local,verified", "`clients` that may drain the member: none, or a list of local, verified (any trusted certificate) and cn=NAME")
+	f.DurationVar(&c.DrainTime, "drain-time", 5*time.Second, "how long to report draining after SIGTERM, while etcd is up")
+
+	f.BoolVar(&o.clientCertAuth, "client-cert-auth", false, "require client certificates")
+	f.DurationVar(&c.Interval, "proof-interval", 0, "fixed interval between quorum checks")
+	f.DurationVar(&c.WindowFloor, "window", 0, "minimum time for which a quorum check stays valid")
+	deprecate(f.Lookup("client-cert-auth"), "--trusted-ca-file alone has the same effect")
+	deprecate(f.Lookup("proof-interval"), "the default adapts to the RTT between members")
+	deprecate(f.Lookup("window"), "the default adapts to the RTT between members")
+}
+
+func deprecate(flag *pflag.Flag, advice string) { flag.Deprecated, flag.Hidden = advice, true }
+
+func (o *serveOptions) run(cmd *cobra.Command, _ []string) error {
+	if err := o.complete(cmd); err != nil {
+		return err
 	}
+	return servershim.Serve(cmd.Context(), o.config)
+}
+
+// complete fills in the fields of the configuration that no flag sets directly.
+func (o *serveOptions) complete(cmd *cobra.Command) (err error) {
+	c := &o.config
+	if c.Logger, err = o.logs.logger(cmd.ErrOrStderr()); err != nil {
+		return err
+	}
+	c.Client = o.connection.files
+	if c.ElectionTimeout, err = parseElectionTimeout(o.electionTimeout); err != nil {
+		return fmt.Errorf("--election-timeout %w", err)
+	}
+	if o.etcdConfig != "" {
+		if err := applyEtcdConfig(c, o.etcdConfig, cmd.Flags()); err != nil {
+			return fmt.Errorf("--etcd-config: %w", err)
+		}
+	}
+	if o.clientCertAuth && c.Server.CA == "" {
+		return errors.New("--client-cert-auth needs --trusted-ca-file to verify certificates with")
+	}
+	err = o.connection.resolve(cmd)
+	c.User, c.Password = o.connection.user, o.connection.password
+	if errors.Is(err, errNoPassword) {
+		// Quorum checks need no login, so the shim is still useful.
+		c.Logger.Warn("--user has no password: give --password-file", "user", c.User)
+		return nil
+	}
+	return err
+}
+
+// parseElectionTimeout accepts milliseconds, as etcd does, or a duration.
+func parseElectionTimeout(text string) (time.Duration, error) {
+	timeout, err := time.ParseDuration(text)
+	if milliseconds, numberErr := strconv.ParseUint(text, 0, 32); numberErr == nil {
+		timeout, err = time.Duration(milliseconds)*time.Millisecond, nil
+	}
+	if err != nil || timeout < minElectionTimeout {
+		return 0, fmt.Errorf("%s: want etcd's value, in milliseconds or as a duration such as 1s, and at least %v", text, minElectionTimeout)
+	}
+	return timeout, nil
 }

@@ -1,0 +1,83 @@
+package command
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/spf13/pflag"
+
+	"github.com/quorumwise/quorumwise/membership/endpoint"
+	"github.com/quorumwise/quorumwise/servershim"
+	"github.com/quorumwise/quorumwise/servershim/internal/connect"
+	"github.com/quorumwise/quorumwise/servershim/internal/etcdconfig"
+)
+
+// applyEtcdConfig takes each setting that no flag has given from etcd's configuration file.
+func applyEtcdConfig(c *servershim.Config, path string, flags *pflag.FlagSet) error {
+	etcd, err := etcdconfig.Load(path)
+	if err != nil {
+		return err
+	}
+	if err := applyAddresses(c, etcd, flags); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	if err := applyCertificates(c, etcd, flags); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	if etcd.ElectionTimeout != "" && !flags.Changed("election-timeout") {
+		if c.ElectionTimeout, err = parseElectionTimeout(etcd.ElectionTimeout); err != nil {
+			return fmt.Errorf("%s: election-timeout %w", path, err)
+		}
+	}
+	c.Logger.Info("read etcd's configuration", "file", path,
+		"election-timeout", c.ElectionTimeout, "cacert", c.Client.CA, "cert", c.Client.Cert, "key", c.Client.Key,
+		"cert-file", c.Server.Cert, "key-file", c.Server.Key, "trusted-ca-file", c.Server.CA)
+	return nil
+}
+
+func applyAddresses(c *servershim.Config, etcd etcdconfig.Config, flags *pflag.FlagSet) (err error) {
+	if !flags.Changed("etcd-endpoint") {
+		member, err := etcd.Endpoint()
+		if err != nil {
+			return err
+		}
+		c.EtcdEndpoint = member.String()
+	}
+	if !flags.Changed("listen") {
+		address, err := etcd.ShimAddress()
+		if err != nil {
+			return fmt.Errorf("%w, or give --listen", err)
+		}
+		c.Listen = cmp.Or(address, c.Listen)
+	}
+	if !flags.Changed("etcd-metrics-url") {
+		c.EtcdMetricsURL, err = etcd.MetricsURL()
+	}
+	return err
+}
+
+func applyCertificates(c *servershim.Config, etcd etcdconfig.Config, flags *pflag.FlagSet) error {
+	member, err := endpoint.Parse(c.EtcdEndpoint)
+	if err != nil {
+		return fmt.Errorf("--etcd-endpoint: %w", err)
+	}
+	if member.UsesTLS(etcd.ServesTLS()) {
+		files, err := etcd.ClientFiles(connect.Files(c.Client))
+		if err != nil {
+			return err
+		}
+		member.Scheme = cmp.Or(member.Scheme, endpoint.HTTPS)
+		c.EtcdEndpoint, c.Client = member.String(), servershim.TLS(files)
+	}
+	// A flag wins even if it is empty: that turns TLS, or client certificates, off.
+	isCleared := func(name string) bool { return flags.Changed(name) && flags.Lookup(name).Value.String() == "" }
+	if isCleared("cert-file") {
+		return nil
+	}
+	if isCleared("trusted-ca-file") {
+		etcd.Security.TrustedCAFile, etcd.Security.ClientCertAuth = "", ""
+	}
+	files, err := etcd.ServerFiles(connect.Files(c.Server))
+	c.Server = servershim.TLS(files)
+	return err
+}
