@@ -1,135 +1,123 @@
-// Command figures measures how soon applications go on after a fault, as medians of several runs, and fails
-// where one is above what the project promises. Run it alone on a machine.
+// Command figures measures the figures of docs/benchmarks.md and prints them as Markdown tables. Run it on an
+// idle machine:
 //
-//	go run ./e2e/figures [--runs 5] [--clients 1000]
-//	go run ./e2e/figures speed         # how fast calls are while nothing is wrong, in four minutes
-//	go run ./e2e/figures gateway       # clients of all languages behind the gateway, and what it costs
-//	go run ./e2e/figures kubernetes    # what users of kube-apiserver notice; builds it first, which takes ten minutes
+//	go run ./e2e/figures [FLAGS] [FIGURE...]
+//
+// With --help it lists the figures. It exits with 1 if a run fails or a figure exceeds its limit.
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
-	"io"
-	"maps"
 	"os"
 	"os/signal"
-	"path/filepath"
+	"regexp"
 	"slices"
-	"strings"
+	"syscall"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
-	"github.com/quorumwise/quorumwise/e2e/judge"
-	"github.com/quorumwise/quorumwise/e2e/load"
-	"github.com/quorumwise/quorumwise/e2e/scenario"
+	"github.com/quorumwise/quorumwise/e2e/figures/internal/bench"
 )
 
-// promise is what a fault may cost, as a median. Without times it is only measured.
-type promise struct {
-	scenario   string
-	watch, get time.Duration
-	client     string // see [scenario.Scenario]
+type figure struct {
+	name, about string
+	measure     func(context.Context, bench.Config) error
 }
 
-var promises = []promise{
-	{scenario: "follower-cut", watch: 500 * time.Millisecond, get: 200 * time.Millisecond},
-	{scenario: "follower-cut-no-shims", watch: 700 * time.Millisecond, get: 200 * time.Millisecond},
-	{scenario: "follower-frozen", watch: 500 * time.Millisecond, get: 200 * time.Millisecond},
-	{scenario: "leader-cut", watch: 500 * time.Millisecond, get: 200 * time.Millisecond},
-	{scenario: "gateway-follower-cut", watch: time.Second, get: time.Second},
-	{scenario: "rolling-defragmentation-drained", watch: 250 * time.Millisecond, get: 250 * time.Millisecond},
+var figures = []figure{
+	{"failover", "how long applications wait after a fault", bench.Failover},
+	{"alternatives", "the same for a tuned official client and for HAProxy", bench.Alternatives},
+	{"idle", "what idle clients cost the members, with and without shims", bench.Idle},
+	{"watchers", "what idle clients with a watch cost the members", bench.Watchers},
+	{"calls", "call rate and latency on a healthy cluster", bench.Speed},
+	{"noise", "the same for two official clients, which shows the measurement error", bench.Noise},
+	{"memory", "what 2,000 clients in one process need", bench.Memory},
+	{"speed", "calls and memory", both(bench.Speed, bench.Memory)},
+	{"gateway-clients", "failover of clients in other languages behind the gateway", bench.GatewayClients},
+	{"gateway-cost", "latency and call rate through the gateway", bench.GatewayCost},
+	{"gateway", "gateway-clients and gateway-cost", both(bench.GatewayClients, bench.GatewayCost)},
+}
+
+func both(first, second func(context.Context, bench.Config) error) func(context.Context, bench.Config) error {
+	return func(ctx context.Context, c bench.Config) error {
+		err := first(ctx, c)
+		fmt.Fprintln(c.Out)
+		return errors.Join(err, second(ctx, c))
+	}
 }
 
 func main() {
-	roles := maps.Clone(load.Role)
-	roles["crowd"] = rest
-	roles["race"] = func() {
-		if err := (race{}).main(); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-		}
-	}
-	cluster.Main(roles)
-	runs := flag.Int("runs", 5, "how often each fault is played, or each client of speed has its turn; 0: not at all")
-	clients := flag.Int("clients", 1000, "most clients at rest whose cost is measured")
+	cluster.Main(bench.Roles())
+	c := bench.Config{Out: os.Stdout}
+	flag.IntVar(&c.Runs, "runs", 5, "runs per row, of which the median is shown; 0 skips the faults")
+	flag.IntVar(&c.Parallel, "parallel", 1, "fault runs at the same time; they share the CPUs")
+	flag.IntVar(&c.Clients, "clients", 1000, "number of clients for idle and watchers")
+	flag.StringVar(&c.Baseline, "baseline", "", "`directory` of another checkout, whose client watchers measures too")
+	flag.Func("only", "measure only the rows that match this `regexp`, such as leader-cut or '^0 ms'", func(text string) (err error) {
+		c.Only, err = regexp.Compile(text)
+		return err
+	})
+	flag.Usage = usage
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	dir, err := os.MkdirTemp("", "figures-")
-	if err == nil {
-		switch flag.Arg(0) {
-		case "":
-			err = errors.Join(measure(ctx, *runs, promises, dir, os.Stdout), crowd(ctx, *clients, dir, os.Stdout))
-		case "speed":
-			err = speed(ctx, *runs, dir, os.Stdout)
-		case "gateway":
-			err = errors.Join(measure(ctx, *runs, everybody(os.Stdout), dir, os.Stdout), cost(ctx, dir, os.Stdout))
-		case "kubernetes":
-			err = kubernetes(ctx, dir, os.Stdout)
-		default:
-			err = fmt.Errorf("%q: want nothing, speed, gateway or kubernetes", flag.Arg(0))
-		}
-		os.RemoveAll(dir)
-	}
-	if err != nil {
+	if err := run(ctx, c, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, "figures:", err)
 		os.Exit(1)
 	}
 }
 
-func measure(ctx context.Context, runs int, promises []promise, dir string, out io.Writer) error {
-	if runs < 1 {
-		return nil
+func usage() {
+	out := flag.CommandLine.Output()
+	fmt.Fprint(out, "Usage: figures [FLAGS] [FIGURE...]\n\nFigures (default: failover idle):\n")
+	for _, f := range figures {
+		fmt.Fprintf(out, "  %-16s %s\n", f.name, f.about)
 	}
-	var o scenario.Options
-	fmt.Fprintf(out, "Median of %d runs; %s / %s. An election does not count.\n\n", runs, load.Ours, load.Official)
-	fmt.Fprintln(out, "| fault | longest silence of a watch | longest time without a Get | failed calls | leases lost |\n|---|--:|--:|--:|--:|")
-	var above []string
-	for _, p := range promises {
-		sc := scenario.List[slices.IndexFunc(scenario.List, func(sc scenario.Scenario) bool { return sc.Name == p.scenario })]
-		if p.client != "" {
-			sc.Client, sc.Name = p.client, sc.Name+", "+p.client
-		}
-		sums := map[string][]judge.Summary{}
-		for i := range runs {
-			o.Dir = filepath.Join(dir, fmt.Sprint(sc.Name, i))
-			try := scenario.Once(ctx, sc, o)
-			if try.Status == scenario.Broken {
-				return fmt.Errorf("%s: %s", sc.Name, strings.Join(try.Why, "; "))
-			}
-			for client, s := range try.Sums {
-				sums[client] = append(sums[client], s)
-			}
-		}
-		longest := func(kind string) func(judge.Summary) time.Duration {
-			return func(s judge.Summary) time.Duration { return s.Longest[kind].For.Round(10 * time.Millisecond) }
-		}
-		fmt.Fprintf(out, "| %s | %s | %s | %s | %s |\n", sc.Name, pair(sums, longest("watch")), pair(sums, longest("get")),
-			pair(sums, judge.Summary.FailedCalls), pair(sums, func(s judge.Summary) int { return s.LeasesLost }))
-		for kind, most := range map[string]time.Duration{"watch": p.watch, "get": p.get} {
-			if got := median(sums[load.Ours], longest(kind)); most > 0 && got > most {
-				above = append(above, fmt.Sprintf("%s: %s %v, promised are %v", sc.Name, kind, got, most))
-			}
-		}
-	}
-	if len(above) > 0 {
-		return fmt.Errorf("above what is promised: %s", strings.Join(above, "; "))
-	}
-	return nil
+	fmt.Fprint(out, "  kubernetes PATH  failover of the kube-apiserver binary at PATH\n\nFlags:\n")
+	flag.PrintDefaults()
 }
 
-func pair[T cmp.Ordered](sums map[string][]judge.Summary, of func(judge.Summary) T) string {
-	return fmt.Sprint(median(sums[load.Ours], of), " / ", median(sums[load.Official], of))
+func run(ctx context.Context, c bench.Config, names []string) error {
+	if c.Runs < 0 || c.Clients < 0 || c.Parallel < 1 {
+		return fmt.Errorf("--runs %d --clients %d --parallel %d: want at least 0, 0 and 1", c.Runs, c.Clients, c.Parallel)
+	}
+	chosen, err := choose(names)
+	if err != nil {
+		return err
+	}
+	if c.Dir, err = os.MkdirTemp("", "figures-"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(c.Dir)
+	var errs []error
+	for _, f := range chosen {
+		start := time.Now()
+		errs = append(errs, f.measure(ctx, c))
+		if ctx.Err() != nil {
+			return errors.New("interrupted")
+		}
+		fmt.Fprintf(c.Out, "\n(%s took %v)\n\n", f.name, time.Since(start).Round(time.Second))
+	}
+	return errors.Join(errs...)
 }
 
-func median[T cmp.Ordered](sums []judge.Summary, of func(judge.Summary) T) T {
-	var all []T
-	for _, s := range sums {
-		all = append(all, of(s))
+func choose(names []string) (chosen []figure, err error) {
+	if len(names) == 0 {
+		names = []string{"failover", "idle"}
 	}
-	slices.Sort(all)
-	return all[len(all)/2]
+	if names[0] == "kubernetes" {
+		measure := func(ctx context.Context, c bench.Config) error { return kubernetes(ctx, c.Dir, c.Out) }
+		return []figure{{name: "kubernetes", measure: measure}}, nil
+	}
+	for _, name := range names {
+		i := slices.IndexFunc(figures, func(f figure) bool { return f.name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("unknown figure %q: see --help; flags go before the figures, and kubernetes runs alone", name)
+		}
+		chosen = append(chosen, figures[i])
+	}
+	return chosen, nil
 }

@@ -1,0 +1,140 @@
+package bench
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// Speed compares our client with the official one on a healthy cluster.
+func Speed(ctx context.Context, c Config) error { return compareSpeed(ctx, c, load.Ours) }
+
+// Noise compares two official clients in the same way. Its distance from 1.00 is the error of [Speed].
+func Noise(ctx context.Context, c Config) error { return compareSpeed(ctx, c, load.Official) }
+
+type speedRow struct {
+	RTT  time.Duration // between members
+	Call callKind
+}
+
+func (r speedRow) String() string { return fmt.Sprintf("%d ms %s", r.RTT.Milliseconds(), r.Call) }
+
+func compareSpeed(ctx context.Context, c Config, subject string) error {
+	if c.Runs < 1 {
+		return fmt.Errorf("--runs %d: speed needs at least 1", c.Runs)
+	}
+	var rows []speedRow
+	for _, rtt := range []time.Duration{0, 2 * time.Millisecond, 20 * time.Millisecond} {
+		for _, call := range []callKind{get, serializableGet, nearestGet, put, txn, fanOut} {
+			if call != nearestGet || subject == load.Ours {
+				rows = append(rows, speedRow{rtt, call})
+			}
+		}
+	}
+	rows, err := selectRows(c.Only, rows)
+	if err != nil {
+		return err
+	}
+	b, err := startTestbed(ctx, c.Dir, cluster.Config{})
+	if err != nil {
+		return err
+	}
+	defer b.close()
+	fmt.Fprintf(c.Out, "Ratios of %s to %s in %d pairs of turns: median call rate (lowest-highest), median p99 latency.\n\n", subject, load.Official, c.Runs)
+	printHeader(c.Out, 2, "RTT", "Call", "1 concurrent", "64 concurrent", "1,000 concurrent")
+	for len(rows) > 0 {
+		// The rows of one RTT share a process and its clients.
+		app := speedApp{Subject: subject, RTT: rows[0].RTT, Runs: c.Runs}
+		for ; len(rows) > 0 && rows[0].RTT == app.RTT; rows = rows[1:] {
+			app.Calls = append(app.Calls, rows[0].Call)
+		}
+		if app.Endpoints, err = place(ctx, b.network, b.Cluster, app.RTT); err != nil {
+			return err
+		}
+		if err := b.runSpeedApp(ctx, c.Out, app); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Memory measures what many clients in one process need.
+func Memory(ctx context.Context, c Config) error {
+	b, err := startTestbed(ctx, c.Dir, cluster.Config{})
+	if err != nil {
+		return err
+	}
+	defer b.close()
+	// With one member nearer than the others, the figure shows whether watches pile up on it.
+	endpoints, err := place(ctx, b.network, b.Cluster, 20*time.Millisecond)
+	if err != nil {
+		return err
+	}
+	printHeader(c.Out, 1, fmt.Sprint(manyClients, " clients in one process"), "Memory", "Goroutines", "Connections", "Watches on the busiest member")
+	for _, subject := range []string{load.Ours, load.Official} {
+		if err := b.runSpeedApp(ctx, c.Out, speedApp{Subject: subject, Endpoints: endpoints, Memory: true}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// place moves the members apart by a round trip, and returns how an application beside a follower reaches them.
+func place(ctx context.Context, n cluster.Network, c *cluster.Cluster, apart time.Duration) (endpoints []string, err error) {
+	followers, err := c.Followers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range c.Members() {
+		for _, o := range c.Members() {
+			if m != o {
+				if err := n.Set(m.Name, o.Name, cluster.Fault{Delay: apart / 2}); err != nil {
+					return nil, err
+				}
+			}
+		}
+		endpoint, err := n.Listen(m.Name, cluster.ClientPort)
+		if apart > 0 {
+			endpoint, err = n.Dial(followers[0].Name, m.Name, cluster.ClientPort)
+		}
+		if err != nil {
+			return nil, err
+		}
+		endpoints = append(endpoints, endpoint)
+	}
+	return endpoints, nil
+}
+
+// runSpeedApp runs the application in its own process, so that it does not delay the relays in this one.
+func (b *testbed) runSpeedApp(ctx context.Context, out io.Writer, app speedApp) error {
+	arg, err := json.Marshal(app)
+	if err != nil {
+		return err
+	}
+	cmd, err := cluster.Role(b.network, "application", "speed", string(arg))
+	if err != nil {
+		return err
+	}
+	cmd.Stdout = out
+	p, err := cluster.Spawn(cmd, filepath.Join(b.dir, "speed.log"))
+	if err != nil {
+		return err
+	}
+	defer p.Kill()
+	select {
+	case <-p.Done:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if text, err := os.ReadFile(p.Log); err != nil || len(text) > 0 || !cmd.ProcessState.Success() {
+		return endedEarly(p)
+	}
+	return nil
+}

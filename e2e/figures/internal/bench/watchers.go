@@ -1,0 +1,84 @@
+package bench
+
+import (
+	"context"
+	_ "embed"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+type watchersRow struct {
+	client  string
+	shims   shimCount
+	program string // empty for this program
+}
+
+func (r watchersRow) String() string { return fmt.Sprint(r.client, ", ", r.shims) }
+
+// Watchers measures what clients with one quiet watch each cost etcd.
+func Watchers(ctx context.Context, c Config) error {
+	rows := []watchersRow{{client: load.Official}, {client: load.Ours, shims: 3}, {client: load.Ours}}
+	if c.Baseline != "" {
+		program, err := buildBaseline(ctx, c.Baseline, c.Dir)
+		if err != nil {
+			return err
+		}
+		rows = append(rows, watchersRow{"baseline", 3, program}, watchersRow{"baseline", 0, program})
+	}
+	rows, err := selectRows(c.Only, rows)
+	if err != nil {
+		return err
+	}
+	printHeader(c.Out, 1, fmt.Sprint(c.Clients, " idle watching clients"), "Messages to etcd a second", "CPU of the members", "CPU of the shims")
+	for _, row := range rows {
+		e, err := row.measure(ctx, c)
+		if err != nil {
+			return fmt.Errorf("%s: %w", row, err)
+		}
+		printRow(c.Out, row.String(), e.perSecond(e.messages), e.ofACore(e.etcdCPU), e.ofACore(e.shimCPU))
+	}
+	return nil
+}
+
+func (r watchersRow) measure(ctx context.Context, c Config) (effort, error) {
+	b, err := startTestbed(ctx, c.Dir, cluster.Config{Shims: int(r.shims)})
+	if err != nil {
+		return effort{}, err
+	}
+	defer b.close()
+	// The revision has to advance: only then does a quiet watch fall behind and need progress requests.
+	defer startBeats(ctx, b.Members()[0], 100*time.Millisecond)()
+	p, err := b.startFleet(ctx, r.program, fleet{Clients: c.Clients, Official: r.client == load.Official, Watch: true})
+	if err != nil {
+		return effort{}, err
+	}
+	defer p.Kill()
+	return b.effortDuring(ctx, p, func() error {
+		sleep(ctx, costWindow)
+		return ctx.Err()
+	})
+}
+
+//go:embed fleet.go
+var fleetSource string
+
+// buildBaseline builds the fleet with the client library of another checkout, which it does not modify.
+func buildBaseline(ctx context.Context, checkout, dir string) (string, error) {
+	program := filepath.Join(dir, "baseline")
+	source := strings.Replace(fleetSource, "package bench", "package main", 1) + "\nfunc main() { fleetMain() }\n"
+	if err := os.WriteFile(program+".go", []byte(source), 0o644); err != nil {
+		return "", err
+	}
+	build := exec.CommandContext(ctx, "go", "build", "-C", checkout, "-o", program, program+".go")
+	if out, err := build.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("--baseline %s must be a checkout of quorumwise: %w: %s", checkout, err, out)
+	}
+	return program, nil
+}

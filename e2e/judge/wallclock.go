@@ -1,0 +1,45 @@
+package judge
+
+import (
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// Wait is the time between two successes of a worker as the application experienced it. Unlike an
+// [Interruption], it includes elections.
+type Wait struct {
+	Kind       string        `json:"kind"`
+	Worker     string        `json:"worker"`
+	From       time.Time     `json:"from"`
+	For        time.Duration `json:"nanoseconds"`           // wall-clock time
+	Leaderless time.Duration `json:"leaderlessNanoseconds"` // the part of For in which no member committed a write
+}
+
+// Waits returns the waits of all workers from the fault to the end of the run.
+func Waits(app []load.Record, p load.Play) []Wait {
+	leaderless := outages(p)
+	p.Beats = nil // Without beats, interruptions subtracts nothing.
+	var waits []Wait
+	for _, i := range interruptions(app, p, p.Fault) {
+		waits = append(waits, Wait{
+			Kind: i.Kind, Worker: i.Worker, From: i.From, For: i.For,
+			Leaderless: leaderless.within(i.From, i.From.Add(i.For)),
+		})
+	}
+	return waits
+}
+
+// LongestWait returns the longest wait of one kind of worker, or of any worker if kind is empty.
+func LongestWait(waits []Wait, kind string) Wait {
+	var longest Wait
+	for _, w := range waits {
+		if (kind == "" || w.Kind == kind) && w.For > longest.For {
+			longest = w
+		}
+	}
+	return longest
+}
+
+// Leaderless returns the start and end of each period in which no member committed a write.
+func Leaderless(p load.Play) [][2]time.Time { return outages(p) }
