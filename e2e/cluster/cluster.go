@@ -36,7 +36,7 @@ type Config struct {
 
 	// StandardPorts makes each member advertise [Member.Endpoint], so that faults also affect clients
 	// that discover it. On relays, that is port 2379 of a loopback address of its own, with the shim on
-	// port 2378. Other ports of 127.0.0.1 are used where that is impossible, as on macOS.
+	// port 2378. Other ports are used where that is impossible, as on macOS.
 	StandardPorts bool
 
 	// ServerNames changes the names and addresses in each member's certificate. The first of the

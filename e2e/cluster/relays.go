@@ -33,8 +33,9 @@ type Relays struct {
 	changed chan struct{}         // closed when the faults change
 	open    map[net.Conn]struct{} // to be closed at the end
 
-	busyUntil map[direction]time.Time // when a link with limited bandwidth is free again
-	loopbacks map[string]string       // the IP address of each host; nil without standard ports
+	busyUntil     map[direction]time.Time // when a link with limited bandwidth is free again
+	loopbacks     map[string]string       // the IP address of each host
+	standardPorts bool                    // see useStandardPorts
 }
 
 type (
@@ -55,6 +56,7 @@ func NewRelays() *Relays {
 		done: make(chan struct{}), changed: make(chan struct{}),
 		listen: map[place]string{}, doors: map[door]net.Listener{}, peers: map[string]string{},
 		faults: map[direction]Fault{}, open: map[net.Conn]struct{}{}, busyUntil: map[direction]time.Time{},
+		loopbacks: map[string]string{},
 	}
 }
 
@@ -68,8 +70,8 @@ func (r *Relays) Listen(host string, port Port) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if at == (place{ClientHost, ClientPort}) {
-			if lis := r.listenStandard(at); lis != nil {
+		if r.standardPorts && at == (place{ClientHost, ClientPort}) {
+			if lis := r.listenAt(at); lis != nil {
 				addr = lis.Addr().String()
 				lis.Close()
 			}
@@ -84,17 +86,13 @@ func (r *Relays) Listen(host string, port Port) (string, error) {
 func (r *Relays) useStandardPorts() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.loopbacks == nil {
-		r.loopbacks = map[string]string{}
-	}
+	r.standardPorts = true
 }
 
-// listenStandard listens on the real port of the host's own loopback address. It returns nil if
-// that is not wanted or not possible. The caller holds r.mu and has reserved a block of ports.
-func (r *Relays) listenStandard(at place) net.Listener {
-	if r.loopbacks == nil {
-		return nil
-	}
+// listenAt listens on the host's own loopback address, so that a client that looks for a shim beside
+// a member reaches no other program. It returns nil if the port is taken or the system has only
+// 127.0.0.1. The caller holds r.mu and has reserved a block of ports.
+func (r *Relays) listenAt(at place) net.Listener {
 	if r.loopbacks[at.host] == "" {
 		// No other network on this machine has the same block, so none has the same addresses.
 		block := r.ports.guard.Addr().(*net.TCPAddr).Port / portBlock
@@ -109,8 +107,13 @@ func (r *Relays) listenStandard(at place) net.Listener {
 
 // listenFor opens the listener of a door. The caller holds r.mu.
 func (r *Relays) listenFor(d door) (net.Listener, error) {
-	if d.from == ClientHost && d.to.host != "" {
-		if lis := r.listenStandard(d.to); lis != nil {
+	if r.standardPorts && d.from == ClientHost && d.to.host != "" {
+		if lis := r.listenAt(d.to); lis != nil {
+			return lis, nil
+		}
+	}
+	if d.to.host != "" {
+		if lis := r.listenAt(place{host: d.to.host}); lis != nil {
 			return lis, nil
 		}
 	}

@@ -19,7 +19,7 @@ import (
 // as some faults take them from everybody.
 func Safety(app []load.Record, p load.Play) []string {
 	var all []string
-	for _, check := range []func([]load.Record, load.Play) []string{watches, writes, calls, locks, goroutines} {
+	for _, check := range []func([]load.Record, load.Play) []string{watches, quietEvents, writes, calls, locks, goroutines} {
 		all = append(all, shorten(check(app, p))...)
 	}
 	return all

@@ -29,6 +29,11 @@ type Config struct {
 	Prefix    string            // of all its keys
 	Writers   int               // 0: a bit of everything; else only so many writers, each with a key of its own
 	Compare   bool              // these write by a Txn that compares the key's mod revision
+
+	Shared      string        // if not "": the client knows only this name or load balancer, and no shim address
+	Certs       cluster.Certs // zero: no TLS
+	Auth        bool          // log in as [cluster.AppUser]
+	QuietRanges bool          // also watch a prefix of [QuietKey]
 }
 
 // App is an application that runs.

@@ -74,12 +74,12 @@ func (a *app) everything(workers *sync.WaitGroup) {
 		pick()
 		time.Sleep(10 * time.Millisecond)
 	}
-	for _, streams := range []func(int, func()){a.lease, a.watch} {
+	for _, streams := range []func(int, func()){a.lease, a.watch, a.quiet} {
 		for i := range n {
 			ready := make(chan struct{})
 			workers.Go(func() { streams(i, sync.OnceFunc(func() { close(ready) })) })
 			<-ready
-			if i < n-1 {
+			if i < n-1 && !a.Auth { // With a password, each stream's login takes this pick.
 				pick()
 			}
 		}
@@ -99,16 +99,6 @@ func (a *app) do(call func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	return call(ctx)
-}
-
-// rest is what lies between two calls of a worker; false if it is to finish.
-func (a *app) rest(d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-a.stop.Done():
-		return false
-	}
 }
 
 // leftover waits until as many goroutines run as before the client was made, or shows those that do.

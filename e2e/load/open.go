@@ -6,18 +6,32 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/client"
+	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
 // open makes the client, as an application would.
 func (a *app) open() (*clientv3.Client, error) {
 	cfg := clientv3.Config{Endpoints: a.Endpoints, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{a.out.option()}}
+	if a.Certs != (cluster.Certs{}) {
+		var err error
+		if cfg.TLS, err = a.Certs.Config(); err != nil {
+			return nil, err
+		}
+	}
+	if a.Auth {
+		cfg.Username, cfg.Password = cluster.AppUser, cluster.AppPassword
+	}
+	opts := []client.Option{client.WithShims(a.Shims)}
+	if a.Shared != "" {
+		cfg.Endpoints, opts = []string{a.Shared}, nil
+	}
 	if a.Gateway != "" {
 		cfg.Endpoints = []string{a.Gateway}
 	}
 	if a.Client == Official {
 		return clientv3.New(cfg)
 	}
-	return client.New(cfg, client.WithShims(a.Shims))
+	return client.New(cfg, opts...)
 }
 
 // maybe reports whether a failed write may have happened.

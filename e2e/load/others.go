@@ -2,6 +2,7 @@ package load
 
 import (
 	_ "embed"
+	"net"
 	"os/exec"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
@@ -35,7 +36,12 @@ func (c Config) other(n cluster.Network, host string) (*exec.Cmd, error) {
 	}
 	cmd, err := n.Command(host, program, args...)
 	if err == nil {
-		cmd.Env = append(cmd.Env, "NO_PROXY=127.0.0.1", "no_proxy=127.0.0.1")
+		direct := "127.0.0.1"
+		for _, endpoint := range c.Endpoints {
+			ip, _, _ := net.SplitHostPort(endpoint)
+			direct += "," + ip
+		}
+		cmd.Env = append(cmd.Env, "NO_PROXY="+direct, "no_proxy="+direct)
 	}
 	return cmd, err
 }

@@ -18,6 +18,10 @@ const (
 	Unlocked     What = "unlocked"     // it was given back: asked for at Begin
 	Disconnected What = "disconnected" // a connection of the client ended that had been made at Begin; Value is the address
 	Closed       What = "closed"       // the client was closed; Value: goroutines that it left behind
+
+	QuietOpened What = "quiet-opened" // a watch of [QuietKey] was created; Value is the member's ID in hex
+	QuietEvent  What = "quiet-event"  // it delivered revision Rev, or an empty response if that is 0
+	QuietEnded  What = "quiet-ended"  // it ended early; Value is the error
 )
 
 // Record is one thing that an application did or saw.
@@ -50,6 +54,7 @@ type Play struct {
 	Apps                        map[string][]Record // by client: Ours, Official; in the order of End
 	History                     []Change            // of the store, in order, from its first revision to the end
 	Beats                       []time.Time         // when the cluster answered a write of somebody whom no fault touches, in order
+	Elections                   int                 // how far the Raft term rose from the fault on
 }
 
 // The two clients.

@@ -11,6 +11,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 // BeatPrefix is what the applications watch. Whoever starts them writes there, past all faults,
@@ -45,7 +47,7 @@ func (r *Record) found(kvs *clientv3.GetResponse) {
 }
 
 func (a *app) get(i int) {
-	for a.rest(pace) {
+	for clock.Sleep(a.stop, pace) {
 		a.call(Record{Worker: fmt.Sprint("get ", i), What: Get, Key: a.key()}, func(ctx context.Context, r *Record) error {
 			resp, err := a.cli.Get(ctx, r.Key)
 			if err == nil {
@@ -57,7 +59,7 @@ func (a *app) get(i int) {
 }
 
 func (a *app) put(i int) {
-	for n := 0; a.rest(pace); n++ {
+	for n := 0; clock.Sleep(a.stop, pace); n++ {
 		a.call(Record{Worker: fmt.Sprint("put ", i), What: Put, Key: a.key(), Value: fmt.Sprintf("put %d.%d", i, n)}, a.write)
 	}
 }
@@ -72,7 +74,7 @@ func (a *app) write(ctx context.Context, r *Record) error {
 
 // txn reads a key and writes it if nobody has meanwhile.
 func (a *app) txn(i int) {
-	for n := 0; a.rest(pace); n++ {
+	for n := 0; clock.Sleep(a.stop, pace); n++ {
 		worker, key := fmt.Sprint("txn ", i), a.key()
 		var seen Record
 		err := a.call(Record{Worker: worker, What: Get, Key: key}, func(ctx context.Context, r *Record) error {
@@ -109,7 +111,7 @@ func (a *app) compare(ctx context.Context, r *Record) error {
 // own writes a key that nobody else writes. What it gives up after a second it writes anew, with a newer value.
 func (a *app) own(i int) {
 	key, rev := fmt.Sprint(a.Prefix, "own/", i), int64(0)
-	for n := 0; a.rest(pace); n++ {
+	for n := 0; clock.Sleep(a.stop, pace); n++ {
 		r := Record{Worker: fmt.Sprint("own ", i), What: Put, Key: key, Value: fmt.Sprintf("own %d.%d", i, n)}
 		write := a.write
 		if a.Compare {
@@ -130,7 +132,7 @@ func (a *app) own(i int) {
 // watch watches the beats until their end. Where its watch ends early it begins another one after the last event.
 func (a *app) watch(i int, ready func()) {
 	worker, next := fmt.Sprint("watch ", i), int64(0)
-	for first := true; first || a.rest(pace); first = false {
+	for first := true; first || clock.Sleep(a.stop, pace); first = false {
 		ctx, cancel := context.WithCancel(a.stop)
 		if i%2 == 1 {
 			ctx = clientv3.WithRequireLeader(ctx)
@@ -140,6 +142,7 @@ func (a *app) watch(i int, ready func()) {
 			ready()
 			if err := resp.Err(); err != nil {
 				a.out.add(Record{Worker: worker, What: Event, Err: err.Error()})
+				next = max(next, resp.CompactRevision)
 				break
 			}
 			for _, ev := range resp.Events {
@@ -161,7 +164,7 @@ func (a *app) lease(i int, ready func()) {
 	worker, key := fmt.Sprint("lease ", i), fmt.Sprint(a.Prefix, "lease/", i)
 	l := clientv3.NewLease(a.cli) // a stream of its own
 	defer l.Close()
-	for first := true; first || a.rest(pace); first = false {
+	for first := true; first || clock.Sleep(a.stop, pace); first = false {
 		var id clientv3.LeaseID
 		err := a.call(Record{Worker: worker, What: Granted, Key: key}, func(ctx context.Context, r *Record) error {
 			grant, err := l.Grant(ctx, int64(LeaseTTL/time.Second))
@@ -193,7 +196,7 @@ func (a *app) lease(i int, ready func()) {
 // lock takes a lock that the other lock worker wants too, holds it for a moment and gives it back.
 func (a *app) lock(i int) {
 	worker := fmt.Sprint("lock ", i)
-	for a.rest(pace) {
+	for clock.Sleep(a.stop, pace) {
 		s, err := concurrency.NewSession(a.cli, concurrency.WithTTL(int(LeaseTTL/time.Second)))
 		if err != nil {
 			continue
@@ -219,7 +222,7 @@ func (a *app) hold(worker string, s *concurrency.Session) {
 			return true
 		}
 	}
-	for alive() && a.rest(pace) {
+	for alive() && clock.Sleep(a.stop, pace) {
 		r.What = Locked
 		err := a.call(r, func(ctx context.Context, _ *Record) error { return m.Lock(ctx) })
 		if errors.Is(err, rpctypes.ErrLeaseNotFound) {

@@ -16,21 +16,32 @@ import (
 
 // clusterFlags describe the cluster that a command starts.
 type clusterFlags struct {
-	etcd    string
-	mix     bool
-	network string
+	etcd     string
+	mix      bool
+	network  string
+	tls      bool
+	auth     bool
+	topology string
 }
 
 func (s *clusterFlags) register(f *pflag.FlagSet) {
-	f.StringVar(&s.etcd, "etcd", "", "etcd `program` that the members run, 3.5 or later (default: the one built in)")
+	f.StringVar(&s.etcd, "etcd", "", "etcd `program` that the members run, 3.4 or later (default: the one built in)")
 	f.BoolVar(&s.mix, "version-mix", false, "every second member runs the built-in etcd, the others that of --etcd")
 	f.StringVar(&s.network, "network", "relay", "relay: on loopback, anywhere; hosts: network namespaces, Linux as root")
+	f.BoolVar(&s.tls, "tls", false, "members and shims require mutual TLS")
+	f.BoolVar(&s.auth, "auth", false, "members require a password; applications log in without the root role")
+	f.StringVar(&s.topology, "topology", string(cluster.List), `what clients are given: list (an endpoint per member), dns (one name with an A record per member),
+lb (a TCP load balancer), lb-advertised (members advertise it too) or lb-only (the only way to the members)`)
 }
 
 // options validates the flags. The caller sets the directory.
 func (s clusterFlags) options() (o scenario.Options, err error) {
 	if s.mix && s.etcd == "" {
 		return o, errors.New("--version-mix mixes the built-in etcd with another one: name that with --etcd")
+	}
+	o.TLS, o.Auth, o.Topology = s.tls, s.auth, cluster.Topology(s.topology)
+	if err := o.Topology.Validate(); err != nil {
+		return o, fmt.Errorf("--%w", err)
 	}
 	switch s.network {
 	case "relay":
@@ -60,7 +71,7 @@ func (s clusterFlags) options() (o scenario.Options, err error) {
 
 var etcdVersion = regexp.MustCompile(`etcd Version: (\d+)\.(\d+)\.`)
 
-// checkEtcd finds the program and makes sure that it is an etcd of 3.5 or later.
+// checkEtcd finds the program and makes sure that it is an etcd of 3.4 or later.
 func checkEtcd(program string) (string, error) {
 	path, err := exec.LookPath(program)
 	if err != nil {
@@ -71,8 +82,8 @@ func checkEtcd(program string) (string, error) {
 	if v == nil {
 		return "", fmt.Errorf("--etcd %s is no etcd server: '%s --version' says %q (%v)", program, program, firstLine(out), err)
 	}
-	if v[1] == "3" && len(v[2]) == 1 && v[2] < "5" || v[1] < "3" {
-		return "", fmt.Errorf("--etcd %s is version %s.%s: want 3.5 or later", program, v[1], v[2])
+	if v[1] == "3" && len(v[2]) == 1 && v[2] < "4" || v[1] < "3" {
+		return "", fmt.Errorf("--etcd %s is version %s.%s: want 3.4 or later", program, v[1], v[2])
 	}
 	return filepath.Abs(path)
 }

@@ -7,38 +7,21 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
+	"syscall"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 // Act does something to a cluster and returns what takes it back; nil if there is nothing to take back.
 type Act func(ctx context.Context, s *Stage) (undo func() error, err error)
-
-// Target chooses the member that something is done to, at the moment when it is done.
-type Target func(ctx context.Context, s *Stage) (*cluster.Member, error)
-
-func leader(ctx context.Context, s *Stage) (*cluster.Member, error) { return s.Cluster.Leader(ctx) }
-
-func follower(ctx context.Context, s *Stage) (*cluster.Member, error) {
-	all, err := s.Cluster.Followers(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return all[0], nil
-}
-
-func lastFollower(ctx context.Context, s *Stage) (*cluster.Member, error) {
-	all, err := s.Cluster.Followers(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return all[len(all)-1], nil
-}
 
 // between gives a fault to some directions of the network, each a pair of hosts.
 func between(f cluster.Fault, choose func(ctx context.Context, s *Stage) ([][2]string, error)) Act {
@@ -67,7 +50,7 @@ const (
 // peers gives a fault to what a member and the others send each other.
 func peers(of Target, ways int, f cluster.Fault) Act {
 	return between(f, func(ctx context.Context, s *Stage) (pairs [][2]string, err error) {
-		m, err := of(ctx, s)
+		m, err := s.hit(ctx, of)
 		if err != nil {
 			return nil, err
 		}
@@ -93,7 +76,7 @@ func link(ctx context.Context, s *Stage) (func() error, error) {
 		if err != nil {
 			return nil, err
 		}
-		f, err := follower(ctx, s)
+		f, err := s.hit(ctx, follower)
 		if err != nil {
 			return nil, err
 		}
@@ -106,13 +89,13 @@ func clients(of Target, f cluster.Fault) Act {
 	return between(f, func(ctx context.Context, s *Stage) (pairs [][2]string, err error) {
 		members := s.Cluster.Members()
 		if of != nil {
-			m, err := of(ctx, s)
+			m, err := s.hit(ctx, of)
 			if err != nil {
 				return nil, err
 			}
 			members = []*cluster.Member{m}
 		}
-		for _, app := range Hosts {
+		for _, app := range slices.AppendSeq([]string{cluster.ClientHost}, maps.Values(Hosts)) {
 			for _, m := range members {
 				pairs = append(pairs, [2]string{app, m.Name}, [2]string{m.Name, app})
 			}
@@ -124,7 +107,7 @@ func clients(of Target, f cluster.Fault) Act {
 // one does something to a member, and takes it back.
 func one(of Target, do, back func(*cluster.Member) error) Act {
 	return func(ctx context.Context, s *Stage) (func() error, error) {
-		m, err := of(ctx, s)
+		m, err := s.hit(ctx, of)
 		if err != nil {
 			return nil, err
 		}
@@ -170,15 +153,41 @@ func pause(_ context.Context, s *Stage) (func() error, error) {
 	return func() error { return all((*cluster.Process).Thaw) }, all((*cluster.Process).Freeze)
 }
 
-// freezeAll stops every member at the same time.
-func freezeAll(_ context.Context, s *Stage) (func() error, error) {
-	all := func(do func(*cluster.Member) error) (err error) {
-		for _, m := range s.Cluster.Members() {
-			err = errors.Join(err, do(m))
+// every applies a fault to all members at the same time.
+func every(do, back func(*cluster.Member) error) Act {
+	return func(_ context.Context, s *Stage) (func() error, error) {
+		members := s.Cluster.Members()
+		each := func(do func(*cluster.Member) error) (err error) {
+			for _, m := range members {
+				err = errors.Join(err, do(m))
+			}
+			return err
 		}
-		return err
+		return func() error { return each(back) }, each(do)
 	}
-	return func() error { return all(thawEtcd) }, all(freezeEtcd)
+}
+
+// syncTakes sets the latency of a member's fdatasync calls.
+func syncTakes(latency time.Duration) func(*cluster.Member) error {
+	return func(m *cluster.Member) error { return m.SlowDisk(latency) }
+}
+
+func slowDisk(of Target, latency time.Duration) Act { return one(of, syncTakes(latency), syncTakes(0)) }
+func slowDisks(latency time.Duration) Act           { return every(syncTakes(latency), syncTakes(0)) }
+
+// terminateShim makes a shim report its member as draining, and exit after its --drain-time.
+func terminateShim(m *cluster.Member) error { return m.Shim().Signal(syscall.SIGTERM) }
+
+func restartShim(m *cluster.Member) error {
+	m.Shim().Kill()
+	return m.StartShim()
+}
+
+func drain(of Target) Act { return one(of, terminateShim, restartShim) }
+
+func addLearner(ctx context.Context, s *Stage) (func() error, error) {
+	_, err := s.Cluster.Add(ctx, true)
+	return nil, err
 }
 
 // busy takes the machine's CPUs: they are shared with as many endless loops.
@@ -216,7 +225,7 @@ func rolling(do func(context.Context, *Stage, *cluster.Member) error) Act {
 			if err := do(ctx, s, m); err != nil {
 				return nil, err
 			}
-			wait(ctx, time.Second)
+			clock.Sleep(ctx, time.Second)
 		}
 		return nil, nil
 	}
@@ -238,13 +247,7 @@ func defragment(ctx context.Context, _ *Stage, m *cluster.Member) error {
 // drained does it while the member drains: the command that 'quorumshim drain' runs is one that ends with its input.
 func drained(do func(context.Context, *Stage, *cluster.Member) error) func(context.Context, *Stage, *cluster.Member) error {
 	return func(ctx context.Context, s *Stage, m *cluster.Member) error {
-		shim, err := s.Network.Listen(m.Name, cluster.ShimPort)
-		if err != nil {
-			return err
-		}
-		_, port, _ := net.SplitHostPort(shim)
-		cmd, err := cluster.Role(s.Network, m.Name, "shim", "drain", m.Name,
-			"--endpoints", m.Client().Endpoints()[0], "--shim-port", port, "--drain-time", "3s", "--", "cat")
+		cmd, err := s.drainCommand(m)
 		if err != nil {
 			return err
 		}
@@ -267,6 +270,24 @@ func drained(do func(context.Context, *Stage, *cluster.Member) error) func(conte
 	}
 }
 
+// drainCommand drains the member for as long as its standard input stays open.
+func (s *Stage) drainCommand(m *cluster.Member) (*exec.Cmd, error) {
+	etcd := s.Cluster.URL(m.Client().Endpoints()[0])
+	shim, err := s.Network.Listen(m.Name, cluster.ShimPort)
+	if err != nil {
+		return nil, err
+	}
+	// The command looks for the shim on the host that the member advertises.
+	if s.options.StandardPorts || s.options.Topology.Shared() {
+		etcd, shim = m.Endpoint(), m.ShimAddress()
+	}
+	_, port, _ := net.SplitHostPort(shim)
+	return cluster.Role(s.Network, m.Name, "shim", slices.Concat(
+		[]string{"drain", m.Name, "--endpoints", etcd, "--shim-port", port, "--drain-time", "3s"},
+		s.Cluster.ClientFlags(), s.options.rootFlags(), []string{"--", "cat"},
+	)...)
+}
+
 // grow adds a learner and gives it its vote.
 func grow(ctx context.Context, s *Stage) (func() error, error) {
 	m, err := s.Cluster.Add(ctx, true)
@@ -282,7 +303,7 @@ func replace(of Target) Act {
 		if _, err := grow(ctx, s); err != nil {
 			return nil, err
 		}
-		m, err := of(ctx, s)
+		m, err := s.hit(ctx, of)
 		if err != nil {
 			return nil, err
 		}
@@ -297,7 +318,7 @@ func both(first Act, later time.Duration, second Act) Act {
 		if err != nil {
 			return nil, err
 		}
-		wait(ctx, later)
+		clock.Sleep(ctx, later)
 		undoSecond, err := second(ctx, s)
 		return func() error { return errors.Join(undo(undoFirst), undo(undoSecond)) }, err
 	}
@@ -311,11 +332,11 @@ func repeat(times int, act Act, lasting, between time.Duration) Act {
 			if err != nil {
 				return back, err
 			}
-			wait(ctx, lasting)
+			clock.Sleep(ctx, lasting)
 			if err := undo(back); err != nil {
 				return nil, err
 			}
-			wait(ctx, between)
+			clock.Sleep(ctx, between)
 		}
 		return nil, nil
 	}
@@ -326,11 +347,4 @@ func undo(back func() error) error {
 		return nil
 	}
 	return back()
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -3,10 +3,8 @@ package scenario
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -40,14 +38,17 @@ type Try struct {
 	late   bool     // it failed only in what a machine that is too busy can cause
 }
 
+// Late reports whether the try failed only on timing, which a busy machine can cause.
+func (t Try) Late() bool { return t.late }
+
 // Last is the try that counts.
 func (r Result) Last() Try { return r.Tries[len(r.Tries)-1] }
 
 // Run plays a scenario and judges it. What is not a matter of safety gets a second chance.
 func Run(ctx context.Context, sc Scenario, o Options) Result {
 	r := Result{Scenario: sc}
-	if (sc.Needs == Disks || sc.Needs == Resets) && !o.Hosts || sc.Needs == Delays && o.Hosts {
-		r.Status, r.Tries = Skipped, []Try{{Status: Skipped, Why: []string{"needs " + string(sc.Needs)}}}
+	if err := sc.Supported(o); err != nil {
+		r.Status, r.Tries = Skipped, []Try{{Status: Skipped, Why: []string{err.Error()}}}
 		return r
 	}
 	dir := o.Dir
@@ -74,48 +75,4 @@ func Once(ctx context.Context, sc Scenario, o Options) Try {
 		return Try{Play: p, Status: Broken, Why: []string{err.Error()}}
 	}
 	return sc.judge(p)
-}
-
-// judge applies the three rules: safety is never excused, nothing of ours waits long, and where the official
-// client did not get stuck either nothing was shown.
-func (sc Scenario) judge(p load.Play) Try {
-	t := Try{Play: p, Status: Passed, Sums: map[string]judge.Summary{}}
-	from := p.Fault
-	if sc.Apart {
-		from = p.Healed
-	}
-	for client, app := range p.Apps {
-		t.Sums[client] = judge.Sum(app, p, from)
-	}
-	ours, official := t.Sums[load.Ours], t.Sums[load.Official]
-	t.Why = append(judge.Safety(p.Apps[load.Ours], p), judge.LateWrites(p.Apps[load.Ours], p)...)
-	if sc.Dropped { // what was still in flight when the network healed may be late
-		late := func(r load.Record) bool { return r.Err != "" && r.End.After(p.Healed) }
-		t.Why = append(t.Why, judge.LateWrites(slices.DeleteFunc(slices.Clone(p.Apps[load.Official]), late), p)...)
-	}
-	if ours.LeasesLost > 0 && !sc.Apart && sc.Revoked == "" {
-		t.Why = append(t.Why, fmt.Sprintf("%d leases were lost that their owner could have kept", ours.LeasesLost))
-	}
-	if sc.Calm && ours.Cut > official.Cut {
-		t.late = len(t.Why) == 0
-		t.Why = append(t.Why, fmt.Sprintf("%d working connections were given up, %d by the official client: there was nothing to leave", ours.Cut, official.Cut))
-	}
-	if n := ours.FailedCalls(); sc.Drained && n > 0 {
-		t.Why = append(t.Why, fmt.Sprintf("%d calls failed, though clients had time to leave: %v", n, ours.Failed))
-	}
-	patience := Patience
-	if sc.Calm { // there is nothing better than what the official client does
-		patience += official.Worst().For
-	}
-	switch worst := ours.Worst(); {
-	case len(t.Why) > 0:
-		t.Status = Failed
-	case worst.For > patience:
-		t.Status, t.late = Failed, true
-		t.Why = append(t.Why, fmt.Sprintf("%s got nothing done for %.1f s while the cluster served others", worst.Worker, worst.For.Seconds()))
-	case !sc.Calm && !sc.Drained && official.Worst().For <= Patience:
-		t.Status = Inconclusive
-		t.Why = append(t.Why, fmt.Sprintf("the official client did not get stuck: it waited %.1f s at most", official.Worst().For.Seconds()))
-	}
-	return t
 }

@@ -34,6 +34,9 @@ func TestRules(t *testing.T) {
 	cut, calm := Scenario{}, Scenario{Calm: true}
 	lost := load.Record{Worker: "lease 0", What: load.Lost}
 	closed := load.Record{Worker: "client", What: load.Disconnected}
+	failed := load.Record{Worker: "lease 0", What: load.Granted, Err: "connection reset"}
+	bothLose := played(6*time.Second, 6*time.Second, lost)
+	bothLose.Apps[load.Official] = bothLose.Apps[load.Ours]
 	for _, c := range []struct {
 		name string
 		sc   Scenario
@@ -48,7 +51,12 @@ func TestRules(t *testing.T) {
 		{"etcd revokes it", Scenario{Revoked: "so"}, played(0, 5*time.Second, lost), Passed, ""},
 		{"nobody was to wait", calm, played(0, 0), Passed, ""},
 		{"a member is left for nothing", calm, played(0, 0, closed), Failed, "1 working connections were given up"},
-		{"no member was in reach", Scenario{Calm: true, Apart: true}, played(6*time.Second, 6*time.Second, lost), Passed, ""},
+		{"no member was in reach", Scenario{Calm: true, Apart: true}, bothLose, Passed, ""},
+		{"only our lease is lost out of reach", Scenario{Calm: true, Apart: true}, played(0, 0, lost), Failed, "lost leases: 1, official client 0"},
+		{"only our write fails", calm, played(0, 0, failed), Failed, "failed writes: 1, official client 0"},
+		{"the scenario names that exception", Scenario{Calm: true, Exceptions: writesAtLostLeader}, played(0, 0, failed), Passed, ""},
+		{"a grey fault stalls nobody", Scenario{Grey: true}, played(0, 0, closed), Passed, ""},
+		{"a tighter limit is missed", Scenario{Calm: true, MaxWait: time.Second}, played(1500*time.Millisecond, 0), Failed, "1.5 s"},
 	} {
 		got := c.sc.judge(c.play)
 		if why := fmt.Sprint(got.Why); got.Status != c.want || !strings.Contains(why, c.why) {

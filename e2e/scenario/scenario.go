@@ -3,7 +3,13 @@
 package scenario
 
 import (
+	"errors"
+	"fmt"
+	"runtime"
 	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
 // Scenario is one thing that happens to a cluster.
@@ -31,6 +37,14 @@ type Scenario struct {
 	Compare bool   // they write by a Txn that compares the mod revision
 	Dropped bool   // nor with the official client: the shims see to it
 	Revoked string // why etcd itself ends leases, so that no client could keep them
+
+	Hits       Hits          // see [Stage.Aim]
+	Before     time.Duration // how long the workload runs before the fault; at least a second
+	ShimFlags  []string      // see [cluster.Config]
+	Grey       bool          // the fault only slows things: failover is optional, and waits are compared with the official client's
+	MaxWait    time.Duration // replaces Patience
+	SlowLeader SlowLeader    // what --move-slow-leader must do
+	Exceptions []Exception   // to the rule that we are never worse than the official client
 }
 
 // Need is what a scenario needs that not every network has.
@@ -41,7 +55,35 @@ const (
 	Disks  Need = "disks that hang, so --network hosts"
 	Resets Need = "connections that a shim can reset, so --network hosts"
 	Delays Need = "packets that are late, so --network relay"
+
+	SlowDisks Need = "slow disks, so Linux"
 )
+
+func (n Need) isMet(o Options) bool {
+	switch n {
+	case Disks, Resets:
+		return o.Hosts
+	case Delays:
+		return !o.Hosts
+	case SlowDisks:
+		return runtime.GOOS == "linux"
+	}
+	return true
+}
+
+// Supported returns the reason why the scenario cannot run with the options, or nil.
+func (sc Scenario) Supported(o Options) error {
+	_, otherLanguage := load.Others[sc.Client]
+	switch {
+	case !sc.Needs.isMet(o):
+		return fmt.Errorf("needs %s", sc.Needs)
+	case o.Topology == cluster.OnlyBalancer && (sc.Gateway != nil || sc.Drained):
+		return errors.New("needs direct connections to the members, so another --topology")
+	case otherLanguage && (o.TLS || o.Auth || o.Topology.Shared()):
+		return fmt.Errorf("the workload for %s needs a list of endpoints without TLS or authentication", sc.Client)
+	}
+	return nil
+}
 
 // Patience is how long anything of ours may wait after a fault, not counting an election.
 const Patience = 2 * time.Second

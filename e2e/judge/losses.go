@@ -1,0 +1,72 @@
+package judge
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// Loss is a kind of work that an application can lose.
+type Loss string
+
+// The kinds of loss.
+const (
+	FailedReads      Loss = "failed reads"
+	FailedWrites     Loss = "failed writes" // including lease grants and lock calls
+	LostWatches      Loss = "lost watches"
+	LostQuietWatches Loss = "lost quiet watches"
+	LostLeases       Loss = "lost leases"
+)
+
+// Losses describes everything that an application lost, from its start to the end of the run.
+func Losses(app []load.Record, p load.Play) map[Loss][]string {
+	losses := map[Loss][]string{LostQuietWatches: lostQuietWatches(app, p)}
+	for _, r := range app {
+		loss, lost := lossOf(r)
+		if !lost || !r.Begin.Before(p.Ended) {
+			continue
+		}
+		text := who(p, r) + ": " + r.Err
+		if loss == LostLeases {
+			text = fmt.Sprintf("%s lost lease %s %s", r.Worker, r.Value, when(p, r.End))
+		}
+		losses[loss] = append(losses[loss], text)
+	}
+	return losses
+}
+
+func lossOf(r load.Record) (Loss, bool) {
+	switch r.What {
+	case load.Lost:
+		return LostLeases, true
+	case load.Event:
+		return LostWatches, r.Err != ""
+	case load.Get:
+		return FailedReads, r.Err != ""
+	default:
+		return FailedWrites, r.Err != ""
+	}
+}
+
+// NeverWorse checks that where the official client fails no call, or loses no watch or lease, neither
+// does ours in the same run. Quiet watches must survive even if those of the official client do not.
+// It returns a sentence for each kind of loss that breaks the rule and is not excepted.
+func NeverWorse(p load.Play, excepted ...Loss) (bad []string) {
+	ours, official := Losses(p.Apps[load.Ours], p), Losses(p.Apps[load.Official], p)
+	officialFailedCalls := len(official[FailedReads])+len(official[FailedWrites]) > 0
+	tolerated := map[Loss]bool{
+		FailedReads:  officialFailedCalls,
+		FailedWrites: officialFailedCalls,
+		LostWatches:  len(official[LostWatches]) > 0,
+		LostLeases:   len(official[LostLeases]) > 0,
+	}
+	for _, loss := range slices.Sorted(maps.Keys(ours)) {
+		if len(ours[loss]) == 0 || tolerated[loss] || slices.Contains(excepted, loss) {
+			continue
+		}
+		bad = append(bad, fmt.Sprintf("%s: %d, official client %d; the first: %s", loss, len(ours[loss]), len(official[loss]), ours[loss][0]))
+	}
+	return bad
+}

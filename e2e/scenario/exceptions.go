@@ -1,0 +1,32 @@
+package scenario
+
+import "github.com/quorumwise/quorumwise/e2e/judge"
+
+// Exception is an unavoidable loss that a scenario exempts from [judge.NeverWorse].
+// Each one is also listed in docs/guarantees.md.
+type Exception struct {
+	Loss   judge.Loss
+	Reason string
+}
+
+var (
+	writesAtLostLeader = []Exception{{judge.FailedWrites,
+		"all our writes in flight are at the leader when it is lost, and a write cannot be repeated safely"}}
+	gatewayWatches = []Exception{{judge.LostQuietWatches,
+		"the gateway does not read the stream, so the client resumes a quiet watch from a compacted revision"}}
+)
+
+// revokes describes etcd 3.7 and older. A leader that resumes after a pause still believes that it
+// leads, and revokes the leases that were renewed elsewhere in the meantime.
+const revokes = "a leader that was frozen for longer than a lease's TTL revokes the lease when it resumes"
+
+func (sc Scenario) exceptedLosses() []judge.Loss {
+	var losses []judge.Loss
+	for _, e := range sc.Exceptions {
+		losses = append(losses, e.Loss)
+	}
+	if sc.Revoked != "" {
+		losses = append(losses, judge.LostLeases)
+	}
+	return losses
+}

@@ -1,0 +1,186 @@
+package scenario
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+const (
+	beatInterval = 100 * time.Millisecond
+
+	// Periodic compaction keeps retainedCompactions intervals of history. That is longer than the
+	// usual fault, because no client can resume a busy watch whose events are gone.
+	compactionInterval  = time.Second
+	retainedCompactions = 10
+
+	// progressAge is how long a watch must have been open before our client certainly knows that it
+	// has progressed. Until then only a watch of one existing key can survive a compaction.
+	progressAge = 6 * time.Second
+)
+
+// observer uses the cluster from outside the network, where no fault affects it. It writes the beats
+// that show when the cluster was available, compacts, and records the store's history.
+type observer struct {
+	client      *clientv3.Client
+	stopWriters context.CancelFunc
+	writers     sync.WaitGroup
+	recording   sync.WaitGroup
+
+	mu         sync.Mutex
+	beats      []time.Time
+	latestTerm uint64
+	history    []load.Change
+	historyErr error
+}
+
+func startObserver(ctx context.Context, c *cluster.Cluster) (*observer, error) {
+	client, err := clientv3.New(c.AdminConfig())
+	if err != nil {
+		return nil, err
+	}
+	if _, err := client.Put(ctx, load.QuietKey, "start"); err != nil {
+		client.Close()
+		return nil, err
+	}
+	o := &observer{client: client}
+	changes := client.Watch(ctx, "/", clientv3.WithPrefix(), clientv3.WithRev(1))
+	o.recording.Go(func() { o.record(changes) })
+	ctx, o.stopWriters = context.WithCancel(ctx)
+	for _, m := range c.Members() {
+		o.writers.Go(func() { o.beatThrough(ctx, m) })
+	}
+	o.writers.Go(func() { o.compactPeriodically(ctx) })
+	// The history has to catch up before its revision says anything about the present.
+	if _, err := o.historyUntilNow(ctx, client); err != nil {
+		o.close()
+		return nil, err
+	}
+	return o, nil
+}
+
+// stopWriting ends beats and compaction, and returns when the beats succeeded.
+func (o *observer) stopWriting() []time.Time {
+	o.stopWriters()
+	o.writers.Wait()
+	return o.beats
+}
+
+func (o *observer) close() {
+	o.stopWriting()
+	o.client.Close()
+	o.recording.Wait()
+}
+
+// beatThrough does not wait for one beat before it starts the next. Otherwise a write that is lost
+// in an election would make the outage look longer than it was.
+func (o *observer) beatThrough(ctx context.Context, m *cluster.Member) {
+	for n := 0; ctx.Err() == nil; n++ {
+		o.writers.Go(func() { o.beat(ctx, m, n) })
+		clock.Sleep(ctx, beatInterval)
+	}
+}
+
+// beat writes two keys at once, so that watches show whether they deliver a transaction whole, and a
+// value that needs a large packet.
+func (o *observer) beat(ctx context.Context, m *cluster.Member, n int) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	key, value := load.BeatPrefix+m.Name, fmt.Sprint(m.Name, ".", n)
+	resp, err := m.Client().Txn(ctx).Then(
+		clientv3.OpPut(key+"/a", value+"a"),
+		clientv3.OpPut(key+"/b", value+"b"),
+		clientv3.OpPut("/large", strings.Repeat("large", 300)),
+	).Commit()
+	if err != nil {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.beats = append(o.beats, time.Now())
+	o.latestTerm = max(o.latestTerm, resp.Header.RaftTerm)
+}
+
+func (o *observer) term() uint64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.latestTerm
+}
+
+// compactPeriodically compacts only revisions that are already recorded, so the history stays complete.
+func (o *observer) compactPeriodically(ctx context.Context) {
+	var revisions []int64
+	for clock.Sleep(ctx, compactionInterval) {
+		if revisions = append(revisions, o.revision()); len(revisions) <= retainedCompactions {
+			continue
+		}
+		attempt, cancel := context.WithTimeout(ctx, compactionInterval)
+		_ = o.compact(attempt, revisions[0]) // It can fail during a fault, and the next one catches up.
+		cancel()
+		revisions = revisions[1:]
+	}
+}
+
+func (o *observer) compact(ctx context.Context, revision int64) error {
+	_, err := o.client.Compact(ctx, revision)
+	if errors.Is(err, rpctypes.ErrCompacted) {
+		return nil
+	}
+	return err
+}
+
+func (o *observer) record(changes clientv3.WatchChan) {
+	for resp := range changes {
+		o.mu.Lock()
+		for _, ev := range resp.Events {
+			o.history = append(o.history, load.Change{
+				Rev: ev.Kv.ModRevision, Key: string(ev.Kv.Key), Value: string(ev.Kv.Value), Delete: ev.Type == clientv3.EventTypeDelete,
+			})
+		}
+		o.historyErr = resp.Err()
+		o.mu.Unlock()
+	}
+}
+
+// recorded returns the history so far, its latest revision, and the error that ended it.
+func (o *observer) recorded() (history []load.Change, revision int64, err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if n := len(o.history); n > 0 {
+		revision = o.history[n-1].Rev
+	}
+	return slices.Clip(o.history), revision, o.historyErr
+}
+
+func (o *observer) revision() int64 {
+	_, revision, _ := o.recorded()
+	return revision
+}
+
+// historyUntilNow writes a marker through the client and returns the history once it contains that.
+func (o *observer) historyUntilNow(ctx context.Context, client *clientv3.Client) ([]load.Change, error) {
+	marker, err := client.Put(ctx, "/marker", "")
+	if err != nil {
+		return nil, err
+	}
+	for {
+		history, revision, err := o.recorded()
+		if revision >= marker.Header.Revision {
+			return history, nil
+		}
+		if err != nil || !clock.Sleep(ctx, 5*time.Millisecond) {
+			return nil, fmt.Errorf("read the store's history: %w", errors.Join(err, ctx.Err()))
+		}
+	}
+}

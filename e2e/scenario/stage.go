@@ -1,0 +1,125 @@
+package scenario
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// Hosts are where the applications run, by client.
+var Hosts = map[string]string{load.Ours: "app1", load.Official: "app2"}
+
+// Stage is the cluster and the applications that a scenario's fault is applied to.
+type Stage struct {
+	Network cluster.Network
+	Cluster *cluster.Cluster
+	Apps    map[string]*load.App // by client
+
+	options  Options
+	aimed    *cluster.Member   // see Aim
+	affected []*cluster.Member // see Affected
+}
+
+// Setup starts the network and the cluster for a scenario, without applications.
+func Setup(ctx context.Context, sc Scenario, o Options) (*Stage, error) {
+	n, err := network(o.Hosts)
+	if err != nil {
+		return nil, err
+	}
+	s := &Stage{Network: n, Apps: map[string]*load.App{}, options: o}
+	if err := s.startCluster(ctx, sc); err != nil {
+		return nil, errors.Join(err, n.Close())
+	}
+	if err := s.fill(ctx, sc.Data); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// Close ends the cluster and the network. The caller ends applications and gateways first.
+func (s *Stage) Close() error { return errors.Join(s.Cluster.Close(), s.Network.Close()) }
+
+func network(hosts bool) (cluster.Network, error) {
+	if hosts {
+		return cluster.NewHosts()
+	}
+	return cluster.NewRelays(), nil
+}
+
+func (s *Stage) startCluster(ctx context.Context, sc Scenario) error {
+	gateway, err := s.Network.Listen(Hosts[load.Ours], cluster.GatewayPort)
+	if err != nil {
+		return err
+	}
+	gatewayIP, _, _ := net.SplitHostPort(gateway)
+	o := s.options
+	s.Cluster, err = cluster.Start(ctx, cluster.Config{
+		Network: s.Network, Dir: o.Dir, Etcd: o.Etcd,
+		TLS: o.TLS, Auth: o.Auth, Topology: o.Topology, StandardPorts: o.StandardPorts,
+		Members: sc.Members, Shims: sc.Shims, ShimFlags: sc.shimFlags(o),
+		Disks: sc.Needs == Disks, SlowDisks: sc.Needs == SlowDisks,
+		ServerNames: func(names []string) []string { return append(names, gatewayIP) },
+	})
+	return err
+}
+
+// rootFlags override the user of [cluster.Cluster.ClientFlags], for commands that move the leadership.
+func (o Options) rootFlags() []string {
+	if !o.Auth {
+		return nil
+	}
+	return []string{"--user", cluster.RootUser + ":" + cluster.RootPassword}
+}
+
+// fill writes data outside the keys that the applications use.
+func (s *Stage) fill(ctx context.Context, megabytes int) error {
+	leader, err := s.Cluster.Leader(ctx)
+	if err != nil {
+		return err
+	}
+	for i := range megabytes {
+		var puts []clientv3.Op
+		for j := range 100 {
+			puts = append(puts, clientv3.OpPut(fmt.Sprint("data", i, ".", j), strings.Repeat("x", 10_000)))
+		}
+		if _, err := leader.Client().Txn(ctx).Then(puts...).Commit(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// StartGateway starts our gateway at a host, with the cluster's endpoints and credentials, and returns
+// its URL. The member given to [Stage.Aim], if any, is its first endpoint.
+func (s *Stage) StartGateway(ctx context.Context, host, log string, flags ...string) (*cluster.Process, string, error) {
+	endpoints, err := s.endpoints(host)
+	if err != nil {
+		return nil, "", err
+	}
+	p, address, err := cluster.Gateway(ctx, s.Network, host, "shim", endpoints, log, slices.Concat(s.Cluster.ClientFlags(), flags)...)
+	return p, s.Cluster.URL(address), err
+}
+
+// endpoints returns the URLs that a client at the host is given.
+func (s *Stage) endpoints(host string) ([]string, error) {
+	if s.options.Topology.Shared() {
+		return s.Cluster.Endpoints(), nil
+	}
+	var urls []string
+	for _, m := range s.aimedFirst(s.Cluster.Members()) {
+		address, err := s.Network.Dial(host, m.Name, cluster.ClientPort)
+		if err != nil {
+			return nil, err
+		}
+		urls = append(urls, s.Cluster.URL(address))
+	}
+	return urls, nil
+}

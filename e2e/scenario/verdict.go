@@ -1,0 +1,74 @@
+package scenario
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/quorumwise/quorumwise/e2e/judge"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// judge decides how a run went. A run that breaks no rule is inconclusive if the fault should have
+// stalled the official client and did not.
+func (sc Scenario) judge(p load.Play) Try {
+	t := Try{Play: p, Status: Passed, Sums: map[string]judge.Summary{}}
+	from := p.Fault
+	if sc.Apart {
+		from = p.Healed
+	}
+	for client, app := range p.Apps {
+		t.Sums[client] = judge.Sum(app, p, from)
+	}
+	ours, official := t.Sums[load.Ours], t.Sums[load.Official]
+	violations := sc.checkGuarantees(p, ours)
+	t.Why = slices.Concat(violations, sc.checkTiming(ours, official), sc.SlowLeader.checkRecovery(p))
+	switch {
+	case len(t.Why) > 0:
+		t.Status, t.late = Failed, len(violations) == 0
+	case sc.stallsOfficialClient() && official.Worst().For <= Patience:
+		t.Status = Inconclusive
+		t.Why = []string{fmt.Sprintf("the official client did not get stuck: it waited %.1f s at most", official.Worst().For.Seconds())}
+	}
+	return t
+}
+
+func (sc Scenario) stallsOfficialClient() bool { return !sc.Calm && !sc.Drained && !sc.Grey }
+
+// checkGuarantees applies the rules that a busy machine does not excuse.
+func (sc Scenario) checkGuarantees(p load.Play, ours judge.Summary) []string {
+	bad := slices.Concat(
+		judge.Safety(p.Apps[load.Ours], p),
+		judge.LateWrites(p.Apps[load.Ours], p),
+		judge.NeverWorse(p, sc.exceptedLosses()...),
+		sc.SlowLeader.checkElections(p),
+	)
+	if sc.Dropped {
+		// A write that was still in flight when the network healed may arrive late.
+		inFlight := func(r load.Record) bool { return r.Err != "" && r.End.After(p.Healed) }
+		bad = append(bad, judge.LateWrites(slices.DeleteFunc(slices.Clone(p.Apps[load.Official]), inFlight), p)...)
+	}
+	if ours.LeasesLost > 0 && !sc.Apart && sc.Revoked == "" {
+		bad = append(bad, fmt.Sprintf("%d leases were lost that their owner could have kept", ours.LeasesLost))
+	}
+	planned := sc.Drained || sc.SlowLeader == LeaderMoves
+	if n := ours.FailedCalls(); planned && n > 0 {
+		bad = append(bad, fmt.Sprintf("%d calls failed during a planned change: %v", n, ours.Failed))
+	}
+	return bad
+}
+
+// checkTiming applies the rules that a busy machine can break.
+func (sc Scenario) checkTiming(ours, official judge.Summary) (bad []string) {
+	if sc.Calm && ours.Cut > official.Cut {
+		bad = append(bad, fmt.Sprintf("%d working connections were given up, %d by the official client, although no failover was needed", ours.Cut, official.Cut))
+	}
+	limit := cmp.Or(sc.MaxWait, Patience)
+	if sc.Calm || sc.Grey {
+		limit += official.Worst().For // Failover cannot always help here.
+	}
+	if worst := ours.Worst(); worst.For > limit {
+		bad = append(bad, fmt.Sprintf("%s got nothing done for %.1f s while the cluster served others", worst.Worker, worst.For.Seconds()))
+	}
+	return bad
+}

@@ -1,0 +1,158 @@
+package scenario
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// startWorkload starts the observer and both applications, and waits until they work.
+func (r *run) startWorkload(ctx context.Context) (err error) {
+	if r.observer, err = startObserver(ctx, r.Cluster); err != nil {
+		return err
+	}
+	if r.aimed, err = r.scenario.firstMember()(ctx, r.Stage); err != nil {
+		return err
+	}
+	r.play.Began = time.Now()
+	if r.options.Topology.Shared() {
+		return r.startBehindOneEndpoint(ctx)
+	}
+	return r.startApps(ctx, load.Ours, load.Official)
+}
+
+func (r *run) stopWorkload() {
+	for _, app := range r.Apps {
+		app.Kill()
+	}
+	if r.gateway != nil {
+		r.gateway.Kill()
+	}
+	if r.observer != nil {
+		r.observer.close()
+	}
+}
+
+// firstMember is where a client with only one connection has to be for the scenario to show anything.
+func (sc Scenario) firstMember() Target {
+	switch {
+	case sc.Gateway != nil && sc.Writers == 0:
+		return sc.Gateway
+	case sc.Hits == HitsLeader:
+		return leader
+	}
+	return follower
+}
+
+// startBehindOneEndpoint starts the applications in turn, so that the first connection of each goes
+// to the member that the fault will hit.
+func (r *run) startBehindOneEndpoint(ctx context.Context) error {
+	// Discovery opens connections that would disturb the round robin, so ours starts last. A gateway
+	// chooses its own member, so it starts first and the fault follows its choice.
+	order := []string{load.Official, load.Ours}
+	if r.scenario.Gateway != nil {
+		slices.Reverse(order)
+	}
+	for _, client := range order {
+		if err := r.Cluster.SetTargets(r.aimedFirst(r.Cluster.Members())...); err != nil {
+			return err
+		}
+		if err := r.startApps(ctx, client); err != nil {
+			return err
+		}
+		if err := r.aimAtWatchOf(ctx, r.Apps[order[0]]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// aimAtWatchOf aims the fault at the member of the application's latest quiet watch, if it has one.
+func (r *run) aimAtWatchOf(ctx context.Context, app *load.App) error {
+	for _, record := range slices.Backward(app.Records()) {
+		for _, m := range r.Cluster.Members() {
+			if record.What == load.QuietOpened && record.Value == fmt.Sprintf("%x", m.ID()) {
+				return r.Aim(ctx, r.scenario, m)
+			}
+		}
+	}
+	return nil
+}
+
+func (r *run) startApps(ctx context.Context, clients ...string) error {
+	for _, client := range clients {
+		if err := r.startApp(ctx, client); err != nil {
+			return err
+		}
+	}
+	for _, client := range clients {
+		if err := awaitFirstCall(ctx, r.Apps[client]); err != nil {
+			return fmt.Errorf("the application (%s) did not start: %w", client, err)
+		}
+	}
+	return nil
+}
+
+func (r *run) startApp(ctx context.Context, client string) (err error) {
+	sc, host := r.scenario, Hosts[client]
+	cfg := load.Config{
+		Client: client, Prefix: "/" + host + "/", Writers: sc.Writers, Compare: sc.Compare,
+		QuietRanges: sc.Before >= progressAge, Certs: r.Cluster.Certs(), Auth: r.options.Auth,
+	}
+	if r.options.Topology.Shared() {
+		cfg.Shared = withoutScheme(r.Cluster.Endpoints()[0])
+	}
+	if sc.Gateway != nil {
+		cfg.Client = cmp.Or(sc.Client, load.Official)
+	}
+	if sc.Gateway != nil && client == load.Ours {
+		if cfg.Gateway, err = r.startGateway(ctx, host); err != nil {
+			return err
+		}
+	}
+	app, err := load.Start(r.Network, host, r.aimedFirst(r.Cluster.Members()), cfg, filepath.Join(r.options.Dir, host+".log"))
+	if err == nil {
+		r.Apps[client] = app
+	}
+	return err
+}
+
+// startGateway returns the address of a gateway that prefers the scenario's member, or the leader
+// if the scenario is about late writes.
+func (r *run) startGateway(ctx context.Context, host string) (address string, err error) {
+	prefer := "first"
+	if r.scenario.Writers > 0 {
+		prefer = "leader"
+	}
+	var url string
+	r.gateway, url, err = r.StartGateway(ctx, host, filepath.Join(r.options.Dir, "gateway.log"), "--prefer", prefer)
+	return withoutScheme(url), err
+}
+
+func withoutScheme(url string) string {
+	_, address, _ := strings.Cut(url, "://")
+	return address
+}
+
+// awaitFirstCall waits for a success of the workers that start last, after all streams are open.
+func awaitFirstCall(ctx context.Context, app *load.App) error {
+	succeeded := func(r load.Record) bool {
+		return r.Err == "" && (strings.HasPrefix(r.Worker, "get") || strings.HasPrefix(r.Worker, "own"))
+	}
+	for !slices.ContainsFunc(app.Records(), succeeded) {
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-app.Done:
+			return fmt.Errorf("it exited: %s", app.Output())
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
