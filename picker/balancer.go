@@ -1,8 +1,6 @@
 package picker
 
 import (
-	"errors"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,7 +8,6 @@ import (
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/balancer/endpointsharding"
 	"google.golang.org/grpc/balancer/pickfirst"
-	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/resolver"
 )
 
@@ -101,63 +98,24 @@ func (p *policy) changed() {
 	}
 }
 
-// closeTimeout is how long a member may take to read the end of its connection. gRPC gives it 5 s.
-const closeTimeout = 500 * time.Millisecond
-
-var (
-	errClosed     = errors.New("quorumwise: the client was closed")
-	errNoEndpoint = errors.New("quorumwise: the member is no endpoint of this client any more")
-)
-
-// forget disconnects a member that is no longer an endpoint, once another one is connected.
-func (p *policy) forget(m *member) {
-	for another := false; !another; {
-		select {
-		case <-time.After(leaveWithin):
-			another = p.childState.Load().ConnectivityState == connectivity.Ready
-		case <-p.done:
-			another = true
-		}
-	}
-	m.disconnect(errNoEndpoint)
-}
-
-// run takes a step whenever a connection, the endpoints or the snapshot change.
+// run takes a step whenever a connection, the endpoints or the snapshot change, or a rule is due.
 func (p *policy) run() {
-	timer := time.NewTimer(calm)
+	loop := newLoop(p.ClientConn.UpdateState)
+	defer loop.close()
+	timer := time.NewTimer(idleRefresh)
 	defer timer.Stop()
 	var t topology
 	for {
 		select {
 		case <-p.done:
-			time.AfterFunc(closeTimeout, func() {
-				for _, m := range t.members {
-					m.disconnect(errClosed)
-				}
-			})
 			return
 		case <-p.wake:
 		case <-t.outdated:
 		case <-timer.C:
 		}
-		state := p.childState.Load()
-		if state == nil {
-			continue
+		if state := p.childState.Load(); state != nil {
+			t = p.endpoints.current()
+			timer.Reset(time.Until(loop.step(time.Now(), t, *state)))
 		}
-		previous := t.members
-		t = p.endpoints.current()
-		for _, m := range previous {
-			if !slices.Contains(t.members, m) {
-				p.running.Go(func() { p.forget(m) })
-			}
-		}
-		now := time.Now()
-		all := candidates(now, t, endpointsharding.ChildStatesFromPicker(state.Picker))
-		v := newView(now, t.snapshot, all, state.Picker)
-		if t.nearest {
-			v.near = nearest(v.calls)
-		}
-		p.ClientConn.UpdateState(balancer.State{ConnectivityState: state.ConnectivityState, Picker: v})
-		timer.Reset(min(v.lasts, act(now, t.snapshot.Leader, all)))
 	}
 }

@@ -29,7 +29,7 @@ func Dialer(dial func(context.Context, string) (net.Conn, error)) func(context.C
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		conn, err := dial(ctx, address)
 		if m, ours := credentials.ClientHandshakeInfoFromContext(ctx).Attributes.Value(memberKey{}).(*member); ours && err == nil {
-			m.dialed(conn)
+			conn = m.dialed(conn)
 		}
 		return conn, err
 	}

@@ -1,14 +1,13 @@
 // Package picker is a gRPC load-balancing policy that makes a member without quorum look crashed.
 //
-// It gives no calls to members that its [prober.Prober] finds suspect, repeats reads that are in
-// flight there, and closes the connections of unhealthy ones while another member is healthy: gRPC
-// and clientv3 do the rest. Writes go to the leader, and linearizable reads while it is quick, see [view].
+// It routes each call by what the request is and by what a [prober.Prober] knows about the members.
+// Writes go to the leader. A failing member gets no new calls, and a call in flight there is ended
+// if that helps: reads are repeated elsewhere, and clientv3 reopens watches and keepalive streams.
 //
-// A client takes part by the policy's [Name] in its service config, by [Dialer], and by the
-// interceptors [Unary] and [Stream]. With a single endpoint there is nothing to compare, and the
-// policy leaves all alone.
+// A client takes part through the policy's [Name] in its service config, [Dialer], and the
+// interceptors [Unary] and [Stream].
 //
-// The way from a shim's report to a closed connection, in files: servershim/member.go finds that the
-// quorum is lost, healthsvc/heartbeat.go tells it, prober/shim.go hears it, prober/judge.go compares the
-// members, and act.go here closes the connection of the one that is unhealthy.
+// The rules are pure functions: request.go classifies calls, routes.go says where they go, eject.go
+// when they are ended, and spread.go when watches return to a member. loop.go applies the rules,
+// picker.go assigns each call, inflight.go tracks it, and balancer.go connects all this to gRPC.
 package picker

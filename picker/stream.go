@@ -2,6 +2,8 @@ package picker
 
 import (
 	"context"
+	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 )
@@ -18,6 +20,12 @@ func Stream() grpc.StreamClientInterceptor {
 		if err != nil {
 			return nil, err
 		}
+		switch s.call.kind {
+		case keepalive:
+			return keepaliveStream{s}, nil
+		case download:
+			return downloadStream{s}, nil
+		}
 		return s, nil
 	}
 }
@@ -30,7 +38,8 @@ type stream struct {
 }
 
 func openStream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (*stream, error) {
-	c := newCall(ctx, kindOf(method))
+	c := newCall(ctx, request{kind: kindOf(method)})
+	c.progress = &streamProgress{}
 	s, err := open(c, desc, cc, method, opts...)
 	if err != nil {
 		return nil, c.outcome(ctx, err)
@@ -48,3 +57,69 @@ func (s *stream) RecvMsg(m any) error {
 
 // fail ends the stream and returns the error that its caller should see.
 func (s *stream) fail(err error) error { return s.call.outcome(s.caller, err) }
+
+// allowMove lets the policy move a watch stream to spread the load, whenever harmless returns true.
+func (s *stream) allowMove(harmless func() bool) {
+	p := s.call.progress
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.harmless = harmless
+}
+
+// streamProgress is what a stream tells the policy's loop about itself.
+type streamProgress struct {
+	mu           sync.Mutex
+	downloading  bool        // the response of a download has begun to arrive
+	unanswered   int         // renewals without a response; etcd answers them in order
+	waitingSince time.Time   // when the oldest of them had its turn; zero if there is none
+	harmless     func() bool // see allowMove
+}
+
+func (p *streamProgress) canMove() bool {
+	p.mu.Lock()
+	harmless := p.harmless
+	p.mu.Unlock()
+	return harmless != nil && harmless()
+}
+
+// keepaliveStream records whether a renewal is unanswered.
+type keepaliveStream struct{ *stream }
+
+// SendMsg implements grpc.ClientStream.
+func (s keepaliveStream) SendMsg(m any) error {
+	p := s.call.progress
+	p.mu.Lock()
+	if p.unanswered++; p.unanswered == 1 {
+		p.waitingSince = time.Now()
+	}
+	p.mu.Unlock()
+	return s.stream.SendMsg(m)
+}
+
+// RecvMsg implements grpc.ClientStream.
+func (s keepaliveStream) RecvMsg(m any) error {
+	err := s.stream.RecvMsg(m)
+	p := s.call.progress
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.waitingSince = time.Time{}
+	if p.unanswered = max(0, p.unanswered-1); p.unanswered > 0 {
+		p.waitingSince = time.Now()
+	}
+	return err
+}
+
+// downloadStream records that the response has begun to arrive.
+type downloadStream struct{ *stream }
+
+// RecvMsg implements grpc.ClientStream.
+func (s downloadStream) RecvMsg(m any) error {
+	// etcd sends the header when the first message is ready, which can be long before all of that
+	// message has arrived. RecvMsg reports any error.
+	_, _ = s.Header()
+	p := s.call.progress
+	p.mu.Lock()
+	p.downloading = true
+	p.mu.Unlock()
+	return s.stream.RecvMsg(m)
+}

@@ -1,0 +1,204 @@
+package picker
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+const (
+	// firstSilence is how long a connection must be silent before a read leaves its suspect member.
+	// It is the shortest deadline of a check, so it has usually passed by then.
+	firstSilence = 100 * time.Millisecond
+	// repeatSilence is added for each repetition, so that a read which itself stalls its member
+	// completes in the end.
+	repeatSilence = time.Second
+	// writeGrace is how long a failed member may take to answer a write. It lets a slow leader finish
+	// after a handover, and delays no failover because an election takes as long.
+	writeGrace = time.Second
+	// uploadPerByte is the time allowed for sending a write, which is 1 Mbit/s. A large write
+	// delays the prober's pings, so its member can look unreachable.
+	uploadPerByte = 8 * time.Microsecond
+	// abandonAfter is how long a call that cannot be repeated outlasts its member or its term.
+	// It is two of etcd's default election timeouts.
+	abandonAfter = 2 * time.Second
+	// leaderNewsDelay is how much later than this client a member may learn of a new leader.
+	leaderNewsDelay = 200 * time.Millisecond
+	// forwardTimeout is when a renewal or login counts as unanswered after a leader change.
+	forwardTimeout = 500 * time.Millisecond
+	// A member that is being left is looked at again after an eighth of the time since its state
+	// changed, within these bounds. Calls do not wake the loop when they end.
+	minPoll, maxPoll = 50 * time.Millisecond, time.Second
+)
+
+// verdict is what happens to the calls in flight on a member.
+type verdict int
+
+const (
+	keep      verdict = iota
+	moveReads         // the member is suspect
+	vacate            // it works, but should be left: what can move does, and the rest finishes
+	eject             // it has failed
+)
+
+// judge returns the verdict on c. No call leaves a member unless a better one is known to work.
+func judge(c candidate, all []candidate) verdict {
+	better := func(o candidate) bool {
+		hasQuorum := o.health.State == prober.Healthy || o.health.Draining
+		return hasQuorum && o.connected() && o.rank() < c.rank()
+	}
+	switch {
+	case !slices.ContainsFunc(all, better):
+		return keep
+	case c.health.State == prober.Suspect:
+		return moveReads
+	case c.rank() < rankFailing:
+		return vacate
+	}
+	return eject
+}
+
+// traffic is what is in flight on one member.
+type traffic struct {
+	calls        []callState
+	lastReceived time.Time // when the connection last received a byte
+}
+
+// ejection is what to do about one member's traffic.
+type ejection struct {
+	stuck      []*call // end these because of the member's state
+	orphaned   []*call // end these because they wait for a previous leader
+	disconnect bool    // no call needs the connection any more
+	next       time.Time
+}
+
+// planEjection ends a call only if ending it helps. leaderChanged is zero if no change was seen.
+func planEjection(now time.Time, v verdict, health prober.Member, t traffic, leaderChanged time.Time) ejection {
+	var e ejection
+	wake := newSchedule(now)
+	due := func(deadline time.Time, applies bool) bool { return applies && !wake.waitUntil(deadline) }
+	s := newSituation(v, health, t)
+	for _, c := range t.calls {
+		switch {
+		case due(s.stuckAt(c)):
+			e.stuck = append(e.stuck, c.call)
+		case due(s.orphanedAt(c, leaderChanged)):
+			e.orphaned = append(e.orphaned, c.call)
+		}
+	}
+	if v >= vacate {
+		e.disconnect = len(e.stuck)+len(e.orphaned) == len(t.calls)
+		if !e.disconnect {
+			wake.waitUntil(now.Add(min(max(now.Sub(health.Since)/8, minPoll), maxPoll)))
+		}
+	}
+	wake.waitUntil(leaderChanged.Add(leaderNewsDelay)) // A renewal can still go astray until then.
+	e.next = wake.next
+	return e
+}
+
+// situation is what all calls on a member have in common. Its rules return when to end a call,
+// or false for never. The zero time means at once.
+type situation struct {
+	verdict      verdict
+	health       prober.Member
+	lastReceived time.Time
+	downloading  bool          // a download accounts for the bytes that arrive
+	upload       time.Duration // how long it may take to send all writes
+}
+
+func newSituation(v verdict, health prober.Member, t traffic) situation {
+	s := situation{verdict: v, health: health, lastReceived: t.lastReceived}
+	for _, c := range t.calls {
+		s.downloading = s.downloading || c.downloading
+		s.upload += time.Duration(c.size) * uploadPerByte
+	}
+	return s
+}
+
+func (s situation) stuckAt(c callState) (time.Time, bool) {
+	switch {
+	case s.verdict == keep:
+		return time.Time{}, false
+	case c.reopened():
+		return time.Time{}, s.verdict >= vacate
+	case c.repeatable():
+		return s.repeatAt(c)
+	case s.verdict != eject, s.leaderIsOnlySlow():
+		return time.Time{}, false
+	case c.kind == job, c.downloading:
+		// They need no quorum and cannot be resumed. HTTP/2 keepalive ends them on a dead member.
+		return time.Time{}, false
+	case c.kind == write:
+		return s.abandonWriteAt(c), true
+	}
+	return later(c.started, s.health.Since).Add(abandonAfter), true
+}
+
+// repeatAt moves a read or login once its connection is silent, because a response that is still
+// arriving would have to start again elsewhere.
+func (s situation) repeatAt(c callState) (time.Time, bool) {
+	silentSince := later(c.started, s.lastReceived)
+	switch {
+	case s.verdict == vacate:
+		return silentSince.Add(abandonAfter), true
+	case c.attempt > 0:
+		return silentSince.Add(time.Duration(c.attempt) * repeatSilence), s.verdict == eject
+	case c.kind == login:
+		// A burst of logins makes members suspect, and repeating them would double it.
+		return silentSince.Add(firstSilence), s.verdict == eject
+	case s.downloading:
+		return time.Time{}, true
+	}
+	return s.lastReceived.Add(firstSilence), true
+}
+
+// leaderIsOnlySlow reports whether the member will still answer. Another member passes quorum
+// checks in its term, which is impossible without it, and this client can reach it.
+func (s situation) leaderIsOnlySlow() bool { return s.health.Leads && !s.health.Unreachable }
+
+func (s situation) abandonWriteAt(c callState) time.Time {
+	sent := c.started.Add(s.upload)
+	if s.health.Unreachable {
+		return later(sent, s.lastReceived.Add(firstSilence))
+	}
+	return sent.Add(writeGrace)
+}
+
+// orphanedAt ends what was sent or forwarded to a previous leader. If that leader is lost, even a
+// healthy member never answers it.
+func (s situation) orphanedAt(c callState, leaderChanged time.Time) (time.Time, bool) {
+	if !c.routed.Before(leaderChanged) {
+		return time.Time{}, false
+	}
+	known := leaderChanged.Add(leaderNewsDelay)
+	switch c.kind {
+	case write:
+		return leaderChanged.Add(abandonAfter + s.upload), true
+	case login:
+		return later(known, c.started.Add(forwardTimeout)), true
+	case keepalive:
+		// A new stream costs a login, so one whose renewals are answered stays.
+		unanswered := !c.waitingSince.IsZero() && c.waitingSince.Before(known)
+		return later(known, c.waitingSince.Add(forwardTimeout)), unanswered
+	}
+	return time.Time{}, false
+}
+
+// leadership tracks leader changes by term, so that none is missed when the prober is replaced or
+// forgets the leader in between.
+type leadership struct {
+	term    uint64
+	changed time.Time
+}
+
+func (l leadership) observe(now time.Time, leader prober.Leader) leadership {
+	switch {
+	case leader.ID == 0, leader.Term == l.term:
+		return l
+	case l.term == 0:
+		return leadership{term: leader.Term, changed: leader.Since}
+	}
+	return leadership{term: leader.Term, changed: now}
+}

@@ -1,0 +1,160 @@
+package picker
+
+import (
+	"testing"
+	"time"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+func TestVerdictOnTheFirstMember(t *testing.T) {
+	for members, want := range map[string]verdict{
+		"H H": keep, "N H": keep, "U U": keep, "U N": keep, "U h": keep, "U E": keep, "D D": keep, "D U": keep, "D h": keep,
+		"S H": moveReads, "D H": vacate, "F H": vacate, "U H": eject, "U D": eject, "E H": eject,
+	} {
+		_, all := clusterOf(members, 0)
+		if got := judge(all[0], all); got != want {
+			t.Errorf("%s: verdict %d, want %d", members, got, want)
+		}
+	}
+}
+
+const notEnded time.Duration = -1
+
+// endedAfter follows the schedule of planEjection and returns when it ends the first call.
+func endedAfter(v verdict, health prober.Member, t traffic, leaderChanged time.Time) time.Duration {
+	t.calls[0].call = &call{}
+	for now := stepTime; now.Sub(stepTime) < time.Minute; {
+		plan := planEjection(now, v, health, t, leaderChanged)
+		if ended := append(plan.stuck, plan.orphaned...); len(ended) > 0 && ended[0] == t.calls[0].call {
+			return now.Sub(stepTime)
+		}
+		now = plan.next
+	}
+	return notEnded
+}
+
+// flying is a call that began 400 ms ago.
+func flying(k kind) callState {
+	return callState{request: request{kind: k}, placement: placement{started: ago(400 * ms), routed: ago(time.Hour)}}
+}
+
+func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
+	follower := prober.Member{Since: ago(300 * ms)}
+	slowLeader := prober.Member{Since: follower.Since, Leads: true}
+	lostLeader := prober.Member{Since: follower.Since, Leads: true, Unreachable: true}
+	third, large, snapshot := flying(read), flying(write), flying(download)
+	third.attempt, large.size, snapshot.downloading = 2, 1_000_000, true
+	for _, tt := range []struct {
+		name    string
+		call    callState
+		verdict verdict
+		health  prober.Member
+		silence time.Duration
+		want    time.Duration
+	}{
+		{"read, healthy member", flying(read), keep, follower, time.Hour, notEnded},
+		{"read, suspect member", flying(read), moveReads, follower, time.Hour, 0},
+		{"read that is receiving", flying(read), eject, follower, 10 * ms, 90 * ms},
+		{"read, slow leader", flying(read), eject, slowLeader, time.Hour, 0},
+		{"read, draining member", flying(read), vacate, follower, time.Hour, 1600 * ms},
+		{"repeated read, suspect member", third, moveReads, follower, time.Hour, notEnded},
+		{"repeated read, failed member", third, eject, follower, time.Hour, 1600 * ms},
+		{"repeated read that is receiving", third, eject, follower, 0, 2000 * ms},
+		{"login, suspect member", flying(login), moveReads, follower, time.Hour, notEnded},
+		{"login, failed member", flying(login), eject, follower, time.Hour, 0},
+		{"watch, suspect member", flying(watch), moveReads, follower, time.Hour, notEnded},
+		{"watch, draining member", flying(watch), vacate, follower, 0, 0},
+		{"keepalive, failed member", flying(keepalive), eject, follower, 0, 0},
+		{"write, suspect member", flying(write), moveReads, follower, time.Hour, notEnded},
+		{"write, draining member", flying(write), vacate, follower, time.Hour, notEnded},
+		{"write, slow leader", flying(write), eject, slowLeader, time.Hour, notEnded},
+		{"write, unreachable leader", flying(write), eject, lostLeader, time.Hour, 0},
+		{"write, leader behind a full link", flying(write), eject, lostLeader, 0, 100 * ms},
+		{"write that may still be uploading", large, eject, lostLeader, time.Hour, 7600 * ms},
+		{"write, failed follower or previous leader", flying(write), eject, follower, time.Hour, 600 * ms},
+		{"Lock, slow leader", flying(blocking), eject, slowLeader, time.Hour, notEnded},
+		{"Lock, failed member", flying(blocking), eject, follower, time.Hour, 1700 * ms},
+		{"Defragment", flying(job), eject, follower, time.Hour, notEnded},
+		{"Snapshot without a response", flying(download), eject, follower, time.Hour, 1700 * ms},
+		{"Snapshot under way", snapshot, eject, follower, time.Hour, notEnded},
+	} {
+		if got := endedAfter(tt.verdict, tt.health, traffic{[]callState{tt.call}, ago(tt.silence)}, time.Time{}); got != tt.want {
+			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
+		}
+	}
+	if got := endedAfter(moveReads, follower, traffic{[]callState{flying(read), snapshot, flying(watch)}, stepTime}, time.Time{}); got != 0 {
+		t.Errorf("the bytes of a Snapshot hold a read back for %v", got)
+	}
+}
+
+func TestCallsAfterALeaderChange(t *testing.T) {
+	renewal := func(age time.Duration) callState {
+		c := flying(keepalive)
+		c.waitingSince = ago(age)
+		return c
+	}
+	fresh := flying(write)
+	fresh.routed = stepTime
+	for _, tt := range []struct {
+		name string
+		call callState
+		want time.Duration
+	}{
+		{"write to the previous leader", flying(write), abandonAfter},
+		{"write to the new leader", fresh, notEnded},
+		{"login", flying(login), leaderNewsDelay},
+		{"Lock", flying(blocking), notEnded},
+		{"watch", flying(watch), notEnded},
+		{"keepalive without a pending renewal", flying(keepalive), notEnded},
+		{"renewal sent during the election", renewal(time.Second), leaderNewsDelay},
+		{"renewal sent just after it", renewal(-100 * ms), 600 * ms},
+		{"renewal sent to the new leader", renewal(-leaderNewsDelay), notEnded},
+	} {
+		if got := endedAfter(keep, prober.Member{}, traffic{calls: []callState{tt.call}}, stepTime); got != tt.want {
+			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
+		}
+	}
+	if plan := planEjection(stepTime, keep, prober.Member{}, traffic{}, stepTime); plan.next.Sub(stepTime) != leaderNewsDelay {
+		t.Errorf("new renewals are looked at after %v, want %v", plan.next.Sub(stepTime), leaderNewsDelay)
+	}
+}
+
+func TestConnectionIsLeftToCallsThatShouldFinish(t *testing.T) {
+	for _, tt := range []struct {
+		verdict    verdict
+		calls      []callState
+		disconnect bool
+		next       time.Duration
+	}{
+		{moveReads, nil, false, idleRefresh},
+		{vacate, []callState{flying(watch)}, true, idleRefresh},
+		{vacate, []callState{flying(watch), flying(write)}, false, minPoll},
+		{eject, []callState{flying(watch), flying(read)}, true, idleRefresh},
+	} {
+		plan := planEjection(stepTime, tt.verdict, prober.Member{Since: stepTime}, traffic{calls: tt.calls}, time.Time{})
+		if plan.disconnect != tt.disconnect || plan.next.Sub(stepTime) != tt.next {
+			t.Errorf("verdict %d, %d calls: disconnect is %v, next step in %v", tt.verdict, len(tt.calls), plan.disconnect, plan.next.Sub(stepTime))
+		}
+	}
+}
+
+func TestLeaderChangesAreTrackedByTerm(t *testing.T) {
+	var l leadership
+	for i, step := range []struct {
+		leader  prober.Leader
+		changes bool
+	}{
+		{prober.Leader{ID: 1, Term: 2}, false},
+		{prober.Leader{}, false},
+		{prober.Leader{ID: 1, Term: 2}, false},
+		{prober.Leader{}, false},
+		{prober.Leader{ID: 2, Term: 3}, true},
+		{prober.Leader{ID: 2, Term: 1}, true}, // restored from a backup
+	} {
+		now := stepTime.Add(time.Duration(i) * time.Second)
+		if l = l.observe(now, step.leader); l.changed.Equal(now) != step.changes {
+			t.Errorf("step %d: %+v, want a change to be %v", i, l, step.changes)
+		}
+	}
+}

@@ -1,0 +1,157 @@
+package picker
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+const (
+	// crowdedAt is the number of our reads in flight at which the leader gets only its share.
+	crowdedAt = 64
+	// One point read in sampleEvery may go to any member, to keep the latency estimates current.
+	sampleEvery = 128
+	// barrierLifetime is how long an answered barrier read vouches for its member: one round of checks.
+	barrierLifetime = 250 * time.Millisecond
+)
+
+// Pick returns these to our own code. gRPC ends the call without sending anything.
+var (
+	errAnswered     = status.Error(codes.Unavailable, "quorumwise: answered by the policy")
+	errNeedsBarrier = status.Error(codes.Unavailable, "quorumwise: the write was not sent, because no member is known to have a quorum")
+)
+
+// picker assigns calls to members by one set of routes.
+type picker struct {
+	routes
+	created  time.Time
+	snapshot *prober.Snapshot
+	child    balancer.Picker // reports connection errors while no member is connected
+	turns    *turns
+}
+
+// turns holds a policy's round-robin positions. Costly requests have their own, so that no
+// pattern of cheap calls in between can keep them on one member.
+type turns struct{ ranged, logins, rest atomic.Uint32 }
+
+// newTurns starts at random, so that the first calls of many clients spread too.
+func newTurns() *turns {
+	t := &turns{}
+	t.ranged.Store(rand.Uint32())
+	t.logins.Store(rand.Uint32())
+	t.rest.Store(rand.Uint32())
+	return t
+}
+
+// Pick implements balancer.Picker. It does not allocate.
+func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
+	c, tracked := info.Ctx.Value(callKey{}).(*call)
+	var r request // Without our interceptors, every call is of kind other.
+	var attempt int
+	if tracked {
+		r, attempt = c.request, c.attempt
+	}
+	if r.kind == query {
+		c.snapshot = p.snapshot
+		return balancer.PickResult{}, errAnswered
+	}
+	if len(p.calls) == 0 {
+		return p.child.Pick(info)
+	}
+	now := time.Now()
+	chosen, err := p.choose(now, r, attempt)
+	if err != nil {
+		return balancer.PickResult{}, err
+	}
+	result, err := chosen.picker.Pick(info)
+	if err == nil && tracked {
+		chosen.member.track(c, placement{started: now, routed: p.created, choices: len(p.local)})
+		result.Done = c.done // pickfirst sets none.
+	}
+	return result, err
+}
+
+func (p *picker) choose(now time.Time, r request, attempt int) (*candidate, error) {
+	among := p.calls
+	if r.kind == watch || r.serializable {
+		among = p.local
+	}
+	switch {
+	case r.mutates():
+		return p.chooseForWrite(now)
+	case r.kind == barrier && p.needsBarrier:
+		return &p.writes[attempt%len(p.writes)], nil
+	case p.starting && (r.reopened() || r.kind == login):
+		return nil, balancer.ErrNoSubConnAvailable
+	case r.reopened():
+		return fewestStreams(among), nil
+	case r.kind == login:
+		return inTurn(among, p.turns.logins.Add(1)), nil
+	case r.ranged, r.kind == download:
+		return inTurn(among, p.turns.ranged.Add(1)), nil
+	case r.isPointRead() && rand.N(sampleEvery) != 0 && p.leaderIsQuick():
+		return &p.calls[p.leader], nil
+	}
+	return inTurn(among, p.turns.rest.Add(1)), nil
+}
+
+func (p *picker) chooseForWrite(now time.Time) (*candidate, error) {
+	if len(p.writes) == 0 {
+		return nil, balancer.ErrNoSubConnAvailable
+	}
+	if !p.needsBarrier {
+		return inTurn(p.writes, rand.Uint32()), nil
+	}
+	for i := range p.writes {
+		if passed := p.writes[i].member.barrierPassed.Load(); passed != nil && now.Sub(*passed) < barrierLifetime {
+			return &p.writes[i], nil
+		}
+	}
+	return nil, errNeedsBarrier
+}
+
+func inTurn(among []candidate, turn uint32) *candidate { return &among[turn%uint32(len(among))] }
+
+// fewestStreams breaks ties at random.
+func fewestStreams(among []candidate) *candidate {
+	first := rand.N(len(among))
+	best := &among[first]
+	for i := range among {
+		if c := &among[(first+i)%len(among)]; c.member.count(watch, keepalive) < best.member.count(watch, keepalive) {
+			best = c
+		}
+	}
+	return best
+}
+
+// leaderIsQuick reports whether point reads go to the leader, which a follower would have to ask
+// anyway. They do unless it is crowded or another member has lately been a quarter faster.
+func (p *picker) leaderIsQuick() bool {
+	if p.leader < 0 || p.calls[p.leader].member.count(read) >= crowdedAt {
+		return false
+	}
+	latency := p.calls[p.leader].member.readLatency.Load()
+	for i := range p.calls {
+		if p.calls[i].member.readLatency.Load() < latency*3/4 {
+			return false
+		}
+	}
+	return true
+}
+
+const snapshotMethod = "/quorumwise/Snapshot"
+
+// Snapshot returns what the policy of conn knows about the members, or nil if conn has another policy.
+func Snapshot(ctx context.Context, conn grpc.ClientConnInterface) *prober.Snapshot {
+	c := &call{Context: ctx, request: request{kind: query}}
+	_ = conn.Invoke(c, snapshotMethod, nil, nil)
+	return c.snapshot
+}

@@ -1,0 +1,162 @@
+package picker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/balancer"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// connected is the picker of a member with a connection.
+type connected struct{ balancer.SubConn }
+
+func (c *connected) Pick(balancer.PickInfo) (balancer.PickResult, error) {
+	return balancer.PickResult{SubConn: c}, nil
+}
+
+func pickerOf(members string) *picker {
+	s, all := clusterOf(members, time.Hour)
+	r, _ := planRoutes(stepTime, s, all, false)
+	return &picker{routes: r, snapshot: &prober.Snapshot{}, turns: newTurns()}
+}
+
+// chosen returns the index of the member that gets a request.
+func chosen(t *testing.T, p *picker, r request) int {
+	t.Helper()
+	c, err := p.choose(stepTime, r, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return int(c.member.address[0] - '0')
+}
+
+func TestWhoGetsACall(t *testing.T) {
+	leader, all, near := [3]bool{true}, [3]bool{true, true, true}, [3]bool{false, true, true}
+	quick, slow := [3]time.Duration{ms, 2 * ms, 2 * ms}, [3]time.Duration{3 * ms, 2 * ms, 4 * ms}
+	for _, tt := range []struct {
+		name    string
+		request request
+		latency [3]time.Duration
+		reads   int32 // in flight at the leader
+		want    [3]bool
+	}{
+		{"a point read", request{kind: read}, quick, 0, leader},
+		{"a point read while the leader is slow", request{kind: read}, slow, 0, all},
+		{"a point read while the leader is crowded", request{kind: read}, quick, crowdedAt, all},
+		{"a range read", request{kind: read, ranged: true}, quick, 0, all},
+		{"a serializable read", request{kind: read, serializable: true}, quick, 0, near},
+		{"a watch", request{kind: watch}, quick, 0, near},
+		{"a keepalive stream", request{kind: keepalive}, quick, 0, all},
+		{"a login", request{kind: login}, quick, 0, all},
+		{"an unknown call", request{}, quick, 0, all},
+		{"a barrier after the quorum has returned", request{kind: barrier}, quick, 0, all},
+		{"a write", request{kind: write}, slow, crowdedAt, leader},
+		{"a Lock", request{kind: blocking}, slow, 0, leader},
+	} {
+		p := pickerOf("*H H H")
+		p.local = p.calls[1:]
+		p.calls[0].member.inFlight[read].Store(tt.reads)
+		for i, c := range p.calls {
+			c.member.observeRead(tt.latency[i])
+		}
+		var times [3]int
+		for range 10_000 {
+			times[chosen(t, p, tt.request)]++
+		}
+		if tt.request.isPointRead() && slices.Contains(times[:], 0) {
+			t.Errorf("%s goes to the members %v times, want latency samples of all", tt.name, times)
+		}
+		if got := [3]bool{times[0] > 1000, times[1] > 1000, times[2] > 1000}; got != tt.want {
+			t.Errorf("%s goes to the members %v times, want %v", tt.name, times, tt.want)
+		}
+	}
+}
+
+func TestCostlyRequestsSpreadEvenly(t *testing.T) {
+	for _, r := range []request{{kind: read, ranged: true}, {kind: login}, {kind: download}} {
+		p := pickerOf("H H H")
+		var times [3]int
+		for range 30 {
+			times[chosen(t, p, r)]++
+			chosen(t, p, request{kind: read})
+			chosen(t, p, request{kind: read})
+		}
+		if times != [3]int{10, 10, 10} {
+			t.Errorf("%+v goes to the members %v times", r, times)
+		}
+	}
+}
+
+func TestStreamGoesToTheMemberWithFewest(t *testing.T) {
+	p := pickerOf("*H H H")
+	p.calls[0].member.inFlight[watch].Store(1)
+	p.calls[2].member.inFlight[keepalive].Store(1)
+	for range 30 {
+		if got := chosen(t, p, request{kind: watch}); got != 1 {
+			t.Fatalf("the watch goes to member %d", got)
+		}
+	}
+}
+
+func TestWhoWaitsAtTheStart(t *testing.T) {
+	p := pickerOf("*H H H")
+	p.starting, p.writes = true, nil
+	for k, want := range map[kind]bool{watch: true, keepalive: true, login: true, write: true, read: false} {
+		if err := pick(newCall(t.Context(), request{kind: k}), p); errors.Is(err, balancer.ErrNoSubConnAvailable) != want {
+			t.Errorf("kind %d: %v, want waiting to be %v", k, err, want)
+		}
+	}
+}
+
+func pick(ctx context.Context, v *picker) error {
+	r, err := v.Pick(balancer.PickInfo{Ctx: ctx})
+	if err == nil {
+		r.Done(balancer.DoneInfo{})
+	}
+	return err
+}
+
+func TestPickAllocatesNothing(t *testing.T) {
+	p := pickerOf("*H H H")
+	for k := range kinds {
+		c := newCall(t.Context(), request{kind: k})
+		if n := testing.AllocsPerRun(100, func() { _ = pick(c, p) }); n > 0 {
+			t.Errorf("%v allocations for each call of kind %d", n, k)
+		}
+	}
+}
+
+// From a call's way to a member until gRPC is done with it.
+func BenchmarkPick(b *testing.B) {
+	v := pickerOf("*H H H")
+	b.ReportAllocs()
+	b.RunParallel(func(pb *testing.PB) {
+		c := newCall(context.Background(), request{kind: read})
+		defer c.end(nil)
+		for pb.Next() {
+			_ = pick(c, v)
+		}
+	})
+}
+
+// All that is added to a call.
+func BenchmarkCall(b *testing.B) {
+	v := pickerOf("*H H H")
+	invoke := func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
+		return pick(ctx, v)
+	}
+	b.ReportAllocs()
+	b.RunParallel(func(pb *testing.PB) {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
+		defer cancel()
+		for pb.Next() {
+			_ = Unary(ctx, etcdPrefix+"KV/Range", nil, nil, nil, invoke)
+		}
+	})
+}
