@@ -87,6 +87,8 @@ func (p *picker) choose(now time.Time, r request, attempt int) (*candidate, erro
 	switch {
 	case r.mutates():
 		return p.chooseForWrite(now)
+	case r.kind == handover && len(p.handover) > 0:
+		return &p.handover[0], nil
 	case r.kind == barrier && p.needsBarrier:
 		return &p.writes[attempt%len(p.writes)], nil
 	case p.starting && (r.reopened() || r.kind == login):

@@ -104,6 +104,14 @@ func TestStreamGoesToTheMemberWithFewest(t *testing.T) {
 	}
 }
 
+func TestMoveLeaderGoesToTheLeader(t *testing.T) {
+	for members, want := range map[string]int{"H *U H": 1, "H *D H": 1, "H *h": 0} {
+		if got := chosen(t, pickerOf(members), request{kind: handover}); got != want {
+			t.Errorf("%s: it goes to member %d, want %d", members, got, want)
+		}
+	}
+}
+
 func TestWhoWaitsAtTheStart(t *testing.T) {
 	p := pickerOf("*H H H")
 	p.starting, p.writes = true, nil

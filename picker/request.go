@@ -15,6 +15,7 @@ const (
 	login                 // may be repeated, but passes through raft and costs its member a bcrypt
 	write                 // goes to the leader and is never sent twice
 	blocking              // a write that may then wait for hours, such as Lock
+	handover              // MoveLeader, which only the leader accepts
 	job                   // long work that needs no quorum, such as Defragment
 	download              // a stream that cannot be resumed, such as Snapshot
 	keepalive             // a stream that clientv3 reopens and whose requests go to the leader
@@ -46,6 +47,8 @@ func kindOf(method string) kind {
 		return write
 	case "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign":
 		return blocking
+	case "Maintenance/MoveLeader":
+		return handover
 	case "Maintenance/Defragment", "Maintenance/Hash", "Maintenance/HashKV":
 		return job
 	case "KV/RangeStream", "Maintenance/Snapshot":

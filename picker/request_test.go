@@ -55,7 +55,8 @@ func TestKindOf(t *testing.T) {
 		download:  {"KV/RangeStream", "Maintenance/Snapshot"},
 		keepalive: {"Lease/LeaseKeepAlive"},
 		watch:     {"Watch/Watch"},
-		other:     {"Maintenance/MoveLeader", election + "Observe", "/KV/Put"},
+		handover:  {"Maintenance/MoveLeader"},
+		other:     {election + "Observe", "/KV/Put"},
 	} {
 		for _, method := range methods {
 			if method[0] != '/' {
