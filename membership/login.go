@@ -24,6 +24,7 @@ type Login struct {
 	mu             sync.Mutex
 	user, password string
 	token          string
+	tokenWanted    bool          // etcd has refused a call for lack of a valid token since the latest attempt.
 	inFlight       chan struct{} // Closed when the current attempt ends; nil if there is none.
 	err            error         // The result of the latest attempt.
 	nextAttempt    time.Time
@@ -69,8 +70,14 @@ func (l *Login) discard(token string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.token == token {
-		l.token = ""
+		l.token, l.tokenWanted = "", true
 	}
+}
+
+func (l *Login) wantsToken() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.tokenWanted
 }
 
 // obtainToken returns the current token, and logs in if there is none. Concurrent callers share one attempt. While
@@ -113,7 +120,7 @@ func (l *Login) beginAttempt(now time.Time) (*pb.AuthenticateRequest, chan struc
 func (l *Login) endAttempt(now time.Time, token string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.inFlight, l.err = nil, err
+	l.inFlight, l.err, l.tokenWanted = nil, err, false
 	if err == nil {
 		l.token = token
 	}

@@ -18,11 +18,12 @@ import (
 // authServer is a connection to a member that accepts the password "secret" and only the newest token.
 type authServer struct {
 	grpc.ClientConnInterface
-	mu       sync.Mutex
-	valid    string
-	logins   int
-	rejected int   // Calls with an invalid token.
-	answer   error // The answer to calls with the valid token.
+	mu          sync.Mutex
+	certificate bool // Status needs no token.
+	valid       string
+	logins      int
+	rejected    int   // Calls with an invalid token.
+	answer      error // The answer to calls with the valid token.
 }
 
 func (s *authServer) Invoke(ctx context.Context, _ string, args, reply any, _ ...grpc.CallOption) error {
@@ -36,6 +37,9 @@ func (s *authServer) Invoke(ctx context.Context, _ string, args, reply any, _ ..
 		}
 		s.valid = fmt.Sprint("token.", s.logins)
 		reply.(*pb.AuthenticateResponse).Token = s.valid
+		return nil
+	}
+	if _, ok := args.(*pb.StatusRequest); ok && s.certificate {
 		return nil
 	}
 	md, _ := metadata.FromOutgoingContext(ctx)
@@ -114,5 +118,19 @@ func TestChecksDropARejectedTokenAndNeverLogIn(t *testing.T) {
 	}
 	if server.logins != 0 || server.rejected != 1 {
 		t.Errorf("%d logins and %d rejected tokens, want 0 and 1", server.logins, server.rejected)
+	}
+}
+
+// Status accepts any client certificate, so it would never cause the login that the checks need.
+func TestRefusedCheckMakesTheNextCallLogIn(t *testing.T) {
+	server := &authServer{certificate: true}
+	login := NewLogin("app", "secret")
+	for want := range 2 {
+		if _, err := Status(t.Context(), login.Conn(server)); err != nil || server.logins != want {
+			t.Errorf("got %v after %d logins, want success after %d", err, server.logins, want)
+		}
+		if _, err := CheckQuorum(t.Context(), login.TokenConn(server)); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

@@ -35,6 +35,10 @@ type loginConn struct {
 // Invoke implements [grpc.ClientConnInterface].
 func (c loginConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	token := c.login.currentToken()
+	if c.logsIn && c.login.wantsToken() {
+		// A client certificate may be enough for this call, but the quorum checks need a token and cannot get one.
+		token, _ = c.login.obtainToken(ctx, c.conn)
+	}
 	err := c.conn.Invoke(withToken(ctx, token), method, args, reply, opts...)
 	if !needsLogin(err, token) {
 		return err
