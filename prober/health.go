@@ -1,102 +1,153 @@
 package prober
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
-// State is what the rounds have made of a member.
+// State is the prober's verdict on a member.
 type State string
 
 const (
-	// Unknown is a member without a round yet, or any while no member has passed a check for
-	// seconds: there is nothing to compare it with.
+	// Unknown means that there is nothing to compare the member with: it is new, or no member has passed for seconds.
 	Unknown State = "unknown"
-	// Healthy is a member that passed the newest round.
+	// Healthy means that the member passed the latest round that counted.
 	Healthy State = "healthy"
-	// Suspect is one that missed the newest round. It is healthy again with the next it passes.
+	// Suspect means that it missed that round. It is healthy again after one pass.
 	Suspect State = "suspect"
-	// Unhealthy is one that missed 4 rounds in a row which another member passed.
+	// Unhealthy means that it has missed rounds that another member passed for longer than the stall tolerance.
 	Unhealthy State = "unhealthy"
-	// Excluded is one that takes no part in rounds: a learner, a member that drains or was
-	// removed, or one of another cluster.
+	// Excluded means that it should get no calls whatever its checks say: it is a learner, drains, is corrupt, was
+	// removed, or belongs to another cluster.
 	Excluded State = "excluded"
 )
 
 const (
-	// missesToLeave rounds forgive a standstill of 0.4 s; one more forgives 0.1 s more and costs as much.
-	missesToLeave = 4
-	// A member that is unhealthy again within relapse of its return has to pass for firstHold
-	// without a break, and twice as long after each further relapse, up to lastHold.
-	relapse   = time.Minute
-	firstHold = time.Second
-	lastHold  = time.Minute
+	// The number of consecutive misses that eject a member is the stall tolerance in check deadlines, within these
+	// bounds. With three instead of four, clients leave a healthy follower when a frozen leader resumes.
+	minMissesToEject = 2
+	maxMissesToEject = int(DefaultStallTolerance / minCheckDeadline)
+
+	// A member that is ejected within relapseWindow of its readmission must then pass for minHoldDown without a break,
+	// and twice as long after each further relapse.
+	relapseWindow = time.Minute
+	minHoldDown   = time.Second
+	maxHoldDown   = time.Minute
+
+	// A member that becomes suspect within cascadeWindow of an ejection may be stalled by the work that moved to it.
+	// After one such ejection, the next needs a stall of minCascadeTolerance, and each further one twice as long.
+	cascadeWindow       = time.Second
+	minCascadeTolerance = time.Second
+	maxCascadeTolerance = 8 * time.Second
 )
 
-// verdict is one member as the judge sees it. Its zero value is Unknown.
-type verdict struct {
-	state    State
-	since    time.Time     // since when, with the rounds that it missed on the way to Unhealthy
-	missed   int           // rounds in a row that another member passed
-	hold     time.Duration // how long it has to pass until it is healthy again
-	passing  time.Time     // the first pass without a break since it became unhealthy
-	returned time.Time     // when it was last unhealthy no more
+// health is what the rounds have made of a member. Exclusion is kept apart from it, so its state is never Excluded.
+type health struct {
+	state        State
+	since        time.Time // When the state began. For Unhealthy, that is the first of the misses.
+	misses       int       // Consecutive misses in rounds that counted.
+	ejected      time.Time
+	readmitted   time.Time
+	holdDown     time.Duration // How long an unhealthy member must pass before it is readmitted.
+	passingSince time.Time     // When an unhealthy member began to pass, or zero.
 }
 
-// judge takes in one round: passed tells who passed the check that all members were given at
-// the same moment. A round that nobody passed counts for nobody, so that an election, an
-// overload, a pause of this process or a single endpoint need no rule of their own.
-func judge(now time.Time, members []*verdict, passed []bool) {
-	if !slices.Contains(passed, true) {
-		return
-	}
-	usable := false
-	for i, m := range members {
-		usable = usable || passed[i] && m.state != Unhealthy
-	}
-	for i, m := range members {
-		if passed[i] {
-			m.pass(now, usable)
-		} else {
-			m.miss(now)
-		}
-	}
-}
+// missWeight is how much a miss counts.
+type missWeight int
 
-// pass makes a member healthy, at once where no other one is usable.
-func (m *verdict) pass(now time.Time, othersUsable bool) {
-	m.missed = 0
-	if m.state == Unhealthy {
-		if m.passing.IsZero() {
-			m.passing = now
+const (
+	missPlain    missWeight = iota
+	missExcused             // It makes the member suspect, but misses do not add up.
+	missReported            // As a first miss it counts twice: the shim has already seen two checks go unanswered.
+)
+
+func (h *health) reset(now time.Time) { *h = health{state: Unknown, since: now} }
+
+// pass makes the member healthy once its hold-down is over, or at once if no other member is usable.
+func (h *health) pass(now time.Time, othersUsable bool) {
+	h.misses = 0
+	if h.state == Unhealthy {
+		if h.passingSince.IsZero() {
+			h.passingSince = now
 		}
-		if othersUsable && now.Sub(m.passing) < m.hold {
+		if othersUsable && now.Sub(h.passingSince) < h.holdDown {
 			return
 		}
-		m.returned = now
+		h.readmitted = now
 	}
-	m.become(Healthy, now)
+	h.become(Healthy, now)
 }
 
-func (m *verdict) miss(now time.Time) {
-	m.missed++
-	m.passing = time.Time{}
-	switch {
-	case m.state == Unhealthy:
-	case m.missed < missesToLeave:
-		m.become(Suspect, now)
+func (h *health) miss(now time.Time, weight missWeight) {
+	switch weight {
+	case missExcused:
+		h.misses = 1
+	case missReported:
+		h.misses = max(h.misses+1, 2)
 	default:
-		if m.returned.IsZero() || now.Sub(m.returned) > relapse {
-			m.hold = 0
-		} else {
-			m.hold = min(max(2*m.hold, firstHold), lastHold)
-		}
-		m.state = Unhealthy // since the first of these misses
+		h.misses++
+	}
+	h.passingSince = time.Time{}
+	if h.state != Unhealthy {
+		h.become(Suspect, now)
 	}
 }
 
-func (m *verdict) become(s State, now time.Time) {
-	if m.state != s {
-		m.state, m.since = s, now
+func (h *health) eject(now time.Time) {
+	h.state, h.ejected = Unhealthy, now
+	if now.Sub(h.readmitted) <= relapseWindow {
+		h.holdDown = doubled(h.holdDown, minHoldDown, maxHoldDown)
+	} else {
+		h.holdDown = 0
 	}
 }
+
+func (h *health) become(s State, now time.Time) {
+	if h.state != s {
+		h.state, h.since = s, now
+	}
+}
+
+// inHoldDown reports whether the member passes again, but not yet for long enough.
+func (h *health) inHoldDown() bool { return h.state == Unhealthy && !h.passingSince.IsZero() }
+
+// ejectionPolicy decides when a suspect member becomes unhealthy.
+type ejectionPolicy struct {
+	tolerance        time.Duration
+	lastEjection     time.Time
+	cascadeTolerance time.Duration // For a member whose stall follows lastEjection.
+}
+
+// apply ejects a member that has missed enough rounds, over a long enough time.
+func (p *ejectionPolicy) apply(now time.Time, h *health) {
+	if h.state != Suspect || p.missesLeft(*h) > 0 || now.Sub(h.since) <= p.minSuspicion(*h) {
+		return
+	}
+	if p.followsEjection(*h) {
+		p.cascadeTolerance = doubled(p.cascadeTolerance, minCascadeTolerance, maxCascadeTolerance)
+	} else {
+		p.cascadeTolerance = 0
+	}
+	p.lastEjection = now
+	h.eject(now)
+}
+
+func (p *ejectionPolicy) missesLeft(h health) int {
+	return min(max(int(p.tolerance/minCheckDeadline), minMissesToEject), maxMissesToEject) - h.misses
+}
+
+// minSuspicion is how long a member stays suspect whatever its misses. Up to the default tolerance, they alone decide.
+func (p *ejectionPolicy) minSuspicion(h health) time.Duration {
+	tolerance := p.tolerance
+	if p.followsEjection(h) {
+		tolerance = max(tolerance, p.cascadeTolerance)
+	}
+	if tolerance <= DefaultStallTolerance {
+		return 0
+	}
+	return tolerance - minCheckDeadline // It had stalled for that long when it became suspect.
+}
+
+func (p *ejectionPolicy) followsEjection(h health) bool {
+	return h.since.After(p.lastEjection) && h.since.Sub(p.lastEjection) <= cascadeWindow
+}
+
+// doubled is the next step of an exponential series. The machine must be deterministic, so there is no jitter.
+func doubled(d, least, most time.Duration) time.Duration { return min(max(2*d, least), most) }

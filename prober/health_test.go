@@ -8,7 +8,7 @@ import (
 
 // A round is who passed it, such as "110" for the first two of three members, and states are their
 // initials: h(ealthy), s(uspect), u(nhealthy), ? (unknown). Rounds are 100 ms apart.
-func TestJudge(t *testing.T) {
+func TestHealthOverRounds(t *testing.T) {
 	again := func(round string, n int) string { return strings.Repeat(round+" ", n) }
 	for _, tt := range []struct{ name, rounds, want string }{
 		{"nobody was asked yet", "", "???"},
@@ -32,21 +32,15 @@ func TestJudge(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			now := time.Unix(1000, 0)
-			members := make([]*verdict, len(tt.want))
-			for i := range members {
-				members[i] = &verdict{state: Unknown}
-			}
+			m := newMachine(now, DefaultStallTolerance)
+			m.setEndpoints([]Endpoint{{Address: "a"}, {Address: "b"}, {Address: "c"}}[:len(tt.want)])
 			for round := range strings.FieldsSeq(tt.rounds) {
 				now = now.Add(100 * time.Millisecond)
-				passed := make([]bool, len(round))
-				for i, r := range round {
-					passed[i] = r == '1'
-				}
-				judge(now, members, passed)
+				m.updateHealth(now, strings.Contains(round, "1"), func(mem *member) bool { return round[mem.serial-1] == '1' })
 			}
 			got := ""
-			for _, m := range members {
-				got += strings.Replace(string(m.state), string(Unknown), "?", 1)[:1]
+			for _, mem := range m.members {
+				got += strings.Replace(string(mem.state()), string(Unknown), "?", 1)[:1]
 			}
 			if got != tt.want {
 				t.Errorf("%s, want %s", got, tt.want)
@@ -55,7 +49,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-func TestWait(t *testing.T) {
+func TestCheckDeadline(t *testing.T) {
 	const ms = time.Millisecond
 	for _, tt := range []struct {
 		name           string
@@ -68,11 +62,13 @@ func TestWait(t *testing.T) {
 		{"a slow one", []time.Duration{400 * ms}, 3 * ms, 500 * ms},
 		{"all are slow", []time.Duration{400 * ms}, 600 * ms, 1200 * ms},
 	} {
-		var u usual
+		mem, peer := &member{}, &member{rtt: rttEstimator{mean: tt.quickest}}
 		for _, d := range tt.took {
-			u.learn(d)
+			mem.rtt.pending = d
+			mem.rtt.commitSample()
 		}
-		if got := u.wait(tt.quickest); got != tt.want {
+		m := &machine{members: []*member{mem, peer}}
+		if got := m.checkDeadline(time.Unix(1000, 0), mem); got != tt.want {
 			t.Errorf("%s may take %v, want %v", tt.name, got, tt.want)
 		}
 	}

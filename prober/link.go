@@ -8,18 +8,16 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
+
+	"github.com/quorumwise/quorumwise/membership/endpoint"
 )
 
-// Reconnect is how often connections are tried. With gRPC's defaults a member that is back may stay
-// out of use for two minutes.
-var Reconnect = grpc.ConnectParams{
-	Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
-	MinConnectTimeout: 2 * time.Second,
-}
+// Reconnect is the reconnection backoff of the prober's connections. See [endpoint.ConnectParams].
+var Reconnect = endpoint.ConnectParams()
 
 // link is a connection of the prober's own, on which no large answer delays a check.
 type link struct {
@@ -33,6 +31,9 @@ type link struct {
 // connect returns the link to an address, which is dialled with the first call. The address
 // travels beside the target, whose syntax has no room for the zone of an IPv6 address.
 func (c Config) connect(address, serverName string) (*link, error) {
+	if c.Credentials == nil {
+		c.Credentials = insecure.NewCredentials()
+	}
 	l := &link{}
 	r := manual.NewBuilderWithScheme("member")
 	r.InitialState(resolver.State{Addresses: []resolver.Address{{Addr: address, ServerName: serverName}}})
@@ -41,7 +42,7 @@ func (c Config) connect(address, serverName string) (*link, error) {
 		grpc.WithResolvers(r),
 		grpc.WithTransportCredentials(c.Credentials),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			conn, err := c.Dial(ctx, address)
+			conn, err := c.dial(ctx, address)
 			if err != nil {
 				return nil, err
 			}
@@ -59,6 +60,14 @@ func (c Config) connect(address, serverName string) (*link, error) {
 		return nil, err
 	}
 	return l, nil
+}
+
+func (c Config) dial(ctx context.Context, address string) (net.Conn, error) {
+	if c.Dial != nil {
+		return c.Dial(ctx, address)
+	}
+	network, target := endpoint.Network(address)
+	return new(net.Dialer).DialContext(ctx, network, target)
 }
 
 func (l *link) keep(conn net.Conn) error {

@@ -4,49 +4,8 @@ import (
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
-	"github.com/quorumwise/quorumwise/membership"
 )
-
-func of(cluster, id membership.ID) *member {
-	return &member{verdict: verdict{state: Healthy}, report: membership.Report{Cluster: cluster, Member: id}}
-}
-
-func TestTheLeaderOfAnotherClusterIsNotOurs(t *testing.T) {
-	ours, foreign := of(7, 1), of(9, 5)
-	p := &Prober{members: []*member{foreign, ours, of(7, 2)}}
-	p.lead(foreign, 5, 100)
-	if p.leader.ID != 0 {
-		t.Errorf("the leader is %+v, want none yet", p.leader)
-	}
-	p.lead(ours, 2, 3)
-	p.lead(foreign, 5, 101)
-	if p.leader.ID != 2 {
-		t.Errorf("the leader is %+v, want member 2", p.leader)
-	}
-}
-
-func TestAMemberWithTwoNamesBelongsToTheCluster(t *testing.T) {
-	p := &Prober{members: []*member{of(7, 1), of(7, 1), of(7, 2)}}
-	for _, m := range p.members {
-		m.state = Unhealthy
-	}
-	p.compare([]*pb.Member{{ID: 1}, {ID: 3}})
-	if got := [3]membership.ID{p.members[0].removed, p.members[1].removed, p.members[2].removed}; got != [3]membership.ID{0, 0, 2} {
-		t.Errorf("removed: %v, want the last alone", got)
-	}
-}
-
-func TestAShimThatSpeaksForTwoIsNobodys(t *testing.T) {
-	known, a, b := of(7, 1), of(0, 0), of(0, 0)
-	known.id = 1
-	p := &Prober{members: []*member{known, a, b}}
-	if !p.owns(a, 2) || p.owns(b, 2) || p.owns(a, 2) || !p.owns(known, 2) {
-		t.Error("want a shim for as long as it speaks for one, and where our own check knows the member")
-	}
-}
 
 func TestWhyNobodyAnswersIsTold(t *testing.T) {
 	down := func(c *fakemember.Cluster) {

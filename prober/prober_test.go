@@ -168,7 +168,7 @@ func TestEndpointsThatLeftTheCluster(t *testing.T) {
 		leave(c.Members[0])
 		time.Sleep(5 * time.Second)
 		expect(t, p, "all have left", "?ee")
-		where := "the cluster has members that are no endpoints: http://new:2379"
+		where := "the cluster has members that are not among the endpoints: http://new:2379"
 		if s, _ := p.Snapshot(); !strings.Contains(s.Members[1].Reason, where) || !strings.Contains(told.String(), where) {
 			t.Errorf("%+v, want to read where the cluster is, in the log too:\n%s", s.Members, &told)
 		}
@@ -372,7 +372,7 @@ func TestManyClientsReadLess(t *testing.T) {
 		defer close(s.done)
 		others, leave := context.WithCancel(t.Context())
 		defer leave()
-		for _, m := range p.members {
+		for _, m := range c.Members[:3] {
 			conn, err := p.config.connect(m.Address, "")
 			if err != nil {
 				t.Fatal(err)
@@ -436,24 +436,6 @@ func TestSilentShimsAreNoLostQuorum(t *testing.T) {
 			}
 		})
 	}
-}
-
-// If nobody has passed a round, the old leader alone can say that it still has its quorum.
-func TestTheLeaderIsJustSlow(t *testing.T) {
-	probing(t, nil, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-		for _, m := range p.members {
-			lost := make(chan bool, 1)
-			p.post(t.Context(), func() {
-				p.quorum = false
-				p.publish(time.Now())
-				p.lead(m, p.leader.ID, p.leader.Term)
-				lost <- !p.state.now.Lost.IsZero()
-			})
-			if leads := m.Address == "a:2379"; <-lost == leads {
-				t.Errorf("%s speaks for the quorum: %v, want %v", m.Address, !leads, leads)
-			}
-		}
-	})
 }
 
 func TestProbersAreShared(t *testing.T) {

@@ -1,29 +1,117 @@
 package prober
 
-import "time"
-
-// The least and most that a check may take where no other member needs more.
-const (
-	leastWait = 100 * time.Millisecond
-	mostWait  = 500 * time.Millisecond
+import (
+	"cmp"
+	"time"
 )
 
-// usual is how long a member's answers usually take: a smoothed mean and deviation, as TCP has them.
-type usual struct{ mean, deviation time.Duration }
+const (
+	// The bounds of the deadline that a member's own RTT earns it.
+	minCheckDeadline = 100 * time.Millisecond
+	maxCheckDeadline = 500 * time.Millisecond
+	// The bounds of the time after which a check is cancelled, unless its deadline is later.
+	minCheckTimeout = time.Second
+	maxCheckTimeout = 5 * time.Second
+)
 
-func (u *usual) learn(took time.Duration) {
-	if u.mean == 0 {
-		u.mean, u.deviation = max(took, 1), took/2
-		return
-	}
-	u.deviation += ((took - u.mean).Abs() - u.deviation) / 4
-	u.mean = max(u.mean+(took-u.mean)/8, 1)
+// rttEstimator keeps the smoothed mean and deviation of a member's check latency, as TCP does (RFC 6298).
+type rttEstimator struct {
+	mean, deviation time.Duration
+	latest          time.Duration // The newest sample.
+	pending         time.Duration // The best sample since the last round ended, or zero.
+	connected       bool          // A check has succeeded.
+	lateSince       time.Time     // When the first of an unbroken series of late answers arrived.
 }
 
-func (u usual) most() time.Duration { return u.mean + 4*u.deviation }
+// answer describes a successful check.
+type answer struct {
+	sent       time.Time
+	inTime     bool
+	hasShim    bool
+	peerPassed bool // Another member passed the rounds in which the check was in flight.
+}
 
-// wait is how long this member may take for one check: what it usually does, or twice what
-// the quickest member usually does, so that an overload of all condemns nobody.
-func (u usual) wait(quickest time.Duration) time.Duration {
-	return max(min(max(u.most(), leastWait), mostWait), 2*quickest)
+func (e *rttEstimator) known() bool { return e.mean > 0 }
+
+// record keeps only the fastest answer per round, because a member that resumes answers all pending checks at once.
+func (e *rttEstimator) record(now time.Time, a answer) {
+	if e.isSample(a) {
+		took := max(now.Sub(a.sent), time.Nanosecond)
+		e.pending = min(cmp.Or(e.pending, took), took)
+	}
+	e.connected = true
+	switch {
+	case a.inTime:
+		e.lateSince = time.Time{}
+	case e.lateSince.IsZero():
+		e.lateSince = now
+	}
+}
+
+// isSample reports whether an answer tells how long the member normally takes.
+func (e *rttEstimator) isSample(a answer) bool {
+	switch {
+	case !e.connected:
+		return false // The first answer includes the handshakes.
+	case a.inTime || !e.known():
+		return true
+	case a.hasShim:
+		return false // It is checked only when something is wrong, so no later sample would correct the estimate.
+	case a.peerPassed:
+		return true // This member has become slower.
+	}
+	// Everybody is late. After an election the next check is fast again, but in a slow cluster it is late too.
+	return !e.lateSince.IsZero() && a.sent.After(e.lateSince)
+}
+
+func (e *rttEstimator) commitSample() {
+	sample := e.pending
+	switch {
+	case sample == 0:
+		return
+	case e.known():
+		e.deviation += ((sample - e.mean).Abs() - e.deviation) / 4
+		e.mean += (sample - e.mean) / 8
+	default:
+		e.mean, e.deviation = sample, sample/2
+	}
+	e.latest, e.pending = sample, 0
+}
+
+// upperBound is the longest that an answer is expected to take.
+func (e *rttEstimator) upperBound() time.Duration { return e.mean + 4*e.deviation }
+
+// checkDeadline is how long a member may take to pass a check. It follows the member's own RTT, within limits. It also
+// follows the fastest member, so that a general overload ejects nobody, and the number of clients, which may all send
+// their checks at once.
+func (m *machine) checkDeadline(now time.Time, mem *member) time.Duration {
+	own := min(max(mem.rtt.upperBound(), minCheckDeadline), maxCheckDeadline)
+	return max(own, 2*m.fastest((*rttEstimator).upperBound), m.crowdInterval(now))
+}
+
+// checkTimeout lets a check outlive its deadline, since a late answer is still evidence. It grows during an outage,
+// which may be no more than a very slow network.
+func (m *machine) checkTimeout(now time.Time, deadline time.Duration) time.Duration {
+	return max(deadline, minCheckTimeout, min(m.quorum.outage(now), maxCheckTimeout))
+}
+
+// clusterRTT is how long even the fastest member currently takes for a check. It is zero where there are shims, because
+// the estimates of their members are not kept up to date.
+func (m *machine) clusterRTT(now time.Time) time.Duration {
+	if m.anyVoter(func(mem *member) bool { return mem.shim.present(now) }) {
+		return 0
+	}
+	return m.fastest(func(e *rttEstimator) time.Duration { return min(e.mean, e.latest) })
+}
+
+// fastest returns the least latency among usable members, or zero. How fast a lost member was says nothing about those
+// that now do its work.
+func (m *machine) fastest(latency func(*rttEstimator) time.Duration) time.Duration {
+	var least time.Duration
+	for _, mem := range m.members {
+		if mem.isUsable() && mem.rtt.known() {
+			least = min(cmp.Or(least, latency(&mem.rtt)), latency(&mem.rtt))
+		}
+	}
+	return least
 }

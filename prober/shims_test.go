@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
-	"github.com/quorumwise/quorumwise/healthsvc"
 )
 
 // A member with a shim is read when something is wrong with it, and not for hours after that: what it answers late must not
@@ -58,28 +57,6 @@ func TestALossWhileShimsAreGone(t *testing.T) {
 		c.Set(func() { s.silent[2], c.Members[0].Lost, c.Members[1].Lost = true, true, true })
 		time.Sleep(time.Second)
 		expect(t, p, "two members are lost, and the third shim is gone", "uuh")
-	})
-}
-
-// A member without a shim is read the less often the longer the interval of the others' shims is. It is that of the
-// newest heartbeat, and differs where one has more listeners: that must not make the member suspect.
-func TestShimsWithDifferentIntervals(t *testing.T) {
-	var s shims
-	probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-		defer close(s.done)
-		c.Set(func() { s.silent[0] = true })
-		time.Sleep(20 * time.Second)
-		suspect := 0
-		for range 1000 {
-			p.post(t.Context(), func() { p.beat = 2 * healthsvc.ShortestInterval }) // as b's, while c's is the shortest
-			time.Sleep(73 * time.Millisecond)
-			if states(p) != "hhh" {
-				suspect++
-			}
-		}
-		if suspect > 0 {
-			t.Errorf("nothing is wrong, and a was suspect %d of 1000 times", suspect)
-		}
 	})
 }
 
@@ -136,23 +113,6 @@ func TestLeaderThatIsNoLongerTold(t *testing.T) {
 			})
 		})
 	}
-}
-
-// With 1,300 clients a shim sends a heartbeat each second. If all shims are gone, members are read every 9 s.
-func TestManyClientsWhoseShimsAreGone(t *testing.T) {
-	probing(t, nil, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-		p.post(t.Context(), func() { p.beat = time.Second })
-		unknown := 0
-		for range 600 {
-			time.Sleep(100 * time.Millisecond)
-			if states(p) != "hhh" {
-				unknown++
-			}
-		}
-		if unknown > 0 {
-			t.Errorf("nothing is wrong, and the members were not healthy for %d %% of a minute", unknown/6)
-		}
-	})
 }
 
 // Writes wait while the quorum is lost. Shims that are wrong must not make them wait again and again.

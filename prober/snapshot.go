@@ -1,120 +1,126 @@
 package prober
 
 import (
-	"context"
-	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
 )
 
-// Snapshot is what a prober knows at one moment. Nobody changes it.
+// Snapshot is what a prober knows at one moment. It must not be modified.
 type Snapshot struct {
-	Members  []Member
+	Members  []Member // In the order of their addresses.
 	Leader   Leader
-	Lost     time.Time // since when nobody passes a round; zero: somebody does
+	Lost     time.Time // Since when no member has shown a quorum. Zero while one does.
 	Warnings []Warning
 }
 
-// Member is one endpoint in a Snapshot.
+// Member is one endpoint in a [Snapshot].
 type Member struct {
-	Endpoint    string
-	ID          membership.ID // 0: not known
-	State       State
-	Since       time.Time // of State
-	Reason      string    // why it is not healthy
-	Leads       bool
-	Draining    bool
+	Endpoint string
+	ID       membership.ID // Zero if it is not known.
+	State    State
+	Since    time.Time // When State began.
+	Reason   string    // Why it is not healthy.
+	Leads    bool
+	// Draining is set if the member is excluded only because it drains, and still has a quorum.
+	Draining bool
+	// Unreachable is set for an ejected leader that does not even answer a ping, as opposed to one that is slow.
 	Unreachable bool
 }
 
-// Judged reports whether there was anything to judge yet.
+// Judged reports whether any member has been given a state yet.
 func (s *Snapshot) Judged() bool {
 	return slices.ContainsFunc(s.Members, func(m Member) bool { return !m.Since.IsZero() })
 }
 
-// shared hands the newest snapshot to whoever asks.
-type shared struct {
-	mu      sync.Mutex
-	now     *Snapshot
-	changed chan struct{}
+func (s *Snapshot) equal(other *Snapshot) bool {
+	sameCluster := s.Leader == other.Leader && s.Lost.Equal(other.Lost)
+	return sameCluster && slices.Equal(s.Members, other.Members) && slices.Equal(s.Warnings, other.Warnings)
 }
 
-// Snapshot returns the newest one, and a channel that is closed when there is a newer.
-func (p *Prober) Snapshot() (*Snapshot, <-chan struct{}) {
-	p.state.mu.Lock()
-	defer p.state.mu.Unlock()
-	return p.state.now, p.state.changed
-}
-
-// publish shows what the rounds have changed, in the snapshot and in the log.
-func (p *Prober) publish(now time.Time) {
-	s := &Snapshot{Leader: p.leader}
-	if !p.quorum {
-		s.Lost = p.passed
+// emitSnapshot adds the snapshot to the output if it has changed, together with the changes to log.
+func (m *machine) emitSnapshot(now time.Time, out *output) {
+	s := m.snapshot(now)
+	if s.equal(m.emitted) {
+		return
 	}
-	old := p.state.now
-	for i, m := range p.members {
-		shown := Member{Endpoint: m.Address, ID: m.report.Member, State: m.state, Since: m.since}
-		shown.Leads = shown.ID != 0 && shown.ID == s.Leader.ID
-		if old != nil {
-			was := old.Members[i]
-			same := was.State == shown.State && was.Since.Equal(shown.Since)
-			if shown.Reason = was.Reason; !same || m.returning() || shown.State == Unknown {
-				shown.Reason = m.why(now, shown.State) + p.moved(shown.State)
-			}
-			if !same {
-				shown.log(was.State)
-			}
+	for i, mem := range m.members {
+		shown := s.Members[i]
+		if shown.State != mem.emitted {
+			out.transitions = append(out.transitions, transition{from: mem.emitted, to: shown})
+		}
+		mem.emitted = shown.State
+	}
+	for _, w := range s.Warnings {
+		if !slices.Contains(m.emitted.Warnings, w) {
+			out.raised = append(out.raised, w)
+		}
+	}
+	m.emitted, out.snapshot = s, s
+}
+
+func (m *machine) snapshot(now time.Time) *Snapshot {
+	s := &Snapshot{Leader: m.leader.current, Warnings: m.raisedWarnings(now)}
+	if !m.quorum.holds {
+		s.Lost = m.quorum.lastSeen
+	}
+	for _, mem := range m.members {
+		shown := Member{
+			Endpoint: mem.endpoint.Address, ID: mem.facts.id, State: mem.state(), Since: mem.health.since,
+			Reason: m.reason(now, mem), Leads: m.leads(mem),
+			Draining:    mem.exclusion.cause == excludedDraining && mem.health.state != Unhealthy,
+			Unreachable: mem.ping.unanswered && m.isEjectedLeader(mem),
+		}
+		if mem.isExcluded() {
+			shown.Since = mem.exclusion.since
 		}
 		s.Members = append(s.Members, shown)
 	}
-	if old != nil && old.Lost.Equal(s.Lost) && old.Leader == s.Leader && slices.Equal(old.Members, s.Members) {
-		return
-	}
-	p.state.mu.Lock()
-	defer p.state.mu.Unlock()
-	if p.state.changed != nil {
-		close(p.state.changed)
-	}
-	p.state.now, p.state.changed = s, make(chan struct{})
+	return s
 }
 
-// returning reports whether a member passes its checks again, but not yet for long enough.
-func (m *member) returning() bool { return m.state == Unhealthy && !m.passing.IsZero() }
-
-// why says what is wrong with a member: in its shim's words, or as our own check found it.
-func (m *member) why(now time.Time, shown State) string {
+// reason says why a member is not healthy. It is derived from the current evidence, so it cannot outlive its cause.
+func (m *machine) reason(now time.Time, mem *member) string {
 	switch {
-	case shown == Healthy:
+	case mem.isExcluded():
+		return exclusionReason(mem)
+	case mem.health.state == Healthy || mem.checks.lastSent.IsZero():
 		return ""
-	case m.returning():
-		return "it was lost again soon after its return: it has to pass all checks for " + m.hold.String()
-	case m.state == Excluded || !m.hasShim(now) || m.beats(now):
-		return m.reason
-	case !m.report.Quorum:
-		return "its shim says that it has no quorum: " + m.report.Reason
+	case mem.health.inHoldDown():
+		return "it failed again soon after its readmission, and must pass all checks for " + mem.health.holdDown.String()
 	}
-	return "the heartbeat of its shim is overdue"
+	reason := failureReason(now, mem)
+	if urls := m.unlistedURLs(); mem.health.state == Unknown && len(urls) > 0 {
+		reason += "; the cluster has members that are not among the endpoints: " + strings.Join(urls, ", ")
+	}
+	return reason
 }
 
-// moved says where the cluster is, where none of the endpoints passes a check.
-func (p *Prober) moved(s State) string {
-	if s != Unknown || len(p.elsewhere) == 0 {
-		return ""
+func exclusionReason(mem *member) string {
+	switch mem.exclusion.cause {
+	case excludedForeign:
+		return "belongs to another cluster, " + mem.facts.cluster.String()
+	case excludedLearner:
+		return "is a learner"
+	case excludedRemoved:
+		return "is no longer a member of the cluster"
+	case excludedCorrupt:
+		return "has a CORRUPT alarm"
+	default:
+		return "drains"
 	}
-	return "; nobody passes a quorum check, but the cluster has members that are no endpoints: " + strings.Join(p.elsewhere, ", ")
 }
 
-func (m Member) log(was State) {
-	level := slog.LevelWarn
-	if m.State == Suspect || m.State == Healthy && was == Suspect {
-		level = slog.LevelDebug
-	} else if m.State == Healthy {
-		level = slog.LevelInfo
+func failureReason(now time.Time, mem *member) string {
+	switch {
+	case mem.shim.accuses(now):
+		return "its shim says that it has no quorum: " + mem.shim.reason
+	case mem.shim.trusted(now):
+		return "the heartbeat of its shim is overdue"
+	case mem.checks.failure == "" || mem.checks.failure == membership.NoAnswer:
+		return "no answer to a quorum check in time"
 	}
-	slog.Log(context.Background(), level, "quorumwise: etcd member is "+string(m.State), "endpoint", m.Endpoint, "member", m.ID, "reason", m.Reason)
+	return mem.checks.failure
 }

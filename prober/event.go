@@ -1,0 +1,83 @@
+package prober
+
+import (
+	"time"
+
+	"github.com/quorumwise/quorumwise/membership"
+)
+
+// serial identifies a member within a machine. An endpoint that is removed and added again gets a new one, so that
+// late results for the old one are discarded.
+type serial int
+
+// rpc is a kind of call that the machine can ask for.
+type rpc string
+
+const (
+	rpcCheck  rpc = "check"  // A quorum check, answered by a checkResult.
+	rpcStatus rpc = "status" // Answered by a statusResult.
+	rpcList   rpc = "list"   // MemberList, answered by a listResult.
+	rpcPing   rpc = "ping"   // A call that needs neither disk nor quorum, answered by a pingResult.
+)
+
+// request is an RPC for the I/O loop to start. Each is answered by exactly one event.
+type request struct {
+	rpc     rpc
+	member  serial
+	sent    time.Time
+	timeout time.Duration
+	cause   checkCause // Why an rpcCheck is needed.
+}
+
+// output is what the machine asks of the I/O loop.
+type output struct {
+	endpoints   map[serial]Endpoint // The members to be connected to. Nil if they have not changed.
+	requests    []request
+	transitions []transition
+	raised      []Warning // Warnings that the previous snapshot did not have.
+	snapshot    *Snapshot // Nil if nothing has changed.
+	wakeAt      time.Time // When to call advance again, unless an event comes first.
+}
+
+// transition is a change of a member's state.
+type transition struct {
+	from State
+	to   Member
+}
+
+// event is something that the I/O loop has observed about one member.
+type event interface{ isEvent() }
+
+type checkResult struct {
+	sent   time.Time
+	report membership.Report // Has no IDs and no term if etcd denied the read, which it does after consensus.
+	err    error
+}
+
+type statusResult struct {
+	report      membership.Report // Has the IDs even if etcd refused Status.
+	err         error
+	unknownUser bool // Checks carry no token, and the client certificate names no etcd user.
+}
+
+type listResult struct {
+	roster membership.Roster // Empty if the call failed.
+}
+
+type pingResult struct{ answered bool }
+
+type heartbeat struct {
+	shim     string // The address it came from.
+	report   membership.Report
+	interval time.Duration // When the next one is due.
+}
+
+// shimClosed says that a stream of heartbeats has ended.
+type shimClosed struct{}
+
+func (checkResult) isEvent()  {}
+func (statusResult) isEvent() {}
+func (listResult) isEvent()   {}
+func (pingResult) isEvent()   {}
+func (heartbeat) isEvent()    {}
+func (shimClosed) isEvent()   {}

@@ -1,0 +1,163 @@
+package prober
+
+import (
+	"slices"
+	"time"
+)
+
+// machine makes all of the prober's decisions. Call setEndpoints or handle, and then advance.
+type machine struct {
+	members    []*member // In the order of their endpoints.
+	lastSerial serial
+
+	round     *round // Nil between rounds.
+	schedule  schedule
+	quorum    quorumState
+	ejections ejectionPolicy
+	leader    leaderTracker
+	roster    roster
+	warnings  map[Cause]pendingWarning // Never changed in place.
+
+	pending output    // What has come up since the last call of advance.
+	stale   bool      // The snapshot may have changed.
+	emitted *Snapshot // The latest one that advance returned.
+}
+
+func newMachine(now time.Time, stallTolerance time.Duration) *machine {
+	return &machine{
+		quorum:    quorumState{lastSeen: now},
+		ejections: ejectionPolicy{tolerance: stallTolerance},
+		emitted:   &Snapshot{},
+	}
+}
+
+// setEndpoints replaces the endpoints. Members that remain keep their state, and so does the leader.
+func (m *machine) setEndpoints(endpoints []Endpoint) {
+	var members []*member
+	m.pending.endpoints = make(map[serial]Endpoint)
+	for _, e := range endpoints {
+		mem := m.find(func(mem *member) bool { return mem.endpoint == e })
+		if mem == nil {
+			m.lastSerial++
+			mem = &member{endpoint: e, serial: m.lastSerial, facts: facts{id: e.Member}, health: health{state: Unknown}, emitted: Unknown}
+		}
+		members = append(members, mem)
+		m.pending.endpoints[mem.serial] = e
+	}
+	m.members = members
+	m.round = nil // New members would miss it without having been asked.
+	m.schedule.hurry()
+	m.stale = true
+}
+
+// fork returns a copy for another I/O loop, in which no RPC is in flight and no shim is connected.
+func (m *machine) fork() *machine {
+	forked := *m
+	forked.members, forked.round, forked.pending = nil, nil, output{}
+	for _, mem := range m.members {
+		copied := *mem
+		copied.status.inFlight, copied.rtt.connected = false, false
+		copied.shim.distrust()
+		forked.members = append(forked.members, &copied)
+	}
+	return &forked
+}
+
+// handle takes in an event.
+func (m *machine) handle(now time.Time, from serial, e event) {
+	mem := m.find(func(mem *member) bool { return mem.serial == from })
+	if mem == nil {
+		return
+	}
+	switch e := e.(type) {
+	case checkResult:
+		m.onCheckResult(now, mem, e)
+	case heartbeat:
+		m.onHeartbeat(now, mem, e)
+	case shimClosed:
+		mem.shim.distrust()
+	case statusResult:
+		m.onStatus(now, mem, e)
+	case listResult:
+		m.roster.update(e.roster, m.clusterID())
+	case pingResult:
+		mem.ping.unanswered, m.stale = !e.answered, true
+	}
+}
+
+func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) {
+	inTime := m.round != nil && m.round.record(now, mem, result)
+	mem.checks.record(now, result)
+	mem.facts.onCheck(result, mem.shim.present(now))
+	if result.err != nil {
+		return
+	}
+	mem.shim.contradict(now)
+	mem.rtt.record(now, answer{
+		sent: result.sent, inTime: inTime, hasShim: mem.shim.present(now), peerPassed: m.quorum.countedSince(result.sent),
+	})
+	m.onPassedCheck(now, mem, result.report.Term)
+	m.lookUpStatus(now, mem, result.report.Term)
+}
+
+func (m *machine) onHeartbeat(now time.Time, mem *member, beat heartbeat) {
+	mem.shim.address = beat.shim
+	if !m.acceptsHeartbeat(now, mem, beat) {
+		return
+	}
+	before := mem.facts
+	mem.facts.onHeartbeat(beat.report)
+	mem.shim.record(now, beat)
+	if mem.facts != before {
+		m.schedule.hurry()
+	}
+	if beat.report.Quorum {
+		m.onLeaderReport(now, mem, beat.report.Leader, beat.report.Term)
+		m.lookUpStatus(now, mem, 0)
+	}
+}
+
+func (m *machine) onStatus(now time.Time, mem *member, result statusResult) {
+	mem.status.record(now, result)
+	mem.facts.onStatus(result)
+	m.onLeaderReport(now, mem, result.report.Leader, result.report.Term)
+	m.stale = true
+}
+
+// advance starts and finishes rounds as they are due, and returns everything that has come up since its last call.
+func (m *machine) advance(now time.Time) output {
+	if m.round == nil && !now.Before(m.nextRoundAt()) {
+		m.startRound(now)
+	}
+	if m.round != nil && !now.Before(m.round.end()) {
+		m.finishRound(now)
+	}
+	out := m.pending
+	out.wakeAt = m.nextRoundAt()
+	if m.round != nil {
+		out.wakeAt = m.round.end()
+	}
+	if m.stale {
+		m.emitSnapshot(now, &out)
+	}
+	m.pending, m.stale = output{}, false
+	return out
+}
+
+func (m *machine) send(now time.Time, mem *member, req request) {
+	req.member, req.sent = mem.serial, now
+	m.pending.requests = append(m.pending.requests, req)
+}
+
+// find returns the first member that matches, or nil.
+func (m *machine) find(matches func(*member) bool) *member {
+	if i := slices.IndexFunc(m.members, matches); i >= 0 {
+		return m.members[i]
+	}
+	return nil
+}
+
+// anyVoter reports whether a member that takes part in rounds matches.
+func (m *machine) anyVoter(matches func(*member) bool) bool {
+	return slices.ContainsFunc(m.members, func(mem *member) bool { return mem.isVoter() && matches(mem) })
+}

@@ -1,0 +1,128 @@
+package prober
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/cenkalti/backoff/v4"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+
+	"github.com/quorumwise/quorumwise/membership"
+)
+
+// A load balancer picks the right one of three members after a few attempts, so these follow each other quickly. They
+// slow down for a member that it no longer serves.
+const (
+	minRedialInterval = time.Millisecond
+	redialMultiplier  = 1.3
+	maxRedialInterval = 2 * time.Second
+	// identifyTimeout starts when TCP has connected. It ends an attempt that has reached a frozen member.
+	identifyTimeout = 2 * time.Second
+)
+
+var errLinkUsed = errors.New("the connection through the load balancer has ended")
+
+// memberConn is the prober's connection to one member, directly or through a load balancer.
+type memberConn struct {
+	config   Config
+	endpoint Endpoint
+	links    chan *link // maintain offers the current link here, while there is one.
+}
+
+func newMemberConn(c Config, e Endpoint) *memberConn {
+	return &memberConn{config: c, endpoint: e, links: make(chan *link)}
+}
+
+// Invoke implements [grpc.ClientConnInterface].
+func (c *memberConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	select {
+	case l := <-c.links:
+		return l.conn.Invoke(ctx, method, args, reply, opts...)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// NewStream implements [grpc.ClientConnInterface].
+func (c *memberConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	select {
+	case l := <-c.links:
+		return l.conn.NewStream(ctx, desc, method, opts...)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// maintain provides links until ctx ends.
+func (c *memberConn) maintain(ctx context.Context) {
+	if c.endpoint.Member == 0 {
+		if l, err := c.config.connect(c.endpoint.Address, c.endpoint.ServerName); err == nil {
+			c.offer(l, ctx.Done()) // gRPC reconnects by itself.
+			l.close()
+		}
+		return
+	}
+	retry := backoff.NewExponentialBackOff(backoff.WithInitialInterval(minRedialInterval), backoff.WithMultiplier(redialMultiplier),
+		backoff.WithMaxInterval(maxRedialInterval), backoff.WithMaxElapsedTime(0))
+	for ok := true; ok; ok = sleep(ctx, retry.NextBackOff()) {
+		if c.tryBalancer(ctx) {
+			retry.Reset()
+		}
+	}
+}
+
+func (c *memberConn) offer(l *link, until <-chan struct{}) {
+	for {
+		select {
+		case c.links <- l:
+		case <-until:
+			return
+		}
+	}
+}
+
+// tryBalancer dials once. If the right member answers, it offers the link for as long as that connection lasts.
+func (c *memberConn) tryBalancer(ctx context.Context) (reached bool) {
+	dialCtx, cancel := context.WithTimeout(ctx, Reconnect.MinConnectTimeout)
+	defer cancel()
+	raw, err := c.config.dial(dialCtx, c.endpoint.Address)
+	if err != nil {
+		return false
+	}
+	defer raw.Close()
+	single := c.config
+	single.Dial = dialOnce(raw)
+	l, err := single.connect(c.endpoint.Address, c.endpoint.ServerName)
+	if err != nil {
+		return false
+	}
+	defer l.close()
+
+	limited, cancel := context.WithTimeout(ctx, identifyTimeout)
+	defer cancel()
+	if report, _ := membership.Identify(limited, c.config.Login.TokenConn(l.conn)); report.Member != c.endpoint.Member {
+		return false
+	}
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		l.conn.WaitForStateChange(ctx, connectivity.Ready)
+	}()
+	c.offer(l, ended)
+	return true
+}
+
+// dialOnce keeps gRPC from reconnecting, which could lead to another member.
+func dialOnce(conn net.Conn) func(context.Context, string) (net.Conn, error) {
+	var used atomic.Bool
+	return func(context.Context, string) (net.Conn, error) {
+		if used.Swap(true) {
+			return nil, errLinkUsed
+		}
+		return conn, nil
+	}
+}

@@ -1,0 +1,108 @@
+package prober
+
+import "time"
+
+// checkCause is why a member gets a quorum check in a round.
+type checkCause string
+
+const (
+	noCheck checkCause = ""
+	// checkRoutine is for a member that has no trusted shim and no credit.
+	checkRoutine checkCause = "routine"
+	// checkWitness is for a member with credit, so that the round can count against another member.
+	checkWitness checkCause = "witness"
+	// checkConfirm verifies a shim's report, because no member is ejected on a shim's word alone.
+	checkConfirm checkCause = "confirm"
+	// checkOutage finds out whether the quorum is lost, or only the shims.
+	checkOutage checkCause = "outage"
+	// checkEjected finds a member that has recovered although its shim does not say so.
+	checkEjected checkCause = "ejected"
+)
+
+const (
+	// recheckHeartbeats is the number of heartbeat intervals between checks that only second-guess a shim. The interval
+	// grows with the number of clients, which bounds their combined load.
+	recheckHeartbeats = 10
+	// maxElectionTime is how long we believe shims that all report a lost quorum. Clients send no checks in an ordinary
+	// election, but shims can all be wrong, as when their certificates expire.
+	maxElectionTime = 3500 * time.Millisecond
+	// confirmAhead is how many misses before an ejection the confirming check starts, so that it adds no delay.
+	confirmAhead = 2
+)
+
+// isAwaited reports whether the round that starts such a check waits for it. The others take effect through credit.
+func (c checkCause) isAwaited() bool {
+	return c == checkRoutine || c == checkWitness || c == checkOutage
+}
+
+// planCheck says whether a member gets a quorum check in the round that starts now, and why.
+func (m *machine) planCheck(now time.Time, mem *member) checkCause {
+	switch {
+	case mem.shim.vouches(now):
+		return noCheck
+	case mem.facts.learner:
+		return planLearnerCheck(now, mem)
+	case mem.shim.trusted(now):
+		return m.planShimCheck(now, mem)
+	}
+	return m.planDirectCheck(now, mem)
+}
+
+// planLearnerCheck spares a learner, whose refusals count as failed requests in etcd's standard alerts. Status shows
+// its promotion; only where that is refused does an occasional check have to.
+func planLearnerCheck(now time.Time, mem *member) checkCause {
+	if mem.status.refusal != "" && now.Sub(mem.checks.lastSent) >= statusInterval {
+		return checkRoutine
+	}
+	return noCheck
+}
+
+// planDirectCheck is for a member that only our own checks can speak for.
+func (m *machine) planDirectCheck(now time.Time, mem *member) checkCause {
+	switch {
+	case mem.health.state == Unhealthy && now.Sub(mem.checks.lastSent) < m.creditPeriod(now, mem):
+		return noCheck
+	case !m.hasCredit(now, mem):
+		return checkRoutine
+	case m.needsWitness(now):
+		return checkWitness
+	}
+	return noCheck
+}
+
+// needsWitness reports whether a member is about to be judged while no heartbeat can make the round count.
+func (m *machine) needsWitness(now time.Time) bool {
+	inQuestion := func(mem *member) bool { return mem.health.state != Unhealthy && !m.hasCredit(now, mem) }
+	return m.anyVoter(inQuestion) && !m.anyVoter(func(mem *member) bool { return mem.shim.vouches(now) })
+}
+
+// planShimCheck is for a member whose trusted shim reports no quorum, or has fallen silent.
+func (m *machine) planShimCheck(now time.Time, mem *member) checkCause {
+	recheckDue := now.Sub(mem.checks.lastSent) >= recheckHeartbeats*mem.shim.interval
+	switch {
+	case !m.quorum.holds:
+		if recheckDue && m.doubtsOutage(now, mem) {
+			return checkOutage
+		}
+	case mem.health.state == Unhealthy:
+		if recheckDue {
+			return checkEjected
+		}
+	case m.ejections.missesLeft(mem.health) <= confirmAhead:
+		if recheckDue || mem.checks.lastSent.Before(mem.shim.vouchesUntil) {
+			return checkConfirm
+		}
+	}
+	return noCheck
+}
+
+// doubtsOutage reports whether a shim might fail to tell us that its member has a quorum again.
+func (m *machine) doubtsOutage(now time.Time, mem *member) bool {
+	return mem.shim.silent(now) || m.quorum.outage(now) > maxElectionTime
+}
+
+// awaitsConfirmation reports whether this round could eject a member whose confirming check is still in flight.
+func (m *machine) awaitsConfirmation(now time.Time, mem *member) bool {
+	deciding := mem.health.state != Unhealthy && m.ejections.missesLeft(mem.health) <= 1
+	return deciding && mem.checks.inFlight() && !mem.shim.vouches(now)
+}

@@ -1,0 +1,191 @@
+package prober
+
+import "time"
+
+const (
+	roundInterval    = 250 * time.Millisecond // Between the starts of two rounds while all is well.
+	minRoundInterval = 80 * time.Millisecond  // The same while a member is suspect.
+	maxRoundInterval = time.Second
+
+	// rttsPerRound spaces the checks of a cluster whose members are far apart. etcd logs a warning for every read that
+	// takes more than 100 ms.
+	rttsPerRound = 10
+	// outageBackoffDivisor makes the interval that fraction of an outage's duration.
+	outageBackoffDivisor = 8
+	// outageResetAfter is how long an outage lasts before what we knew about the members is discarded.
+	outageResetAfter = 5 * time.Second
+)
+
+// round is one evaluation of all members at the same moment.
+type round struct {
+	started   time.Time
+	deadlines map[serial]time.Time // The members whose answer the round still waits for.
+	passed    map[serial]bool
+}
+
+// end is when the last deadline expires.
+func (r *round) end() time.Time {
+	end := r.started
+	for _, deadline := range r.deadlines {
+		if deadline.After(end) {
+			end = deadline
+		}
+	}
+	return end
+}
+
+// record takes in the result of a check, and reports whether the member passed the round with it. Only the member's
+// newest check counts: an older one says nothing about this moment.
+func (r *round) record(now time.Time, mem *member, result checkResult) (passed bool) {
+	if !result.sent.Equal(mem.checks.lastSent) {
+		return false
+	}
+	deadline := r.deadlines[mem.serial]
+	delete(r.deadlines, mem.serial)
+	if result.err != nil || now.After(deadline) {
+		return false
+	}
+	r.passed[mem.serial] = true
+	return true
+}
+
+// schedule says when rounds start.
+type schedule struct {
+	lastStart time.Time
+	interval  time.Duration
+}
+
+// hurry starts the next round as early as possible.
+func (s *schedule) hurry() { s.interval = 0 }
+
+// quorumState says whether the cluster, as far as we can see it, has a quorum.
+type quorumState struct {
+	holds         bool
+	lastSeen      time.Time
+	lastUncounted time.Time // The start of the latest round that nobody passed.
+}
+
+func (q *quorumState) seen(at time.Time) { q.holds, q.lastSeen = true, at }
+
+// outage is how long there has been no quorum.
+func (q quorumState) outage(now time.Time) time.Duration {
+	if q.holds {
+		return 0
+	}
+	return now.Sub(q.lastSeen)
+}
+
+// countedSince reports whether somebody passed every round from that time on.
+func (q quorumState) countedSince(t time.Time) bool { return t.After(q.lastUncounted) }
+
+// nextRoundAt is when the interval is over, or as soon as a shim stops vouching for its member. Rounds keep their
+// minimum distance, because the number of misses stands for a duration.
+func (m *machine) nextRoundAt() time.Time {
+	wait := m.schedule.interval
+	for _, mem := range m.members {
+		if lapse := mem.shim.vouchesUntil.Sub(m.schedule.lastStart); lapse > 0 {
+			wait = min(wait, lapse)
+		}
+	}
+	return m.schedule.lastStart.Add(max(wait, minRoundInterval))
+}
+
+// nextInterval is short while a verdict is pending, and long where checks are expensive or futile.
+func (m *machine) nextInterval(now time.Time) time.Duration {
+	if m.anyVoter(func(mem *member) bool { return mem.health.state == Suspect }) {
+		return minRoundInterval
+	}
+	interval := max(roundInterval, m.quorum.outage(now)/outageBackoffDivisor, rttsPerRound*m.clusterRTT(now))
+	return min(interval, maxRoundInterval)
+}
+
+func (m *machine) startRound(now time.Time) {
+	m.round = &round{started: now, deadlines: make(map[serial]time.Time), passed: make(map[serial]bool)}
+	m.schedule.lastStart = now
+	for _, mem := range m.members {
+		m.round.passed[mem.serial] = mem.shim.vouches(now)
+		cause, deadline := m.planCheck(now, mem), m.checkDeadline(now, mem)
+		if cause != noCheck {
+			mem.checks.lastSent = now
+			m.send(now, mem, request{rpc: rpcCheck, timeout: m.checkTimeout(now, deadline), cause: cause})
+		}
+		if cause.isAwaited() || m.awaitsConfirmation(now, mem) {
+			m.round.deadlines[mem.serial] = mem.checks.lastSent.Add(deadline)
+		}
+	}
+}
+
+func (m *machine) finishRound(now time.Time) {
+	r := m.round
+	m.round, m.stale = nil, true
+	for _, mem := range m.members {
+		mem.rtt.commitSample()
+		if _, unanswered := r.deadlines[mem.serial]; unanswered {
+			mem.checks.expire()
+		}
+	}
+	m.updateExclusions(now)
+
+	// A round counts only if a member passed it at this very moment. Credit speaks for a member, never against others.
+	counts := m.anyVoter(func(mem *member) bool { return r.passed[mem.serial] })
+	passes := func(mem *member) bool { return r.passed[mem.serial] || m.hasCredit(r.started, mem) }
+	m.updateQuorum(r, counts, passes)
+	m.updateHealth(now, counts, passes)
+	m.forgetHealthAfterOutage(now)
+	m.expireLeader(now)
+
+	m.lookUpLearners(now)
+	m.lookUpMembers(now)
+	m.pingEjectedLeader(now)
+	m.updateWarnings(now)
+	m.schedule.interval = m.nextInterval(now)
+}
+
+// updateQuorum sees a quorum in a round that counts. Credit alone is enough only while no member has newly failed,
+// because that could be the start of an election.
+func (m *machine) updateQuorum(r *round, counts bool, passes func(*member) bool) {
+	newlyFails := func(mem *member) bool { return mem.health.state != Unhealthy && !passes(mem) }
+	if !counts {
+		m.quorum.holds, m.quorum.lastUncounted = false, r.started
+	}
+	if counts || m.anyVoter(passes) && !m.anyVoter(newlyFails) {
+		m.quorum.seen(r.started)
+	}
+}
+
+// updateHealth applies the round to each member. A miss is held against a member only in a round that counts.
+func (m *machine) updateHealth(now time.Time, counts bool, passes func(*member) bool) {
+	othersUsable := m.anyVoter(func(mem *member) bool { return passes(mem) && mem.isUsable() })
+	for _, mem := range m.members {
+		switch {
+		case passes(mem):
+			mem.health.pass(now, othersUsable)
+		case counts && mem.isVoter():
+			mem.health.miss(now, m.missWeight(now, mem))
+			m.ejections.apply(now, &mem.health)
+		}
+	}
+}
+
+// missWeight says how much a member's miss in this round counts.
+func (m *machine) missWeight(now time.Time, mem *member) missWeight {
+	switch {
+	case m.leader.excusesDelay(now, mem.facts.id):
+		return missExcused
+	case mem.shim.accuses(now):
+		return missReported
+	}
+	return missPlain
+}
+
+// forgetHealthAfterOutage makes members unknown in a long outage: one that was lost before it may lead after it.
+func (m *machine) forgetHealthAfterOutage(now time.Time) {
+	if m.quorum.outage(now) <= outageResetAfter {
+		return
+	}
+	for _, mem := range m.members {
+		if !mem.isExcluded() {
+			mem.health.reset(m.quorum.lastSeen.Add(outageResetAfter))
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package prober
+
+import (
+	"context"
+	"sync/atomic"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/membership"
+)
+
+// peer makes the machine's RPCs to one member.
+type peer struct {
+	ctx   context.Context // Ends when the member is removed or the prober is closed.
+	stop  context.CancelFunc
+	conn  *memberConn
+	login *membership.Login
+
+	denied    atomic.Bool // etcd denied the read of the latest check that passed.
+	userKnown atomic.Bool // That is not because of an unknown user.
+}
+
+func newPeer(ctx context.Context, c Config, e Endpoint) *peer {
+	p := &peer{conn: newMemberConn(c, e), login: c.Login}
+	p.ctx, p.stop = context.WithCancel(ctx)
+	return p
+}
+
+func (p *peer) call(req request) event {
+	ctx, cancel := context.WithTimeout(p.ctx, req.timeout)
+	defer cancel()
+	switch req.rpc {
+	case rpcStatus:
+		return p.status(ctx)
+	case rpcList:
+		roster, _ := membership.List(ctx, p.login.Conn(p.conn)) // The machine asks again later.
+		return listResult{roster: roster}
+	case rpcPing:
+		return pingResult{answered: ping(ctx, p.conn)}
+	default:
+		report, err := membership.CheckQuorum(ctx, p.login.TokenConn(p.conn))
+		if err == nil {
+			p.denied.Store(report.Member == 0)
+		}
+		return checkResult{sent: req.sent, report: report, err: err}
+	}
+}
+
+func (p *peer) status(ctx context.Context) statusResult {
+	var result statusResult
+	result.report, result.err = membership.Status(ctx, p.login.Conn(p.conn))
+	if membership.IsAuthError(result.err) {
+		result.report, _ = membership.Identify(ctx, p.login.TokenConn(p.conn)) // The refusal is the error to report.
+	}
+	if p.denied.Load() && !p.login.HasCredentials() && !p.userKnown.Load() {
+		result.unknownUser = membership.IsUnknownUser(ctx, p.conn)
+		p.userKnown.Store(!result.unknownUser)
+	}
+	return result
+}
+
+// ping reports whether the member's gRPC server answers. Even a serializable read would wait for a slow disk.
+func ping(ctx context.Context, conn grpc.ClientConnInterface) bool {
+	_, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
+	return err == nil || status.Code(err) == codes.Unimplemented
+}

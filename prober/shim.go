@@ -1,0 +1,83 @@
+package prober
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/cenkalti/backoff/v4"
+
+	"github.com/quorumwise/quorumwise/healthsvc"
+	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
+)
+
+const (
+	// The search for a shim backs off from minShimSearch, or from minShimReconnect if there was one, as it is probably
+	// just restarting.
+	minShimSearch    = time.Second
+	minShimReconnect = 100 * time.Millisecond
+	maxShimSearch    = time.Minute
+	// firstHeartbeatTimeout leaves time for a name lookup whose first DNS server is down.
+	firstHeartbeatTimeout = 15 * time.Second
+)
+
+// shimAddresses returns where a member's shim may be: beside it, or inside it on the client port.
+func shimAddresses(e Endpoint) []string {
+	switch {
+	case e.Shim != "":
+		return []string{e.Shim}
+	case e.Member != 0:
+		return nil // A load balancer would lead to the shim of any member.
+	}
+	if parsed, err := endpoint.Parse(e.Address); err == nil && !parsed.IsSocket() {
+		return []string{parsed.WithPort(endpoint.ShimPort).Address(), e.Address}
+	}
+	return []string{e.Address}
+}
+
+// followShim delivers the heartbeats of a member's shim until ctx ends.
+func followShim(ctx context.Context, c Config, e Endpoint, deliver func(event)) {
+	listen := func(address string) bool { return listenToShim(ctx, c, address, e.ServerName, deliver) }
+	addresses, retry := shimAddresses(e), shimBackoff(minShimSearch)
+	for ok := len(addresses) > 0; ok; ok = sleep(ctx, retry.NextBackOff()) {
+		if slices.ContainsFunc(addresses, listen) {
+			deliver(shimClosed{})
+			retry = shimBackoff(minShimReconnect)
+		}
+	}
+}
+
+func shimBackoff(initial time.Duration) backoff.BackOff {
+	return backoff.NewExponentialBackOff(backoff.WithInitialInterval(initial), backoff.WithMultiplier(2),
+		backoff.WithRandomizationFactor(0.2), backoff.WithMaxInterval(maxShimSearch), backoff.WithMaxElapsedTime(0))
+}
+
+// listenToShim follows the shim at one address until its stream ends or falls silent. It reports whether there was one.
+func listenToShim(ctx context.Context, c Config, address, serverName string, deliver func(event)) (heard bool) {
+	l, err := c.connect(address, serverName)
+	if err != nil {
+		return false
+	}
+	defer l.close()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	silence := time.AfterFunc(firstHeartbeatTimeout, cancel)
+	defer silence.Stop()
+	_ = healthsvc.Follow(ctx, l.conn, func(report membership.Report, interval time.Duration) {
+		heard = true
+		silence.Reset(shimAbsentAfter)
+		deliver(heartbeat{shim: address, report: report, interval: interval})
+	})
+	return heard
+}
+
+// sleep reports whether the time has passed before ctx ended.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
