@@ -2,7 +2,6 @@ package client
 
 import (
 	"encoding/json"
-	"fmt"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
@@ -13,10 +12,7 @@ import (
 
 // New makes the official client, with [DialOptions] before those of cfg. Its Close ends the checks of members too.
 func New(cfg clientv3.Config, opts ...Option) (*clientv3.Client, error) {
-	if cfg.TLS != nil {
-		// Clients with the same TLS configuration share what they find out about members.
-		opts = append([]Option{func(s *settings) { s.Identity = fmt.Sprintf("%p", cfg.TLS) }}, opts...)
-	}
+	opts = append([]Option{withCredentials(cfg)}, opts...)
 	cfg.DialOptions = append(DialOptions(opts...), cfg.DialOptions...)
 	cli, err := clientv3.New(cfg)
 	if err != nil {
@@ -34,16 +30,17 @@ func DialOptions(opts ...Option) []grpc.DialOption {
 	for _, o := range opts {
 		o(&s)
 	}
+	bound := s.Bind(s.logger, s.token)
 	policy, err := json.Marshal(map[string]any{"loadBalancingConfig": []any{map[string]any{picker.Name: s.Config}}})
 	if err != nil {
 		panic(err) // nothing but strings
 	}
-	return []grpc.DialOption{
+	return append(bound,
 		grpc.WithContextDialer(picker.Dialer(s.dial)),
 		grpc.WithDisableServiceConfig(), // clientv3's resolver brings one
 		grpc.WithDefaultServiceConfig(string(policy)),
 		grpc.WithChainUnaryInterceptor(picker.Unary),
 		grpc.WithChainStreamInterceptor(picker.Stream()),
 		grpc.WithConnectParams(prober.Reconnect),
-	}
+	)
 }

@@ -12,20 +12,30 @@ import (
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-// Member is what a client knows of one endpoint: its State ("healthy", "suspect", "unhealthy",
+// Member is what a client knows about one member: its State ("healthy", "suspect", "unhealthy",
 // "excluded" or "unknown"), since when and why, and whether it leads.
 type Member = prober.Member
 
-// Health returns what the client knows of its endpoints, in the order of their addresses. It asks
-// no member. It is empty for a client that was made without [New] or [DialOptions], or is closed.
-func Health(cli *clientv3.Client) []Member {
+// Warning says why failover or leader routing cannot work, and what to do about it.
+type Warning = prober.Warning
+
+// Health returns what the client knows about its endpoints, sorted by address. An endpoint that
+// several members share is replaced by those members. Health makes no network call. It is empty for
+// a client that is closed, or was made without [New] or [DialOptions].
+func Health(cli *clientv3.Client) []Member { return slices.Clone(snapshot(cli).Members) }
+
+// Warnings returns the reasons why the client is not fully protected, at most one per cause. They
+// are found in the background, so a new client may have none yet. Like [Health], it makes no network
+// call, and is empty for a client that is closed or was made without this package.
+func Warnings(cli *clientv3.Client) []Warning { return slices.Clone(snapshot(cli).Warnings) }
+
+func snapshot(cli *clientv3.Client) *prober.Snapshot {
 	ctx, cancel := context.WithTimeout(cli.Ctx(), time.Second)
 	defer cancel()
-	s := picker.Snapshot(ctx, cli.ActiveConnection())
-	if s == nil {
-		return nil
+	if s := picker.Snapshot(ctx, cli.ActiveConnection()); s != nil {
+		return s
 	}
-	return slices.Clone(s.Members)
+	return &prober.Snapshot{}
 }
 
 // Metrics are to be registered once, for all clients of the process:

@@ -24,7 +24,7 @@ func (builder) Name() string { return Name }
 // Build implements balancer.Builder.
 func (builder) Build(cc balancer.ClientConn, opts balancer.BuildOptions) balancer.Balancer {
 	p := &policy{ClientConn: cc, wake: make(chan struct{}, 1), done: make(chan struct{})}
-	p.child = endpointsharding.NewBalancer(p, opts, balancer.Get(pickfirst.Name).Build, endpointsharding.Options{})
+	p.child = endpointsharding.NewBalancer(addressRestorer{p}, opts, balancer.Get(pickfirst.Name).Build, endpointsharding.Options{})
 	p.endpoints = newEndpointSet(opts, p.connect, p.changed)
 	p.running.Go(p.run)
 	return p
@@ -111,11 +111,12 @@ func (p *policy) run() {
 			return
 		case <-p.wake:
 		case <-t.outdated:
+		case <-t.discovered:
 		case <-timer.C:
 		}
 		if state := p.childState.Load(); state != nil {
-			t = p.endpoints.current()
-			timer.Reset(time.Until(loop.step(time.Now(), t, *state)))
+			t = p.endpoints.current(time.Now(), *state)
+			timer.Reset(time.Until(earlier(t.expires, loop.step(time.Now(), t))))
 		}
 	}
 }

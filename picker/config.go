@@ -3,24 +3,73 @@ package picker
 import (
 	"encoding/json"
 	"fmt"
+	"log/slog"
+	"runtime"
+	"strings"
+	"sync"
+	"time"
 
 	"google.golang.org/grpc/serviceconfig"
+
+	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
 // Config is the policy's part of a service config.
 type Config struct {
 	serviceconfig.LoadBalancingConfig `json:"-"`
 
-	Shims    map[string]string `json:"shims,omitempty"`    // shim addresses by endpoint, see [prober.Endpoint]
-	Identity string            `json:"identity,omitempty"` // see [prober.Config]
-	Nearest  bool              `json:"nearest,omitempty"`  // serializable reads and watches go to the nearest members
+	Shims          map[string]string `json:"shims,omitempty"`          // shim addresses by endpoint, see [prober.Endpoint]
+	Identity       string            `json:"identity,omitempty"`       // see [prober.Config]
+	Nearest        bool              `json:"nearest,omitempty"`        // serializable reads and watches go to the nearest members
+	Discovery      discovery.Mode    `json:"discovery,omitempty"`      // when members other than the endpoints are used
+	StallTolerance time.Duration     `json:"stallTolerance,omitempty"` // see [prober.Config]
+	Binding        uint64            `json:"binding,omitempty"`        // set by [Config.Bind]
+}
+
+// channelConfig is a parsed Config. gRPC parses one for each channel and keeps it while the channel
+// is idle, so it also holds what has to outlast a policy.
+type channelConfig struct {
+	Config
+	logger *slog.Logger
+	token  string
+	// targeted is set for the channels of clientv3's Dial, Status, Defragment and HashKV. They stay
+	// on their endpoint, and are not reported as clients.
+	targeted bool
+
+	firstUse sync.Once
+	login    channelLogin // set by firstUse
 }
 
 // ParseConfig implements balancer.ConfigParser.
 func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfig, error) {
-	c := &Config{}
-	if err := json.Unmarshal(js, c); err != nil {
+	c := &channelConfig{targeted: calledByClientDial()}
+	if err := json.Unmarshal(js, &c.Config); err != nil {
 		return nil, fmt.Errorf("%s: %w", Name, err)
 	}
+	if c.StallTolerance < 0 {
+		return nil, fmt.Errorf("%s: the stall tolerance %v is negative: use 0 for the default of %v", Name, c.StallTolerance, prober.DefaultStallTolerance)
+	}
+	if b := bindings.load(c.Binding); b != nil {
+		b.parsed.Store(true)
+		c.logger, c.token = b.logger, b.token
+	}
 	return c, nil
+}
+
+// calledByClientDial reports whether clientv3's Dial is creating the channel. Only the call stack
+// tells: Dial uses the target and the options of the client's main channel, possibly with the same
+// endpoint, and either channel may connect first.
+func calledByClientDial() bool {
+	const depth = 32 // Dial is fewer than ten frames up.
+	var callers [depth]uintptr
+	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
+	for more := true; more; {
+		var frame runtime.Frame
+		frame, more = frames.Next()
+		if strings.HasSuffix(frame.Function, "go.etcd.io/etcd/client/v3.(*Client).Dial") {
+			return true
+		}
+	}
+	return false
 }

@@ -1,133 +1,286 @@
 package picker
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"slices"
 	"sync"
+	"time"
 
+	"google.golang.org/grpc/attributes"
 	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/balancer/endpointsharding"
 	"google.golang.org/grpc/resolver"
 
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
 // memberKey is the address attribute that holds the *member which a connection is for.
 type memberKey struct{}
 
-// endpointSet decides which members a policy has, and has them probed.
+// endpointSet decides which connections a policy has: those to the client's endpoints, and to the
+// members that discovery finds behind them. It has the members probed.
 type endpointSet struct {
-	opts    balancer.BuildOptions
-	connect func(resolver.State) error // tells gRPC which connections to keep
-	changed func()                     // tells the policy to call current again
+	opts        balancer.BuildOptions
+	dialerID    string                     // tells apart clients whose dialers may lead to different places
+	connect     func(resolver.State) error // tells gRPC which connections to keep
+	changed     func()                     // tells the policy to call current again
+	report      *clientReport
+	identifying sync.WaitGroup
 
-	mu      sync.Mutex // guards the fields below, which only update writes
-	members []*member
-	nearest bool
-	probes  *prober.Handle // nil with fewer than two members
-}
-
-// topology is the state of an endpointSet at one moment.
-type topology struct {
-	members  []*member
-	nearest  bool
-	snapshot *prober.Snapshot
-	outdated <-chan struct{} // closed when there is a newer snapshot; may be nil
+	// mu serializes update and current, including their calls of connect: when SetEndpoints
+	// returns, gRPC must have dropped the old endpoints. Nothing that they call takes it again.
+	mu         sync.Mutex
+	config     *channelConfig
+	given      []prober.Endpoint
+	attributes map[string]*attributes.Attributes // the resolver's, by address
+	finder     *discovery.Handle                 // nil before the first login, and on a targeted channel
+	adoption   adoption
+	slots      []*slot
+	probed     []prober.Endpoint
+	probes     *prober.Handle   // nil with fewer than two members
+	snapshot   *prober.Snapshot // the one that current last saw
 }
 
 func newEndpointSet(opts balancer.BuildOptions, connect func(resolver.State) error, changed func()) *endpointSet {
+	e := &endpointSet{opts: opts, connect: connect, changed: changed, report: protection.add(), config: &channelConfig{}}
 	if opts.Dialer == nil {
-		opts.Dialer = Dial
+		e.opts.Dialer = Dial
 	}
-	return &endpointSet{opts: opts, connect: connect, changed: changed}
+	return e
 }
 
 // update applies the resolver's endpoints. gRPC serializes the calls of update and close.
 func (e *endpointSet) update(s balancer.ClientConnState) error {
-	config, _ := s.BalancerConfig.(*Config)
-	if config == nil {
-		config = &Config{}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	defer e.changed()
+	if config, ok := s.BalancerConfig.(*channelConfig); ok {
+		e.config = config
 	}
-	var members []*member
-	var probed []prober.Endpoint
-	state := resolver.State{Attributes: s.ResolverState.Attributes}
+	e.given, e.attributes = nil, make(map[string]*attributes.Attributes)
 	for _, endpoint := range s.ResolverState.Endpoints {
-		endpoint.Addresses = slices.Clone(endpoint.Addresses)
-		for i, a := range endpoint.Addresses {
-			m := memberAt(members, a.Addr)
-			if m == nil {
-				if m = memberAt(e.members, a.Addr); m == nil {
-					m = &member{address: a.Addr}
-				}
-				members = append(members, m)
-				probed = append(probed, prober.Endpoint{Address: a.Addr, ServerName: a.ServerName, Shim: config.Shims[a.Addr]})
+		for _, a := range endpoint.Addresses {
+			if _, duplicate := e.attributes[a.Addr]; !duplicate {
+				e.given = append(e.given, prober.Endpoint{Address: a.Addr, ServerName: a.ServerName})
+				e.attributes[a.Addr] = a.Attributes
 			}
-			endpoint.Addresses[i].Attributes = a.Attributes.WithValue(memberKey{}, m)
-		}
-		state.Endpoints = append(state.Endpoints, endpoint)
-	}
-	probes := e.probe(probed, config)
-	e.mu.Lock()
-	e.members, e.nearest, e.probes = members, config.Nearest, probes
-	e.mu.Unlock()
-	e.changed()
-	return e.connect(state)
-}
-
-func memberAt(members []*member, address string) *member {
-	for _, m := range members {
-		if m.address == address {
-			return m
 		}
 	}
-	return nil
-}
-
-// probe opens, changes or closes the prober, and returns the handle to use from now on.
-func (e *endpointSet) probe(endpoints []prober.Endpoint, config *Config) *prober.Handle {
-	switch {
-	case len(endpoints) < 2:
-		e.close()
-		return nil
-	case e.probes == nil:
-		return prober.Open(prober.Config{Endpoints: endpoints, Credentials: e.opts.DialCreds, Dial: e.opts.Dialer, Identity: config.Identity})
+	slices.SortFunc(e.given, func(a, b prober.Endpoint) int { return cmp.Compare(a.Address, b.Address) })
+	e.config.firstUse.Do(e.startChannel)
+	if e.finder != nil {
+		e.finder.SetEndpoints(e.given)
 	}
-	e.probes.SetEndpoints(endpoints)
-	return e.probes
+	found, _ := e.discover(new(newSchedule(time.Now())))
+	e.use(found)
+	return e.connectSlots()
 }
 
-func (e *endpointSet) close() {
-	if e.probes != nil {
-		e.probes.Close()
+func (e *endpointSet) startChannel() {
+	if !e.config.targeted {
+		e.config.login = findLogin(time.Now(), e.opts.Target.String(), fmt.Sprint(e.given, e.identity()), e.config.token)
 	}
 }
 
-// current returns the members and their health. Only the policy's loop calls it.
-func (e *endpointSet) current() topology {
+func (e *endpointSet) identity() string { return e.config.Identity + e.dialerID }
+
+// current brings the connections up to date with discovery and returns them with their health. Only
+// the policy's loop calls it.
+func (e *endpointSet) current(now time.Time, child balancer.State) topology {
 	e.mu.Lock()
-	t, probes := topology{members: e.members, nearest: e.nearest}, e.probes
-	e.mu.Unlock()
-	if probes == nil {
-		t.snapshot = unprobed(t.members)
-	} else {
-		t.snapshot, t.outdated = probes.Snapshot()
+	defer e.mu.Unlock()
+	wake := new(newSchedule(now))
+	found, discovered := e.discover(wake)
+	e.observe(child, found.Cluster != 0)
+	e.adopt(e.adoption.next(now, found.Cluster, e.slots, wake))
+	slotsChanged := e.use(found)
+	snapshot, outdated := e.readProber()
+	if redialed := e.pin(now, snapshot, wake); redialed || slotsChanged {
+		_ = e.connectSlots() // It fails only without endpoints, which update has reported.
+	}
+	t := newTopology(e.slots, e.adoption.offered, e.withWarnings(*snapshot, found), child)
+	t.nearest, t.outdated, t.discovered, t.expires = e.config.Nearest, outdated, discovered, wake.next
+	if !e.config.targeted {
+		e.report.Store(t.snapshot)
 	}
 	return t
 }
 
-// health returns what the snapshot says about m.
-func (t topology) health(m *member) prober.Member {
-	for _, health := range t.snapshot.Members {
-		if health.Endpoint == m.address {
-			return health
-		}
+// discover starts discovery once it can, and returns its result and a channel that announces the next.
+func (e *endpointSet) discover(wake *schedule) (*discovery.Result, <-chan struct{}) {
+	switch c := e.config; {
+	case e.finder != nil:
+	case c.targeted:
+		return &discovery.Result{}, nil
+	case c.login.isPending(wake):
+		return &discovery.Result{}, c.login.pending
+	default:
+		e.finder = discovery.Open(discovery.Config{
+			Endpoints: e.given, Mode: c.Discovery, Credentials: e.opts.DialCreds, Dial: e.opts.Dialer,
+			Identity: e.identity(), Login: c.login.shared, Logger: c.logger,
+		})
 	}
-	return prober.Member{Endpoint: m.address, State: prober.Unknown}
+	return e.finder.Result()
 }
 
-// unprobed is the snapshot of a policy without a prober.
-func unprobed(members []*member) *prober.Snapshot {
-	s := &prober.Snapshot{}
-	for _, m := range members {
-		s.Members = append(s.Members, prober.Member{Endpoint: m.address, State: prober.Unknown, Reason: "a single endpoint is not probed: there is none to compare it with"})
+// observe records the state of the connections, and asks who answers on the new ones if that matters.
+func (e *endpointSet) observe(child balancer.State, identify bool) {
+	children := endpointsharding.ChildStatesFromPicker(child.Picker)
+	for _, s := range e.slots {
+		state, address := stillConnecting, s.address().Addr
+		for _, c := range children {
+			if a := c.Endpoint.Addresses[0]; a.Addr == address && a.Attributes.Value(memberKey{}) == s.member {
+				state = c.State
+			}
+		}
+		s.observe(state)
+		if identify && s.isReady() && s.identity == nil {
+			ctx, cancel := context.WithCancel(context.Background())
+			identity := &identification{cancel: cancel}
+			s.identity = identity
+			e.identifying.Go(func() { identity.run(ctx, state.Picker, e.changed) })
+		}
 	}
-	return s
+}
+
+func (e *endpointSet) adopt(next adoption) {
+	if next.foreign != 0 && e.adoption.foreign == 0 {
+		logWarning(e.config.logger, next.warning())
+	}
+	e.adoption = next
+}
+
+// use keeps one slot for each endpoint of an adopted result, or else for each given endpoint. It
+// reports whether the slots have changed.
+func (e *endpointSet) use(found *discovery.Result) bool {
+	if !e.adoption.accepted || found.Cluster != e.adoption.offered {
+		found = &discovery.Result{Endpoints: e.given}
+	}
+	var slots []*slot
+	for _, endpoint := range found.Endpoints {
+		if slices.Contains(e.given, endpoint) {
+			slots = append(slots, e.slotFor(endpoint, originGiven))
+		} else {
+			slots = append(slots, e.slotFor(endpoint, originDiscovered))
+		}
+	}
+	for _, endpoint := range found.Fallback {
+		slots = append(slots, e.slotFor(endpoint, originFallback))
+	}
+	for _, s := range e.slots {
+		if !slices.Contains(slots, s) {
+			s.observe(stillConnecting)
+		}
+	}
+	changed := !slices.Equal(slots, e.slots)
+	e.slots = slots
+	e.probe(found.Endpoints)
+	return changed
+}
+
+// slotFor returns the existing slot for an endpoint, or a new one, with its origin set.
+func (e *endpointSet) slotFor(endpoint prober.Endpoint, o origin) *slot {
+	for _, s := range e.slots {
+		if s.endpoint == endpoint {
+			s.origin = o
+			return s
+		}
+	}
+	return &slot{member: &member{address: endpoint.Address}, endpoint: endpoint, origin: o, state: stillConnecting}
+}
+
+func (e *endpointSet) connectSlots() error {
+	var state resolver.State
+	for _, s := range e.slots {
+		a := s.address()
+		a.Attributes = e.attributes[s.endpoint.Address].WithValue(memberKey{}, s.member)
+		state.Endpoints = append(state.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{a}})
+	}
+	return e.connect(state)
+}
+
+// pin replaces the pinned connections that have not reached their member, and reports whether there
+// were any. They carry no calls. The search for a failing member is left to the shared prober.
+func (e *endpointSet) pin(now time.Time, snapshot *prober.Snapshot, wake *schedule) bool {
+	redialed := false
+	for _, s := range e.slots {
+		if s.endpoint.Member == 0 || s.isVerified(e.adoption.offered) || isFailing(s.health(snapshot)) {
+			s.search.stop()
+			continue
+		}
+		if _, answered := s.identity.result(); s.search.advance(now, answered, wake) {
+			s.observe(stillConnecting)
+			redialed = true
+		}
+	}
+	return redialed
+}
+
+// probe opens, changes or closes the prober.
+func (e *endpointSet) probe(endpoints []prober.Endpoint) {
+	if slices.Equal(endpoints, e.probed) {
+		return
+	}
+	e.probed, endpoints = endpoints, slices.Clone(endpoints)
+	for i := range endpoints {
+		endpoints[i].Shim = e.config.Shims[endpoints[i].Address]
+	}
+	switch c := e.config; {
+	case len(endpoints) < 2:
+		e.closeProber()
+	case e.probes == nil:
+		e.probes = prober.Open(prober.Config{
+			Endpoints: endpoints, Credentials: e.opts.DialCreds, Dial: e.opts.Dialer, Identity: e.identity(),
+			Login: c.login.shared, Logger: c.logger, StallTolerance: c.StallTolerance,
+		})
+	default:
+		e.probes.SetEndpoints(endpoints)
+	}
+}
+
+// readProber returns the newest snapshot, and tells discovery about new failures in it.
+func (e *endpointSet) readProber() (*prober.Snapshot, <-chan struct{}) {
+	if e.probes == nil {
+		return unprobed(e.probed), nil
+	}
+	snapshot, outdated := e.probes.Snapshot()
+	if e.finder != nil && e.snapshot != nil && hasNewFailure(e.snapshot, snapshot) {
+		e.finder.Refresh()
+	}
+	e.snapshot = snapshot
+	return snapshot, outdated
+}
+
+// withWarnings returns a snapshot with all warnings that concern this client, one per cause.
+func (e *endpointSet) withWarnings(s prober.Snapshot, found *discovery.Result) *prober.Snapshot {
+	all := slices.Concat(found.Warnings, s.Warnings)
+	if e.adoption.foreign != 0 {
+		all = slices.Insert(all, 0, e.adoption.warning())
+	}
+	slices.SortStableFunc(all, func(a, b prober.Warning) int { return cmp.Compare(a.Cause, b.Cause) })
+	s.Warnings = slices.CompactFunc(all, func(a, b prober.Warning) bool { return a.Cause == b.Cause })
+	return &s
+}
+
+func (e *endpointSet) closeProber() {
+	if e.probes != nil {
+		e.probes.Close()
+		e.probes, e.snapshot = nil, nil
+	}
+}
+
+// close is called after the policy's loop has ended.
+func (e *endpointSet) close() {
+	protection.remove(e.report)
+	for _, s := range e.slots {
+		s.observe(stillConnecting)
+	}
+	e.identifying.Wait()
+	e.closeProber()
+	if e.finder != nil {
+		e.finder.Close()
+	}
 }

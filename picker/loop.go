@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc/balancer"
-	"google.golang.org/grpc/balancer/endpointsharding"
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/prober"
@@ -53,14 +52,14 @@ func newLoop(publish func(balancer.State)) *loop {
 
 // step returns when the next step is due. It publishes the new routes before it ends any call, so
 // that a repeated call does not return to the same member.
-func (l *loop) step(now time.Time, t topology, child balancer.State) time.Time {
-	all := l.updateLinks(now, t, endpointsharding.ChildStatesFromPicker(child.Picker))
+func (l *loop) step(now time.Time, t topology) time.Time {
+	all := l.updateLinks(now, t)
 	l.leadership = l.leadership.observe(now, t.snapshot.Leader)
 	l.spreading = l.spreading.observe(now, all)
 	r, next := planRoutes(now, t.snapshot, all, t.nearest)
 	l.publish(balancer.State{
-		ConnectivityState: child.ConnectivityState,
-		Picker:            &picker{routes: r, created: now, snapshot: t.snapshot, child: child.Picker, turns: l.turns},
+		ConnectivityState: t.overall.ConnectivityState,
+		Picker:            &picker{routes: r, created: now, snapshot: t.snapshot, child: t.overall.Picker, turns: l.turns},
 	})
 	for _, c := range all {
 		traffic := c.member.traffic()
@@ -79,14 +78,7 @@ func (l *loop) step(now time.Time, t topology, child balancer.State) time.Time {
 }
 
 // updateLinks records the state of the connections and returns the members as candidates.
-func (l *loop) updateLinks(now time.Time, t topology, children []endpointsharding.ChildState) []candidate {
-	states := make(map[*member]balancer.State)
-	for _, child := range children {
-		m, _ := child.Endpoint.Addresses[0].Attributes.Value(memberKey{}).(*member)
-		if states[m].ConnectivityState != connectivity.Ready {
-			states[m] = child.State
-		}
-	}
+func (l *loop) updateLinks(now time.Time, t topology) []candidate {
 	all := make([]candidate, len(t.members))
 	for i, m := range t.members {
 		record := l.members[m]
@@ -94,7 +86,7 @@ func (l *loop) updateLinks(now time.Time, t topology, children []endpointshardin
 			record = &memberRecord{link: link{downSince: now}}
 			l.members[m] = record
 		}
-		record.update(now, states[m], m.conn.Load())
+		record.update(now, t.connections[m], m.conn.Load())
 		all[i] = candidate{member: m, health: t.health(m), link: record.link}
 	}
 	return all

@@ -14,4 +14,6 @@ var (
 )
 
 // Metrics are those of all policies in the process.
-func Metrics() []prometheus.Collector { return []prometheus.Collector{disconnected, repeated} }
+func Metrics() []prometheus.Collector {
+	return []prometheus.Collector{disconnected, repeated, protection}
+}

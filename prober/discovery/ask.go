@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http/httptrace"
 	"net/url"
 	"sync"
 	"sync/atomic"
@@ -77,8 +78,17 @@ type reply struct {
 
 // askOnce sends exactly one reply. After a success it holds the connection until ctx ends.
 func (a *asker) askOnce(ctx context.Context, target prober.Endpoint, ask question, replies chan<- reply) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	conn, err := a.connect(ctx, target)
+	ctx, cancel := context.WithCancel(ctx)
+	timeout := time.AfterFunc(askTimeout, cancel)
+	defer timeout.Stop()
+	conn, err := a.connect(ctx, target, &httptrace.ClientTrace{
+		// A lookup has its own limit, because each DNS server that is down costs 5 s.
+		DNSStart: func(httptrace.DNSStartInfo) {
+			a.usesTCP.Store(true)
+			timeout.Reset(lookupTimeout)
+		},
+		DNSDone: func(httptrace.DNSDoneInfo) { timeout.Reset(askTimeout) },
+	})
 	var got answer
 	if err == nil {
 		defer conn.Close()
@@ -93,7 +103,7 @@ func (a *asker) askOnce(ctx context.Context, target prober.Endpoint, ask questio
 
 // connect returns a channel whose socket is closed when ctx ends. gRPC alone would wait 5 s for a
 // frozen member to read the end of the connection.
-func (a *asker) connect(ctx context.Context, target prober.Endpoint) (*grpc.ClientConn, error) {
+func (a *asker) connect(ctx context.Context, target prober.Endpoint, trace *httptrace.ClientTrace) (*grpc.ClientConn, error) {
 	creds := a.config.Credentials
 	if creds == nil {
 		creds = insecure.NewCredentials()
@@ -105,7 +115,7 @@ func (a *asker) connect(ctx context.Context, target prober.Endpoint) (*grpc.Clie
 		grpc.WithTransportCredentials(creds),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithContextDialer(func(dialCtx context.Context, address string) (net.Conn, error) {
-			conn, err := a.dial(dialCtx, address)
+			conn, err := a.dial(httptrace.WithClientTrace(dialCtx, trace), address)
 			if isTCP(conn, err) {
 				a.usesTCP.Store(true)
 			}

@@ -132,7 +132,7 @@ func (l *loop) logChanges(old, next *publication) {
 	}
 	for _, w := range next.result.Warnings {
 		if !slices.ContainsFunc(old.result.Warnings, func(known prober.Warning) bool { return known.Cause == w.Cause }) {
-			logger.Warn("quorumwise: not fully protected", "cause", w.Cause, "detail", w.Detail, "remedy", w.Remedy)
+			logger.Warn("quorumwise: "+w.Detail, "cause", w.Cause, "remedy", w.Remedy)
 		}
 	}
 }

@@ -19,7 +19,7 @@ const (
 	maxMembers    = 16 // voting members; etcd recommends at most seven
 	maxURLs       = 4  // client URLs per member
 	maxTargets    = 64 // addresses per step
-	lookupTimeout = 10 * time.Second
+	lookupTimeout = 20 * time.Second
 )
 
 const (

@@ -1,0 +1,85 @@
+package picker
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// CausePolicyReplaced means that a later dial option has replaced the service config with this policy.
+const CausePolicyReplaced prober.Cause = "policy_replaced"
+
+var policyReplaced = &prober.Snapshot{Warnings: []prober.Warning{{
+	Cause:  CausePolicyReplaced,
+	Detail: "a later dial option replaced the load-balancing policy, so there is no failover",
+	Remedy: "put client.DialOptions() after grpc.WithDefaultServiceConfig, or use client.New",
+}}}
+
+// binding holds what cannot travel in the JSON of a service config. Its interceptors keep it alive.
+type binding struct {
+	logger *slog.Logger
+	token  string
+
+	parsed   atomic.Bool // gRPC has parsed the service config, so the policy is in use
+	replaced sync.Map    // the targets of the open clients that have been reported without the policy
+	logOnce  sync.Once
+}
+
+var (
+	bindings    weakMap[uint64, binding]
+	lastBinding atomic.Uint64
+)
+
+// Bind gives the policy a logger, and the client's credentials: a fixed token, or else those of the
+// login that clientv3.New makes. Logger and token may be empty. Call Bind before c is marshaled, and
+// pass its options to gRPC before the interceptors [Unary] and [Stream].
+func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
+	c.Binding = lastBinding.Add(1)
+	b := bindings.loadOrStore(c.Binding, &binding{logger: logger, token: token})
+	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(b.unary), grpc.WithChainStreamInterceptor(b.stream)}
+}
+
+func (b *binding) unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	if !b.parsed.Load() && cc.GetState() != connectivity.Shutdown {
+		b.reportReplaced(cc)
+		if c, ok := ctx.Value(callKey{}).(*call); ok && method == snapshotMethod {
+			c.snapshot = policyReplaced
+			return nil
+		}
+	}
+	if request, ok := req.(*pb.AuthenticateRequest); ok {
+		return offerLogin(cc, request, reply, func() error { return invoke(ctx, method, req, reply, cc, opts...) })
+	}
+	return invoke(ctx, method, req, reply, cc, opts...)
+}
+
+func (b *binding) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	if !b.parsed.Load() {
+		b.reportReplaced(cc)
+	}
+	return open(ctx, desc, cc, method, opts...)
+}
+
+// reportReplaced counts a client as unprotected until its channel is closed.
+func (b *binding) reportReplaced(cc *grpc.ClientConn) {
+	if _, reported := b.replaced.LoadOrStore(cc.Target(), true); reported {
+		return
+	}
+	b.logOnce.Do(func() { logWarning(b.logger, policyReplaced.Warnings[0]) })
+	report := protection.add()
+	report.Store(policyReplaced)
+	go func() {
+		for state := cc.GetState(); state != connectivity.Shutdown; state = cc.GetState() {
+			cc.WaitForStateChange(context.Background(), state)
+		}
+		protection.remove(report)
+		b.replaced.Delete(cc.Target())
+	}()
+}

@@ -1,0 +1,92 @@
+package picker
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+
+	"github.com/quorumwise/quorumwise/membership"
+)
+
+// firstLoginWait is how long discovery waits for the client's token, which it needs for the member
+// list. After that it starts without, because the login may be stuck on a partitioned member.
+const firstLoginWait = time.Second
+
+// loginKey is equal for the clients that can share one login, and with it one prober.
+type loginKey struct {
+	cluster               string // the endpoints and the way to them
+	user, password, token string
+}
+
+var (
+	sharedLogins weakMap[loginKey, membership.Login]
+	// loginCalls holds a *loginCall by channel target while its Authenticate call is in flight.
+	// clientv3 gives each client its own target.
+	loginCalls sync.Map
+)
+
+// loginCall is an Authenticate call in flight. clientv3.New makes one before any other call, so the
+// one that starts a channel's first policy carries the client's own credentials. Later ones may be
+// for other users, and are never adopted.
+type loginCall struct {
+	request *pb.AuthenticateRequest
+	adopter atomic.Pointer[membership.Login] // set by the policy that the call has started
+	done    chan struct{}
+}
+
+// offerLogin makes an Authenticate call through invoke, and offers its result to the channel's policy.
+func offerLogin(cc *grpc.ClientConn, request *pb.AuthenticateRequest, reply any, invoke func() error) error {
+	c := &loginCall{request: request, done: make(chan struct{})}
+	defer close(c.done)
+	loginCalls.LoadOrStore(cc.CanonicalTarget(), c)
+	defer loginCalls.CompareAndDelete(cc.CanonicalTarget(), c)
+
+	err := invoke()
+	adopter := c.adopter.Load()
+	response, _ := reply.(*pb.AuthenticateResponse)
+	if err == nil {
+		adopter.Adopt(request.GetName(), request.GetPassword(), response.GetToken())
+	} else if !membership.IsAuthError(err) && !adopter.HasCredentials() {
+		// The password is needed if a retry succeeds, or if authentication is enabled later.
+		adopter.Adopt(request.GetName(), request.GetPassword(), "")
+	}
+	return err
+}
+
+// channelLogin is the client's own login, for the prober and for discovery.
+type channelLogin struct {
+	shared  *membership.Login // nil if the client has no credentials
+	pending <-chan struct{}   // closed when the client's first login has ended; may be nil
+	started time.Time
+}
+
+// findLogin returns the login of a channel that is being used for the first time.
+func findLogin(now time.Time, target, cluster, token string) channelLogin {
+	if token != "" {
+		shared := sharedLogins.loadOrStore(loginKey{cluster: cluster, token: token}, membership.NewLogin("", ""))
+		shared.Adopt("", "", token)
+		return channelLogin{shared: shared}
+	}
+	found, ok := loginCalls.Load(target)
+	if !ok {
+		return channelLogin{}
+	}
+	c := found.(*loginCall)
+	key := loginKey{cluster: cluster, user: c.request.GetName(), password: c.request.GetPassword()}
+	shared := sharedLogins.loadOrStore(key, membership.NewLogin("", ""))
+	c.adopter.Store(shared)
+	return channelLogin{shared: shared, pending: c.done, started: now}
+}
+
+// isPending reports whether a token is about to arrive.
+func (l channelLogin) isPending(wake *schedule) bool {
+	select {
+	case <-l.pending:
+		return false
+	default:
+		return l.pending != nil && !l.shared.HasCredentials() && wake.waitUntil(l.started.Add(firstLoginWait))
+	}
+}

@@ -1,0 +1,98 @@
+package picker
+
+import (
+	"cmp"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+var (
+	unprotectedDesc = prometheus.NewDesc("quorumwise_client_unprotected",
+		"Open clients for which failover or leader routing cannot work, by cause.", []string{"cause"}, nil)
+	memberStateDesc = prometheus.NewDesc("quorumwise_client_member_state",
+		"1 if a client of this process sees the member in this state, else 0.", []string{"endpoint", "member", "state"}, nil)
+
+	memberStates = []prober.State{prober.Healthy, prober.Suspect, prober.Unhealthy, prober.Excluded, prober.Unknown}
+)
+
+func logWarning(logger *slog.Logger, w prober.Warning) {
+	cmp.Or(logger, slog.Default()).Warn("quorumwise: "+w.Detail, "cause", w.Cause, "remedy", w.Remedy)
+}
+
+// clientReport holds the newest snapshot of one client.
+type clientReport = atomic.Pointer[prober.Snapshot]
+
+// protectionCollector derives the gauges from the open clients at each scrape, so that no series
+// outlives its client or member.
+type protectionCollector struct {
+	mu      sync.Mutex
+	reports map[*clientReport]bool
+}
+
+var protection = &protectionCollector{reports: make(map[*clientReport]bool)}
+
+func (p *protectionCollector) add() *clientReport {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	report := new(clientReport)
+	p.reports[report] = true
+	return report
+}
+
+func (p *protectionCollector) remove(report *clientReport) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.reports, report)
+}
+
+func (p *protectionCollector) snapshots() []*prober.Snapshot {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var all []*prober.Snapshot
+	for report := range p.reports {
+		if s := report.Load(); s != nil {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// Describe implements prometheus.Collector.
+func (p *protectionCollector) Describe(descs chan<- *prometheus.Desc) {
+	descs <- unprotectedDesc
+	descs <- memberStateDesc
+}
+
+// Collect implements prometheus.Collector.
+func (p *protectionCollector) Collect(metrics chan<- prometheus.Metric) {
+	type memberLabels struct{ endpoint, id string }
+	causes := make(map[prober.Cause]float64)
+	members := make(map[memberLabels]map[prober.State]float64)
+	for _, s := range p.snapshots() {
+		for _, w := range s.Warnings {
+			causes[w.Cause]++
+		}
+		for _, m := range s.Members {
+			// A socket path need not be UTF-8, but a label must.
+			labels := memberLabels{strings.ToValidUTF8(m.Endpoint, "?"), m.ID.String()}
+			if members[labels] == nil {
+				members[labels] = make(map[prober.State]float64)
+			}
+			members[labels][m.State] = 1
+		}
+	}
+	for cause, clients := range causes {
+		metrics <- prometheus.MustNewConstMetric(unprotectedDesc, prometheus.GaugeValue, clients, string(cause))
+	}
+	for m, seen := range members {
+		for _, state := range memberStates {
+			metrics <- prometheus.MustNewConstMetric(memberStateDesc, prometheus.GaugeValue, seen[state], m.endpoint, m.id, string(state))
+		}
+	}
+}

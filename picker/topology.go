@@ -1,0 +1,102 @@
+package picker
+
+import (
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/balancer/base"
+	"google.golang.org/grpc/connectivity"
+
+	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// topology is the state of an endpointSet at one moment.
+type topology struct {
+	members     []*member
+	connections map[*member]balancer.State // one that is not verified shows as connecting
+	healths     map[*member]prober.Member
+	overall     balancer.State // for calls that find no member connected
+	nearest     bool
+	snapshot    *prober.Snapshot
+
+	// The topology has to be read again when one of these channels is closed, or at expires.
+	outdated, discovered <-chan struct{}
+	expires              time.Time
+}
+
+var stillConnecting = balancer.State{ConnectivityState: connectivity.Connecting, Picker: base.NewErrPicker(balancer.ErrNoSubConnAvailable)}
+
+func newTopology(slots []*slot, cluster membership.ID, snapshot *prober.Snapshot, child balancer.State) topology {
+	t := topology{
+		connections: make(map[*member]balancer.State), healths: make(map[*member]prober.Member),
+		overall: child, snapshot: snapshot,
+	}
+	usable := false
+	for _, s := range slots {
+		t.members = append(t.members, s.member)
+		t.connections[s.member], t.healths[s.member] = s.state, s.health(snapshot)
+		if s.isReady() && !s.isVerified(cluster) {
+			t.connections[s.member] = stillConnecting
+		} else if s.isReady() {
+			usable = true
+		}
+	}
+	if !usable && child.ConnectivityState == connectivity.Ready {
+		t.overall = stillConnecting // The child's picker would use the unverified connections.
+	}
+	return t
+}
+
+// health returns what the snapshot says about m.
+func (t topology) health(m *member) prober.Member { return t.healths[m] }
+
+func (s *slot) health(snapshot *prober.Snapshot) prober.Member {
+	if s.origin == originFallback {
+		return s.fallbackHealth(snapshot)
+	}
+	for _, m := range snapshot.Members {
+		if m.Endpoint == s.endpoint.Address && (s.endpoint.Member == 0 || s.endpoint.Member == m.ID) {
+			return m
+		}
+	}
+	return prober.Member{Endpoint: s.endpoint.Address, ID: s.endpoint.Member, State: prober.Unknown}
+}
+
+// fallbackHealth lets the calls on a shared endpoint fail over with the member that they reached.
+func (s *slot) fallbackHealth(snapshot *prober.Snapshot) prober.Member {
+	who, _ := s.identity.result()
+	i := slices.IndexFunc(snapshot.Members, func(m prober.Member) bool { return m.ID == who.Member && isFailing(m) })
+	if who.Member == 0 || i < 0 {
+		return prober.Member{Endpoint: s.endpoint.Address, ID: who.Member, State: stateFallback}
+	}
+	health := snapshot.Members[i]
+	health.Endpoint = s.endpoint.Address
+	return health
+}
+
+func isFailing(m prober.Member) bool {
+	return m.State == prober.Unhealthy || (m.State == prober.Excluded && !m.Draining)
+}
+
+// hasNewFailure reports whether members may have moved or been replaced between two snapshots.
+func hasNewFailure(before, after *prober.Snapshot) bool {
+	if before.Lost.IsZero() && !after.Lost.IsZero() {
+		return true
+	}
+	return slices.ContainsFunc(after.Members, func(m prober.Member) bool {
+		return isFailing(m) && !slices.ContainsFunc(before.Members, func(old prober.Member) bool {
+			return old.Endpoint == m.Endpoint && old.ID == m.ID && old.State == m.State
+		})
+	})
+}
+
+// unprobed is the snapshot of a policy without a prober.
+func unprobed(endpoints []prober.Endpoint) *prober.Snapshot {
+	s := &prober.Snapshot{}
+	for _, e := range endpoints {
+		s.Members = append(s.Members, prober.Member{Endpoint: e.Address, State: prober.Unknown, Reason: "a single endpoint is not probed: there is none to compare it with"})
+	}
+	return s
+}
