@@ -1,0 +1,29 @@
+package sockdiag
+
+import (
+	"net"
+	"testing"
+)
+
+func TestConnectionsAreFoundByPort(t *testing.T) {
+	for _, address := range []string{"127.0.0.1:0", "[::1]:0"} {
+		lis, err := net.Listen("tcp", address)
+		if err != nil {
+			t.Log(err)
+			continue
+		}
+		defer lis.Close()
+		conn, err := net.Dial("tcp", lis.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		port := uint16(lis.Addr().(*net.TCPAddr).Port)
+		for _, p := range []Ports{{Local: port}, {Remote: port}} {
+			found, err := List(p)
+			if err != nil || len(found) != 1 || found[0].Host.String() != lis.Addr().(*net.TCPAddr).IP.String() {
+				t.Errorf("%s, %+v: %v, %v", address, p, found, err)
+			}
+		}
+	}
+}
