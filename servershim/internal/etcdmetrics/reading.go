@@ -1,0 +1,57 @@
+// Package etcdmetrics reads what the shim needs from an etcd member's Prometheus metrics.
+package etcdmetrics
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/quorumwise/quorumwise/membership"
+)
+
+const (
+	fsyncMetric   = "etcd_disk_wal_fsync_duration_seconds"
+	learnerMetric = "etcd_server_is_learner"
+	idMetric      = "etcd_server_id"
+)
+
+// Source provides the metrics of one member.
+type Source interface {
+	ReadMetrics(context.Context) (Reading, error)
+}
+
+// Reading holds a member's metrics at one moment.
+type Reading struct {
+	Member    membership.ID // zero unless the process has run exactly one member
+	Learner   bool
+	Fsyncs    uint64        // WAL fsyncs since the process started
+	FsyncTime time.Duration // their total duration
+}
+
+// Extract picks a Reading from gathered metrics.
+func Extract(families []*dto.MetricFamily) (Reading, error) {
+	byName := map[string]*dto.Metric{}
+	for _, family := range families {
+		if series := family.GetMetric(); len(series) == 1 {
+			byName[family.GetName()] = series[0]
+		}
+	}
+	fsyncs := byName[fsyncMetric].GetHistogram()
+	if fsyncs == nil {
+		return Reading{}, fmt.Errorf("the metrics lack %s", fsyncMetric)
+	}
+	r := Reading{
+		Learner:   byName[learnerMetric].GetGauge().GetValue() == 1,
+		Fsyncs:    fsyncs.GetSampleCount(),
+		FsyncTime: time.Duration(fsyncs.GetSampleSum() * float64(time.Second)),
+	}
+	for _, label := range byName[idMetric].GetLabel() {
+		if id, err := strconv.ParseUint(label.GetValue(), 16, 64); err == nil && label.GetName() == "server_id" {
+			r.Member = membership.ID(id)
+		}
+	}
+	return r, nil
+}

@@ -1,0 +1,127 @@
+package etcdmetrics
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+
+	"github.com/quorumwise/quorumwise/membership/endpoint"
+)
+
+const (
+	maxPageSize = 16 << 20 // about a hundred times the size of etcd's page
+	dialTimeout = 20 * time.Second
+)
+
+// Scraper is a [Source] that reads a member's /metrics over HTTP. It uses no proxy and follows no redirect.
+type Scraper struct {
+	base      string
+	transport *http.Transport
+}
+
+// NewScraper returns a scraper for the server at e. It calls tlsConfig for each connection, so
+// that certificates can be renewed. A nil tlsConfig means plain text.
+func NewScraper(e endpoint.Endpoint, tlsConfig func() (*tls.Config, error)) *Scraper {
+	base := url.URL{Scheme: "http", Host: e.Address()}
+	if e.IsSocket() {
+		base.Host = "localhost"
+	}
+	if tlsConfig != nil {
+		base.Scheme = "https"
+	}
+	network, address := endpoint.Network(e.Address())
+	dialer := &net.Dialer{Timeout: dialTimeout}
+	return &Scraper{base: base.String(), transport: &http.Transport{
+		DisableCompression: true, // The member is close by, and its CPU is worth more than the bytes.
+		MaxConnsPerHost:    2,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return dialer.DialContext(ctx, network, address)
+		},
+		DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			cfg, err := tlsConfig()
+			if err != nil {
+				return nil, err
+			}
+			cfg.ServerName = cmp.Or(cfg.ServerName, base.Hostname())
+			return (&tls.Dialer{NetDialer: dialer, Config: cfg}).DialContext(ctx, network, address)
+		},
+	}}
+}
+
+// Close closes the scraper's connections.
+func (s *Scraper) Close() { s.transport.CloseIdleConnections() }
+
+// ReadMetrics implements [Source].
+func (s *Scraper) ReadMetrics(ctx context.Context) (Reading, error) {
+	resp, err := s.request(ctx, http.MethodGet, "/metrics")
+	if err != nil {
+		return Reading{}, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return Reading{}, fmt.Errorf("%s/metrics: %s", s.base, resp.Status)
+	}
+	reading, err := parse(http.MaxBytesReader(nil, resp.Body, maxPageSize))
+	if err != nil {
+		return Reading{}, fmt.Errorf("%s/metrics: %w", s.base, err)
+	}
+	return reading, nil
+}
+
+// Ping waits for the member's "not found" for the root path, which involves no disk and no lock.
+func (s *Scraper) Ping(ctx context.Context) {
+	if resp, err := s.request(ctx, http.MethodHead, "/"); err == nil {
+		resp.Body.Close()
+	}
+}
+
+func (s *Scraper) request(ctx context.Context, method, path string) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, s.base+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := s.transport.RoundTrip(req)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", req.URL, err)
+	}
+	return resp, nil
+}
+
+// parse reads the text format. To save CPU, only the few lines that matter reach the parser.
+func parse(page io.Reader) (Reading, error) {
+	var wanted bytes.Buffer
+	lines := bufio.NewScanner(page)
+	for lines.Scan() {
+		if isWanted(lines.Bytes()) {
+			wanted.Write(lines.Bytes())
+			wanted.WriteByte('\n')
+		}
+	}
+	if err := lines.Err(); err != nil {
+		return Reading{}, err
+	}
+	parser := expfmt.NewTextParser(model.UTF8Validation)
+	families, err := parser.TextToMetricFamilies(&wanted)
+	if err != nil {
+		return Reading{}, err
+	}
+	return Extract(slices.Collect(maps.Values(families)))
+}
+
+func isWanted(line []byte) bool {
+	line = bytes.TrimPrefix(line, []byte("# TYPE "))
+	return bytes.HasPrefix(line, []byte(fsyncMetric)) || bytes.HasPrefix(line, []byte(learnerMetric)) || bytes.HasPrefix(line, []byte(idMetric))
+}

@@ -1,0 +1,54 @@
+package etcdmetrics
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumwise/quorumwise/membership/endpoint"
+)
+
+const page = `# TYPE etcd_disk_wal_fsync_duration_seconds histogram
+etcd_disk_wal_fsync_duration_seconds_bucket{le="+Inf"} 1.5e+06
+etcd_disk_wal_fsync_duration_seconds_sum 2.5
+etcd_disk_wal_fsync_duration_seconds_count 1.5e+06
+# TYPE etcd_server_id gauge
+etcd_server_id{server_id="ab"} 1
+# TYPE etcd_server_is_learner gauge
+etcd_server_is_learner 1
+go_goroutines 7
+`
+
+func TestScrape(t *testing.T) {
+	for _, tt := range []struct {
+		status        int
+		body, problem string
+	}{
+		{http.StatusOK, page, ""},
+		{http.StatusOK, strings.ReplaceAll(page, "\n", "\r\n"), ""},
+		{http.StatusOK, "<html>", "lack " + fsyncMetric},
+		{http.StatusOK, strings.Repeat("go_goroutines 7\n", 1<<20) + page, "too large"},
+		{http.StatusNotFound, page, "404"},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(tt.status)
+			io.WriteString(w, tt.body)
+		}))
+		defer server.Close()
+		address, err := endpoint.Parse(server.URL + "/metrics")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := NewScraper(address, nil).ReadMetrics(t.Context())
+		want := Reading{Member: 0xab, Learner: true, Fsyncs: 1_500_000, FsyncTime: 2500 * time.Millisecond}
+		if tt.problem == "" && got != want {
+			t.Errorf("got %+v, %v; want %+v", got, err, want)
+		}
+		if tt.problem != "" && (err == nil || !strings.Contains(err.Error(), tt.problem)) {
+			t.Errorf("got %v, want %q", err, tt.problem)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+// Package slowleader decides when a leader with a slow disk should hand over its leadership, and
+// to which member. [History] and [Decide] are pure; [Survey] asks the other members' shims.
+package slowleader
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/quorumwise/quorumwise/healthsvc"
+)
+
+// CoolDown is the least time between two attempted transfers in a cluster. It bounds the harm if
+// slowness follows the leadership from member to member.
+const CoolDown = 5 * time.Minute
+
+// cpuMargin is how many times longer than a ping an fsync must take for the disk to be blamed.
+const cpuMargin = 4
+
+// Verdict is the outcome of [Decide], in words for the log.
+type Verdict string
+
+// The verdicts, in the order in which they are considered.
+const (
+	NotLeader   Verdict = "the member does not lead"
+	NotSlow     Verdict = "the disk is not persistently slow"
+	Overloaded  Verdict = "the member is short of CPU, which distorts its disk latency"
+	CoolingDown Verdict = "a transfer was attempted in the last 5 minutes"
+	NoTarget    Verdict = "no healthy voter has a clearly faster disk"
+	Transfer    Verdict = "a healthy voter has a clearly faster disk"
+)
+
+// Facts is what a shim knows when it decides.
+type Facts struct {
+	Self    healthsvc.State
+	Samples []Sample          // of its own member, oldest first
+	Peers   []healthsvc.State // of the other members whose shims answered
+}
+
+// Decide returns whether to transfer the leadership and, with [Transfer], to which peer.
+func Decide(now time.Time, f Facts) (Verdict, healthsvc.State) {
+	var none healthsvc.State
+	latency := f.sustainedLatency()
+	switch {
+	case f.follows():
+		return NotLeader, none
+	case !healthsvc.SlowDisk(latency, time.Nanosecond): // Not even a perfect disk would be clearly faster.
+		return NotSlow, none
+	case f.isOverloaded(latency):
+		return Overloaded, none
+	case now.Sub(f.LastTransfer()) < CoolDown:
+		return CoolingDown, none
+	}
+	var targets []healthsvc.State
+	for _, peer := range f.Peers {
+		if isHealthyVoter(peer) && f.isUpToDate(peer) && healthsvc.SlowDisk(latency, peer.DiskLatency) {
+			targets = append(targets, peer)
+		}
+	}
+	if len(targets) == 0 {
+		return NoTarget, none
+	}
+	return Transfer, slices.MinFunc(targets, func(a, b healthsvc.State) int { return cmp.Compare(a.DiskLatency, b.DiskLatency) })
+}
+
+// LastTransfer returns the time of the latest attempt that any shim knows of.
+func (f Facts) LastTransfer() time.Time {
+	latest := f.Self.LeaderMoved
+	for _, peer := range f.Peers {
+		if peer.LeaderMoved.After(latest) {
+			latest = peer.LeaderMoved
+		}
+	}
+	return latest
+}
+
+// follows reports whether another member is known to lead. A slow disk can make the Status call
+// time out, so an unknown leader is left for the target to confirm.
+func (f Facts) follows() bool { return f.Self.Leader != 0 && f.Self.Leader != f.Self.Member }
+
+// sustainedLatency is the lowest of the latest samples, so that a spike does not count. It is zero
+// until there are enough samples from the current term, which lets a cluster settle after an election.
+func (f Facts) sustainedLatency() time.Duration {
+	samples := last(f.Samples, persistence)
+	if len(samples) < persistence || samples[0].Term != f.Self.Term {
+		return 0
+	}
+	return slices.MinFunc(samples, func(a, b Sample) int { return cmp.Compare(a.Fsync, b.Fsync) }).Fsync
+}
+
+// isOverloaded reports whether waiting for a CPU may explain the latency. etcd times an fsync
+// until its goroutine runs again, and the load would move with the leadership.
+func (f Facts) isOverloaded(latency time.Duration) bool {
+	return median(f.Samples, func(s Sample) time.Duration { return s.Ping }) > latency/cpuMargin
+}
+
+func isHealthyVoter(peer healthsvc.State) bool {
+	return peer.Serving && !peer.Learner && !peer.Draining && !peer.Corrupt
+}
+
+// isUpToDate reports whether the peer follows this member and has just passed a quorum check,
+// for which it had to apply every committed entry.
+func (f Facts) isUpToDate(peer healthsvc.State) bool {
+	return peer.Quorum && peer.Leader == f.Self.Member && peer.Term == f.Self.Term
+}
