@@ -4,6 +4,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/quorumwise/quorumwise/healthsvc"
 )
 
@@ -23,6 +25,8 @@ type Config struct {
 	DrainTime       time.Duration // how long to go on, draining, after the end of the context, while the member answers
 	Logger          *slog.Logger  // default: slog.Default()
 
+	// DialTimeout limits one attempt to connect to the member. The default is 1 s.
+	DialTimeout time.Duration
 	// EtcdMetricsURL is where the member serves its metrics, as in etcd's --listen-metrics-urls.
 	// The default is EtcdEndpoint.
 	EtcdMetricsURL string
@@ -30,7 +34,7 @@ type Config struct {
 	// slower than that of a healthy voter.
 	MoveSlowLeader bool
 	// PeerShims is a comma-separated list of the other members' shims, for MoveSlowLeader. By
-	// default they are sought on the hosts of the members' client URLs, at the port of Listen.
+	// default they are sought on the hosts of the members' client URLs, at port 2378 and that of Listen.
 	PeerShims string
 
 	// AllowDrain says which clients may drain the member.
@@ -45,4 +49,8 @@ type Config struct {
 	// WindowFloor is the least time for which a quorum check stays valid (--window). The default
 	// is 250 ms.
 	WindowFloor time.Duration
+
+	// Registerer receives the metrics of a shim made by inproc.Attach. [Serve] ignores it, and
+	// serves its metrics at MetricsListen.
+	Registerer prometheus.Registerer
 }

@@ -2,62 +2,121 @@ package servershim
 
 import (
 	"context"
-	"sync"
-	"time"
+	"crypto/tls"
+	"fmt"
+	"slices"
+	"sync/atomic"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
+	"github.com/quorumwise/quorumwise/servershim/internal/etcdmetrics"
+	"github.com/quorumwise/quorumwise/servershim/internal/slowleader"
 )
 
 // remote asks a member over its client port.
 type remote struct {
-	conn           *grpc.ClientConn
-	user, password string // of etcd's authentication, needed by Status alone
+	*etcdmetrics.Scraper
+	conn     *grpc.ClientConn
+	secure   bool              // conn uses TLS
+	login    *membership.Login // nil without a user
+	peerTLS  TLS               // towards other shims
+	shimPort string            // of this shim, and presumably of the others
 
-	mu    sync.Mutex
-	token string
-	login time.Time // when the newest attempt began
-	fault error     // why that failed
+	refused atomic.Bool // the latest quorum check passed by being refused, so authentication is enabled
 }
 
+var _ slowleader.Member = (*remote)(nil)
+
+func dialRemote(cfg Config) (*remote, error) {
+	member, err := endpoint.Parse(cfg.EtcdEndpoint)
+	if err != nil {
+		return nil, fmt.Errorf("--etcd-endpoint: %w", err)
+	}
+	hasFiles := cfg.Client != TLS{}
+	r := &remote{secure: member.UsesTLS(hasFiles), peerTLS: cfg.Client}
+	if !r.secure {
+		// A member can serve plain text on loopback and TLS to other hosts.
+		r.peerTLS = cfg.Server
+	}
+	if cfg.User != "" {
+		r.login = membership.NewLogin(cfg.User, cfg.Password)
+	}
+
+	metrics := member
+	if cfg.EtcdMetricsURL != "" {
+		if metrics, err = endpoint.Parse(cfg.EtcdMetricsURL); err != nil {
+			return nil, fmt.Errorf("--etcd-metrics-url: %w", err)
+		}
+	}
+	var metricsTLS func() (*tls.Config, error)
+	if metrics.UsesTLS(r.secure) {
+		metricsTLS = r.peerTLS.clientConfig
+	}
+	r.Scraper = etcdmetrics.NewScraper(metrics, metricsTLS)
+
+	if r.conn, err = cfg.Client.dialer(cfg.DialTimeout).Dial(member); err != nil {
+		return nil, fmt.Errorf("--etcd-endpoint: %w", err)
+	}
+	return r, nil
+}
+
+func (r *remote) Close() {
+	r.Scraper.Close()
+	r.conn.Close()
+}
+
+// CheckQuorum carries the token. Without it etcd would take the CN of our certificate for the
+// user, and log a stack trace if there is no such user.
 func (r *remote) CheckQuorum(ctx context.Context) (membership.Report, error) {
-	return membership.CheckQuorum(ctx, r.conn)
+	report, err := membership.CheckQuorum(ctx, r.login.TokenConn(r.conn))
+	r.refused.Store(err == nil && report.Member == 0)
+	return report, err
 }
 
+// CheckRead also obtains the token for the quorum checks, which must not wait for a login.
+// Status cannot be relied on for that, since it may pass with the certificate alone.
 func (r *remote) CheckRead(ctx context.Context) (membership.Report, error) {
-	return membership.CheckRead(ctx, r.conn)
+	if r.refused.Load() {
+		if report, err := membership.CheckRead(ctx, r.login.Conn(r.conn)); err == nil {
+			return report, nil
+		}
+	}
+	return membership.CheckRead(ctx, r.login.TokenConn(r.conn))
 }
-
-// loginInterval is the least time between two logins. Each costs the member 50 ms of CPU, a wrong
-// password also a line in its log.
-const loginInterval = 10 * time.Second
 
 func (r *remote) Status(ctx context.Context) (membership.Report, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	said, err := membership.Status(r.withToken(ctx), r.conn)
-	if err == nil || r.user == "" {
-		return said, err
-	}
-	if time.Since(r.login) >= loginInterval {
-		r.login = time.Now()
-		var resp *pb.AuthenticateResponse
-		resp, r.fault = pb.NewAuthClient(r.conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: r.user, Password: r.password})
-		r.token = resp.GetToken()
-	}
-	if r.fault != nil {
-		return said, r.fault
-	}
-	return membership.Status(r.withToken(ctx), r.conn)
+	return membership.Status(ctx, r.login.Conn(r.conn))
 }
 
-func (r *remote) withToken(ctx context.Context) context.Context {
-	if r.token == "" {
-		return ctx
+func (r *remote) Members(ctx context.Context) (membership.Roster, error) {
+	return membership.List(ctx, r.login.Conn(r.conn))
+}
+
+func (r *remote) TransferTo(ctx context.Context, target membership.ID) error {
+	_, err := pb.NewMaintenanceClient(r.login.Conn(r.conn)).MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: uint64(target)})
+	return err
+}
+
+// CheckPermission asks for a transfer to ID zero, which no member has. etcd checks the permission first.
+func (r *remote) CheckPermission(ctx context.Context) error {
+	err := r.TransferTo(ctx, 0)
+	if known := rpctypes.Error(err); known == rpctypes.ErrNotLeader || known == rpctypes.ErrBadLeaderTransferee {
+		return nil
 	}
-	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, r.token)
+	return err
+}
+
+func (r *remote) ShimsOf(clientURL endpoint.Endpoint) []endpoint.Endpoint {
+	return slices.Compact([]endpoint.Endpoint{clientURL.WithPort(r.shimPort), clientURL.WithPort(endpoint.ShimPort), clientURL})
+}
+
+func (r *remote) DialShim(shim endpoint.Endpoint) (*grpc.ClientConn, error) {
+	if !shim.UsesTLS(r.peerTLS != TLS{}) {
+		return TLS{}.Dial(shim.String(), "")
+	}
+	return r.peerTLS.Dial(shim.String(), "")
 }

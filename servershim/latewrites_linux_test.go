@@ -8,13 +8,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/quorumwise/quorumwise/servershim/internal/sockdiag"
 )
 
 func TestLostPeers(t *testing.T) {
-	at := func(host string, waits bool, silent time.Duration) connection {
-		return connection{host: netip.MustParseAddr(host), waits: waits, silent: silent}
+	at := func(host string, waits bool, silent time.Duration) sockdiag.Conn {
+		return sockdiag.Conn{Host: netip.MustParseAddr(host), Pending: waits, Silent: silent}
 	}
-	got := lost([]connection{
+	got := lost([]sockdiag.Conn{
 		at("10.0.0.1", true, 3*time.Second), // cut off
 		at("10.0.0.1", false, time.Minute),
 		at("10.0.0.2", true, 3*time.Second), // cut off a moment ago
@@ -33,7 +35,7 @@ func TestPeersThatAreNotSeenAreAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer lis.Close()
-	here := []ports{{local: uint16(lis.Addr().(*net.TCPAddr).Port)}}
+	here := []sockdiag.Ports{{Local: uint16(lis.Addr().(*net.TCPAddr).Port)}}
 	see := func(p peers) error {
 		_, err := p.resetLost(time.Minute)
 		return err
@@ -54,29 +56,6 @@ func TestPeersThatAreNotSeenAreAnError(t *testing.T) {
 	}
 }
 
-func TestConnectionsAreFoundByPort(t *testing.T) {
-	for _, address := range []string{"127.0.0.1:0", "[::1]:0"} {
-		lis, err := net.Listen("tcp", address)
-		if err != nil {
-			t.Log(err)
-			continue
-		}
-		defer lis.Close()
-		conn, err := net.Dial("tcp", lis.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		port := uint16(lis.Addr().(*net.TCPAddr).Port)
-		for _, p := range []ports{{local: port}, {remote: port}} {
-			found, err := connections([]ports{p})
-			if err != nil || len(found) != 1 || found[0].host.String() != lis.Addr().(*net.TCPAddr).IP.String() {
-				t.Errorf("%s, %+v: %v, %v", address, p, found, err)
-			}
-		}
-	}
-}
-
 // A host that can't send, having no route, holds data as it does here.
 func TestConnectionWithUnsentDataWaits(t *testing.T) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
@@ -93,12 +72,12 @@ func TestConnectionWithUnsentDataWaits(t *testing.T) {
 	for err == nil { // nobody reads
 		_, err = conn.Write(make([]byte, 1<<20))
 	}
-	there := []ports{{remote: uint16(lis.Addr().(*net.TCPAddr).Port)}}
-	found, err := connections(there)
-	if err != nil || len(found) != 1 || !found[0].waits {
+	there := []sockdiag.Ports{{Remote: uint16(lis.Addr().(*net.TCPAddr).Port)}}
+	found, err := sockdiag.List(there...)
+	if err != nil || len(found) != 1 || !found[0].Pending {
 		t.Errorf("%+v, %v", found, err)
 	}
-	if err := mayReset(); err != nil {
+	if err := sockdiag.CheckReset(); err != nil {
 		t.Skipf("connections cannot be reset here: %v", err)
 	}
 	if n, err := (peers{accepted: there}).resetLost(0); n != 1 || err != nil {

@@ -5,19 +5,15 @@ import (
 
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
-)
-
-const (
-	checkInterval = 100 * time.Millisecond // between the starts of two quorum checks
-	leastWindow   = 250 * time.Millisecond // two checks may be lost, or late
-	askInterval   = 450 * time.Millisecond // least time between two looks at the member's status
-	readInterval  = 500 * time.Millisecond // between two reads that need no other member
+	"github.com/quorumwise/quorumwise/servershim/internal/etcdmetrics"
 )
 
 // member is what the shim knows of its member: what came of the calls to it. It has no clock and
 // makes no calls.
 type member struct {
-	election time.Duration // election timeout of the cluster
+	election      time.Duration // election timeout of the cluster
+	fixedInterval time.Duration // Options.Interval
+	fixedFloor    time.Duration // Options.WindowFloor
 
 	checked   time.Time     // when the newest quorum check that passed began; zero: none has
 	failure   string        // why the newest check failed, in plain words; empty: it passed
@@ -32,6 +28,14 @@ type member struct {
 	read     time.Time         // when the newest read that passed began
 	draining bool              // the shim is about to stop
 	drained  bool              // by somebody who watches etcd.drain
+
+	recentTrips       [8]time.Duration // the latest measured round trips, newest first
+	learnerSince      time.Time        // when the first of the checks that a learner refused began
+	refused           time.Time        // when the latest of them began
+	readRefused       bool             // etcd answered the latest read with a refusal for lack of a login
+	metricsSayLearner bool             // by the latest attempt to read the metrics
+	diskLatency       time.Duration    // zero: unknown
+	leaderMoved       time.Time        // the start of the cool-down for leadership transfers
 }
 
 // passed takes in a quorum check that passed. It reports whether to ask for the member's status.
@@ -45,6 +49,8 @@ func (m *member) passed(began, ended time.Time, term uint64) (ask bool) {
 		}
 		m.roundTrip += (ended.Sub(began) - m.roundTrip) / 8
 		m.measured = ended
+		copy(m.recentTrips[1:], m.recentTrips[:])
+		m.recentTrips[0] = ended.Sub(began)
 	}
 	if ended.Sub(m.asked) < askInterval && term == m.term {
 		return false
@@ -57,6 +63,12 @@ func (m *member) failed(began time.Time, r membership.Report, err error) {
 	if !began.After(m.checked) {
 		return
 	}
+	if r.Learner {
+		m.refused = began
+		if !m.learner {
+			m.learnerSince = began
+		}
+	}
 	m.learner = r.Learner
 	if why := membership.Explain(err); why != membership.Broken || m.failure == "" {
 		m.failure = why
@@ -65,7 +77,7 @@ func (m *member) failed(began time.Time, r membership.Report, err error) {
 
 // readPassed takes in a read that needs no other member. Without a quorum ids and the term come from here alone.
 func (m *member) readPassed(began time.Time, r membership.Report) {
-	m.read = began
+	m.read, m.readRefused = began, r.Member == 0
 	if r.Member != 0 {
 		m.said.Cluster, m.said.Member = r.Cluster, r.Member
 	}
@@ -87,6 +99,17 @@ func (m *member) answered(asked time.Time, said membership.Report, err error) {
 	}
 }
 
+// sampled takes in the member's metrics. The reading is empty if they could not be read.
+func (m *member) sampled(r etcdmetrics.Reading, diskLatency time.Duration) {
+	if m.metricsSayLearner && !r.Learner {
+		m.learner = false // It was promoted or has stopped. Quorum checks resume and will tell.
+	}
+	m.metricsSayLearner, m.diskLatency = r.Learner, diskLatency
+}
+
+// longestElection is the time within which a cluster normally replaces a lost leader.
+func (m *member) longestElection() time.Duration { return m.election * 5 / 2 }
+
 // answers reports whether a call has passed lately, with a quorum or without.
 func (m *member) answers(now time.Time) bool {
 	return now.Sub(m.checked) <= readInterval || now.Sub(m.read) <= readInterval
@@ -95,16 +118,16 @@ func (m *member) answers(now time.Time) bool {
 // window is how old the newest quorum check may be. It grows with the way to the other members, so
 // that a cluster across regions is not called lost.
 func (m *member) window() time.Duration {
-	return max(leastWindow, min(3*m.roundTrip, m.election))
+	return max(m.windowFloor(), min(3*m.roundTrip, m.election)) + m.distantPause()
 }
 
 func (m *member) state(now time.Time) healthsvc.State {
 	checkedWithin := func(d time.Duration) bool { return !m.checked.IsZero() && now.Sub(m.checked) <= d }
-	s := healthsvc.State{Report: m.said, Checked: m.checked, RoundTrip: m.roundTrip}
+	s := healthsvc.State{Report: m.said, Checked: m.checked, RoundTrip: m.roundTrip, DiskLatency: m.diskLatency, LeaderMoved: m.leaderMoved}
 	s.Learner, s.Draining, s.Quorum = m.learner, m.draining || m.drained, checkedWithin(m.window())
-	s.Read = !m.read.IsZero() && now.Sub(m.read) <= readInterval+m.election
+	s.Read = !s.Corrupt && m.servesReads(now)
 	// In an election all members lose their quorum, and a client that cannot compare would leave all.
-	s.Serving = !m.learner && !s.Draining && checkedWithin(m.election*5/2)
+	s.Serving = !m.learner && !s.Draining && !s.Corrupt && checkedWithin(m.longestElection()+m.distantPause())
 	if s.Quorum {
 		s.Fault = membership.Explain(m.unsaid)
 	} else {
@@ -113,12 +136,18 @@ func (m *member) state(now time.Time) healthsvc.State {
 	return s
 }
 
+// servesReads reports whether a serializable read has passed lately. Where the shim makes none,
+// the member's metrics show that it is alive.
+func (m *member) servesReads(now time.Time) bool {
+	return m.refusesAllCalls() || now.Sub(m.read) <= readInterval+m.election
+}
+
 // reason is why there is no quorum.
 func (m *member) reason() string {
 	switch {
 	case m.failure != "" && m.failure != membership.NoAnswer:
 		return m.failure
-	case m.read.Sub(m.checked) > 2*checkInterval: // it went on after checks had ended
+	case m.isOverdue(m.read): // it went on after checks had ended
 		return "the member answers, but does not reach a majority in time"
 	case m.checked.IsZero():
 		return "the member has not answered yet"

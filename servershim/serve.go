@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"strings"
+	"strconv"
 	"sync"
 	"time"
 
@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
+	"github.com/quorumwise/quorumwise/servershim/internal/connlimit"
 )
 
 // Serve runs a shim until ctx ends, drains, and returns nil. What cannot get better by waiting is an
@@ -28,25 +29,34 @@ func Serve(ctx context.Context, cfg Config) error {
 	if cfg.DrainTime < 0 {
 		return fmt.Errorf("--drain-time %v: want 0 or more", cfg.DrainTime)
 	}
-	log := cmp.Or(cfg.Logger, slog.Default())
-	conn, err := cfg.Client.Dial(cfg.EtcdEndpoint, "")
-	if err != nil {
-		return fmt.Errorf("--etcd-endpoint: %w", err)
+	log, registry := cmp.Or(cfg.Logger, slog.Default()), prometheus.NewRegistry()
+	opts := Options{
+		ElectionTimeout: cfg.ElectionTimeout, Interval: cfg.Interval, WindowFloor: cfg.WindowFloor,
+		MoveSlowLeader: cfg.MoveSlowLeader, PeerShims: cfg.PeerShims, AllowDrain: cfg.AllowDrain,
+		Logger: log, Registerer: registry,
 	}
-	defer conn.Close()
-	creds, err := cfg.Server.serverCredentials()
+	if err := opts.Validate(); err != nil {
+		return err
+	}
+	limits, err := connlimit.Fit(cfg.MaxConnections, connlimit.Descriptors())
+	if err != nil {
+		return fmt.Errorf("--max-connections %d: %w", cfg.MaxConnections, err)
+	}
+	etcd, err := dialRemote(cfg)
 	if err != nil {
 		return err
 	}
-	if secure := strings.HasPrefix(cfg.EtcdEndpoint, "https:") || cfg.Client != (TLS{}); secure && cfg.Server == (TLS{}) {
-		log.Warn("clients that reach etcd with TLS cannot ask this shim: give it --cert-file and --key-file")
+	defer etcd.Close()
+	creds, err := cfg.Server.serverCredentials()
+	if err != nil {
+		return err
 	}
 	lis, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
 		return fmt.Errorf("--listen: %w: want a free host:port", err)
 	}
 	defer lis.Close()
-	registry := prometheus.NewRegistry()
+	etcd.shimPort = strconv.Itoa(lis.Addr().(*net.TCPAddr).Port)
 	metrics, err := serveMetrics(cfg.MetricsListen, registry)
 	if err != nil {
 		return fmt.Errorf("--metrics-listen: %w", err)
@@ -55,17 +65,10 @@ func Serve(ctx context.Context, cfg Config) error {
 
 	health := healthsvc.NewServer()
 	server := newServer(grpc.Creds(creds))
-	healthpb.RegisterHealthServer(server, health)
-	etcd := &remote{conn: conn, user: cfg.User, password: cfg.Password}
-	shim := New(etcd, health,
-		Options{ElectionTimeout: cfg.ElectionTimeout, Logger: log, Registerer: registry})
-	running, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var watching sync.WaitGroup
-	watching.Go(func() { shim.Run(running) })
-	if cfg.DropLateWrites {
-		watching.Go(func() { shim.dropLateWrites(running, etcd) })
-	}
-	defer watching.Wait()
+	limited := limitConnections(lis, limits, log, registry)
+	healthpb.RegisterHealthServer(server, limitedHealth{health, limited})
+	shim := New(etcd, health, opts)
+	stop := shim.startBeside(context.WithoutCancel(ctx), etcd, cfg)
 	defer stop()
 	defer context.AfterFunc(ctx, func() {
 		log.Info("draining", "for", cfg.DrainTime)
@@ -74,8 +77,38 @@ func Serve(ctx context.Context, cfg Config) error {
 		defer time.AfterFunc(time.Second, server.Stop).Stop() // for clients that do not leave
 		server.GracefulStop()
 	})()
-	log.Info("listening", "address", lis.Addr().String(), "etcd", conn.Target())
-	return server.Serve(pacedListener{netutil.LimitListener(lis, 11_000)}) // more than may listen, so that probes get in
+	log.Info("listening", "address", lis.Addr().String(), "etcd", etcd.conn.Target(), "max_connections", limits.Connections)
+	return server.Serve(pacedListener{limited})
+}
+
+// startBeside runs the shim with the tasks that it has beside a separate etcd process, until stop is called.
+func (s *Shim) startBeside(ctx context.Context, etcd *remote, cfg Config) (stop func()) {
+	if etcd.secure && cfg.Server == (TLS{}) {
+		s.warnings.set(healthsvc.Warning{
+			Cause:  healthsvc.CauseNoTLS,
+			Detail: "clients that reach etcd with TLS cannot ask this shim",
+			Remedy: "give it --cert-file and --key-file",
+		})
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var tasks sync.WaitGroup
+	tasks.Go(func() { s.Run(ctx) })
+	if cfg.Client.Cert != "" {
+		tasks.Go(func() { s.watchCertificateUser(ctx, etcd) })
+	}
+	if cfg.DropLateWrites {
+		tasks.Go(func() { s.dropLateWrites(ctx, etcd) })
+	} else {
+		s.warnings.set(healthsvc.Warning{
+			Cause:  healthsvc.CauseLateWritesOff,
+			Detail: "late writes are not dropped: --drop-late-writes is off",
+			Remedy: "turn it on, and give the shim CAP_NET_ADMIN",
+		})
+	}
+	return func() {
+		cancel()
+		tasks.Wait()
+	}
 }
 
 // newServer bounds what clients can do to the shim. With these buffers a listener costs 40 kB.
@@ -93,6 +126,9 @@ func newServer(creds grpc.ServerOption) *grpc.Server {
 	)
 }
 
+// maxMetricsConnections keeps scrapers from taking the file descriptors that checks and clients need.
+const maxMetricsConnections = 16
+
 func serveMetrics(address string, registry *prometheus.Registry) (*http.Server, error) {
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
@@ -105,6 +141,7 @@ func serveMetrics(address string, registry *prometheus.Registry) (*http.Server, 
 	if err != nil {
 		return nil, err
 	}
-	go server.Serve(lis)
+	server.SetKeepAlivesEnabled(false) // Idle scrapers would use up the few connections.
+	go server.Serve(netutil.LimitListener(lis, maxMetricsConnections))
 	return server, nil
 }

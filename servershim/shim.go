@@ -2,7 +2,8 @@
 // member cannot say of itself: whether it reaches a majority. [Serve] is the whole of it as a
 // server; package inproc puts a [Shim] into a program that embeds etcd.
 //
-// It reports facts and judges nothing: who compares members does that.
+// It reports facts, and leaves it to clients to compare members. It changes the cluster only on
+// request: see [Options.MoveSlowLeader].
 package servershim
 
 import (
@@ -11,9 +12,6 @@ import (
 	"log/slog"
 	"sync"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
@@ -29,51 +27,30 @@ type Source interface {
 	Status(context.Context) (membership.Report, error)
 }
 
-// Options of a [Shim]. The zero value works.
-type Options struct {
-	// ElectionTimeout is that of the cluster. Default: 1 s, as etcd's.
-	ElectionTimeout time.Duration
-	// Logger gets a line for each change. Default: slog.Default().
-	Logger *slog.Logger
-	// Registerer gets the metrics, and panics if it has them. Default: none.
-	Registerer prometheus.Registerer
-}
-
 // Shim watches one member. Make one with [New].
 type Shim struct {
-	src    Source
-	health *healthsvc.Server
-	log    *slog.Logger
-	told   healthsvc.State // newest; owned by Run
+	src      Source
+	opts     Options
+	health   *healthsvc.Server
+	log      *slog.Logger
+	metrics  *metrics
+	warnings warnings
+	told     healthsvc.State // newest; owned by Run
 
 	mu     sync.Mutex
 	member member
-
-	quorum, serving prometheus.Gauge
-	checks          prometheus.Histogram
-	failures        prometheus.Counter
 }
 
-// New returns a shim that asks src and publishes to health.
+// New returns a shim that asks src and publishes to health. It expects options that pass [Options.Validate].
 func New(src Source, health *healthsvc.Server, opts Options) *Shim {
-	metrics := promauto.With(opts.Registerer)
-	gauge := func(name, help string) prometheus.Gauge {
-		return metrics.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
-	}
-	metrics.NewGaugeFunc(prometheus.GaugeOpts{Name: "quorumshim_listeners", Help: "Open Watch streams."},
-		func() float64 { return float64(health.Listeners()) })
+	log, metrics := cmp.Or(opts.Logger, slog.Default()), newMetrics(opts.Registerer, health)
+	health.SetDrainPolicy(opts.AllowDrain, log)
 	return &Shim{
-		src: src, health: health, log: cmp.Or(opts.Logger, slog.Default()),
-		member:  member{election: cmp.Or(opts.ElectionTimeout, time.Second)},
-		quorum:  gauge("quorumshim_quorum", "1 while a quorum check begun within the window has passed."),
-		serving: gauge("quorumshim_serving", "1 while etcd.serving is SERVING."),
-		checks: metrics.NewHistogram(prometheus.HistogramOpts{
-			Name: "quorumshim_check_seconds", Help: "Round trips of quorum checks that passed.",
-			Buckets: prometheus.ExponentialBuckets(0.0005, 2, 12),
-		}),
-		failures: metrics.NewCounter(prometheus.CounterOpts{
-			Name: "quorumshim_checks_failed_total", Help: "Quorum checks that failed or were not answered in time.",
-		}),
+		src: src, opts: opts, health: health, log: log, metrics: metrics,
+		warnings: warnings{log: log, gauge: metrics.unprotected},
+		member: member{
+			election: cmp.Or(opts.ElectionTimeout, defaultElectionTimeout), fixedInterval: opts.Interval, fixedFloor: opts.WindowFloor,
+		},
 	}
 }
 
@@ -98,45 +75,54 @@ func (s *Shim) update(change func(*member)) {
 	change(&s.member)
 }
 
+func (s *Shim) state() healthsvc.State {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.member.state(time.Now())
+}
+
 // Run checks and publishes until ctx ends. It waits for no call, so that nothing that hangs delays
 // the next check or a heartbeat.
 func (s *Shim) Run(ctx context.Context) {
+	if src, ok := s.src.(limitedSource); ok {
+		s.warnings.set(src.Limitation())
+	}
 	calls := newCalls(ctx, s.member.election)
 	defer calls.stop()
-	var state healthsvc.State
+	var sampling sync.WaitGroup
+	defer sampling.Wait()
+	sampling.Go(func() { s.sampleMetrics(ctx) })
+
 	var checked, read time.Time // when the newest calls began
 	var blind time.Time         // until when we may know nothing, having stood still
-	tick := time.NewTicker(healthsvc.Beat)
-	defer tick.Stop()
-	for woke := time.Now(); ; {
+	woke := time.Now()
+	every(ctx, healthsvc.Beat, func() {
 		now := time.Now()
 		if now.Sub(woke) > checkInterval {
 			blind = now.Add(leastWindow)
+			s.metrics.lateWakes.Inc()
 		}
 		woke = now
-		if now.Sub(checked) > checkInterval-healthsvc.Beat/2 {
+
+		var state healthsvc.State
+		var checkAfter, readAfter time.Duration
+		drained := s.health.Draining()
+		s.update(func(m *member) {
+			m.drained = drained
+			state, checkAfter, readAfter = m.state(now), m.quorumCheckInterval(now), m.localReadInterval(now)
+		})
+		if now.Sub(checked) > checkAfter-healthsvc.Beat/2 {
 			checked = now
 			calls.start(s.checkQuorum, now)
 		}
-		pause := readInterval
-		if now.Sub(state.Checked) > 2*checkInterval {
-			pause = checkInterval // to tell a member that does not answer from one without a majority
-		}
-		if now.Sub(read) > pause-healthsvc.Beat/2 {
+		if now.Sub(read) > readAfter-healthsvc.Beat/2 {
 			read = now
 			calls.start(s.checkRead, now)
 		}
-		drained := s.health.Draining()
-		s.update(func(m *member) { m.drained = drained; state = m.state(now) })
 		if state.Quorum || !now.Before(blind) {
 			s.publish(state)
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-	}
+	})
 }
 
 // calls are those to the source that have not come back.
@@ -179,18 +165,20 @@ func (s *Shim) checkQuorum(ctx context.Context, began time.Time) {
 	r, err := s.src.CheckQuorum(ctx)
 	ended := time.Now()
 	if err != nil {
-		s.failures.Inc()
+		s.metrics.checkFailed(err)
 		s.update(func(m *member) { m.failed(began, r, err) })
 		return
 	}
-	s.checks.Observe(ended.Sub(began).Seconds())
 	var ask bool
-	s.update(func(m *member) { ask = m.passed(began, ended, r.Term) })
+	var window time.Duration
+	s.update(func(m *member) { ask, window = m.passed(began, ended, r.Term), m.window() })
+	s.metrics.checkPassed(ended.Sub(began), window)
 	if !ask {
 		return
 	}
 	said, err := s.src.Status(ctx)
 	s.update(func(m *member) { m.answered(ended, said, err) })
+	s.reportLogin(err)
 }
 
 func (s *Shim) checkRead(ctx context.Context, began time.Time) {
@@ -205,24 +193,17 @@ func (s *Shim) publish(now healthsvc.State) {
 	if now.Since = before.Since; now.Serving != before.Serving || now.Quorum != before.Quorum || now.Why() != before.Why() {
 		now.Since = time.Now()
 	}
+	now.Warnings = s.warnings.list()
 	s.told = now
 	s.health.Publish(now)
-	s.quorum.Set(oneIf(now.Quorum))
-	s.serving.Set(oneIf(now.Serving))
+	s.metrics.publish(now)
 	if now.Since.Equal(before.Since) && now.Leader == before.Leader {
 		return
 	}
 	level := slog.LevelInfo
-	if now.Why() != "" {
+	if now.Why() != "" && !now.Learner {
 		level = slog.LevelWarn
 	}
 	s.log.Log(context.Background(), level, "state of the member", "member", now.Member, "serving", now.Serving,
 		"quorum", now.Quorum, "why", now.Why(), "leader", now.Leader, "term", now.Term)
-}
-
-func oneIf(b bool) float64 {
-	if b {
-		return 1
-	}
-	return 0
 }

@@ -54,7 +54,7 @@ func (f *fakeMember) Status(context.Context) (membership.Report, error) {
 }
 
 // watch runs a shim in a bubble. The function waits, and returns what is told then.
-func watch(t *testing.T, f *fakeMember, script func(shim *Shim, after func(time.Duration) healthsvc.State)) {
+func watch(t *testing.T, f Source, script func(shim *Shim, after func(time.Duration) healthsvc.State)) {
 	synctest.Test(t, func(t *testing.T) {
 		shim := New(f, healthsvc.NewServer(), Options{Logger: slog.New(slog.DiscardHandler)})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -272,4 +272,15 @@ func TestAShimThatStoodStillBlamesNobody(t *testing.T) {
 			t.Errorf("quorum was %v, want none at first, and then for ever", log.quorum)
 		}
 	})
+}
+
+func TestOnlyTheCorruptMemberStopsServing(t *testing.T) {
+	for _, corrupt := range []bool{false, true} {
+		f := &fakeMember{report: membership.Report{Member: 2, Alarms: []string{"CORRUPT"}, Corrupt: corrupt}}
+		watch(t, f, func(_ *Shim, after func(time.Duration) healthsvc.State) {
+			if s := after(time.Second); s.Serving == corrupt || s.Read == corrupt || !s.Quorum {
+				t.Errorf("corrupt %v: %+v", corrupt, s)
+			}
+		})
+	}
 }

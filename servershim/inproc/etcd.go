@@ -4,17 +4,13 @@ package inproc
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/embed"
-	"go.etcd.io/etcd/server/v3/etcdserver"
-	"go.etcd.io/etcd/server/v3/etcdserver/errors"
-	"go.etcd.io/etcd/server/v3/storage/mvcc"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
-	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/servershim"
 )
 
@@ -22,7 +18,6 @@ import (
 type Etcd struct {
 	*embed.Etcd
 	shim   *servershim.Shim
-	health *healthsvc.Server
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
@@ -31,17 +26,36 @@ type Etcd struct {
 // healthsvc; the empty name stays etcd's, and a learner refuses them, as it refuses all health
 // calls. A zero ElectionTimeout means that of cfg.
 func StartEtcd(cfg *embed.Config, opts servershim.Options) (*Etcd, error) {
-	opts.ElectionTimeout = cmp.Or(opts.ElectionTimeout, time.Duration(cfg.ElectionMs)*time.Millisecond)
-	health := healthsvc.NewServer()
 	with := *cfg
-	with.GRPCAdditionalServerOptions = append(health.Intercept(), cfg.GRPCAdditionalServerOptions...)
+	health, err := addHealth(&with, &opts)
+	if err != nil {
+		return nil, err
+	}
 	etcd, err := embed.StartEtcd(&with)
 	if err != nil {
 		health.Stop()
 		return nil, err
 	}
+	return startShim(etcd, health, opts), nil
+}
+
+// addHealth makes the etcd of cfg answer with the returned server, and completes opts from cfg.
+func addHealth(cfg *embed.Config, opts *servershim.Options) (*healthsvc.Server, error) {
+	opts.ElectionTimeout = cmp.Or(opts.ElectionTimeout, time.Duration(cfg.ElectionMs)*time.Millisecond)
+	if err := opts.Validate(); err != nil {
+		return nil, fmt.Errorf("inproc: %w", err)
+	}
+	health := healthsvc.NewServer()
+	health.SetDrainPolicy(opts.AllowDrain, opts.Logger) // etcd may serve before the shim exists.
+	cfg.GRPCAdditionalServerOptions = append(health.Intercept(), cfg.GRPCAdditionalServerOptions...)
+	return health, nil
+}
+
+// startShim watches etcd from when it is ready until it stops.
+func startShim(etcd *embed.Etcd, health *healthsvc.Server, opts servershim.Options) *Etcd {
 	ctx, cancel := context.WithCancel(context.Background())
-	e := &Etcd{Etcd: etcd, shim: servershim.New(source{etcd.Server}, health, opts), health: health, cancel: cancel}
+	src := source{EtcdServer: etcd.Server, tls: etcd.Config().ClientTLSInfo}
+	e := &Etcd{Etcd: etcd, shim: servershim.New(src, health, opts), cancel: cancel}
 	e.wg.Go(func() {
 		select {
 		case <-etcd.Server.ReadyNotify():
@@ -57,7 +71,7 @@ func StartEtcd(cfg *embed.Config, opts servershim.Options) (*Etcd, error) {
 		cancel()
 		health.Stop()
 	})
-	return e, nil
+	return e
 }
 
 // Drain says from now on that the member is about to stop. Give clients some seconds before Close.
@@ -65,41 +79,11 @@ func (e *Etcd) Drain() { e.shim.Drain() }
 
 // Close ends the shim, and then etcd, which would wait for the shim's streams otherwise.
 func (e *Etcd) Close() {
-	e.cancel()
-	e.wg.Wait()
+	e.stopShim()
 	e.Etcd.Close()
 }
 
-// source asks the server without a connection, and so without permissions.
-type source struct{ *etcdserver.EtcdServer }
-
-func (s source) CheckQuorum(ctx context.Context) (membership.Report, error) {
-	if s.IsMemberExist(s.MemberID()) && s.IsLearner() {
-		return membership.Report{Learner: true}, rpctypes.ErrGRPCNotSupportedForLearner
-	}
-	if err := s.LinearizableReadNotify(ctx); err != nil {
-		return membership.Report{}, err
-	}
-	return s.CheckRead(ctx)
-}
-
-func (s source) CheckRead(ctx context.Context) (membership.Report, error) {
-	select {
-	case <-s.StoppingNotify():
-		return membership.Report{}, errors.ErrStopped // the store is closed
-	default:
-	}
-	_, err := s.KV().Range(ctx, []byte{0}, nil, mvcc.RangeOptions{CountOnly: true})
-	return membership.Report{Cluster: membership.ID(s.Cluster().ID()), Member: membership.ID(s.MemberID()), Term: s.Term()}, err
-}
-
-func (s source) Status(context.Context) (membership.Report, error) {
-	r := membership.Report{
-		Cluster: membership.ID(s.Cluster().ID()), Member: membership.ID(s.MemberID()),
-		Leader: membership.ID(s.Leader()), Term: s.Term(),
-	}
-	for _, a := range s.Alarms() {
-		r.Alarms = append(r.Alarms, a.GetAlarm().String())
-	}
-	return r, nil
+func (e *Etcd) stopShim() {
+	e.cancel()
+	e.wg.Wait()
 }

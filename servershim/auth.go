@@ -1,0 +1,56 @@
+package servershim
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorumwise/quorumwise/healthsvc"
+	"github.com/quorumwise/quorumwise/membership"
+)
+
+// userRecheckInterval is long because the test for an unknown user is a failing call, and etcd's
+// standard alerts fire when a method keeps failing for several minutes.
+const userRecheckInterval = 15 * time.Minute
+
+// reportLogin derives the warning about a missing login from the result of a Status call.
+func (s *Shim) reportLogin(statusErr error) {
+	switch {
+	case statusErr == nil:
+		s.warnings.clear(healthsvc.CauseNoLogin)
+	case membership.IsAuthError(statusErr):
+		s.warnings.set(healthsvc.Warning{
+			Cause:  healthsvc.CauseNoLogin,
+			Detail: "the shim has no login that shows it the leader and alarms (" + membership.Explain(statusErr) + ")",
+			Remedy: "give the shim --user and --password-file of an etcd user",
+		})
+	}
+}
+
+// watchCertificateUser warns while etcd takes the quorum checks for calls of an unknown user.
+func (s *Shim) watchCertificateUser(ctx context.Context, etcd *remote) {
+	var tested time.Time
+	var unknown bool
+	every(ctx, time.Second, func() {
+		// An existing warning is retested even if etcd no longer refuses the checks.
+		relevant := etcd.refused.Load() || unknown
+		if !relevant || time.Since(tested) < userRecheckInterval {
+			return
+		}
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		// The read completes a pending login, whose token makes the certificate irrelevant.
+		if _, err := etcd.CheckRead(ctx); err != nil {
+			return
+		}
+		tested, unknown = time.Now(), membership.IsUnknownUser(ctx, etcd.login.TokenConn(etcd.conn))
+		if !unknown {
+			s.warnings.clear(healthsvc.CauseCertificateUser)
+			return
+		}
+		s.warnings.set(healthsvc.Warning{
+			Cause:  healthsvc.CauseCertificateUser,
+			Detail: "the CN of the shim's client certificate is no etcd user, so etcd logs a stack trace for each quorum check",
+			Remedy: "give the shim a valid --user and password, or run: etcdctl user add CN --no-password",
+		})
+	})
+}

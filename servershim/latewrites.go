@@ -1,0 +1,132 @@
+package servershim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/quorumwise/quorumwise/healthsvc"
+	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
+	"github.com/quorumwise/quorumwise/servershim/internal/sockdiag"
+)
+
+const (
+	peerScanInterval    = 250 * time.Millisecond // between two looks at the peer connections
+	peerRefreshInterval = 10 * time.Second       // between two member lists
+	minPeerSilence      = 2 * time.Second        // Healthy peers are silent for up to 1.7 s.
+)
+
+// errNoPeers means that the member has peers, but the shim does not see their connections.
+var errNoPeers = errors.New("no peer is connected here")
+
+// dropLateWrites resets the connections to partitioned peers, until ctx ends. Otherwise they would
+// deliver abandoned writes when the network heals, over newer data.
+//
+// It waits until an election is over, because members forward writes to the old leader until then.
+// The shims at both ends do this: etcd queues messages for a dead connection where no reset reaches them.
+func (s *Shim) dropLateWrites(ctx context.Context, etcd *remote) {
+	if err := sockdiag.CheckReset(); err != nil {
+		s.warnings.set(lateWritesWarning(err, "run the shim on Linux with CAP_NET_ADMIN, or give --drop-late-writes=false"))
+		return
+	}
+	silence := max(s.member.longestElection(), minPeerSilence)
+	refresh := newRetrySchedule(peerScanInterval, peerRefreshInterval)
+	var known peers
+	every(ctx, peerScanInterval, func() {
+		count, scanErr := known.resetLost(silence)
+		if count > 0 {
+			s.log.Info("peers are cut off: their connections are reset, late writes dropped", "connections", count)
+		}
+		// Without a quorum missing peers are no surprise, and a learner refuses to list members.
+		if !refresh.due() || !s.state().Quorum {
+			return
+		}
+		listed, listErr := listPeers(ctx, etcd)
+		switch {
+		case ctx.Err() != nil:
+		case listErr != nil && len(known.accepted) == 0:
+			s.warnings.set(lateWritesWarning(listErr, "give the shim --user if etcd requires a login"))
+		case scanErr != nil:
+			s.warnings.set(lateWritesWarning(scanErr, "run the shim in etcd's network namespace, and let peers dial the port on which etcd listens"))
+		default:
+			s.warnings.clear(healthsvc.CauseLateWrites)
+		}
+		// The first list is followed by an early second pass, which reports on the first scan.
+		refresh.record(listErr == nil && scanErr == nil && len(known.accepted) > 0)
+		if listErr == nil {
+			known = listed
+		}
+	})
+}
+
+func lateWritesWarning(err error, remedy string) healthsvc.Warning {
+	return healthsvc.Warning{Cause: healthsvc.CauseLateWrites, Detail: "late writes are not dropped: " + err.Error(), Remedy: remedy}
+}
+
+// peers selects the connections that the member has accepted from other members, and those that it has dialled.
+type peers struct{ accepted, dialled []sockdiag.Ports }
+
+func listPeers(ctx context.Context, etcd *remote) (peers, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	roster, err := etcd.Members(ctx)
+	if err != nil {
+		return peers{}, fmt.Errorf("ask etcd for its members: %s", membership.Explain(err))
+	}
+	var p peers
+	for _, m := range roster.Members {
+		for _, url := range m.PeerURLs {
+			peer, err := endpoint.Parse(url)
+			if err != nil {
+				return peers{}, fmt.Errorf("peer URL: %w", err)
+			}
+			port, err := strconv.ParseUint(peer.Port, 10, 16)
+			if err != nil || port == 0 {
+				return peers{}, fmt.Errorf("peer URL %s has no TCP port", url)
+			}
+			if m.ID == roster.Responder {
+				p.accepted = append(p.accepted, sockdiag.Ports{Local: uint16(port)})
+			} else {
+				p.dialled = append(p.dialled, sockdiag.Ports{Remote: uint16(port)})
+			}
+		}
+	}
+	return p, nil
+}
+
+// resetLost resets all connections to peers that have been silent for longer than limit.
+func (p peers) resetLost(limit time.Duration) (count int, err error) {
+	accepted, err := sockdiag.List(p.accepted...)
+	if err == nil && len(accepted) == 0 && len(p.dialled) > 0 {
+		return 0, errNoPeers
+	}
+	hosts := lost(accepted, limit)
+	if len(hosts) == 0 {
+		return 0, err
+	}
+	dialled, err := sockdiag.List(p.dialled...)
+	for _, c := range append(accepted, dialled...) {
+		// Reset fails for a connection that has ended meanwhile.
+		if slices.Contains(hosts, c.Host) && c.Reset() == nil {
+			count++
+		}
+	}
+	return count, err
+}
+
+// lost returns the hosts that owe an acknowledgment and have sent none for longer than limit. All
+// connections of a host count together, because some are idle for seconds.
+func lost(accepted []sockdiag.Conn, limit time.Duration) (hosts []netip.Addr) {
+	for _, c := range accepted {
+		heard := func(o sockdiag.Conn) bool { return o.Host == c.Host && o.Silent <= limit }
+		if c.Pending && !slices.ContainsFunc(accepted, heard) {
+			hosts = append(hosts, c.Host)
+		}
+	}
+	return hosts
+}

@@ -1,0 +1,97 @@
+package servershim
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/quorumwise/quorumwise/healthsvc"
+	"github.com/quorumwise/quorumwise/servershim/internal/connlimit"
+)
+
+// localListener makes in-memory connections look like local ones, which may drain.
+type localListener struct{ net.Listener }
+
+type localConn struct{ net.Conn }
+
+func (l localListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return localConn{conn}, err
+}
+
+func (localConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv6loopback} }
+
+func TestFullShimAnswersChecksAndDrains(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		lis, health, registry := bufconn.Listen(1<<16), healthsvc.NewServer(), prometheus.NewRegistry()
+		limited := limitConnections(localListener{lis}, connlimit.Limits{Connections: 1, Guests: 3}, slog.New(slog.NewTextHandler(&log, nil)), registry)
+		server := newServer(grpc.Creds(insecure.NewCredentials()))
+		healthpb.RegisterHealthServer(server, limitedHealth{health, limited})
+		go server.Serve(limited)
+		defer server.Stop()
+		dial := func() *grpc.ClientConn {
+			conn, err := grpc.NewClient("passthrough:", grpc.WithTransportCredentials(insecure.NewCredentials()),
+				grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return lis.DialContext(ctx) }))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { conn.Close() })
+			return conn
+		}
+		watch := func(conn *grpc.ClientConn, service string, want codes.Code) {
+			t.Helper()
+			stream, err := healthpb.NewHealthClient(conn).Watch(t.Context(), &healthpb.HealthCheckRequest{Service: service})
+			if err == nil {
+				_, err = stream.Recv()
+			}
+			if status.Code(err) != want {
+				t.Fatalf("Watch of %s: %v, want %v", service, err, want)
+			}
+		}
+
+		began, first := time.Now(), dial()
+		watch(first, healthsvc.Quorum, codes.OK)
+		watch(dial(), healthsvc.Quorum, codes.ResourceExhausted)
+		watch(dial(), healthsvc.Drain, codes.OK)
+		for range 20 {
+			idle, err := lis.Dial()
+			if err != nil {
+				t.Fatal(err)
+			}
+			go io.Copy(io.Discard, idle)
+		}
+		if _, err := healthsvc.Ask(t.Context(), dial()); err != nil || time.Since(began) != 0 || limited.Open() != 4 {
+			t.Errorf("Ask: %v after %v, with %d connections", err, time.Since(began), limited.Open())
+		}
+
+		time.Sleep(10 * time.Second)
+		synctest.Wait()
+		values := gathered(t, registry)
+		if !health.Draining() || values["quorumshim_connections"] != 2 || values["quorumshim_refused_connections_total"] != 22 {
+			t.Errorf("draining %v, metrics %v", health.Draining(), values)
+		}
+		if strings.Count(log.String(), "connection limit reached") != 1 {
+			t.Errorf("want one line in the log:\n%s", &log)
+		}
+
+		waiting := dial()
+		watch(waiting, healthsvc.Quorum, codes.ResourceExhausted)
+		first.Close()
+		synctest.Wait()
+		watch(waiting, healthsvc.Quorum, codes.OK)
+	})
+}
