@@ -1,4 +1,4 @@
-// Package command is the command quorumshim as a function, for programs that start themselves again
+// Package command is the quorumshim command as a function, for programs that re-execute themselves
 // as a shim.
 package command
 
@@ -15,53 +15,79 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
+
+	"github.com/quorumwise/quorumwise/servershim/internal/admin"
 )
 
 // defaultEndpoint is also etcdctl's.
 const defaultEndpoint = "127.0.0.1:2379"
 
-// Run runs the command with args, without its name, and returns the exit status: 3 for bad input. It ends with
-// SIGINT or SIGTERM; a second one ends the process.
+const (
+	exitOK       = 0
+	exitDegraded = 1
+	exitOutage   = 2
+	exitBadInput = 3
+)
+
+// Run runs the command with args, which exclude the program's name, and returns the exit code: 3 for
+// bad input. SIGINT or SIGTERM stops the command, and a second signal ends the process.
 func Run(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	cmd := newCommand()
-	cmd.SetArgs(append([]string{}, args...)) // nil would mean those of the process
-	err := cmd.ExecuteContext(ctx)
-	if err == nil {
-		return 0
-	}
-	var own *exec.ExitError // of the command that drain ran
-	if errors.As(err, &own) && own.Exited() {
-		return own.ExitCode()
-	}
-	fmt.Fprintln(os.Stderr, "quorumshim:", err)
-	status := exit{code: 3}
-	if !errors.As(err, &status) && own != nil {
-		status.code = 1 // a signal ended it
-	}
-	return status.code
+	return execute(ctx, newCommand(), args)
 }
 
-// exit is an answer that is not bad input: it has an exit status of its own.
-type exit struct {
-	code int
-	error
+// execute runs root, reports its error and returns the exit code.
+func execute(ctx context.Context, root *cobra.Command, args []string) int {
+	root.SetArgs(trimLineEndings(args))
+	cmd, err := root.ExecuteContextC(ctx)
+	if err == nil {
+		return exitOK
+	}
+	if child, ok := errors.AsType[*exec.ExitError](err); ok && child.Exited() {
+		return child.ExitCode() // The command that drain ran has reported its own error.
+	}
+	root.PrintErrln("quorumshim:", err)
+	code := exitCode(err)
+	if variables := variablesInUse(cmd.Flags()); len(variables) > 0 && code != exitDegraded {
+		root.PrintErrln("quorumshim: flags were taken from", strings.Join(variables, ", "))
+	}
+	return code
+}
+
+func exitCode(err error) int {
+	switch {
+	case errors.As(err, new(admin.OutageError)):
+		return exitOutage
+	case errors.As(err, new(admin.DegradedError)), errors.As(err, new(*exec.ExitError)):
+		return exitDegraded
+	default:
+		return exitBadInput
+	}
+}
+
+// trimLineEndings removes the CR that a script or variable from Windows leaves on an argument. The
+// command after "--" is not ours to change.
+func trimLineEndings(args []string) []string {
+	trimmed := append([]string{}, args...) // For cobra, nil means the arguments of the process.
+	for i := 0; i < len(trimmed) && trimmed[i] != "--"; i++ {
+		trimmed[i] = strings.TrimRight(trimmed[i], "\r")
+	}
+	return trimmed
 }
 
 func newCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "quorumshim",
-		Short: "Tell whether an etcd member reaches a majority, over the gRPC health protocol",
-		Long: `Tell whether an etcd member reaches a majority, over the gRPC health protocol.
+		Short: "Keep etcd clients away from members that have lost quorum",
+		Long: `Keep etcd clients away from members that have lost quorum.
 
-Each flag can be given in the environment as well, --etcd-endpoint as QUORUMSHIM_ETCD_ENDPOINT.
-The flag wins.`,
-		SilenceErrors:     true, // Run prints them
+Every flag can also be set in the environment: --etcd-endpoint as QUORUMSHIM_ETCD_ENDPOINT. A flag
+overrides its variable. The status and drain commands also read etcdctl's ETCDCTL_* variables.`,
+		SilenceErrors:     true, // They are printed by execute.
 		SilenceUsage:      true,
-		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return fromEnvironment(cmd.Flags()) },
+		PersistentPreRunE: applyEnvironment,
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
 	}
 	if info, ok := debug.ReadBuildInfo(); ok {
@@ -71,27 +97,12 @@ The flag wins.`,
 	return cmd
 }
 
-// flagsOnly refuses arguments other than those valid, which are most often endpoints without their flag.
-func flagsOnly(endpoints string, valid ...string) cobra.PositionalArgs {
+// flagsOnly refuses arguments other than the valid ones. Most often they are endpoints without their flag.
+func flagsOnly(endpointsFlag string, valid ...string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) > 0 && !slices.Equal(args, valid) {
-			return fmt.Errorf("unexpected argument %q: name members with %s", args[len(args)-1], endpoints)
+			return fmt.Errorf("unexpected argument %q: name members with %s", args[len(args)-1], endpointsFlag)
 		}
 		return nil
 	}
-}
-
-// fromEnvironment sets the flags that were not given. An empty variable counts as none.
-func fromEnvironment(flags *pflag.FlagSet) (err error) {
-	flags.VisitAll(func(f *pflag.Flag) {
-		name := "QUORUMSHIM_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
-		value := os.Getenv(name)
-		if f.Changed || value == "" || err != nil {
-			return
-		}
-		if err = flags.Set(f.Name, value); err != nil {
-			err = fmt.Errorf("%s: %w", name, err)
-		}
-	})
-	return err
 }

@@ -1,0 +1,156 @@
+package command
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/quorumwise/quorumwise/membership/endpoint"
+)
+
+// environment is the prefix of a set of variables that stand for flags.
+type environment string
+
+const (
+	ownEnvironment     environment = "QUORUMSHIM_"
+	etcdctlEnvironment environment = "ETCDCTL_"
+)
+
+// sourceAnnotation marks a flag with the variable that has set it.
+const sourceAnnotation = "variable"
+
+// The flags that mean the same in etcdctl.
+var (
+	etcdctlFlags    = []string{"endpoints", "user", "password", "dial-timeout", "command-timeout"}
+	etcdctlTLSFlags = []string{"cacert", "cert", "key"}
+)
+
+// applyEnvironment sets the flags that the command line has not set. Servers do not read
+// etcdctl's variables, which often hold the credentials of root.
+func applyEnvironment(cmd *cobra.Command, _ []string) error {
+	flags := cmd.Flags()
+	names := flagNames(flags)
+	if hasPasswordFlag(flags) {
+		names = withoutPasswords(names)
+	}
+	return ownEnvironment.apply(flags, names)
+}
+
+// applyOperatorEnvironment is for the commands that an operator runs beside etcdctl. They take a
+// flag from the command line, else from QUORUMSHIM_*, else from ETCDCTL_*.
+func applyOperatorEnvironment(cmd *cobra.Command, _ []string) error {
+	flags := cmd.Flags()
+	if err := ownEnvironment.applyForUser(flags, flagNames(flags)); err != nil {
+		return err
+	}
+	if err := etcdctlEnvironment.applyForUser(flags, etcdctlFlags); err != nil {
+		return err
+	}
+	warnOfUnsupportedVariables(cmd)
+	if hasPlainEndpoint(flags) {
+		return nil // etcdctl, too, ignores its certificates for http URLs.
+	}
+	return etcdctlEnvironment.apply(flags, etcdctlTLSFlags)
+}
+
+// applyForUser is like apply, but skips a password that is not needed or is another user's.
+func (e environment) applyForUser(flags *pflag.FlagSet, names []string) error {
+	user := flags.Lookup("user").Value.String()
+	hasPassword := hasPasswordFlag(flags) || strings.Contains(user, ":")
+	isOtherUser := flags.Changed("user") && e.value("user") != "" && e.value("user") != user
+	if hasPassword || isOtherUser {
+		names = withoutPasswords(names)
+	}
+	return e.apply(flags, names)
+}
+
+// apply sets those of the named flags that are still unset. An empty variable counts as unset.
+func (e environment) apply(flags *pflag.FlagSet, names []string) error {
+	passwordIsSet := hasPasswordFlag(flags)
+	var errs []error
+	for _, name := range names {
+		value := e.value(name)
+		if flags.Changed(name) || value == "" {
+			continue
+		}
+		if name == "user" && passwordIsSet {
+			value, _, _ = strings.Cut(value, ":") // The overridden password must not become part of the name.
+		}
+		if err := flags.Set(name, value); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", e.variable(name), err))
+			continue
+		}
+		errs = append(errs, flags.SetAnnotation(name, sourceAnnotation, []string{e.variable(name)}))
+	}
+	return errors.Join(errs...)
+}
+
+func (e environment) variable(flag string) string {
+	return string(e) + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
+// value removes what environment files leave around a value: a line ending, spaces, and the quotes
+// that Docker keeps. Spaces and quotes can be part of a password.
+func (e environment) value(flag string) string {
+	value := strings.TrimRight(os.Getenv(e.variable(flag)), "\r\n")
+	switch flag {
+	case "password":
+		return value
+	case "user":
+		return unquote(value)
+	default:
+		return unquote(strings.TrimSpace(value))
+	}
+}
+
+func unquote(value string) string {
+	for _, quote := range []string{`"`, "'"} {
+		if len(value) >= 2 && strings.HasPrefix(value, quote) && strings.HasSuffix(value, quote) {
+			return value[1 : len(value)-1]
+		}
+	}
+	return value
+}
+
+func flagNames(flags *pflag.FlagSet) (names []string) {
+	flags.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
+	return names
+}
+
+func hasPasswordFlag(flags *pflag.FlagSet) bool {
+	return flags.Changed("password") || flags.Changed("password-file")
+}
+
+func withoutPasswords(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "password" || name == "password-file" })
+}
+
+func hasPlainEndpoint(flags *pflag.FlagSet) bool {
+	// An invalid list is reported when the command runs.
+	endpoints, _ := endpoint.ParseList(flags.Lookup("endpoints").Value.(pflag.SliceValue).GetSlice()...)
+	return slices.ContainsFunc(endpoints, func(e endpoint.Endpoint) bool { return !e.UsesTLS(true) })
+}
+
+// warnOfUnsupportedVariables explains why etcdctl may reach a cluster that we do not.
+func warnOfUnsupportedVariables(cmd *cobra.Command) {
+	for _, setting := range []struct{ flag, defaultValue, remedy string }{
+		{"discovery-srv", "", "list the members with --endpoints"},
+		{"insecure-skip-tls-verify", "false", "certificates are always verified, so give --cacert"},
+		{"insecure-transport", "true", "write https in the endpoints"},
+	} {
+		if value := etcdctlEnvironment.value(setting.flag); value != "" && value != setting.defaultValue {
+			warn(cmd, etcdctlEnvironment.variable(setting.flag)+" is ignored: "+setting.remedy)
+		}
+	}
+}
+
+// variablesInUse returns the names of the variables that have set a flag.
+func variablesInUse(flags *pflag.FlagSet) (variables []string) {
+	flags.Visit(func(f *pflag.Flag) { variables = append(variables, f.Annotations[sourceAnnotation]...) })
+	return variables
+}

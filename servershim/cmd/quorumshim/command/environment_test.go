@@ -1,0 +1,91 @@
+package command
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+// The tests must not pick up the cluster or the credentials in the developer's shell.
+func init() {
+	for _, entry := range os.Environ() {
+		if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "ETCDCTL_") || strings.HasPrefix(name, "QUORUMSHIM_") {
+			os.Unsetenv(name)
+		}
+	}
+}
+
+// setVariables takes space-separated assignments.
+func setVariables(t *testing.T, assignments string) {
+	for assignment := range strings.SplitSeq(assignments, " ") {
+		if name, value, ok := strings.Cut(assignment, "="); ok {
+			t.Setenv(name, value)
+		}
+	}
+}
+
+func TestFlagsFromTheEnvironment(t *testing.T) {
+	for _, tt := range []struct{ variables, command, flag, want string }{
+		{"ETCDCTL_ENDPOINTS=a:1\r", "status", "endpoints", "[a:1]"},
+		{"ETCDCTL_ENDPOINTS=a:1 QUORUMSHIM_ENDPOINTS=b:1", "drain", "endpoints", "[b:1]"},
+		{"ETCDCTL_ENDPOINTS=a:1 QUORUMSHIM_ENDPOINTS=b:1", "drain --endpoints c:1", "endpoints", "[c:1]"},
+		{"ETCDCTL_CACERT=\"ca.pem\"\r", "drain", "cacert", "ca.pem"},
+		{"ETCDCTL_CACERT=ca.pem", "status --endpoints http://a:1", "cacert", ""},
+		{"ETCDCTL_DIAL_TIMEOUT=3s\r\n", "status", "dial-timeout", "3s"},
+		{"ETCDCTL_WRITE_OUT=simple", "status", "write-out", "table"},
+		{"ETCDCTL_USER=root:secret", "serve", "user", ""},
+		{"ETCDCTL_CERT=root.pem", "gateway", "cert", ""},
+		{"QUORUMSHIM_LISTEN=':1'\r", "serve", "listen", ":1"},
+		{"QUORUMSHIM_PASSWORD=secret", "serve --password-file f", "password", ""},
+	} {
+		t.Run(tt.command+" "+tt.variables, func(t *testing.T) {
+			setVariables(t, tt.variables)
+			args := strings.Fields(tt.command)
+			if got := parsedFlag(t, args[0], tt.flag, args[1:]...); got != tt.want {
+				t.Errorf("--%s is %q, want %q", tt.flag, got, tt.want)
+			}
+		})
+	}
+}
+
+func TestUserAndPasswordSources(t *testing.T) {
+	file := tempFile(t, "password", "\ufefffrom file \r\n")
+	for _, tt := range []struct{ variables, args, user, password string }{
+		{"", "--user a:b:c", "a", "b:c"},
+		{"", "--user a:b --password c", "a:b", "c"},
+		{"", "--user a --password-file FILE", "a", "from file "},
+		{"ETCDCTL_USER=a:b\r", "", "a", "b"},
+		{"ETCDCTL_USER=a ETCDCTL_PASSWORD='b'\r", "", "a", "'b'"},
+		{"ETCDCTL_PASSWORD=b", "--user a", "a", "b"},
+		{"ETCDCTL_USER=a:b", "--password c", "a", "c"},
+		{"ETCDCTL_USER=a ETCDCTL_PASSWORD=b", "--password-file FILE", "a", "from file "},
+		{"QUORUMSHIM_PASSWORD=shim", "--user a:b", "a", "b"},
+		{"ETCDCTL_USER=root ETCDCTL_PASSWORD=b", "--user a", "a", ""}, // It would be prompted for.
+	} {
+		t.Run(tt.args+" "+tt.variables, func(t *testing.T) {
+			setVariables(t, tt.variables)
+			var flags clusterFlags
+			c := &flags.connection
+			cmd := &cobra.Command{SilenceErrors: true, SilenceUsage: true, RunE: func(cmd *cobra.Command, _ []string) error { return c.resolve(cmd) }}
+			flags.register(cmd)
+			cmd.SetIn(strings.NewReader(""))
+			cmd.SetArgs(strings.Fields(strings.ReplaceAll(tt.args, "FILE", file)))
+			if err := cmd.Execute(); c.user != tt.user || c.password != tt.password || (err != nil) != (tt.password == "") {
+				t.Errorf("got %q, %q, %v; want %q, %q", c.user, c.password, err, tt.user, tt.password)
+			}
+		})
+	}
+}
+
+func TestUnusablePasswordFile(t *testing.T) {
+	for text, want := range map[string]string{"\r\n": "is empty", "root\nsecret\n": "has several lines", "secret\xe9": "is not UTF-8"} {
+		expectExit(t, 3, "password.txt "+want, "status", "--endpoints", "127.0.0.1:"+free(t), "--user", "a", "--password-file", tempFile(t, "password.txt", text))
+	}
+}
+
+func TestUnsupportedEtcdctlVariableIsNamed(t *testing.T) {
+	t.Setenv("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", "true")
+	expectExit(t, 2, "ETCDCTL_INSECURE_SKIP_TLS_VERIFY is ignored", "status", "--endpoints", "127.0.0.1:"+free(t), "--shim-port", free(t))
+}

@@ -1,0 +1,183 @@
+// Package admin inspects a cluster and drains its members, for quorumshim status and drain. The
+// command owns flags, output and exit codes; errors here name its flags where they are the remedy.
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
+	"github.com/quorumwise/quorumwise/servershim/internal/connect"
+)
+
+// Config says how to reach a cluster.
+type Config struct {
+	Endpoints      []endpoint.Endpoint
+	ShimPort       string
+	Dialer         connect.Dialer
+	User, Password string
+	Timeout        time.Duration // For the calls on a connection, once it is established.
+}
+
+// Client queries one cluster. Its methods must not be called concurrently.
+type Client struct {
+	config Config
+	login  *membership.Login // Nil until a login has succeeded.
+	roster membership.Roster // The latest member list, which stays in use while no endpoint answers.
+}
+
+// New validates the configuration without connecting.
+func New(config Config) (*Client, error) {
+	if len(config.Endpoints) == 0 {
+		return nil, errors.New("--endpoints is empty: give the client URL of a member")
+	}
+	for _, e := range config.Endpoints {
+		if _, err := config.Dialer.Files.ClientCredentials(config.Dialer.UsesTLS(e)); err != nil {
+			return nil, fmt.Errorf("%s: %w", e, err)
+		}
+	}
+	return &Client{config: config}, nil
+}
+
+// call connects to e within the dial timeout, and then runs rpc with the command timeout.
+func call[T any](ctx context.Context, config Config, e endpoint.Endpoint, rpc func(context.Context, grpc.ClientConnInterface) (T, error)) (result T, err error) {
+	conn, err := config.Dialer.Dial(e)
+	if err != nil {
+		return result, err
+	}
+	defer conn.Close()
+	if err := awaitConnection(ctx, conn, cmp.Or(config.Dialer.Timeout, config.Timeout)); err != nil {
+		return result, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, config.Timeout)
+	defer cancel()
+	return rpc(ctx, conn)
+}
+
+// awaitConnection waits for the first attempt to end. If it failed, the next call returns the cause.
+func awaitConnection(ctx context.Context, conn *grpc.ClientConn, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		conn.Connect()
+		state := conn.GetState()
+		if state == connectivity.Ready || state == connectivity.TransientFailure {
+			return nil
+		}
+		if !conn.WaitForStateChange(ctx, state) {
+			return status.FromContextError(ctx.Err()).Err()
+		}
+	}
+}
+
+// answer is the result of a call to one of the endpoints.
+type answer[T any] struct {
+	from  endpoint.Endpoint
+	value T
+	err   error
+}
+
+// callAny calls all endpoints at once and returns the first success, so that a partitioned member
+// delays nothing. Among failures it prefers a refusal, which says more than a timeout.
+func callAny[T any](ctx context.Context, config Config, rpc func(context.Context, grpc.ClientConnInterface) (T, error)) answer[T] {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	answers := make(chan answer[T], len(config.Endpoints))
+	for _, e := range config.Endpoints {
+		calls.Go(func() {
+			value, err := call(ctx, config, e, rpc)
+			answers <- answer[T]{e, value, err}
+		})
+	}
+	var failure answer[T]
+	for range config.Endpoints {
+		a := <-answers
+		if a.err == nil {
+			return a
+		}
+		if failure.err == nil || !isUnavailable(a.err) {
+			failure = a
+		}
+	}
+	return failure
+}
+
+func isUnavailable(err error) bool {
+	return status.Code(err) == codes.Unavailable || status.Code(err) == codes.DeadlineExceeded
+}
+
+// logIn fails only for wrong credentials. A login needs quorum, and without quorum the state of
+// the members is more useful than the login's error.
+func (c *Client) logIn(ctx context.Context) error {
+	if c.config.User == "" || c.login != nil {
+		return nil
+	}
+	a := callAny(ctx, c.config, func(ctx context.Context, conn grpc.ClientConnInterface) (*membership.Login, error) {
+		login := membership.NewLogin(c.config.User, c.config.Password)
+		return login, login.Authenticate(ctx, conn)
+	})
+	if membership.IsAuthError(a.err) {
+		return fmt.Errorf("--user %s: %s", c.printableUser(), membership.Explain(a.err))
+	}
+	if a.err == nil {
+		c.login = a.value
+	}
+	return nil
+}
+
+// printableUser hides what follows a colon. With --password that counts as part of the name, but it
+// may have been meant as a password.
+func (c *Client) printableUser() string {
+	if name, _, found := strings.Cut(c.config.User, ":"); found {
+		return name + ":..."
+	}
+	return c.config.User
+}
+
+// loginFor withholds the credentials from a plain-text client URL if every given endpoint uses TLS.
+func (c *Client) loginFor(e endpoint.Endpoint) *membership.Login {
+	isPlain := func(e endpoint.Endpoint) bool { return !c.config.Dialer.UsesTLS(e) }
+	if isPlain(e) && !slices.ContainsFunc(c.config.Endpoints, isPlain) {
+		return nil
+	}
+	return c.login
+}
+
+// refreshRoster reads the member list. It fails only if there is no earlier one.
+func (c *Client) refreshRoster(ctx context.Context) error {
+	a := callAny(ctx, c.config, func(ctx context.Context, conn grpc.ClientConnInterface) (membership.Roster, error) {
+		// An expired token is renewed by checkMember, at a member that has quorum.
+		return membership.List(ctx, c.login.TokenConn(conn))
+	})
+	if a.err == nil {
+		c.roster = a.value
+		slices.SortFunc(c.roster.Members, func(a, b membership.Member) int { return cmp.Compare(a.Name, b.Name) })
+	}
+	switch {
+	case a.err == nil || len(c.roster.Members) > 0:
+		return nil
+	case membership.IsAuthError(a.err) && c.config.User == "":
+		return fmt.Errorf("cannot list the members at %s: etcd requires a login: give --user", a.from)
+	case membership.IsAuthError(a.err) && c.login == nil:
+		return OutageError{fmt.Errorf("--user %s: cannot log in, because no endpoint has quorum", c.printableUser())}
+	}
+	err := fmt.Errorf("cannot list the members at %s: %s", a.from, membership.Explain(a.err))
+	if isUnavailable(a.err) {
+		return OutageError{err}
+	}
+	return err
+}

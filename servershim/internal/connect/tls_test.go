@@ -1,0 +1,111 @@
+package connect
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// selfSigned returns a certificate for the host "etcd" and its key, as PEM.
+func selfSigned(t *testing.T) (certificate, key string) {
+	public, private, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	template := &x509.Certificate{DNSNames: []string{"etcd"}, NotAfter: time.Now().Add(time.Hour)}
+	certificateDER, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyDER, err := x509.MarshalPKCS8PrivateKey(private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificateDER})),
+		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}))
+}
+
+func save(t *testing.T, text string) string {
+	path := filepath.Join(t.TempDir(), "file.pem")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// handshake returns the result as the server sees it.
+func handshake(t *testing.T, client, server Files) error {
+	cfg, err := client.ClientConfig()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.ServerName = "etcd"
+	lis, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{GetConfigForClient: server.serverConfig})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lis.Close()
+	dialled, err := net.Dial("tcp", lis.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dialled.Close()
+	go io.Copy(io.Discard, tls.Client(dialled, cfg))
+	accepted, err := lis.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer accepted.Close()
+	return accepted.(*tls.Conn).Handshake()
+}
+
+func TestPEMAsEditorsSaveIt(t *testing.T) {
+	certificate, key := selfSigned(t)
+	unrelated, _ := selfSigned(t)
+	for name, edit := range map[string]func(string) string{
+		"BOM":      func(s string) string { return "\ufeff" + s },
+		"CRLF":     func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") },
+		"indented": func(s string) string { return "  " + strings.ReplaceAll(s, "\n", "\n  ") },
+		"combined": func(s string) string { return "Bag Attributes\n" + s + key },
+	} {
+		files := Files{CA: save(t, edit(unrelated)+edit(certificate)), Cert: save(t, edit(certificate)), Key: save(t, edit(key))}
+		if err := handshake(t, files, files); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestBothSidesVerifyCertificates(t *testing.T) {
+	certificate, key := selfSigned(t)
+	otherCertificate, otherKey := selfSigned(t)
+	ours, other := save(t, certificate+key), save(t, otherCertificate+otherKey)
+	for name, client := range map[string]Files{"no certificate": {CA: ours}, "untrusted client": {ours, other, other}, "untrusted server": {other, ours, ours}} {
+		if handshake(t, client, Files{ours, ours, ours}) == nil {
+			t.Errorf("%s: the handshake succeeded", name)
+		}
+	}
+}
+
+func TestUnusableFileIsNamed(t *testing.T) {
+	certificate, key := selfSigned(t)
+	_, otherKey := selfSigned(t)
+	for want, files := range map[string]Files{
+		"file.pem contains no certificate": {CA: save(t, key)},
+		"file.pem is not a PEM file":       {CA: save(t, certificate[:100])},
+		"file.pem is empty":                {Cert: save(t, certificate), Key: save(t, "\ufeff\r\n")},
+		"file.pem are not a certificate":   {Cert: save(t, certificate), Key: save(t, otherKey)},
+	} {
+		if _, err := files.ClientConfig(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}

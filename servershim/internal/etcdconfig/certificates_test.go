@@ -1,0 +1,57 @@
+package etcdconfig
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumwise/quorumwise/servershim/internal/connect"
+)
+
+// selfSigned writes a certificate for a host name to the file of that name.
+func selfSigned(t *testing.T, name string, usages ...x509.ExtKeyUsage) string {
+	public, private, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	template := &x509.Certificate{DNSNames: []string{name}, ExtKeyUsage: usages, NotAfter: time.Now().Add(time.Hour)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return writeFile(t, name, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
+}
+
+func TestClientFiles(t *testing.T) {
+	t.Chdir(t.TempDir())
+	both, server, other := selfSigned(t, "both"), selfSigned(t, "server", x509.ExtKeyUsageServerAuth), selfSigned(t, "other")
+	for want, security := range map[string]Security{
+		"{server  } <nil>":        {CertFile: server, KeyFile: "k"},
+		"{both both k} <nil>":     {CertFile: both, KeyFile: "k", TrustedCAFile: other},
+		"{server other k2} <nil>": {CertFile: server, KeyFile: "k", TrustedCAFile: other, ClientCertFile: other, ClientKeyFile: "k2"},
+		"give --cert and --key":   {CertFile: server, KeyFile: "k", TrustedCAFile: other},
+		"give --cacert":           {},
+	} {
+		if got := fmt.Sprint(Config{Security: security}.ClientFiles(connect.Files{})); !strings.HasSuffix(got, want) {
+			t.Errorf("%+v: got %s, want %s", security, got, want)
+		}
+	}
+}
+
+func TestShimServesTLSAsEtcdDoes(t *testing.T) {
+	mutual := Security{CertFile: "c", KeyFile: "k", TrustedCAFile: "ca"}
+	for want, c := range map[string]Config{
+		"{ca c k} <nil>":         {ListenClientURLs: "http://127.0.0.1:1,https://10.0.0.1:1", Security: mutual},
+		"{  } <nil>":             {ListenClientURLs: "http://10.0.0.1:1", Security: mutual},
+		"give --trusted-ca-file": {Security: Security{CertFile: "c", KeyFile: "k", ClientCertAuth: "true"}},
+	} {
+		if got := fmt.Sprint(c.ServerFiles(connect.Files{})); !strings.HasSuffix(got, want) {
+			t.Errorf("%+v: got %s, want %s", c, got, want)
+		}
+	}
+}

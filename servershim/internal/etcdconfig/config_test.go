@@ -1,0 +1,114 @@
+package etcdconfig
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"unicode/utf16"
+)
+
+// equivalentFiles all say the same.
+var equivalentFiles = []string{
+	"# ETCD_NAME=old\nlisten-client-urls: https://a:1,https://b:1\nelection-timeout: 5000\nclient-transport-security:\n  client-cert-auth: true\n  key-file:\n",
+	`{"listen-client-urls": "https://a:1,https://b:1", "election-timeout": 5000, "client-transport-security": {"client-cert-auth": true}}`,
+	"ETCD_LISTEN_CLIENT_URLS=https://a:1,https://b:1\nETCD_ELECTION_TIMEOUT=1\nETCD_ELECTION_TIMEOUT=5000\nETCD_CLIENT_CERT_AUTH=true",
+	"[Member]\n; it's a comment\n ETCD_LISTEN_CLIENT_URLS = \"https://a:1,\\\nhttps://b:1\" \nETCD_ELECTION_TIMEOUT=5000 # it's slow\nETCD_CLIENT_CERT_AUTH='true'\n",
+	"A=a\nB='b'\nexport ETCD_LISTEN_CLIENT_URLS=\"https://${A}:1\",\\\nhttps://$B:1\nexport ETCD_ELECTION_TIMEOUT=5000\nexport ETCD_CLIENT_CERT_AUTH=true\n",
+	"DAEMON_ARGS=\"--listen-client-urls https://a:1,https://b:1\n --client-cert-auth --election-timeout=5000\"\n",
+}
+
+func writeFile(t *testing.T, path, text string) string {
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func toUTF16(text string) string {
+	var data []byte
+	for _, unit := range utf16.Encode([]rune(text)) {
+		data = append(data, byte(unit), byte(unit>>8))
+	}
+	return string(data)
+}
+
+func TestFormatsAndEncodingsAgree(t *testing.T) {
+	want := Config{ListenClientURLs: "https://a:1,https://b:1", ElectionTimeout: "5000", Security: Security{ClientCertAuth: "true"}}
+	path := filepath.Join(t.TempDir(), "etcd.conf")
+	for _, text := range equivalentFiles {
+		windows := "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n")
+		for _, saved := range []string{text, windows, toUTF16(windows)} {
+			if got, err := Load(writeFile(t, path, saved)); err != nil || got != want {
+				t.Errorf("%q: got %+v, %v", saved, got, err)
+			}
+		}
+	}
+}
+
+func TestUnusableFileIsExplained(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "etcd.conf")
+	for text, want := range map[string]string{
+		"":                             "no etcd settings",
+		"kind: Pod\n":                  "no etcd settings",
+		"secret":                       "neither etcd's YAML nor",
+		"name: a\n\tdata-dir: b":       "line 2",
+		"ETCD_CONFIG_FILE=etcd.conf":   "neither etcd's YAML nor",
+		"\nETCD_ROOT_PASSWORD='secret": "line 2: a quote is not closed",
+		"ETCD_A=\"a\nETCD_B=b\"":       "line 1: a quote is not closed",
+		toUTF16("ETCD_NAME=a"):         "save it as UTF-8",
+		strings.Repeat("#", 5<<20):     "larger than 4 MiB",
+		strings.Repeat("ETCD_A=$ETCD_A$ETCD_A\n", 99): "expand to more than 1 MiB",
+	} {
+		_, err := Load(writeFile(t, path, text))
+		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), path) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%.50q: %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestConfigFileVariableOverridesTheOthers(t *testing.T) {
+	dir := t.TempDir()
+	writeFile(t, filepath.Join(dir, "etcd.yaml"), "client-transport-security: {cert-file: server.pem}")
+	got, err := Load(writeFile(t, filepath.Join(dir, "etcd.env"), "ETCD_ELECTION_TIMEOUT=5000\nETCD_CONFIG_FILE=etcd.yaml"))
+	if want := (Config{Security: Security{CertFile: filepath.Join(dir, "server.pem")}}); err != nil || got != want {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+func TestCommentedOutFileMeansDefaults(t *testing.T) {
+	if got, err := parse("## Member\n# ETCD_ELECTION_TIMEOUT=\"5000\"\n"); err != nil || got != (Config{}) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	for _, text := range equivalentFiles {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		c, err := parse(text)
+		if err != nil {
+			return
+		}
+		c.Security = Security{} // The fuzzer must not choose files to open.
+		member, err := c.Endpoint()
+		if _, shimErr := c.ShimAddress(); (err == nil) != (shimErr == nil) || isWildcard(member) {
+			t.Errorf("%+v gives the endpoint %v, %v; the shim address: %v", c, member, err, shimErr)
+		}
+	})
+}
+
+func FuzzQuotedValue(f *testing.F) {
+	f.Add(`a "b" \ #c $d 'e'`)
+	f.Fuzz(func(t *testing.T, value string) {
+		quoted := "'" + strings.ReplaceAll(value, "'", `'"'"'`) + "'"
+		c, err := parseEnvironment("ETCD_KEY_FILE=" + quoted + " # comment\nETCD_CERT_FILE=next")
+		if err != nil && strings.Contains(value, "\n") {
+			return // A later line may look like an assignment.
+		}
+		if want := (Security{KeyFile: strings.TrimSpace(value), CertFile: "next"}); c.Security != want {
+			t.Errorf("%q is read as %+v, %v", value, c.Security, err)
+		}
+	})
+}
