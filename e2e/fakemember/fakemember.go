@@ -12,7 +12,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
@@ -36,7 +38,7 @@ type Member struct {
 	Lost        bool                    // has no quorum: what needs one gets no answer
 	Deaf        bool                    // forwards to a leader that is lost: only reads get an answer
 	Down        bool                    // refuses connections
-	Unreachable bool                    // connections to it are never made
+	Unreachable bool                    // connections to it are never made, and pings on open ones get no answer
 	Login       bool                    // asks for one: reads are refused after consensus, and the status is
 	Away        time.Duration           // how much later it answers, as one in another region
 	Removed     bool                    // is not in the list of members
@@ -152,7 +154,7 @@ func (m *Member) start() {
 		return
 	}
 	m.listener = Listen()
-	m.grpc = grpc.NewServer(grpc.UnaryInterceptor(m.receive))
+	m.grpc = grpc.NewServer(grpc.UnaryInterceptor(m.receive), grpc.UnknownServiceHandler(m.unknown))
 	pb.RegisterKVServer(m.grpc, m)
 	pb.RegisterWatchServer(m.grpc, m)
 	pb.RegisterLeaseServer(m.grpc, m)
@@ -192,6 +194,11 @@ func (m *Member) receive(ctx context.Context, req any, info *grpc.UnaryServerInf
 			return nil, ctx.Err()
 		}
 	}
+	if method == "Check" {
+		if err := m.reachable(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if method == "Range" || method == "Put" {
 		if err := m.quorum(ctx, method); err != nil {
 			return nil, err
@@ -210,11 +217,28 @@ func (m *Member) count(method string) {
 
 // quorum waits until the member has one.
 func (m *Member) quorum(ctx context.Context, method string) error {
+	return m.waitWhile(ctx, func() bool { return m.Lost || m.Deaf && method != "Range" })
+}
+
+func (m *Member) reachable(ctx context.Context) error {
+	return m.waitWhile(ctx, func() bool { return m.Unreachable })
+}
+
+// unknown refuses a call to a service that is not registered. That also answers a ping.
+func (m *Member) unknown(_ any, s grpc.ServerStream) error {
+	if err := m.reachable(s.Context()); err != nil {
+		return err
+	}
+	return status.Error(codes.Unimplemented, "unknown service")
+}
+
+// waitWhile evaluates the condition under the cluster's lock after each change.
+func (m *Member) waitWhile(ctx context.Context, condition func() bool) error {
 	for {
 		m.cluster.mu.Lock()
-		lost, changed := m.Lost || m.Deaf && method != "Range", m.cluster.changed
+		waiting, changed := condition(), m.cluster.changed
 		m.cluster.mu.Unlock()
-		if !lost {
+		if !waiting {
 			return nil
 		}
 		select {
