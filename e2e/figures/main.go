@@ -20,6 +20,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/figures/internal/bench"
+	"github.com/quorumwise/quorumwise/e2e/figures/internal/kubernetes"
 )
 
 type figure struct {
@@ -109,7 +110,12 @@ func choose(names []string) (chosen []figure, err error) {
 		names = []string{"failover", "idle"}
 	}
 	if names[0] == "kubernetes" {
-		measure := func(ctx context.Context, c bench.Config) error { return kubernetes(ctx, c.Dir, c.Out) }
+		if len(names) != 2 {
+			return nil, errors.New("kubernetes takes one argument: the path of a kube-apiserver binary")
+		}
+		measure := func(ctx context.Context, c bench.Config) error {
+			return kubernetes.Measure(ctx, names[1], c.Dir, c.Out)
+		}
 		return []figure{{name: "kubernetes", measure: measure}}, nil
 	}
 	for _, name := range names {
