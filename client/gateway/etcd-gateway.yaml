@@ -1,4 +1,4 @@
-# For /etc/kubernetes/manifests of each control-plane host: see README.md.
+# For /etc/kubernetes/manifests of each control-plane host: see docs/kubernetes.md.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -25,12 +25,14 @@ spec:
       requests:
         cpu: 50m
         memory: 50Mi
-    volumeMounts:
-    - name: etcd-certs
-      mountPath: /etc/kubernetes/pki/etcd
-      readOnly: true
+    volumeMounts: # Single files, because their directory also holds the key of the CA.
+    - {name: ca-crt, mountPath: /etc/kubernetes/pki/etcd/ca.crt, readOnly: true}
+    - {name: healthcheck-client-crt, mountPath: /etc/kubernetes/pki/etcd/healthcheck-client.crt, readOnly: true}
+    - {name: healthcheck-client-key, mountPath: /etc/kubernetes/pki/etcd/healthcheck-client.key, readOnly: true}
   volumes:
-  - name: etcd-certs
-    hostPath:
-      path: /etc/kubernetes/pki/etcd
-      type: Directory
+  - name: ca-crt
+    hostPath: {path: /etc/kubernetes/pki/etcd/ca.crt, type: File}
+  - name: healthcheck-client-crt
+    hostPath: {path: /etc/kubernetes/pki/etcd/healthcheck-client.crt, type: File}
+  - name: healthcheck-client-key
+    hostPath: {path: /etc/kubernetes/pki/etcd/healthcheck-client.key, type: File}

@@ -22,6 +22,7 @@ spec:
       containers:
       - name: quorumshim
         image: quorumshim:latest
+        imagePullPolicy: IfNotPresent # For the tag latest, the default ignores a local image.
         args:
         - serve
         - --etcd-endpoint=https://127.0.0.1:2379
@@ -33,6 +34,7 @@ spec:
         - --cert-file=/pki/server.crt
         - --key-file=/pki/server.key
         - --metrics-listen=127.0.0.1:9378
+        - --allow-drain=local # Only from this host. With cn=NAME, only with that client certificate.
         - --drain-time=0 # etcd does not stop with the shim: else clients leave each member when the shims are upgraded
         livenessProbe:
           tcpSocket:
@@ -47,12 +49,20 @@ spec:
           capabilities:
             drop: [ALL]
             add: [NET_ADMIN]
-        volumeMounts:
-        - name: pki
-          mountPath: /pki
-          readOnly: true
+        volumeMounts: # Single files, because their directory also holds the key of the CA.
+        - {name: ca-crt, mountPath: /pki/ca.crt, readOnly: true}
+        - {name: healthcheck-client-crt, mountPath: /pki/healthcheck-client.crt, readOnly: true}
+        - {name: healthcheck-client-key, mountPath: /pki/healthcheck-client.key, readOnly: true}
+        - {name: server-crt, mountPath: /pki/server.crt, readOnly: true}
+        - {name: server-key, mountPath: /pki/server.key, readOnly: true}
       volumes:
-      - name: pki
-        hostPath:
-          path: /etc/kubernetes/pki/etcd
-          type: Directory
+      - name: ca-crt
+        hostPath: {path: /etc/kubernetes/pki/etcd/ca.crt, type: File}
+      - name: healthcheck-client-crt
+        hostPath: {path: /etc/kubernetes/pki/etcd/healthcheck-client.crt, type: File}
+      - name: healthcheck-client-key
+        hostPath: {path: /etc/kubernetes/pki/etcd/healthcheck-client.key, type: File}
+      - name: server-crt
+        hostPath: {path: /etc/kubernetes/pki/etcd/server.crt, type: File}
+      - name: server-key
+        hostPath: {path: /etc/kubernetes/pki/etcd/server.key, type: File}

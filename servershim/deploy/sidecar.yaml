@@ -10,10 +10,12 @@ spec:
               seconds: 6
       - name: quorumshim
         image: quorumshim:latest
+        imagePullPolicy: IfNotPresent # For the tag latest, the default ignores a local image.
         args:
         - serve
         - --listen=:2378
         - --metrics-listen=:9378
+        - --allow-drain=none # SIGTERM still drains. Behind a service mesh, every caller would look local.
         ports:
         - name: shim
           containerPort: 2378

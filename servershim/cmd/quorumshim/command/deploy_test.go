@@ -13,7 +13,7 @@ import (
 // deployed are the files that start a shim or a gateway, or show what they export.
 func deployed(t *testing.T) map[string]string {
 	files := map[string]string{}
-	for _, pattern := range []string{"../../../deploy/*", "../../../../client/gateway/*.service", "../../../../client/gateway/*.yaml"} {
+	for _, pattern := range []string{"../../../deploy/*.*", "../../../deploy/Dockerfile", "../../../../client/gateway/*.service", "../../../../client/gateway/*.yaml"} {
 		names, _ := filepath.Glob(pattern)
 		if len(names) == 0 {
 			t.Errorf("no files %s", pattern)
@@ -105,6 +105,34 @@ func TestDeployedMetricsExist(t *testing.T) {
 			if !regexp.MustCompile(`(?m)^` + metric + `[ {]`).MatchString(exported.String()) {
 				t.Errorf("%s: nothing exports %s", name, metric)
 			}
+		}
+	}
+}
+
+// For the tag latest, Kubernetes would otherwise ignore the image that the user has built.
+func TestDeployedPodsUseTheLocalImage(t *testing.T) {
+	for name, text := range deployed(t) {
+		if strings.Count(text, "image: ") != strings.Count(text, "imagePullPolicy: IfNotPresent") {
+			t.Errorf("%s: an image lacks imagePullPolicy: IfNotPresent", name)
+		}
+	}
+}
+
+func TestDeployedPodsMountOnlyTheFilesTheyRead(t *testing.T) {
+	for name, text := range deployed(t) {
+		for _, mount := range regexp.MustCompile(`hostPath:[\s{]+path: ([^\s,]+)`).FindAllStringSubmatch(text, -1) {
+			if !regexp.MustCompile(`(?m)--\S+=\S+/` + filepath.Base(mount[1]) + `$`).MatchString(text) {
+				t.Errorf("%s mounts %s, which no flag names", name, mount[1])
+			}
+		}
+	}
+}
+
+func TestDeployedShimsRestrictDraining(t *testing.T) {
+	for name, text := range deployed(t) {
+		startsShim := strings.Contains(text, "- serve\n") || strings.Contains(text, "bin/quorumshim serve")
+		if startsShim && !strings.Contains(text, "--allow-drain=") {
+			t.Errorf("%s lets every client certificate drain the member", name)
 		}
 	}
 }

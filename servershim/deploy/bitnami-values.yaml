@@ -1,0 +1,85 @@
+# Adds the shim to the bitnami etcd chart: helm upgrade RELEASE CHART -f your-values.yaml -f bitnami-values.yaml
+# The chart renders these strings as templates, so they follow your settings for TLS, authentication and ports.
+sidecars: |
+  {{- $tls := .Values.auth.client }}
+  - name: quorumshim
+    image: quorumshim:latest
+    imagePullPolicy: IfNotPresent
+    args:
+    - serve
+    - --etcd-endpoint=127.0.0.1:{{ .Values.containerPorts.client }}
+    - --listen=:2378
+    - --metrics-listen=:9378
+    - --allow-drain=none # SIGTERM still drains. Behind a service mesh, every caller would look local.
+    {{- if $tls.secureTransport }}
+    {{- if $tls.useAutoTLS }}{{ fail "quorumshim cannot verify auth.client.useAutoTLS: use auth.client.existingSecret" }}{{ end }}
+    - --cacert=/pki/{{ default "ca.crt" $tls.caFilename }}
+    - --cert=/pki/{{ $tls.certFilename }}
+    - --key=/pki/{{ $tls.certKeyFilename }}
+    - --cert-file=/pki/{{ $tls.certFilename }}
+    - --key-file=/pki/{{ $tls.certKeyFilename }}
+    {{- if $tls.enableAuthentication }}
+    - --trusted-ca-file=/pki/{{ default "ca.crt" $tls.caFilename }}
+    {{- end }}
+    volumeMounts:
+    - {name: etcd-client-certs, mountPath: /pki, readOnly: true}
+    {{- end }}
+    {{- if or .Values.auth.rbac.create .Values.auth.rbac.enabled }}
+    env: # The chart creates only root. A user without any role is enough, unless you add --move-slow-leader.
+    - name: QUORUMSHIM_USER
+      value: root
+    - name: QUORUMSHIM_PASSWORD
+      valueFrom:
+        secretKeyRef:
+          name: {{ include "etcd.secretName" . }}
+          key: {{ include "etcd.secretPasswordKey" . }}
+    {{- end }}
+    ports:
+    - {name: shim, containerPort: 2378}
+    - {name: shim-metrics, containerPort: 9378}
+    livenessProbe:
+      tcpSocket: {port: 2378}
+    resources: # There is no CPU limit, because throttling delays detection.
+      requests: {cpu: 50m, memory: 64Mi}
+      limits: {memory: 768Mi}
+    securityContext: # Only dropping late writes needs root and NET_ADMIN.
+      runAsUser: 0
+      allowPrivilegeEscalation: false
+      readOnlyRootFilesystem: true
+      seccompProfile: {type: RuntimeDefault}
+      capabilities: {drop: [ALL], add: [NET_ADMIN]}
+
+# etcd keeps running while the shim drains it.
+lifecycleHooks:
+  preStop:
+    sleep:
+      seconds: 6
+
+# The chart's NetworkPolicy opens only etcd's own ports.
+networkPolicy:
+  extraIngress: |
+    - ports:
+      - port: 2378
+      {{- if not .Values.networkPolicy.allowExternal }}
+      from:
+      - podSelector:
+          matchLabels: {"{{ include "common.names.fullname" . }}-client": "true"}
+      - podSelector:
+          matchLabels: {app.kubernetes.io/instance: "{{ .Release.Name }}", app.kubernetes.io/component: etcd}
+      {{- with .Values.networkPolicy.ingressNSMatchLabels }}
+      - namespaceSelector:
+          matchLabels: {{ toJson . }}
+        podSelector:
+          matchLabels: {{ toJson $.Values.networkPolicy.ingressNSPodMatchLabels }}
+      {{- end }}
+      {{- end }}
+    {{- if .Values.metrics.enabled }}
+    - ports:
+      - port: 9378
+    {{- end }}
+  extraEgress: |
+    - ports:
+      - port: 2378
+      to:
+      - podSelector:
+          matchLabels: {app.kubernetes.io/instance: "{{ .Release.Name }}", app.kubernetes.io/component: etcd}
