@@ -2,15 +2,14 @@ package gateway
 
 import (
 	"cmp"
-	"hash/maphash"
 	"slices"
 	"time"
 
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-// Prefer says where new connections go while several members are healthy. Every gateway has an order of
-// its own for the others.
+// Prefer says where new connections go while several members are healthy. Among members that are
+// equally preferred, connections are spread.
 type Prefer string
 
 // What can be preferred.
@@ -20,42 +19,99 @@ const (
 	Leader Prefer = "leader" // so that no write is forwarded
 )
 
-func healthy(m prober.Member) bool { return m.State == prober.Healthy }
+// rank orders members by how likely they are to serve a client. Lower is better.
+type rank int
 
-// usable are the members that connections may go to, and stay at: all, but none that is unhealthy or excluded
-// while another one is healthy. One that drains is left at once: its command may block it without ending connections.
-func usable(members []prober.Member) []prober.Member {
-	if !slices.ContainsFunc(members, healthy) {
-		return members
+const (
+	rankHealthy  rank = iota
+	rankDraining      // It has quorum, but may be stopped at any moment.
+	rankUndecided
+	rankEjected
+)
+
+func rankOf(m prober.Member) rank {
+	switch {
+	case m.State == prober.Healthy:
+		return rankHealthy
+	case m.Draining:
+		return rankDraining
+	case m.State == prober.Unhealthy, m.State == prober.Excluded, m.State == stateGone:
+		return rankEjected
 	}
-	return slices.DeleteFunc(slices.Clone(members), func(m prober.Member) bool {
-		return m.State == prober.Unhealthy || m.State == prober.Excluded
+	return rankUndecided
+}
+
+// outranked reports whether connections should leave a member of the given rank. That helps only
+// if a better member is known to have quorum.
+func outranked(r rank, members []prober.Member) bool {
+	return r != rankUndecided && slices.ContainsFunc(members, func(m prober.Member) bool {
+		return rankOf(m) < r && rankOf(m) <= rankDraining
 	})
 }
 
-// order is the one in which members are tried.
+// usable returns the members that new connections may go to.
+func usable(members []prober.Member) []prober.Member {
+	return slices.DeleteFunc(slices.Clone(members), func(m prober.Member) bool { return outranked(rankOf(m), members) })
+}
+
+// share is the priority and weight of an SRV record (RFC 2782).
+type share struct{ priority, weight uint16 }
+
+// zeroWeight gives a record of weight 0 the very small chance that the RFC asks for.
+const zeroWeight = 0.01
+
+// order decides in which order members are tried. Its maps are keyed by endpoint.
 type order struct {
 	prefer Prefer
 	first  string
-	seed   maphash.Seed
-	retry  time.Duration        // how long a member that could not be dialled comes last
-	failed map[string]time.Time // when that was
+	retry  time.Duration  // How long a member that could not be dialled comes last.
+	random func() float64 // Uniform in [0, 1).
+
+	shares map[string]share
+	load   map[string]int       // Connections, including those being dialled.
+	failed map[string]time.Time // The latest dial, if it failed.
 }
 
-func (o order) sort(now time.Time, members []prober.Member) []prober.Member {
-	behind := func(m prober.Member) (n uint64) {
-		if failed, ok := o.failed[m.Endpoint]; ok && now.Sub(failed) < o.retry {
-			n += 4
-		}
-		if m.State != prober.Healthy {
-			n += 2
-		}
-		if o.prefer == Leader && !m.Leads || o.prefer == First && m.Endpoint != o.first {
-			n++
-		}
-		return n
+func (o *order) sort(now time.Time, members []prober.Member) []prober.Member {
+	// The random fraction breaks ties, so that many gateways with one client each spread as well.
+	usage := make(map[string]float64, len(members))
+	for _, m := range members {
+		weight := max(float64(o.shares[m.Endpoint].weight), zeroWeight)
+		usage[m.Endpoint] = (float64(o.load[m.Endpoint]) + o.random()) / weight
 	}
 	return slices.SortedFunc(slices.Values(members), func(a, b prober.Member) int {
-		return cmp.Or(cmp.Compare(behind(a), behind(b)), cmp.Compare(maphash.String(o.seed, a.Endpoint), maphash.String(o.seed, b.Endpoint)))
+		return cmp.Or(
+			trueFirst(!o.failedWithin(o.retry, now, a.Endpoint), !o.failedWithin(o.retry, now, b.Endpoint)),
+			cmp.Compare(rankOf(a), rankOf(b)),
+			trueFirst(o.prefers(a), o.prefers(b)),
+			cmp.Compare(o.shares[a.Endpoint].priority, o.shares[b.Endpoint].priority),
+			cmp.Compare(usage[a.Endpoint], usage[b.Endpoint]),
+		)
 	})
+}
+
+func (o *order) prefers(m prober.Member) bool {
+	return o.prefer == Leader && m.Leads || o.prefer == First && m.Endpoint == o.first
+}
+
+func (o *order) failedWithin(period time.Duration, now time.Time, endpoint string) bool {
+	failed, ok := o.failed[endpoint]
+	return ok && now.Sub(failed) < period
+}
+
+// release takes one connection off the load of an endpoint.
+func (o *order) release(endpoint string) {
+	if o.load[endpoint]--; o.load[endpoint] == 0 {
+		delete(o.load, endpoint)
+	}
+}
+
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
 }

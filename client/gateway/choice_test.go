@@ -1,8 +1,7 @@
 package gateway
 
 import (
-	"hash/maphash"
-	"slices"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -10,10 +9,19 @@ import (
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-// Members are a, b, c... with the initials of their states: h(ealthy), s(uspect), u(nhealthy), e(xcluded) or
-// ? (unknown). The last one leads.
+// membersIn returns members a, b, c... from the initials of their states: h(ealthy), s(uspect),
+// u(nhealthy), e(xcluded), d(raining) or ? (unknown). The last one leads.
+func membersIn(initials string) (members []prober.Member) {
+	states := map[rune]prober.State{'h': prober.Healthy, 's': prober.Suspect, 'u': prober.Unhealthy, 'e': prober.Excluded, 'd': prober.Excluded, '?': prober.Unknown}
+	for i, s := range initials {
+		members = append(members, prober.Member{Endpoint: string(rune('a' + i)), State: states[s], Draining: s == 'd', Leads: i == len(initials)-1})
+	}
+	return members
+}
+
+func seededRandom() func() float64 { return rand.New(rand.NewPCG(1, 2)).Float64 }
+
 func TestOrder(t *testing.T) {
-	states := map[rune]prober.State{'h': prober.Healthy, 's': prober.Suspect, 'u': prober.Unhealthy, 'e': prober.Excluded, '?': prober.Unknown}
 	now := time.Unix(1000, 0)
 	for _, tt := range []struct {
 		name, members string
@@ -27,23 +35,22 @@ func TestOrder(t *testing.T) {
 		{"the first is unhealthy", "uhh", First, "", " -a"},
 		{"or only suspect", "shh", First, "", " a"},
 		{"the leader is unhealthy", "hhu", Leader, "", " -c"},
-		{"nobody is healthy", "u?e", First, "", "a "},
+		{"nobody is healthy", "u?e", First, "", "bac "},
+		{"a draining member ranks above an unhealthy one", "ud", First, "", "b -a"},
+		{"but below a healthy one", "dh", First, "", "b -a"},
+		{"all drain", "ddd", Leader, "", "c "},
 		{"learners are for those who find nobody else", "eh", First, "", "b -a"},
 		{"one that can't be reached comes last", "hhh", First, "a", " a"},
 		{"for a minute", "hhh", First, "ba", "a b"},
 		{"only one has an answer, and it can't be reached", "hss", Any, "a", " a"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			o := order{prefer: tt.prefer, first: "a", seed: maphash.MakeSeed(), retry: time.Minute, failed: make(map[string]time.Time)}
+			o := order{prefer: tt.prefer, first: "a", random: seededRandom(), retry: time.Minute, failed: make(map[string]time.Time)}
 			for i, e := range tt.failed {
 				o.failed[string(e)] = now.Add(-time.Duration(i+1) * 30 * time.Second)
 			}
-			var members []prober.Member
-			for i, s := range tt.members {
-				members = append(members, prober.Member{Endpoint: string(rune('a' + i)), State: states[s], Leads: i == len(tt.members)-1})
-			}
 			got := ""
-			for _, m := range o.sort(now, usable(members)) {
+			for _, m := range o.sort(now, usable(membersIn(tt.members))) {
 				got += m.Endpoint
 			}
 			want, without, _ := strings.Cut(tt.want, "-")
@@ -55,18 +62,34 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// Many gateways share the members among them, and each keeps its order when the members change.
-func TestEveryGatewayHasItsOrder(t *testing.T) {
-	members := []prober.Member{{Endpoint: "a"}, {Endpoint: "b"}, {Endpoint: "c"}}
-	first := make(map[string]int)
-	for range 300 {
-		o := order{seed: maphash.MakeSeed()}
-		all := o.sort(time.Time{}, members)
-		first[all[0].Endpoint]++
-		without := slices.DeleteFunc(slices.Clone(members), func(m prober.Member) bool { return m == all[1] })
-		if again := o.sort(time.Time{}, without); again[0] != all[0] {
-			t.Errorf("%v, and without one %v", all, again)
+func TestConnectionsSpread(t *testing.T) {
+	for _, tt := range []struct {
+		name, members string
+		shares        map[string]share
+		want          [3]int
+	}{
+		{"evenly", "hhh", nil, [3]int{30, 30, 30}},
+		{"over healthy members", "huh", nil, [3]int{45, 0, 45}},
+		{"by weight", "hhh", map[string]share{"a": {0, 60}, "b": {0, 20}, "c": {0, 10}}, [3]int{60, 20, 10}},
+		{"hardly to weight 0", "hhh", map[string]share{"a": {0, 0}, "b": {0, 1000}, "c": {0, 1000}}, [3]int{0, 45, 45}},
+		{"over the lowest priority", "hhh", map[string]share{"a": {1, 1}, "b": {2, 99}, "c": {1, 2}}, [3]int{30, 0, 60}},
+		{"over the next priority after a failure", "uhh", map[string]share{"a": {1, 1}, "b": {2, 1}, "c": {3, 1}}, [3]int{0, 90, 0}},
+	} {
+		o := order{random: seededRandom(), shares: tt.shares, load: make(map[string]int)}
+		for range 90 {
+			o.load[o.sort(time.Time{}, usable(membersIn(tt.members)))[0].Endpoint]++
 		}
+		if got := [3]int{o.load["a"], o.load["b"], o.load["c"]}; got != tt.want {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestGatewaysWithOneClientEachSpread(t *testing.T) {
+	first := make(map[string]int)
+	o := order{random: seededRandom()}
+	for range 300 {
+		first[o.sort(time.Time{}, membersIn("hhh"))[0].Endpoint]++
 	}
 	if len(first) != 3 || first["a"] > 150 || first["b"] > 150 || first["c"] > 150 {
 		t.Errorf("300 gateways begin with %v", first)

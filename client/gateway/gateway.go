@@ -1,60 +1,62 @@
 // Package gateway brings programs that cannot use our client, in any language, to a member of an etcd
 // cluster that is healthy. It relays bytes as they are; TLS goes from end to end. When a member is unhealthy
 // and another one healthy, it closes the connections to that member: clients connect again by themselves.
+//
+// The decisions are pure: choice.go orders the members for a new connection, and eject.go says
+// which connections to close. follow.go feeds them with what discovery and the prober find.
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"log/slog"
+	"math/rand/v2"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/activation"
 	"github.com/coreos/go-systemd/v22/daemon"
-	"google.golang.org/grpc/credentials"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/picker"
-	"github.com/quorumwise/quorumwise/prober"
 )
 
-// Config says what [Run] relays. Fields are named after the command's flags, which errors name.
-type Config struct {
-	ListenAddr    string   // host:port
-	MetricsListen string   // host:port for /metrics and /health; "": none
-	Endpoints     []string // host:port or client URLs of members
-
-	DiscoverySRV      string // DNS domain whose SRV records name the members, instead of Endpoints
-	DiscoverySRVName  string // suffix of the service's name there
-	InsecureDiscovery bool   // also members without TLS
-	Cluster           bool   // also the members that the cluster lists
-
-	Credentials credentials.TransportCredentials // for the checks
-	RetryDelay  time.Duration                    // how long a member that could not be dialled comes last
-	Prefer      Prefer                           // "": Any
-}
+const (
+	// logInterval limits the messages that every new connection could cause.
+	logInterval = time.Minute
+	// acceptPause gives other connections time to free the resources that Accept lacked.
+	acceptPause = 100 * time.Millisecond
+)
 
 type gateway struct {
 	Config
-	dial   func(context.Context, string) (net.Conn, error)
-	listen net.Addr
+	listener net.Listener
+	dialer   func(context.Context, string) (net.Conn, error)
+	login    *membership.Login
+	log      *slog.Logger
 
-	mu     sync.Mutex
+	mu     sync.Mutex // Guards the fields below.
+	view   view
 	order  order
-	known  []prober.Member
 	relays map[*relay]struct{}
 }
 
 // Run relays until ctx ends. What cannot get better by waiting is an error.
-func Run(ctx context.Context, c Config) error {
-	if !slices.Contains([]Prefer{"", Any, First, Leader}, c.Prefer) {
-		return fmt.Errorf("--prefer %s: want any, first or leader", c.Prefer)
+func Run(ctx context.Context, c Config) (err error) {
+	if err := c.validate(); err != nil {
+		return err
 	}
-	endpoints, err := c.endpoints(ctx)
+	if c.MaxConnections, err = connectionLimit(c.MaxConnections, descriptorLimit()); err != nil {
+		return err
+	}
+	seeds, err := c.seeds()
 	if err != nil {
 		return err
 	}
@@ -63,23 +65,18 @@ func Run(ctx context.Context, c Config) error {
 		return fmt.Errorf("--listen-addr: %w: want a free host:port", err)
 	}
 	defer lis.Close()
-	if i := slices.IndexFunc(endpoints, func(e string) bool { return pointsAt(e, lis.Addr()) }); i >= 0 {
-		return fmt.Errorf("--endpoints: %s is this gateway itself: name members of etcd, or choose another --listen-addr", endpoints[i])
-	}
-	if len(endpoints) == 1 && !c.Cluster && c.DiscoverySRV == "" { // perhaps a service of Kubernetes that stands for all
-		slog.Warn("there is no other member to relay to: name each in --endpoints", "endpoint", endpoints[0])
-	}
-	g := newGateway(c, endpoints[0])
+	g := newGateway(c, lis)
 	server, err := g.serveMetrics()
 	if err != nil {
 		return fmt.Errorf("--metrics-listen: %w: want a free host:port", err)
 	}
 	defer server.Close()
-	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
-		return fmt.Errorf("tell systemd that the gateway is ready: %w", err)
-	}
-	slog.Info("listening", "address", lis.Addr().String(), "endpoints", endpoints)
-	return g.run(ctx, lis, endpoints)
+
+	// Clients are served while the names are verified, so that a slow DNS delays them only once.
+	tasks, ctx := errgroup.WithContext(ctx)
+	tasks.Go(func() error { return g.run(ctx, seeds) })
+	tasks.Go(func() error { return g.announce(ctx, seeds) })
+	return tasks.Wait()
 }
 
 // listen takes over the socket with which systemd has started this process, if it has.
@@ -90,103 +87,103 @@ func listen(address string) (net.Listener, error) {
 	return net.Listen("tcp", address)
 }
 
-func newGateway(c Config, first string) *gateway {
-	return &gateway{
-		Config: c, dial: picker.Dial, relays: make(map[*relay]struct{}),
-		order: order{prefer: c.Prefer, first: first, seed: maphash.MakeSeed(), retry: c.RetryDelay, failed: make(map[string]time.Time)},
+func newGateway(c Config, lis net.Listener) *gateway {
+	c.DialTimeout = cmp.Or(c.DialTimeout, defaultDialTimeout)
+	if c.Credentials == nil {
+		c.Credentials = insecure.NewCredentials()
 	}
+	g := &gateway{
+		Config: c, listener: lis, dialer: picker.Dial, log: slog.Default(), relays: make(map[*relay]struct{}),
+		order: order{prefer: c.Prefer, retry: c.RetryDelay, random: rand.Float64, load: make(map[string]int), failed: make(map[string]time.Time)},
+	}
+	if c.User != "" {
+		g.login = membership.NewLogin(c.User, c.Password)
+	}
+	return g
 }
 
-// run accepts clients until ctx ends.
-func (g *gateway) run(ctx context.Context, lis net.Listener, endpoints []string) error {
+// announce reports that the gateway is ready, unless its endpoints turn out to be bad input.
+func (g *gateway) announce(ctx context.Context, seeds []seed) error {
+	if err := verifySeeds(ctx, seeds, g.listener.Addr()); ctx.Err() != nil {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("%s: %w", g.seedFlag(), err)
+	}
+	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
+		return fmt.Errorf("tell systemd that the gateway is ready: %w", err)
+	}
+	g.log.Info("listening", "address", g.listener.Addr().String(), "endpoints", addressesOf(endpointsOf(seeds)), "max_connections", g.MaxConnections)
+	return nil
+}
+
+// run follows the members and serves clients until ctx ends.
+func (g *gateway) run(ctx context.Context, seeds []seed) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	g.listen = lis.Addr()
-	p, release := g.probe(endpoints)
-	running.Go(func() { g.follow(ctx, endpoints, p, release) })
-	defer context.AfterFunc(ctx, func() { lis.Close() })()
+	defer context.AfterFunc(ctx, func() { g.listener.Close() })()
+
+	settled := make(chan struct{})
+	running.Go(func() { g.follow(ctx, seeds, sync.OnceFunc(func() { close(settled) })) })
+	select {
+	case <-settled:
+	case <-time.After(startupWait):
+	case <-ctx.Done():
+	}
+	return g.accept(ctx, &running)
+}
+
+// accept serves each client in a goroutine of running. A client over the limit is accepted and
+// closed, because it would hang if it were left in the listen queue.
+func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup) error {
+	slots := semaphore.NewWeighted(int64(g.MaxConnections))
+	failures, refusals := rate.Sometimes{Interval: logInterval}, rate.Sometimes{Interval: logInterval}
 	for {
-		client, err := lis.Accept()
+		client, err := g.listener.Accept()
 		switch {
-		case ctx.Err() != nil:
+		case err != nil && ctx.Err() != nil:
 			return nil
 		case errors.Is(err, net.ErrClosed):
 			return err
-		case err != nil: // too many open files, for instance
-			slog.Error("can't accept a connection", "error", err)
-			time.Sleep(100 * time.Millisecond)
+		case err != nil:
+			failures.Do(func() { g.log.Error("cannot accept connections", "error", err) })
+			time.Sleep(acceptPause)
+		case slots.TryAcquire(1):
+			running.Go(func() {
+				defer slots.Release(1)
+				g.serve(ctx, client)
+			})
 		default:
-			running.Go(func() { g.serve(ctx, client) })
+			refused.Inc()
+			refusals.Do(func() {
+				g.log.Warn("connection limit reached, refusing new clients", "max_connections", g.MaxConnections,
+					"remedy", "raise --max-connections and the limit of open files, or run more gateways")
+			})
+			client.Close()
 		}
 	}
 }
 
-// follow acts on what the prober finds, and replaces the prober when the members change.
-func (g *gateway) follow(ctx context.Context, endpoints []string, p *prober.Prober, release func()) {
-	var running sync.WaitGroup
-	defer running.Wait()
-	changed := make(chan []string)
-	if g.Cluster || g.DiscoverySRV != "" {
-		running.Go(func() { g.lookup(ctx, endpoints, changed) })
-	}
-	for {
-		s, news := p.Snapshot()
-		g.take(s)
-		select {
-		case <-ctx.Done():
-			release()
-			return
-		case <-news:
-		case endpoints := <-changed:
-			running.Go(release)
-			p, release = g.probe(endpoints)
-		}
-	}
-}
-
-// probe has members checked.
-func (g *gateway) probe(endpoints []string) (*prober.Prober, func()) {
-	c := prober.Config{Credentials: g.Credentials, Dial: g.dial}
-	for _, e := range endpoints {
-		c.Endpoints = append(c.Endpoints, prober.Endpoint{Address: e, ServerName: e})
-	}
-	p, release := prober.Use(c)
-	s, _ := p.Snapshot()
-	g.take(s)
-	return p, release
-}
-
-// take closes the connections to members that are no longer usable. What an earlier prober found stays until a new
-// one has found something.
-func (g *gateway) take(s *prober.Snapshot) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	members := s.Members
-	if g.known != nil && !s.Judged() {
+// serve relays one connection until either side ends it, ctx ends, or its member is ejected.
+func (g *gateway) serve(ctx context.Context, client net.Conn) {
+	r, err := g.connect(ctx, client)
+	if err != nil {
+		client.Close()
 		return
 	}
-	g.warn(members)
-	g.known = members
-	show(members)
-	for r := range g.relays {
-		if !contains(usable(members), r.endpoint) {
-			g.drop(r, true)
-			i := slices.IndexFunc(members, func(m prober.Member) bool { return m.Endpoint == r.endpoint })
-			state := prober.State("gone") // it is no endpoint any more
-			if i >= 0 {
-				state = members[i].State
-			}
-			closed.WithLabelValues(r.endpoint, string(state)).Inc()
-		}
-	}
+	defer context.AfterFunc(ctx, r.close)()
+	r.run()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.unregister(r)
 }
 
-// warn says once when no member passes a check any more, or none ever did.
-func (g *gateway) warn(members []prober.Member) {
-	checked := func(m prober.Member) bool { return m.State == prober.Healthy || m.Reason == "" }
-	if !slices.ContainsFunc(members, checked) && slices.ContainsFunc(g.known, checked) {
-		slog.Error("no member passes a quorum check: connections are relayed, and none is closed", "why", members[0].Reason)
+// unregister may be called more than once for a relay. The caller holds g.mu.
+func (g *gateway) unregister(r *relay) {
+	if _, ok := g.relays[r]; ok {
+		delete(g.relays, r)
+		g.order.release(r.endpoint)
+		connections.WithLabelValues(r.endpoint).Dec()
 	}
 }

@@ -2,10 +2,12 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"io"
 	"log"
 	"net"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
@@ -14,8 +16,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
 	"github.com/quorumwise/quorumwise/prober"
@@ -36,21 +36,25 @@ func play(t *testing.T, c Config, down string, tell func(*story)) {
 		for _, name := range down {
 			s.Members[name-'a'].Down = true
 		}
-		c.RetryDelay, c.Prefer, c.Credentials = time.Minute, First, insecure.NewCredentials()
-		s.gateway = newGateway(c, c.Endpoints[0])
-		s.dial = s.Cluster.Dial
+		c.RetryDelay, c.Prefer, c.MaxConnections = time.Minute, cmp.Or(c.Prefer, First), cmp.Or(c.MaxConnections, 1000)
+		s.gateway = newGateway(c, s.lis)
+		s.dialer = s.Cluster.Dial
+		seeds, err := c.seeds()
+		if err != nil {
+			t.Fatal(err)
+		}
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() {
-			if err := s.run(ctx, s.lis, c.Endpoints); err != nil {
+			if err := s.run(ctx, seeds); err != nil {
 				t.Error(err)
 			}
 		})
 		defer func() {
 			stop()
 			running.Wait()
-			if n := len(s.relays); n > 0 {
-				t.Errorf("%d relays are left", n)
+			if len(s.relays) > 0 || len(s.order.load) > 0 {
+				t.Errorf("%d relays and the load %v are left", len(s.relays), s.order.load)
 			}
 		}()
 		tell(s)
@@ -58,12 +62,13 @@ func play(t *testing.T, c Config, down string, tell func(*story)) {
 }
 
 // connects adds a client.
-func (s *story) connects() {
+func (s *story) connects() net.Conn {
 	conn, err := s.lis.DialContext(s.Context())
 	if err != nil {
 		s.Fatal(err)
 	}
 	s.Cleanup(func() { conn.Close() })
+	return conn
 }
 
 // after checks, some time later, at which members the connections are.
@@ -105,6 +110,7 @@ func TestConnectionsFollowTheVerdicts(t *testing.T) {
 		lose(0, 1)
 		s.after(20*time.Second, "in an election nothing is closed", "aa")
 		lose(0)
+		s.Elect(s.Members[1])
 		s.after(2*time.Second, "a has lost its quorum", "")
 		s.connects()
 		s.after(0, "and the clients come back", "b")
@@ -134,9 +140,9 @@ func TestNobodyIsRefused(t *testing.T) {
 func TestManyWaitForAMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dials atomic.Int32
-		g := newGateway(Config{}, "a")
-		g.known = []prober.Member{{Endpoint: "a"}}
-		g.dial = func(context.Context, string) (net.Conn, error) {
+		g := newGateway(Config{}, nil)
+		g.view.members = []prober.Member{{Endpoint: "a"}}
+		g.dialer = func(context.Context, string) (net.Conn, error) {
 			dials.Add(1)
 			return nil, io.ErrClosedPipe
 		}
@@ -185,6 +191,7 @@ func TestMembersFollowTheCluster(t *testing.T) {
 		s.connects()
 		s.after(time.Second, "a was given", "a")
 		s.Set(func() { s.Members[0].Lost = true })
+		s.Elect(s.Members[1])
 		s.after(time.Second, "a has lost its quorum", "")
 		s.connects()
 		other := s.at()
@@ -192,17 +199,112 @@ func TestMembersFollowTheCluster(t *testing.T) {
 			t.Fatalf("the client is at %q, want one that the cluster lists", other)
 		}
 		s.Set(func() { s.Members[other[0]-'a'].Removed = true })
-		s.after(lookupPace, "it is no member any more", "")
+		s.after(30*time.Second, "it is no member any more", "")
 	})
 }
 
 // Where etcd tells its members to its users only, that would fill the disk.
 func TestAFaultIsLoggedOnce(t *testing.T) {
-	var said bytes.Buffer
-	log.SetOutput(&said)
-	defer log.SetOutput(os.Stderr)
+	said := captureLog(t)
 	play(t, Config{Endpoints: three[:1], Cluster: true}, "a", func(s *story) { s.after(time.Minute, "a is down", "") })
-	if n := strings.Count(said.String(), "who the members are"); n != 1 {
+	if n := strings.Count(said.String(), "cannot find the members"); n != 1 {
 		t.Errorf("said %d times:\n%s", n, said.String())
+	}
+}
+
+// captureLog returns the log, which may be read once the gateway has stopped.
+func captureLog(t *testing.T) *bytes.Buffer {
+	var logged bytes.Buffer
+	log.SetOutput(&logged)
+	t.Cleanup(func() { log.SetOutput(os.Stderr) })
+	return &logged
+}
+
+func (s *story) healthPage() string {
+	page := httptest.NewRecorder()
+	s.health(page, nil)
+	return page.Result().Status + "\n" + page.Body.String()
+}
+
+func TestBurstOfClientsSpreads(t *testing.T) {
+	play(t, Config{Endpoints: three, Prefer: Any}, "", func(s *story) {
+		time.Sleep(time.Second)
+		s.Set(func() {
+			for _, m := range s.Members {
+				m.Wrap = func(c net.Conn) net.Conn { time.Sleep(10 * time.Millisecond); return c }
+			}
+		})
+		for range 90 {
+			s.connects()
+		}
+		s.after(time.Second, "90 clients at once", strings.Repeat("a", 30)+strings.Repeat("b", 30)+strings.Repeat("c", 30))
+	})
+}
+
+func TestFirstClientsGoToTheLeader(t *testing.T) {
+	play(t, Config{Endpoints: three, Prefer: Leader}, "", func(s *story) {
+		for range 3 {
+			s.connects()
+		}
+		s.after(0, "clients that were waiting at the start", "aaa")
+	})
+}
+
+func TestStallWithinTheToleranceClosesNothing(t *testing.T) {
+	play(t, Config{Endpoints: []string{three[1], three[0]}, StallTolerance: 3 * time.Second}, "", func(s *story) {
+		s.connects()
+		time.Sleep(time.Second)
+		s.Set(func() { s.Members[1].Lost = true })
+		s.after(2900*time.Millisecond, "within the tolerance", "b")
+		s.after(time.Second, "beyond it", "")
+	})
+}
+
+func TestSlowLeaderKeepsItsConnectionsUntilItHangs(t *testing.T) {
+	play(t, Config{Endpoints: three[:2]}, "", func(s *story) {
+		s.connects()
+		time.Sleep(time.Second)
+		s.Set(func() { s.Members[0].Away = 700 * time.Millisecond })
+		s.after(20*time.Second, "the leader is slow", "a")
+		s.connects()
+		s.after(0, "new clients avoid it", "ab")
+		s.Set(func() { s.Members[0].Lost = true })
+		s.after(slowLeaderGrace+2*reviewInterval, "it no longer answers", "b")
+	})
+}
+
+func TestClientsOverTheLimitAreRefused(t *testing.T) {
+	logged := captureLog(t)
+	play(t, Config{Endpoints: three, MaxConnections: 2}, "", func(s *story) {
+		first := s.connects()
+		s.connects()
+		for range 50 {
+			if _, err := s.connects().Read(make([]byte, 1)); err != io.EOF {
+				s.Fatalf("a client over the limit reads %v, want EOF", err)
+			}
+		}
+		first.Close()
+		s.after(time.Second, "one has left", "a")
+		s.connects()
+		s.after(0, "its slot is free again", "aa")
+	})
+	if n := strings.Count(logged.String(), "connection limit reached"); n != 1 {
+		t.Errorf("logged %d times:\n%s", n, logged)
+	}
+}
+
+func TestUnknownLeaderIsAWarningOnlyIfPreferred(t *testing.T) {
+	for prefer, want := range map[Prefer]bool{Leader: true, Any: false} {
+		play(t, Config{Endpoints: three, Prefer: prefer}, "abc", func(s *story) {
+			s.Set(func() {
+				for _, m := range s.Members {
+					m.Login, m.Down = true, false
+				}
+			})
+			time.Sleep(time.Minute)
+			if page := s.healthPage(); !strings.HasPrefix(page, "200") || strings.Contains(page, "warning leader_unknown") != want {
+				s.Errorf("--prefer %s: %s", prefer, page)
+			}
+		})
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -24,20 +23,45 @@ var (
 	closed = promauto.NewCounterVec(prometheus.CounterOpts{
 		Name: "quorumwise_gateway_disconnects_total", Help: "Connections that the gateway closed, by the state that the member was in.",
 	}, []string{"endpoint", "state"})
+	unprotected = promauto.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "quorumwise_gateway_unprotected", Help: "1 while failover or --prefer leader cannot work, by cause. /health names the remedy.",
+	}, []string{"cause"})
+	refused = promauto.NewCounter(prometheus.CounterOpts{
+		Name: "quorumwise_gateway_refused_connections_total", Help: "Connections that were refused at the connection limit.",
+	})
+	maxConnections = promauto.NewGauge(prometheus.GaugeOpts{
+		Name: "quorumwise_gateway_connection_limit", Help: "The most client connections that the gateway accepts.",
+	})
 )
 
-func show(members []prober.Member) {
-	states.Reset()
-	for _, m := range members {
+// export changes only the series that differ between two views, so that a scrape never misses one.
+func export(earlier, current view) {
+	for _, m := range current.members {
 		states.WithLabelValues(m.Endpoint, string(m.State)).Set(1)
+	}
+	for _, m := range earlier.members {
+		if i := indexOf(current.members, m.Endpoint); i < 0 || current.members[i].State != m.State {
+			states.DeleteLabelValues(m.Endpoint, string(m.State))
+		}
+	}
+	causes := map[prober.Cause]float64{prober.CauseChecksFail: 0} // One series exists even if all is well.
+	for _, w := range earlier.warnings {
+		causes[w.Cause] = 0
+	}
+	for _, w := range current.warnings {
+		causes[w.Cause] = 1
+	}
+	for cause, value := range causes {
+		unprotected.WithLabelValues(string(cause)).Set(value)
 	}
 }
 
 func (g *gateway) serveMetrics() (*http.Server, error) {
+	maxConnections.Set(float64(g.MaxConnections))
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.Handler())
 	mux.HandleFunc("/health", g.health)
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second}
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute}
 	if g.MetricsListen == "" {
 		return server, nil
 	}
@@ -48,15 +72,20 @@ func (g *gateway) serveMetrics() (*http.Server, error) {
 	return server, err
 }
 
-// health is 200 while a member is healthy, and 503 else: the gateway relays then too.
+// health is 200 while a member is healthy, and 503 otherwise. Warnings do not change the status,
+// because an unprotected gateway still serves its clients.
 func (g *gateway) health(w http.ResponseWriter, _ *http.Request) {
 	g.mu.Lock()
-	members := g.known
+	v := g.view
 	g.mu.Unlock()
-	if !slices.ContainsFunc(members, healthy) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	if !v.hasHealthyMember() {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
-	for _, m := range members {
+	for _, m := range v.members {
 		fmt.Fprintln(w, m.Endpoint, m.State, m.Reason)
+	}
+	for _, warning := range v.warnings {
+		fmt.Fprintf(w, "warning %s: %s; remedy: %s\n", warning.Cause, warning.Detail, warning.Remedy)
 	}
 }

@@ -21,17 +21,38 @@ func TestMain(m *testing.M) {
 	panic(Run(context.Background(), Config{Endpoints: os.Args[1:], Credentials: insecure.NewCredentials()}))
 }
 
+func listenOnLoopback(t testing.TB) *net.TCPListener {
+	lis, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { lis.Close() })
+	return lis.(*net.TCPListener)
+}
+
+// startActivated starts a gateway process and hands it the socket, as systemd does.
+func startActivated(t testing.TB, clients *net.TCPListener, member string, log io.Writer) *exec.Cmd {
+	socket, err := clients.File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer socket.Close()
+	cmd := exec.Command("sh", "-c", `LISTEN_PID=$$ exec "$0" "$@"`, os.Args[0], member)
+	cmd.Env = append(os.Environ(), "LISTEN_FDS=1")
+	cmd.ExtraFiles, cmd.Stderr = []*os.File{socket}, log
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		cmd.Process.Kill()
+		cmd.Wait()
+	})
+	return cmd
+}
+
 // A client that came before the gateway is served, and systemd is told.
 func TestSocketOfSystemd(t *testing.T) {
-	listen := func() *net.TCPListener {
-		lis, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { lis.Close() })
-		return lis.(*net.TCPListener)
-	}
-	member, clients := listen(), listen()
+	member, clients := listenOnLoopback(t), listenOnLoopback(t)
 	notify, err := net.ListenPacket("unixgram", filepath.Join(t.TempDir(), "notify"))
 	if err != nil {
 		t.Fatal(err)
@@ -42,19 +63,8 @@ func TestSocketOfSystemd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	socket, err := clients.File()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer socket.Close()
-	cmd := exec.Command("sh", "-c", `LISTEN_PID=$$ exec "$0" "$@"`, os.Args[0], member.Addr().String())
-	cmd.Env = append(os.Environ(), "LISTEN_FDS=1", "NOTIFY_SOCKET="+notify.LocalAddr().String())
-	cmd.ExtraFiles, cmd.Stderr = []*os.File{socket}, t.Output()
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer cmd.Wait()
-	defer cmd.Process.Kill()
+	t.Setenv("NOTIFY_SOCKET", notify.LocalAddr().String())
+	startActivated(t, clients, member.Addr().String(), t.Output())
 	ready := make([]byte, 100)
 	notify.SetDeadline(time.Now().Add(20 * time.Second))
 	if n, _, err := notify.ReadFrom(ready); string(ready[:n]) != "READY=1" {

@@ -4,66 +4,100 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorumwise/quorumwise/client/gateway"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
+	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/servershim"
 )
 
+type gatewayOptions struct {
+	config     gateway.Config
+	connection connectionFlags
+	logs       logFlags
+}
+
 func newGatewayCommand() *cobra.Command {
-	var c gateway.Config
-	var checks servershim.TLS
-	var prefer, format string
-	var level slog.Level
+	var o gatewayOptions
 	cmd := &cobra.Command{
 		Use:   "gateway",
 		Short: "Relay clients in any language to a healthy member",
 		Long: `Relay clients in any language to a healthy member.
 
-It takes the place of 'etcd gateway start', with the same flags and defaults. Bytes are relayed as they
-are, TLS from end to end. When a member is unhealthy and another one healthy, the connections to it are
-closed, and clients come back by themselves.
+The gateway replaces 'etcd gateway start', with the same flags and defaults. It relays TCP, so TLS
+runs from the client to the member. When a member is unhealthy and another is healthy, the gateway
+closes the connections to it, and clients reconnect. If one DNS name or load balancer stands for the
+cluster, the gateway finds the members behind it.
 
-Where the members want a client certificate, the gateway needs one as well, for its checks. Without it
-it relays, and never closes a connection.`,
+The certificate and the user are for the gateway's own checks. If etcd requires a client certificate,
+there is no failover without one. If etcd has authentication enabled, give --user to find members and
+the leader. The log and /health say when failover cannot work, and why.`,
 		Example: `  quorumshim gateway --endpoints a:2379,b:2379,c:2379
+  quorumshim gateway --endpoints etcd.default.svc:2379 --user gateway --password-file password.txt
   quorumshim gateway --endpoints https://127.0.0.1:2379 --cluster --prefer first --cacert ca.pem --cert client.pem --key client.key`,
 		Args: flagsOnly("--endpoints", "start"), // as etcd has it
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			log, err := newLogger(cmd.ErrOrStderr(), level, format)
-			if err != nil {
-				return err
-			}
-			slog.SetDefault(log)
-			c.Prefer = gateway.Prefer(prefer)
-			tls := slices.IndexFunc(c.Endpoints, func(e string) bool { return strings.HasPrefix(e, "https:") })
-			plain := slices.IndexFunc(c.Endpoints, func(e string) bool { return strings.HasPrefix(e, "http:") })
-			if tls >= 0 && plain >= 0 { // one kind of credentials checks them all
-				return fmt.Errorf("--endpoints: %s wants TLS and %s does not: write the same for all", c.Endpoints[tls], c.Endpoints[plain])
-			}
-			secure := checks != servershim.TLS{} || c.DiscoverySRV != "" && !c.InsecureDiscovery || tls >= 0
-			if c.Credentials, err = checks.ClientCredentials(secure); err != nil {
-				return err
-			}
-			return gateway.Run(cmd.Context(), c)
-		},
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
-	f := cmd.Flags()
-	f.StringVar(&c.ListenAddr, "listen-addr", "127.0.0.1:23790", "host:port that clients connect to")
-	f.StringSliceVar(&c.Endpoints, "endpoints", []string{"127.0.0.1:2379"}, "members to relay to, as host:port or client URL")
-	f.StringVar(&c.DiscoverySRV, "discovery-srv", "", "DNS domain whose SRV records name the members, instead of --endpoints")
-	f.StringVar(&c.DiscoverySRVName, "discovery-srv-name", "", "suffix of the service's name in these records")
-	f.BoolVar(&c.InsecureDiscovery, "insecure-discovery", false, "take also SRV records of members without TLS")
-	f.BoolVar(&c.Cluster, "cluster", false, "relay also to the members that the cluster itself lists")
-	f.StringVar(&prefer, "prefer", string(gateway.Any), "where new connections go: any healthy member, the first endpoint, or the leader")
+	f, c := cmd.Flags(), &o.config
+	f.StringVar(&c.ListenAddr, "listen-addr", "127.0.0.1:23790", "`host:port` that clients connect to")
+	f.StringArrayVar(&c.Endpoints, "endpoints", []string{"127.0.0.1:2379"}, "comma-separated client `URLs` of the members, or one name for all of them")
+	f.StringVar(&c.DiscoverySRV, "discovery-srv", "", "DNS `domain` whose SRV records name the members, instead of --endpoints")
+	f.StringVar(&c.DiscoverySRVName, "discovery-srv-name", "", "`suffix` of the service name in the SRV records")
+	f.BoolVar(&c.InsecureDiscovery, "insecure-discovery", false, "also use the SRV records of members without TLS")
+	f.BoolVar(&c.Cluster, "cluster", false, "use every member of the cluster, even if the endpoint is one member's")
+	f.BoolVar(&c.NoDiscovery, "no-discovery", false, "do not look for the members behind a shared name or a load balancer")
+	f.StringVar((*string)(&c.Prefer), "prefer", string(gateway.Any), "where new connections go: any (spread over healthy members), first (endpoint) or leader")
 	f.DurationVar(&c.RetryDelay, "retry-delay", time.Minute, "how long a member that could not be dialled is tried last")
-	clientFlags(f, &checks)
-	f.StringVar(&checks.CA, "trusted-ca-file", "", "the same as --cacert, as 'etcd gateway' has it")
-	f.StringVar(&c.MetricsListen, "metrics-listen", "", "host:port to serve /metrics and /health on (default: none)")
-	f.TextVar(&level, "log-level", slog.LevelInfo, "`level`: debug, info, warn or error")
-	f.StringVar(&format, "log-format", "text", "text or json")
+	f.DurationVar(&c.StallTolerance, "stall-tolerance", prober.DefaultStallTolerance, "how long a member may stall before its connections are closed")
+	f.IntVar(&c.MaxConnections, "max-connections", 0, "refuse clients beyond this `number` (default: as many as the limit of open files allows)")
+	f.StringVar(&c.MetricsListen, "metrics-listen", "", "`host:port` to serve /metrics and /health on (default: none)")
+	o.connection.register(f, time.Second)
+	f.StringVar(&o.connection.files.CA, "trusted-ca-file", "", "the name that 'etcd gateway' has for --cacert")
+	o.logs.register(f)
 	return cmd
+}
+
+func (o *gatewayOptions) run(cmd *cobra.Command) error {
+	log, err := o.logs.logger(cmd.ErrOrStderr())
+	if err != nil {
+		return err
+	}
+	slog.SetDefault(log)
+	if err := o.connection.resolve(cmd); err != nil {
+		return err
+	}
+	secure, err := o.usesTLS()
+	if err != nil {
+		return fmt.Errorf("--endpoints: %w", err)
+	}
+	c := o.config
+	if c.Credentials, err = o.connection.files.ClientCredentials(secure); err != nil {
+		return err
+	}
+	c.User, c.Password, c.DialTimeout = o.connection.user, o.connection.password, o.connection.dialTimeout
+	return gateway.Run(cmd.Context(), c)
+}
+
+// usesTLS decides for the checks of all members. With the wrong choice every check would fail.
+func (o *gatewayOptions) usesTLS() (bool, error) {
+	hasFiles := o.connection.files != servershim.TLS{}
+	if o.config.DiscoverySRV != "" {
+		return hasFiles || !o.config.InsecureDiscovery, nil
+	}
+	endpoints, err := endpoint.ParseList(o.config.Endpoints...)
+	if err != nil {
+		return false, err
+	}
+	secure := slices.IndexFunc(endpoints, func(e endpoint.Endpoint) bool { return e.Scheme == endpoint.HTTPS })
+	plain := slices.IndexFunc(endpoints, func(e endpoint.Endpoint) bool { return e.Scheme == endpoint.HTTP })
+	switch {
+	case plain >= 0 && secure >= 0:
+		return false, fmt.Errorf("%s wants TLS and %s does not: write the same for all", endpoints[secure], endpoints[plain])
+	case plain >= 0 && hasFiles:
+		return false, fmt.Errorf("%s is plain text, but --cacert or --cert is given: write https, or remove them", endpoints[plain])
+	}
+	return hasFiles || secure >= 0, nil
 }

@@ -22,24 +22,31 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 	}
 	defer taken.Close()
 	port := free(t)
+	system := net.DefaultResolver
+	defer func() { net.DefaultResolver = system }()
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }}
 	for args, want := range map[string]string{
-		"--listen-addr localhost:" + port + " --endpoints 10.0.0.1:2379,http://127.0.0.1:" + port: "127.0.0.1:" + port + " is this gateway itself: name members of etcd, or choose another --listen-addr",
-		"--listen-addr :" + port + " --endpoints localhost:" + port:                               "localhost:" + port + " is this gateway itself",
-		"--endpoints no-such.invalid:2379":                                                        "--endpoints: no host name resolves, correct them or the DNS: lookup no-such.invalid",
-		"--endpoints 10.0.0.1":                                                                    `"10.0.0.1": want host:port, or a client URL`,
-		"--endpoints http://127.0.0.1:1,127.0.0.1:2,https://127.0.0.1:3":                          "--endpoints: https://127.0.0.1:3 wants TLS and http://127.0.0.1:1 does not: write the same for all",
-		"--listen-addr 23790":                                                                     "missing port in address: want a free host:port",
-		"--listen-addr 127.0.0.1:99999":                                                           "invalid port: want a free host:port",
-		"--endpoints 127.0.0.1:99999":                                                             `"127.0.0.1:99999": want host:port, or a client URL`,
-		"--endpoints=":                                                                            "--endpoints: name at least one member",
-		"--discovery-srv no-such.invalid":                                                         "--discovery-srv no-such.invalid: dns lookup errors",
-		"--listen-addr " + taken.Addr().String():                                                  "address already in use: want a free host:port",
-		"--metrics-listen " + taken.Addr().String():                                               "--metrics-listen: listen tcp",
-		"--cert " + filepath.Join(dir, "ca.pem"):                                                  "--cert and --key belong together: give both or none",
-		"--cert /no/such --key /no/such":                                                          "--cacert, --cert, --key: open /no/such: no such file",
-		"--cacert " + filepath.Join(dir, "ca.key"):                                                "--cacert, --cert, --key:",
-		"--prefer moon":                                                                           "--prefer moon: want any, first or leader",
-		"stop":                                                                                    `unexpected argument "stop": name members with --endpoints`,
+		"--listen-addr localhost:" + port + " --endpoints 127.0.0.1:" + free(t) + ",http://127.0.0.1:" + port: "127.0.0.1:" + port + " is this gateway itself: name members of etcd, or choose another --listen-addr",
+		"--listen-addr :" + port + " --endpoints localhost:" + port:                                           "localhost:" + port + " is this gateway itself",
+		"--endpoints no-such.invalid:2379":                                                                    "--endpoints: no host name resolves, correct them or the DNS: lookup no-such.invalid",
+		"--endpoints unix:///run/etcd.sock":                                                                   "is a Unix socket: want the host and port",
+		"--cacert " + filepath.Join(dir, "ca.pem") + " --endpoints http://" + taken.Addr().String():           "plain text, but --cacert or --cert is given",
+		"--cluster --no-discovery":                                                                            "--cluster and --no-discovery contradict each other",
+		"--stall-tolerance -1s":                                                                               "--stall-tolerance -1s: want",
+		"--max-connections 999999999":                                                                         "--max-connections 999999999: the limit of",
+		"--endpoints http://127.0.0.1:1,127.0.0.1:2,https://127.0.0.1:3":                                      "--endpoints: https://127.0.0.1:3 wants TLS and http://127.0.0.1:1 does not: write the same for all",
+		"--listen-addr 23790":                                                                                 "missing port in address: want a free host:port",
+		"--listen-addr 127.0.0.1:99999":                                                                       "invalid port: want a free host:port",
+		"--endpoints 127.0.0.1:99999":                                                                         `"127.0.0.1:99999": the port is not a number`,
+		"--endpoints=":                                                                                        "--endpoints: name at least one member",
+		"--discovery-srv no-such.invalid":                                                                     "--discovery-srv no-such.invalid: dns lookup errors",
+		"--listen-addr " + taken.Addr().String():                                                              "address already in use: want a free host:port",
+		"--metrics-listen " + taken.Addr().String():                                                           "--metrics-listen: listen tcp",
+		"--cert " + filepath.Join(dir, "ca.pem"):                                                              "--cert and --key belong together: give both or none",
+		"--cert /no/such --key /no/such":                                                                      "--cacert, --cert, --key: open /no/such: no such file",
+		"--cacert " + filepath.Join(dir, "ca.key"):                                                            "--cacert, --cert, --key:",
+		"--prefer moon":                                                                                       "--prefer moon: want any, first or leader",
+		"stop":                                                                                                `unexpected argument "stop": name members with --endpoints`,
 	} {
 		if !strings.Contains(args, "--listen-addr") {
 			args += " --listen-addr 127.0.0.1:0"
@@ -71,7 +78,7 @@ func TestGatewayWithARefusedCertificate(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			newCA(t, dir, "other")
 			log, _ := start(t, strings.Fields("gateway --listen-addr 127.0.0.1:0 --endpoints https://"+address+" --cacert "+file("ca.pem")+tt.flags)...)
-			says(t, log, "level=ERROR .*none is closed.*"+tt.why)
+			says(t, log, "not fully protected.*"+tt.why)
 			if tt.flags != "" {
 				ours.issue("client", "127.0.0.1", time.Hour)
 				text, _ := os.ReadFile(file("ca.pem"))
@@ -82,13 +89,23 @@ func TestGatewayWithARefusedCertificate(t *testing.T) {
 	}
 }
 
-func TestGatewayWithOneMemberSaysSo(t *testing.T) {
-	for flag, want := range map[string]int{"--cluster=false": 1, "--cluster": 0} {
-		log, _ := start(t, "gateway", "--listen-addr", "127.0.0.1:0", "--endpoints", "localhost:"+free(t), flag)
-		says(t, log, "listening")
-		if n := strings.Count(log.String(), "no other member"); n != want {
-			t.Errorf("%s: said %d times, want %d:\n%s", flag, n, want, log)
-		}
+func TestGatewayWithOneEndpointWarns(t *testing.T) {
+	members := startStubMembers(t, 2)
+	for flag, warnings := range map[string]int{"--cluster=false": 1, "--no-discovery": 1, "--cluster": 0} {
+		t.Run(flag, func(t *testing.T) {
+			metrics := "127.0.0.1:" + free(t)
+			log, stop := start(t, "gateway", "--listen-addr", "127.0.0.1:0", "--metrics-listen", metrics, "--endpoints", members[0].address, flag)
+			if warnings == 0 {
+				awaitPage(t, "http://"+metrics+"/health", members[1].address+" healthy")
+			} else {
+				awaitPage(t, "http://"+metrics+"/health", "warning single_endpoint: .*remedy: .*--cluster")
+				awaitPage(t, "http://"+metrics+"/metrics", `quorumwise_gateway_unprotected{cause="single_endpoint"} 1`)
+			}
+			stop()
+			if n := strings.Count(log.String(), "single_endpoint"); n != warnings {
+				t.Errorf("warned %d times, want %d:\n%s", n, warnings, log)
+			}
+		})
 	}
 }
 

@@ -1,0 +1,80 @@
+package gateway
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// Closing a connection fails every call on it. Where that would not help, the connection is spared
+// for as long as its member completes quorum checks, however slowly.
+const (
+	// slowLeaderGrace is the longest time that a slow leader may go without completing one.
+	slowLeaderGrace = 2 * time.Second
+	// downloadGrace is longer, because checks queue behind a download that fills the link.
+	downloadGrace = 5 * time.Second
+	// downloadIdle is the pause after which a download is taken to have ended.
+	downloadIdle = time.Second
+)
+
+// stateGone labels the connections to an address that is no longer a member's.
+const stateGone prober.State = "gone"
+
+// action is what to do with a connection.
+type action int
+
+const (
+	keep  action = iota
+	spare        // Keep it although its member is ejected, and decide again soon.
+	disconnect
+)
+
+// link is what the rules know about a connection.
+type link struct {
+	endpoint string    // As it was dialled.
+	remote   string    // The IP address and port that it reached.
+	progress time.Time // When a download last advanced.
+}
+
+// decide returns what to do with a connection, and because of which member. slowPasses holds when
+// each ejected member last completed a quorum check.
+func (v view) decide(now time.Time, l link, slowPasses map[string]time.Time) (action, prober.Member) {
+	result, cause := keep, prober.Member{}
+	for _, m := range v.possibleMembers(l) {
+		if !outranked(rankOf(m), v.members) {
+			continue
+		}
+		stalled := min(now.Sub(m.Since), now.Sub(slowPasses[m.Endpoint]))
+		if m.State != prober.Unhealthy || !isSlowLeader(m, stalled) && !l.isDownloading(now, m, stalled) {
+			return disconnect, m
+		}
+		result, cause = spare, m
+	}
+	return result, cause
+}
+
+// possibleMembers returns the members that a connection may lead to. Through a load balancer it may be any.
+func (v view) possibleMembers(l link) []prober.Member {
+	for _, address := range []string{l.endpoint, l.remote} {
+		if i := indexOf(v.members, address); i >= 0 {
+			return v.members[i : i+1]
+		}
+	}
+	if slices.Contains(v.shared, l.endpoint) {
+		return v.members
+	}
+	return []prober.Member{{Endpoint: l.endpoint, State: stateGone}}
+}
+
+// isSlowLeader reports whether m still leads. It will then answer the writes in flight, and they
+// would wait for it through any other member too.
+func isSlowLeader(m prober.Member, stalled time.Duration) bool {
+	return m.Leads && !m.Unreachable && stalled < slowLeaderGrace
+}
+
+// isDownloading reports whether a large response has kept arriving since m began to miss checks.
+// It may be their cause, and would then get the next member ejected as well.
+func (l link) isDownloading(now time.Time, m prober.Member, stalled time.Duration) bool {
+	return l.progress.After(m.Since) && now.Sub(l.progress) < downloadIdle && stalled < downloadGrace
+}

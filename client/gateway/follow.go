@@ -1,0 +1,118 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/discovery"
+)
+
+// reviewInterval is how often spared connections are looked at again.
+const reviewInterval = 100 * time.Millisecond
+
+// follow passes the seeds to discovery and its members to the prober, and acts on what the prober
+// finds, until ctx ends. It calls settled whenever the view is.
+func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	newSeeds := make(chan []seed)
+	if g.DiscoverySRV != "" {
+		initial := seeds
+		running.Go(func() { g.followSRV(ctx, initial, newSeeds) })
+	}
+	probed := endpointsOf(seeds)
+	finder, checker := g.open(probed)
+	defer finder.Close()
+	defer checker.Close()
+	slow := newSlowChecks(g.checkSlowly)
+	defer slow.close()
+	defer func() { g.setView(view{}, seeds, nil) }() // The metrics outlive the gateway.
+
+	for {
+		found, newMembers := finder.Result()
+		if !slices.Equal(found.Endpoints, probed) {
+			probed = found.Endpoints
+			checker.SetEndpoints(probed)
+		}
+		snapshot, newSnapshot := checker.Snapshot()
+		current := newView(snapshot, found, g.Prefer)
+		if earlier := g.setView(current, seeds, probed); current.newlyUnhealthy(earlier) {
+			finder.Refresh()
+		}
+		if current.settled(g.Prefer) {
+			settled()
+		}
+		spared := g.eject(slow.passes())
+		slow.watch(ctx, probed, spared)
+		var review <-chan time.Time
+		if len(spared) > 0 {
+			review = time.After(reviewInterval)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case seeds = <-newSeeds:
+			finder.SetEndpoints(endpointsOf(seeds))
+		case <-newMembers:
+		case <-newSnapshot:
+		case <-review:
+		}
+	}
+}
+
+func (g *gateway) open(endpoints []prober.Endpoint) (*discovery.Handle, *prober.Handle) {
+	mode := discovery.Auto
+	if g.Cluster {
+		mode = discovery.Always
+	} else if g.NoDiscovery {
+		mode = discovery.Off
+	}
+	identity := fmt.Sprintf("gateway %p", g) // Nothing is shared, because the dialer is this gateway's own.
+	finder := discovery.Open(discovery.Config{
+		Endpoints: endpoints, Mode: mode, NoPinning: true,
+		Credentials: g.Credentials, Dial: g.dial, Identity: identity, Login: g.login, Logger: g.log,
+	})
+	return finder, prober.Open(prober.Config{
+		Endpoints: endpoints, StallTolerance: g.StallTolerance,
+		Credentials: g.Credentials, Dial: g.dial, Identity: identity, Login: g.login, Logger: g.log,
+	})
+}
+
+// setView makes v the basis for new connections, /health and the metrics, and returns the view before it.
+func (g *gateway) setView(v view, seeds []seed, probed []prober.Endpoint) (earlier view) {
+	g.mu.Lock()
+	earlier, g.view = g.view, v
+	g.order.first, g.order.shares = seeds[0].Address(), sharesOf(probed, seeds)
+	maps.DeleteFunc(g.order.failed, func(_ string, at time.Time) bool { return time.Since(at) > max(g.RetryDelay, redialPause) })
+	g.mu.Unlock()
+	export(earlier, v)
+	return earlier
+}
+
+// eject closes the connections that have to leave their member, and returns the endpoints at which it spared some.
+func (g *gateway) eject(slowPasses map[string]time.Time) (spared map[string]bool) {
+	spared = make(map[string]bool)
+	var leaving []*relay
+	now := time.Now()
+	g.mu.Lock()
+	for r := range g.relays {
+		switch action, cause := g.view.decide(now, r.link(), slowPasses); action {
+		case spare:
+			spared[cause.Endpoint] = true
+		case disconnect:
+			g.unregister(r)
+			closed.WithLabelValues(r.endpoint, string(cause.State)).Inc()
+			leaving = append(leaving, r)
+		}
+	}
+	g.mu.Unlock()
+	for _, r := range leaving {
+		r.reset()
+	}
+	return spared
+}

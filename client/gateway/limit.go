@@ -1,0 +1,29 @@
+package gateway
+
+import "fmt"
+
+const (
+	// descriptorsPerConnection counts the socket to the client and the one to its member.
+	descriptorsPerConnection = 2
+	// At least minReserve descriptors are left for listeners, checks, lookups, certificates and /health.
+	minReserve = 48
+	// maxDescriptors stands in where the system sets no practical limit.
+	maxDescriptors = 1 << 20
+)
+
+// connectionLimit returns the limit for --max-connections in a process that may open so many descriptors.
+func connectionLimit(wanted, descriptors int) (int, error) {
+	reserve := max(minReserve, descriptors/8)
+	fitting := (descriptors - reserve) / descriptorsPerConnection
+	switch {
+	case wanted < 0:
+		return 0, fmt.Errorf("--max-connections %d: want a positive number, or 0 for as many as the descriptor limit allows", wanted)
+	case fitting < 1:
+		return 0, fmt.Errorf("the limit of %d open files leaves no room for connections: raise it (ulimit -n, LimitNOFILE)", descriptors)
+	case wanted > fitting:
+		return 0, fmt.Errorf("--max-connections %d: the limit of %d open files allows %d: lower the flag or raise the limit (ulimit -n, LimitNOFILE)", wanted, descriptors, fitting)
+	case wanted == 0:
+		return fitting, nil
+	}
+	return wanted, nil
+}

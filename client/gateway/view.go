@@ -1,0 +1,66 @@
+package gateway
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/discovery"
+)
+
+// startupWait bounds how long the first clients wait for the view to settle.
+const startupWait = time.Second
+
+// view is what the gateway knows about the cluster at one moment. It is immutable.
+type view struct {
+	members  []prober.Member
+	shared   []string // Given endpoints that lead to any member. They are the last resort.
+	warnings []prober.Warning
+}
+
+func newView(snapshot *prober.Snapshot, found *discovery.Result, prefer Prefer) view {
+	v := view{members: snapshot.Members, shared: addressesOf(found.Fallback)}
+	for _, w := range slices.Concat(found.Warnings, snapshot.Warnings) {
+		if prefer == Leader || !concernsLeaderRouting(w.Cause) {
+			v.warnings = append(v.warnings, w)
+		}
+	}
+	return v
+}
+
+func concernsLeaderRouting(c prober.Cause) bool {
+	return c == prober.CauseLeaderUnknown || c == prober.CauseLeaderNotListed
+}
+
+// settled reports whether waiting would not improve the choice of a member. After a restart all
+// clients arrive at once, and they stay where they are sent first.
+func (v view) settled(prefer Prefer) bool {
+	switch {
+	case len(v.warnings) > 0:
+		return true
+	case len(v.members) == 1:
+		return false // Discovery will either find more or warn.
+	}
+	return prefer != Leader || slices.ContainsFunc(v.members, func(m prober.Member) bool { return m.Leads && m.State == prober.Healthy })
+}
+
+func (v view) hasHealthyMember() bool {
+	return slices.ContainsFunc(v.members, func(m prober.Member) bool { return m.State == prober.Healthy })
+}
+
+// accepts reports whether a new connection may go to an endpoint.
+func (v view) accepts(endpoint string) bool {
+	return slices.Contains(v.shared, endpoint) || indexOf(usable(v.members), endpoint) >= 0
+}
+
+// newlyUnhealthy reports whether a member has become unhealthy since an earlier view.
+func (v view) newlyUnhealthy(earlier view) bool {
+	return slices.ContainsFunc(v.members, func(m prober.Member) bool {
+		i := indexOf(earlier.members, m.Endpoint)
+		return m.State == prober.Unhealthy && (i < 0 || earlier.members[i].State != prober.Unhealthy)
+	})
+}
+
+func indexOf(members []prober.Member, endpoint string) int {
+	return slices.IndexFunc(members, func(m prober.Member) bool { return m.Endpoint == endpoint })
+}
