@@ -82,8 +82,12 @@ func MayLeave(members []Member, leaving Member) error {
 	}
 	message := fmt.Sprintf("%s must stay: without it %d of %d voters are available, and quorum needs %d", leaving, remaining, len(voters), quorum)
 	for _, m := range voters {
-		if m.ID != leaving.ID && !m.isAvailableVoter() {
-			message += fmt.Sprintf("; %s is %s: %s", m, m.State, m.Reason)
+		if m.ID == leaving.ID || m.isAvailableVoter() {
+			continue
+		}
+		message += fmt.Sprintf("; %s is %s", m, m.State)
+		if m.State != Draining {
+			message += ": " + m.Reason
 		}
 	}
 	return DegradedError{errors.New(message)}

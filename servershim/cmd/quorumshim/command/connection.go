@@ -56,9 +56,3 @@ func (c *connectionFlags) resolve(cmd *cobra.Command) (err error) {
 	}
 	return err
 }
-
-func clientFlags(f *pflag.FlagSet, files *servershim.TLS) {
-	f.StringVar(&files.CA, "cacert", "", "verify the certificates of servers by this CA (default: the system's)")
-	f.StringVar(&files.Cert, "cert", "", "client certificate")
-	f.StringVar(&files.Key, "key", "", "key of --cert")
-}

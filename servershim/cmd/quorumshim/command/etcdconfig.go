@@ -29,7 +29,7 @@ func applyEtcdConfig(c *servershim.Config, path string, flags *pflag.FlagSet) er
 			return fmt.Errorf("%s: election-timeout %w", path, err)
 		}
 	}
-	c.Logger.Info("read etcd's configuration", "file", path,
+	c.Logger.Info("read etcd's configuration", "file", path, "etcd-endpoint", c.EtcdEndpoint, "listen", c.Listen,
 		"election-timeout", c.ElectionTimeout, "cacert", c.Client.CA, "cert", c.Client.Cert, "key", c.Client.Key,
 		"cert-file", c.Server.Cert, "key-file", c.Server.Key, "trusted-ca-file", c.Server.CA)
 	return nil
@@ -67,8 +67,9 @@ func applyCertificates(c *servershim.Config, etcd etcdconfig.Config, flags *pfla
 			return err
 		}
 		member.Scheme = cmp.Or(member.Scheme, endpoint.HTTPS)
-		c.EtcdEndpoint, c.Client = member.String(), servershim.TLS(files)
+		c.Client = servershim.TLS(files)
 	}
+	c.EtcdEndpoint = member.String()
 	// A flag wins even if it is empty: that turns TLS, or client certificates, off.
 	isCleared := func(name string) bool { return flags.Changed(name) && flags.Lookup(name).Value.String() == "" }
 	if isCleared("cert-file") {

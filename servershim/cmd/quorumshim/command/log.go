@@ -34,7 +34,3 @@ func (l *logFlags) logger(w io.Writer) (*slog.Logger, error) {
 
 // warn reports input that has no effect.
 func warn(cmd *cobra.Command, message string) { cmd.PrintErrln("quorumshim: warning:", message) }
-
-func newLogger(w io.Writer, level slog.Level, format string) (*slog.Logger, error) {
-	return (&logFlags{level, format}).logger(w)
-}

@@ -107,7 +107,7 @@ func (o *serveOptions) complete(cmd *cobra.Command) (err error) {
 	if c.Logger, err = o.logs.logger(cmd.ErrOrStderr()); err != nil {
 		return err
 	}
-	c.Client = o.connection.files
+	c.Client, c.DialTimeout = o.connection.files, o.connection.dialTimeout
 	if c.ElectionTimeout, err = parseElectionTimeout(o.electionTimeout); err != nil {
 		return fmt.Errorf("--election-timeout %w", err)
 	}

@@ -35,6 +35,13 @@ func TestDeprecatedServeFlags(t *testing.T) {
 	}
 }
 
+func TestServeUsesTheConnectionFlags(t *testing.T) {
+	c := serveConfig(t, "--user=shim", "--password-file", tempFile(t, "password", "secret\n"), "--dial-timeout=3s")
+	if c.User != "shim" || c.Password != "secret" || c.DialTimeout != 3*time.Second {
+		t.Errorf("got %+v", c)
+	}
+}
+
 func TestServeStartsWithoutAPassword(t *testing.T) {
 	if c := serveConfig(t, "--user=shim"); c.User != "shim" {
 		t.Errorf("got %+v", c)
