@@ -13,6 +13,8 @@ var roles = map[string]func(){}
 
 func TestMain(m *testing.M) {
 	Main(roles)
+	// A member that inherited this would exit, because it conflicts with --name.
+	os.Setenv("ETCD_NAME", "production")
 	os.Exit(m.Run())
 }
 

@@ -144,6 +144,7 @@ func (m *Member) startEtcd() (err error) {
 	if err != nil {
 		return err
 	}
+	cmd.Env = withoutSettings(cmd.Environ())
 	m.etcd, err = Spawn(cmd, m.log("etcd"))
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -61,11 +62,18 @@ func Role(n Network, host, role string, args ...string) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cmd.Env == nil {
-		cmd.Env = os.Environ()
-	}
-	cmd.Env = append(cmd.Env, roleVariable+"="+role)
+	cmd.Env = append(withoutSettings(cmd.Environ()), roleVariable+"="+role)
 	return cmd, nil
+}
+
+// withoutSettings removes the variables that configure etcd and quorumshim. They describe the user's
+// own cluster, and etcd exits if one conflicts with a flag.
+func withoutSettings(env []string) []string {
+	return slices.DeleteFunc(env, func(variable string) bool {
+		prefix, _, _ := strings.Cut(variable, "_")
+		isSetting := prefix == "ETCD" || prefix == "ETCDCTL" || prefix == "QUORUMSHIM"
+		return isSetting && !strings.HasPrefix(variable, "ETCD_UNSUPPORTED_ARCH=")
+	})
 }
 
 // Gateway starts one at a host, waits until it listens and returns the address for clients. It is ours where role is

@@ -20,6 +20,7 @@ func (a *app) open() (*clientv3.Client, error) {
 	}
 	if a.Auth {
 		cfg.Username, cfg.Password = cluster.AppUser, cluster.AppPassword
+		cfg.DialTimeout = 2 * callTimeout // bounds the first login
 	}
 	opts := []client.Option{client.WithShims(a.Shims)}
 	if a.Shared != "" {

@@ -144,6 +144,9 @@ func killShim(of Target) Act {
 
 // pause stops the applications themselves.
 func pause(_ context.Context, s *Stage) (func() error, error) {
+	if s.PauseApps != nil {
+		return func() error { return s.PauseApps(false) }, s.PauseApps(true)
+	}
 	all := func(do func(*cluster.Process) error) (err error) {
 		for _, a := range s.Apps {
 			err = errors.Join(err, do(a.Process))

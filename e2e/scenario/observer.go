@@ -55,8 +55,7 @@ func startObserver(ctx context.Context, c *cluster.Cluster) (*observer, error) {
 		return nil, err
 	}
 	o := &observer{client: client}
-	changes := client.Watch(ctx, "/", clientv3.WithPrefix(), clientv3.WithRev(1))
-	o.recording.Go(func() { o.record(changes) })
+	o.recording.Go(o.record)
 	ctx, o.stopWriters = context.WithCancel(ctx)
 	for _, m := range c.Members() {
 		o.writers.Go(func() { o.beatThrough(ctx, m) })
@@ -140,7 +139,15 @@ func (o *observer) compact(ctx context.Context, revision int64) error {
 	return err
 }
 
-func (o *observer) record(changes clientv3.WatchChan) {
+// record follows the store until the client is closed. It reopens the watch, because a member can
+// refuse a token that another member has only just issued.
+func (o *observer) record() {
+	for ctx := o.client.Ctx(); ctx.Err() == nil; clock.Sleep(ctx, beatInterval) {
+		o.recordWatch(o.client.Watch(ctx, "/", clientv3.WithPrefix(), clientv3.WithRev(o.revision()+1)))
+	}
+}
+
+func (o *observer) recordWatch(changes clientv3.WatchChan) {
 	for resp := range changes {
 		o.mu.Lock()
 		for _, ev := range resp.Events {
@@ -153,7 +160,7 @@ func (o *observer) record(changes clientv3.WatchChan) {
 	}
 }
 
-// recorded returns the history so far, its latest revision, and the error that ended it.
+// recorded returns the history so far, its latest revision, and the watch's latest error.
 func (o *observer) recorded() (history []load.Change, revision int64, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -179,7 +186,7 @@ func (o *observer) historyUntilNow(ctx context.Context, client *clientv3.Client)
 		if revision >= marker.Header.Revision {
 			return history, nil
 		}
-		if err != nil || !clock.Sleep(ctx, 5*time.Millisecond) {
+		if !clock.Sleep(ctx, 5*time.Millisecond) {
 			return nil, fmt.Errorf("read the store's history: %w", errors.Join(err, ctx.Err()))
 		}
 	}

@@ -23,6 +23,9 @@ type Stage struct {
 	Cluster *cluster.Cluster
 	Apps    map[string]*load.App // by client
 
+	// PauseApps, if set, freezes and resumes applications that are not in Apps.
+	PauseApps func(paused bool) error
+
 	options  Options
 	aimed    *cluster.Member   // see Aim
 	affected []*cluster.Member // see Affected
