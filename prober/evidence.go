@@ -14,7 +14,7 @@ const (
 	shimAbsentAfter = 5 * time.Second
 	// overrideCredit is how long a successful check outweighs a shim that is present but does not vouch. Such a shim is
 	// often just short of CPU, and so is its member: checking that one in every round would eject it.
-	overrideCredit = 1600 * time.Millisecond
+	overrideCredit = 2100 * time.Millisecond
 	// minCrowdCredit is the least time between checks of a member without a shim when there are many clients.
 	minCrowdCredit = time.Second
 )
@@ -133,7 +133,7 @@ func (m *machine) hasCredit(at time.Time, mem *member) bool {
 // creditPeriod is how long a successful check stays valid. Without shims it is zero: every round checks every member.
 func (m *machine) creditPeriod(now time.Time, mem *member) time.Duration {
 	if mem.shim.present(now) {
-		return max(overrideCredit, m.crowdCredit(now))
+		return overrideCredit
 	}
 	return m.crowdCredit(now)
 }

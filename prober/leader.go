@@ -68,6 +68,9 @@ func (m *machine) onLeaderReport(now time.Time, mem *member, leader membership.I
 	case m.leader.yieldsTo(now, mem, term):
 		m.leader.replace(now, Leader{Cluster: mem.facts.cluster, ID: leader, Term: term})
 		m.stale = true
+		if !m.quorum.holds {
+			m.schedule.hurry() // Writes are waiting, and rounds may have slowed down.
+		}
 		m.restoreQuorum(now)
 	}
 }

@@ -25,7 +25,7 @@ type machine struct {
 
 func newMachine(now time.Time, stallTolerance time.Duration) *machine {
 	return &machine{
-		quorum:    quorumState{lastSeen: now},
+		quorum:    quorumState{lastSeen: now, lastCounted: now},
 		ejections: ejectionPolicy{tolerance: stallTolerance},
 		emitted:   &Snapshot{},
 	}

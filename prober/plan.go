@@ -11,6 +11,8 @@ const (
 	checkRoutine checkCause = "routine"
 	// checkWitness is for a member with credit, so that the round can count against another member.
 	checkWitness checkCause = "witness"
+	// checkRenew extends the credit that outweighs a shim before it runs out, so that a slow answer causes no miss.
+	checkRenew checkCause = "renew"
 	// checkConfirm verifies a shim's report, because no member is ejected on a shim's word alone.
 	checkConfirm checkCause = "confirm"
 	// checkOutage finds out whether the quorum is lost, or only the shims.
@@ -26,6 +28,8 @@ const (
 	// maxElectionTime is how long we believe shims that all report a lost quorum. Clients send no checks in an ordinary
 	// election, but shims can all be wrong, as when their certificates expire.
 	maxElectionTime = 3500 * time.Millisecond
+	// renewOverrideAfter leaves a renewal the time for a slow answer.
+	renewOverrideAfter = overrideCredit - maxCheckDeadline
 	// confirmAhead is how many misses before an ejection the confirming check starts, so that it adds no delay.
 	confirmAhead = 2
 )
@@ -66,6 +70,8 @@ func (m *machine) planDirectCheck(now time.Time, mem *member) checkCause {
 		return checkRoutine
 	case m.needsWitness(now):
 		return checkWitness
+	case mem.shim.present(now) && now.Sub(mem.checks.lastSent) >= renewOverrideAfter:
+		return checkRenew
 	}
 	return noCheck
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
 )
 
 // exclusionCause is why a member should get no calls, whatever its checks say.
@@ -69,11 +70,17 @@ func (r *roster) showsRemoval(mem *member) bool {
 // unlistedURLs returns the client URLs of the cluster's members that are not among the endpoints.
 func (m *machine) unlistedURLs() (urls []string) {
 	for _, listed := range m.roster.members {
-		if m.find(func(mem *member) bool { return mem.facts.id == listed.ID }) == nil {
+		if m.find(func(mem *member) bool { return mem.matches(listed) }) == nil {
 			urls = append(urls, listed.ClientURLs...)
 		}
 	}
 	return urls
+}
+
+// matches compares addresses too, because the ID of a member that we have never reached is not known.
+func (mem *member) matches(listed membership.Member) bool {
+	isAddress := func(url string) bool { return endpoint.DialAddress(url) == mem.endpoint.Address }
+	return mem.facts.id == listed.ID || slices.ContainsFunc(listed.ClientURLs, isAddress)
 }
 
 // clusterID is the cluster that most endpoints belong to. In a tie it is that of the first.

@@ -62,6 +62,7 @@ func (s *schedule) hurry() { s.interval = 0 }
 type quorumState struct {
 	holds         bool
 	lastSeen      time.Time
+	lastCounted   time.Time // The start of the latest round that somebody passed.
 	lastUncounted time.Time // The start of the latest round that nobody passed.
 }
 
@@ -145,7 +146,9 @@ func (m *machine) finishRound(now time.Time) {
 // because that could be the start of an election.
 func (m *machine) updateQuorum(r *round, counts bool, passes func(*member) bool) {
 	newlyFails := func(mem *member) bool { return mem.health.state != Unhealthy && !passes(mem) }
-	if !counts {
+	if counts {
+		m.quorum.lastCounted = r.started
+	} else {
 		m.quorum.holds, m.quorum.lastUncounted = false, r.started
 	}
 	if counts || m.anyVoter(passes) && !m.anyVoter(newlyFails) {

@@ -89,10 +89,10 @@ func (m *machine) checkDeadline(now time.Time, mem *member) time.Duration {
 	return max(own, 2*m.fastest((*rttEstimator).upperBound), m.crowdInterval(now))
 }
 
-// checkTimeout lets a check outlive its deadline, since a late answer is still evidence. It grows during an outage,
-// which may be no more than a very slow network.
+// checkTimeout lets a check outlive its deadline, since a late answer is still evidence. It grows while nobody
+// passes a round, as the cause may be no more than a very slow network.
 func (m *machine) checkTimeout(now time.Time, deadline time.Duration) time.Duration {
-	return max(deadline, minCheckTimeout, min(m.quorum.outage(now), maxCheckTimeout))
+	return max(deadline, minCheckTimeout, min(now.Sub(m.quorum.lastCounted), maxCheckTimeout))
 }
 
 // clusterRTT is how long even the fastest member currently takes for a check. It is zero where there are shims, because

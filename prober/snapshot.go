@@ -115,6 +115,8 @@ func exclusionReason(mem *member) string {
 
 func failureReason(now time.Time, mem *member) string {
 	switch {
+	case mem.shim.vouches(now):
+		return "it has only just recovered"
 	case mem.shim.accuses(now):
 		return "its shim says that it has no quorum: " + mem.shim.reason
 	case mem.shim.trusted(now):

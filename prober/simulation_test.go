@@ -1,0 +1,278 @@
+package prober
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/quorumwise/quorumwise/membership"
+)
+
+// trait is something that a script can turn on for a member, or off with "not".
+type trait string
+
+const (
+	cut         trait = "cut"          // Checks hang, and its shim reports no quorum.
+	frozen      trait = "frozen"       // Every call hangs.
+	down        trait = "down"         // Connections are refused.
+	resetting   trait = "resetting"    // Connections are reset.
+	slowStatus  trait = "slow-status"  // Status hangs.
+	learner     trait = "learner"      // It refuses checks.
+	corrupt     trait = "corrupt"      // A CORRUPT alarm names it.
+	removed     trait = "removed"      // The member list lacks it.
+	foreign     trait = "foreign"      // It leads another cluster.
+	stale       trait = "stale"        // It reports that it leads term 1.
+	proxied     trait = "proxied"      // MemberList returns the list of a grpc-proxy.
+	denied      trait = "denied"       // Checks pass without a header.
+	refusing    trait = "refusing"     // Status is refused.
+	unknownUser trait = "unknown-user" // Our certificate names no user.
+	hasShim     trait = "shim"         // Turning it off closes the stream.
+	shimSilent  trait = "shim-silent"
+	shimWrong   trait = "shim-wrong"     // It reports no quorum.
+	shimOld     trait = "shim-old"       // It does not say whom an alarm names.
+	shimNoLogin trait = "shim-anonymous" // It knows no ID, leader or alarm.
+	draining    trait = "draining"
+)
+
+var traits = []trait{
+	cut, frozen, down, resetting, slowStatus, learner, corrupt, removed, foreign, stale, proxied, denied, refusing, unknownUser,
+	hasShim, shimSilent, shimWrong, shimOld, shimNoLogin, draining,
+}
+
+type simMember struct {
+	id       membership.ID // Printed as the member's name.
+	is       map[trait]bool
+	rtt      time.Duration
+	interval time.Duration // Of its shim's heartbeats.
+	shimOf   string        // Whose shim answers for it.
+}
+
+// simulation is a cluster and the I/O loop of a machine, in steps of one millisecond.
+type simulation struct {
+	t        *testing.T
+	now      time.Time
+	members  map[string]*simMember
+	cluster  membership.ID
+	leader   membership.ID
+	term     uint64
+	machine  *machine
+	names    map[serial]string // Of all endpoints that there have been.
+	inFlight []request
+	wakeAt   time.Time
+	snapshot *Snapshot
+}
+
+func newSimulation(t *testing.T, tolerance time.Duration) *simulation {
+	s := &simulation{
+		t: t, now: time.Unix(1000, 0), cluster: 7, leader: 0xa, term: 2,
+		members: make(map[string]*simMember), names: make(map[serial]string),
+	}
+	for id := membership.ID(0xa); id <= 0xe; id++ {
+		s.members[id.String()] = &simMember{
+			id: id, is: map[trait]bool{removed: id > 0xc}, rtt: 2 * time.Millisecond, interval: 100 * time.Millisecond, shimOf: id.String(),
+		}
+	}
+	s.machine, s.snapshot = newMachine(s.now, tolerance), &Snapshot{Lost: s.now.Add(-time.Nanosecond)}
+	s.change([]string{"endpoints", "a", "b", "c"})
+	return s
+}
+
+// change applies one line of a script.
+func (s *simulation) change(words []string) {
+	switch words[0] {
+	case "endpoints":
+		var endpoints []Endpoint
+		for _, name := range words[1:] {
+			endpoints = append(endpoints, Endpoint{Address: name})
+		}
+		s.machine.setEndpoints(endpoints)
+		s.wakeAt = s.now
+	case "fork":
+		s.machine, s.inFlight = s.machine.fork(), nil
+	case "elect":
+		s.leader, s.term = s.members[words[1]].id, s.term+1
+	case "restore":
+		s.leader, s.term = s.members[words[1]].id, 1
+	case "rebuild":
+		s.leader, s.cluster = s.members[words[1]].id, s.cluster+1
+	default:
+		for name := range strings.SplitSeq(strings.Replace(words[0], "all", "a,b,c", 1), ",") {
+			s.changeMember(name, words[1], words[len(words)-1])
+		}
+	}
+}
+
+func (s *simulation) changeMember(name, what, value string) {
+	member := s.members[name]
+	switch what {
+	case "rtt":
+		member.rtt = parseDuration(s.t, value)
+	case "interval":
+		member.interval = parseDuration(s.t, value)
+	case "shim-of":
+		member.shimOf = value
+	case "id":
+		id, _ := strconv.ParseUint(value, 16, 64)
+		member.id = membership.ID(id)
+	default:
+		if !slices.Contains(traits, trait(value)) {
+			s.t.Fatalf("unknown trait %q: want one of %v", value, traits)
+		}
+		member.is[trait(value)] = what != "not"
+		for id := range s.names {
+			if s.names[id] == name && what == "not" && trait(value) == hasShim {
+				s.machine.handle(s.now, id, shimClosed{})
+			}
+		}
+	}
+}
+
+func (s *simulation) run(d time.Duration, record *transcript) {
+	for end := s.now.Add(d); s.now.Before(end); s.now = s.now.Add(time.Millisecond) {
+		s.answerRequests()
+		s.sendHeartbeats()
+		for range 2 { // A round can be due as soon as the previous one has ended.
+			if !s.now.Before(s.wakeAt) {
+				s.advance(record)
+			}
+		}
+		if !s.wakeAt.After(s.now) {
+			s.t.Fatalf("the machine wants to run again at once, %v into the step", s.now.Sub(record.start))
+		}
+	}
+}
+
+func (s *simulation) deliver(to serial, e event) {
+	s.machine.handle(s.now, to, e)
+	s.wakeAt = s.now
+}
+
+func (s *simulation) advance(record *transcript) {
+	out := s.machine.advance(s.now)
+	for id, e := range out.endpoints {
+		s.names[id] = e.Address
+	}
+	if out.snapshot != nil {
+		record.addChanges(s.now, s.snapshot, out)
+		s.snapshot = out.snapshot
+	}
+	var calls []string
+	for _, req := range out.requests {
+		call := string(req.rpc) + " " + s.names[req.member]
+		if req.cause != noCheck && req.cause != checkRoutine {
+			call += " (" + string(req.cause) + ")"
+		}
+		calls = append(calls, call)
+	}
+	record.addCalls(s.now, calls)
+	s.inFlight, s.wakeAt = append(s.inFlight, out.requests...), out.wakeAt
+}
+
+func (s *simulation) answerRequests() {
+	s.inFlight = slices.DeleteFunc(s.inFlight, func(req request) bool {
+		member, age := s.members[s.names[req.member]], s.now.Sub(req.sent)
+		var err error
+		switch {
+		case age >= req.timeout:
+			err = context.DeadlineExceeded
+		case member.is[down]:
+			err = errors.New("connection refused")
+		case member.is[resetting]:
+			err = errors.New("connection reset by peer")
+		case age < member.rtt || member.hangs(req.rpc):
+			return false
+		}
+		s.deliver(req.member, s.answer(member, req, err))
+		return true
+	})
+}
+
+func (m *simMember) hangs(kind rpc) bool {
+	return m.is[frozen] || map[rpc]bool{rpcCheck: m.is[cut], rpcStatus: m.is[slowStatus]}[kind]
+}
+
+func (s *simulation) answer(member *simMember, req request, err error) event {
+	full := s.report(member)
+	header := membership.Report{Cluster: full.Cluster, Member: full.Member, Term: full.Term}
+	switch req.rpc {
+	case rpcPing:
+		return pingResult{answered: err == nil}
+	case rpcList:
+		if err != nil {
+			return listResult{}
+		}
+		return listResult{roster: s.roster(member)}
+	case rpcStatus:
+		switch {
+		case err != nil:
+			return statusResult{err: err}
+		case member.is[refusing]:
+			return statusResult{report: header, err: rpctypes.ErrGRPCUserEmpty}
+		}
+		return statusResult{report: full, unknownUser: member.is[unknownUser]}
+	}
+	switch {
+	case err == nil && member.is[learner]:
+		return checkResult{sent: req.sent, report: membership.Report{Learner: true}, err: rpctypes.ErrGRPCNotSupportedForLearner}
+	case err != nil || member.is[denied]:
+		return checkResult{sent: req.sent, err: err}
+	}
+	return checkResult{sent: req.sent, report: header}
+}
+
+func (s *simulation) roster(asked *simMember) membership.Roster {
+	if asked.is[proxied] {
+		return membership.Roster{Members: []membership.Member{{Name: "proxy"}}}
+	}
+	list := membership.Roster{Cluster: s.cluster}
+	for _, name := range slices.Sorted(maps.Keys(s.members)) {
+		if member := s.members[name]; !member.is[removed] {
+			list.Members = append(list.Members, membership.Member{ID: member.id, ClientURLs: []string{"http://" + name}})
+		}
+	}
+	return list
+}
+
+func (s *simulation) report(member *simMember) membership.Report {
+	r := membership.Report{
+		Cluster: s.cluster, Member: member.id, Leader: s.leader, Term: s.term, Learner: member.is[learner], Corrupt: member.is[corrupt],
+	}
+	if member.is[foreign] {
+		r.Cluster, r.Leader, r.Term = 99, member.id, 100
+	}
+	if member.is[stale] {
+		r.Leader, r.Term = member.id, 1
+	}
+	for _, other := range s.members {
+		if other.is[corrupt] {
+			r.Alarms = []string{"CORRUPT"}
+		}
+	}
+	return r
+}
+
+// sendHeartbeats sends them 10 ms after each multiple of the interval, so that they do not coincide with rounds.
+func (s *simulation) sendHeartbeats() {
+	for _, mem := range s.machine.members {
+		owner := s.members[mem.endpoint.Address].shimOf
+		member := s.members[owner]
+		due := s.now.UnixMilli()%member.interval.Milliseconds() == 10
+		if !due || !member.is[hasShim] || member.is[shimSilent] {
+			continue
+		}
+		r := s.report(member)
+		if member.is[shimNoLogin] {
+			r = membership.Report{}
+		}
+		r.Quorum = !slices.ContainsFunc([]trait{cut, frozen, down, learner, shimWrong}, func(t trait) bool { return member.is[t] })
+		r.Draining, r.Corrupt, r.Reason = member.is[draining], r.Corrupt && !member.is[shimOld], "timeout"
+		s.deliver(mem.serial, heartbeat{shim: owner, report: r, interval: member.interval})
+	}
+}
