@@ -70,7 +70,7 @@ func (h *health) pass(now time.Time, othersUsable bool) {
 		if othersUsable && now.Sub(h.passingSince) < h.holdDown {
 			return
 		}
-		h.readmitted = now
+		h.readmitted, h.passingSince = now, time.Time{}
 	}
 	h.become(Healthy, now)
 }
@@ -106,7 +106,7 @@ func (h *health) become(s State, now time.Time) {
 }
 
 // inHoldDown reports whether the member passes again, but not yet for long enough.
-func (h *health) inHoldDown() bool { return h.state == Unhealthy && !h.passingSince.IsZero() }
+func (h *health) inHoldDown() bool { return !h.passingSince.IsZero() }
 
 // ejectionPolicy decides when a suspect member becomes unhealthy.
 type ejectionPolicy struct {

@@ -94,6 +94,9 @@ func (r *transcript) addChanges(now time.Time, before *Snapshot, out output) {
 		changed := slices.ContainsFunc(before.Members, func(old Member) bool {
 			return old.Endpoint == member.Endpoint && describeMember(old) != describeMember(member)
 		})
+		if logged && member.State == Excluded && !member.Since.Equal(now) {
+			r.add(now, member.Endpoint+" has the wrong Since")
+		}
 		if logged {
 			r.add(now, member.Endpoint+" is "+describeMember(member))
 		} else if changed {
