@@ -96,8 +96,11 @@ func (m *machine) nextInterval(now time.Time) time.Duration {
 	if m.anyVoter(func(mem *member) bool { return mem.health.state == Suspect }) {
 		return minRoundInterval
 	}
-	interval := max(roundInterval, m.quorum.outage(now)/outageBackoffDivisor, rttsPerRound*m.clusterRTT(now))
-	return min(interval, maxRoundInterval)
+	interval := rttsPerRound * m.clusterRTT(now)
+	if !m.quorum.holds {
+		interval = m.quorum.outage(now) / outageBackoffDivisor
+	}
+	return min(max(interval, roundInterval), maxRoundInterval)
 }
 
 func (m *machine) startRound(now time.Time) {
