@@ -35,19 +35,20 @@ type Cluster struct {
 // Member is one of them. Change its fields in [Cluster.Set].
 type Member struct {
 	Address     string
-	Lost        bool                    // has no quorum: what needs one gets no answer
-	Deaf        bool                    // forwards to a leader that is lost: only reads get an answer
-	Down        bool                    // refuses connections
-	Unreachable bool                    // connections to it are never made, and pings on open ones get no answer
-	Login       bool                    // asks for one: reads are refused after consensus, and the status is
-	Away        time.Duration           // how much later it answers, as one in another region
-	Removed     bool                    // is not in the list of members
-	Writes      error                   // what all writes are answered with
-	Watches     string                  // why all watches are refused
-	Wrap        func(net.Conn) net.Conn // changes the connections of clients
-	Extra       func(*grpc.Server)      // adds services before the first connection
-	Silent      bool                    // its shim is, see AddShims
-	Wrong       bool                    // its shim says that it has no quorum
+	Lost        bool                     // has no quorum: what needs one gets no answer
+	Deaf        bool                     // forwards to a leader that is lost: only reads get an answer
+	Down        bool                     // refuses connections
+	Unreachable bool                     // connections to it are never made, and pings on open ones get no answer
+	Login       bool                     // asks for one: reads are refused after consensus, and the status is
+	Away        time.Duration            // how much later it answers, as one in another region
+	Removed     bool                     // is not in the list of members
+	Writes      error                    // what all writes are answered with
+	Watches     string                   // why all watches are refused
+	Wrap        func(net.Conn) net.Conn  // changes the connections of clients
+	Extra       func(*grpc.Server)       // adds services before the first connection
+	Silent      bool                     // its shim is, see AddShims
+	Wrong       bool                     // its shim says that it has no quorum
+	Heartbeat   func(*membership.Report) // changes each report of its shim, under the lock of [Cluster.Set]
 
 	server
 	id       uint64
@@ -84,8 +85,12 @@ func (c *Cluster) AddShims() {
 			for closed := false; !closed; time.Sleep(healthsvc.Beat) {
 				c.mu.Lock()
 				if closed = c.closed; !m.Silent && !m.Unreachable {
-					shim.Publish(healthsvc.State{Report: membership.Report{Cluster: 7, Member: membership.ID(m.id),
-						Leader: membership.ID(c.leader.id), Term: c.term, Quorum: !m.Lost && !m.Wrong}})
+					report := membership.Report{Cluster: 7, Member: membership.ID(m.id),
+						Leader: membership.ID(c.leader.id), Term: c.term, Quorum: !m.Lost && !m.Wrong}
+					if m.Heartbeat != nil {
+						m.Heartbeat(&report)
+					}
+					shim.Publish(healthsvc.State{Report: report})
 				}
 				c.mu.Unlock()
 			}
