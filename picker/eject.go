@@ -39,6 +39,7 @@ const (
 	keep      verdict = iota
 	moveReads         // the member is suspect
 	vacate            // it works, but should be left: what can move does, and the rest finishes
+	retire            // it is no longer an endpoint, so it is vacated and its state is unknown
 	eject             // it has failed
 )
 
@@ -73,8 +74,8 @@ type ejection struct {
 	next       time.Time
 }
 
-// planEjection ends a call only if ending it helps. leaderChanged is zero if no change was seen.
-func planEjection(now time.Time, v verdict, health prober.Member, t traffic, leaderChanged time.Time) ejection {
+// planEjection ends a call only if ending it helps.
+func planEjection(now time.Time, v verdict, health prober.Member, t traffic, l leadership) ejection {
 	var e ejection
 	wake := newSchedule(now)
 	due := func(deadline time.Time, applies bool) bool { return applies && !wake.waitUntil(deadline) }
@@ -83,7 +84,7 @@ func planEjection(now time.Time, v verdict, health prober.Member, t traffic, lea
 		switch {
 		case due(s.stuckAt(c)):
 			e.stuck = append(e.stuck, c.call)
-		case due(s.orphanedAt(c, leaderChanged)):
+		case due(s.orphanedAt(c, l)):
 			e.orphaned = append(e.orphaned, c.call)
 		}
 	}
@@ -93,7 +94,7 @@ func planEjection(now time.Time, v verdict, health prober.Member, t traffic, lea
 			wake.waitUntil(now.Add(min(max(now.Sub(health.Since)/8, minPoll), maxPoll)))
 		}
 	}
-	wake.waitUntil(leaderChanged.Add(leaderNewsDelay)) // A renewal can still go astray until then.
+	wake.waitUntil(l.mayHaveChanged.Add(leaderNewsDelay)) // A renewal can still go astray until then.
 	e.next = wake.next
 	return e
 }
@@ -125,6 +126,8 @@ func (s situation) stuckAt(c callState) (time.Time, bool) {
 		return time.Time{}, s.verdict >= vacate
 	case c.repeatable():
 		return s.repeatAt(c)
+	case s.verdict == retire && c.kind == write:
+		return c.started.Add(abandonAfter + s.upload), true
 	case s.verdict != eject, s.leaderIsOnlySlow():
 		return time.Time{}, false
 	case c.kind == job, c.downloading:
@@ -141,13 +144,13 @@ func (s situation) stuckAt(c callState) (time.Time, bool) {
 func (s situation) repeatAt(c callState) (time.Time, bool) {
 	silentSince := later(c.started, s.lastReceived)
 	switch {
-	case s.verdict == vacate:
+	case s.verdict == vacate, s.verdict == retire:
 		return silentSince.Add(abandonAfter), true
 	case c.attempt > 0:
 		return silentSince.Add(time.Duration(c.attempt) * repeatSilence), s.verdict == eject
-	case c.kind == login:
-		// A burst of logins makes members suspect, and repeating them would double it.
-		return silentSince.Add(firstSilence), s.verdict == eject
+	case s.verdict == moveReads && (c.kind == login || c.ranged):
+		// A burst of costly requests makes members suspect. Repeating it would overload the others.
+		return time.Time{}, false
 	case s.downloading:
 		return time.Time{}, true
 	}
@@ -168,14 +171,15 @@ func (s situation) abandonWriteAt(c callState) time.Time {
 
 // orphanedAt ends what was sent or forwarded to a previous leader. If that leader is lost, even a
 // healthy member never answers it.
-func (s situation) orphanedAt(c callState, leaderChanged time.Time) (time.Time, bool) {
-	if !c.routed.Before(leaderChanged) {
+func (s situation) orphanedAt(c callState, l leadership) (time.Time, bool) {
+	if c.kind == write {
+		return l.changed.Add(abandonAfter + s.upload), c.routed.Before(l.changed)
+	}
+	if !c.routed.Before(l.mayHaveChanged) {
 		return time.Time{}, false
 	}
-	known := leaderChanged.Add(leaderNewsDelay)
+	known := l.mayHaveChanged.Add(leaderNewsDelay)
 	switch c.kind {
-	case write:
-		return leaderChanged.Add(abandonAfter + s.upload), true
 	case login:
 		return later(known, c.started.Add(forwardTimeout)), true
 	case keepalive:
@@ -190,15 +194,26 @@ func (s situation) orphanedAt(c callState, leaderChanged time.Time) (time.Time, 
 // forgets the leader in between.
 type leadership struct {
 	term    uint64
-	changed time.Time
+	lost    time.Time // of the previous snapshot
+	changed time.Time // zero if no change was seen
+	// mayHaveChanged also counts the end of an outage while no leader was known, as before a new
+	// client's first login. That is enough to end what can be repeated.
+	mayHaveChanged time.Time
 }
 
-func (l leadership) observe(now time.Time, leader prober.Leader) leadership {
-	switch {
-	case leader.ID == 0, leader.Term == l.term:
-		return l
-	case l.term == 0:
-		return leadership{term: leader.Term, changed: leader.Since}
+func (l leadership) observe(now time.Time, s *prober.Snapshot) leadership {
+	outageEnded := s.Lost.IsZero() && !l.lost.IsZero() && now.Sub(l.lost) >= forwardTimeout
+	if l.term == 0 && outageEnded {
+		l.mayHaveChanged = now
 	}
-	return leadership{term: leader.Term, changed: now}
+	l.lost = s.Lost
+	switch {
+	case s.Leader.ID == 0, s.Leader.Term == l.term:
+	case l.term == 0:
+		l.term, l.changed = s.Leader.Term, s.Leader.Since
+	default:
+		l.term, l.changed = s.Leader.Term, now
+	}
+	l.mayHaveChanged = later(l.mayHaveChanged, l.changed)
+	return l
 }

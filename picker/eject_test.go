@@ -25,7 +25,7 @@ const notEnded time.Duration = -1
 func endedAfter(v verdict, health prober.Member, t traffic, leaderChanged time.Time) time.Duration {
 	t.calls[0].call = &call{}
 	for now := stepTime; now.Sub(stepTime) < time.Minute; {
-		plan := planEjection(now, v, health, t, leaderChanged)
+		plan := planEjection(now, v, health, t, leadership{changed: leaderChanged, mayHaveChanged: leaderChanged})
 		if ended := append(plan.stuck, plan.orphaned...); len(ended) > 0 && ended[0] == t.calls[0].call {
 			return now.Sub(stepTime)
 		}
@@ -44,6 +44,8 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 	slowLeader := prober.Member{Since: follower.Since, Leads: true}
 	lostLeader := prober.Member{Since: follower.Since, Leads: true, Unreachable: true}
 	third, large, snapshot := flying(read), flying(write), flying(download)
+	list := flying(read)
+	list.ranged = true
 	third.attempt, large.size, snapshot.downloading = 2, 1_000_000, true
 	for _, tt := range []struct {
 		name    string
@@ -61,6 +63,11 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 		{"repeated read, suspect member", third, moveReads, follower, time.Hour, notEnded},
 		{"repeated read, failed member", third, eject, follower, time.Hour, 1600 * ms},
 		{"repeated read that is receiving", third, eject, follower, 0, 2000 * ms},
+		{"range read, suspect member", list, moveReads, follower, time.Hour, notEnded},
+		{"range read, failed member", list, eject, follower, time.Hour, 0},
+		{"read, removed endpoint", flying(read), retire, follower, time.Hour, 1600 * ms},
+		{"write, removed endpoint", flying(write), retire, follower, time.Hour, 1600 * ms},
+		{"Lock, removed endpoint", flying(blocking), retire, follower, time.Hour, notEnded},
 		{"login, suspect member", flying(login), moveReads, follower, time.Hour, notEnded},
 		{"login, failed member", flying(login), eject, follower, time.Hour, 0},
 		{"watch, suspect member", flying(watch), moveReads, follower, time.Hour, notEnded},
@@ -115,7 +122,7 @@ func TestCallsAfterALeaderChange(t *testing.T) {
 			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
 		}
 	}
-	if plan := planEjection(stepTime, keep, prober.Member{}, traffic{}, stepTime); plan.next.Sub(stepTime) != leaderNewsDelay {
+	if plan := planEjection(stepTime, keep, prober.Member{}, traffic{}, leadership{mayHaveChanged: stepTime}); plan.next.Sub(stepTime) != leaderNewsDelay {
 		t.Errorf("new renewals are looked at after %v, want %v", plan.next.Sub(stepTime), leaderNewsDelay)
 	}
 }
@@ -132,7 +139,7 @@ func TestConnectionIsLeftToCallsThatShouldFinish(t *testing.T) {
 		{vacate, []callState{flying(watch), flying(write)}, false, minPoll},
 		{eject, []callState{flying(watch), flying(read)}, true, idleRefresh},
 	} {
-		plan := planEjection(stepTime, tt.verdict, prober.Member{Since: stepTime}, traffic{calls: tt.calls}, time.Time{})
+		plan := planEjection(stepTime, tt.verdict, prober.Member{Since: stepTime}, traffic{calls: tt.calls}, leadership{})
 		if plan.disconnect != tt.disconnect || plan.next.Sub(stepTime) != tt.next {
 			t.Errorf("verdict %d, %d calls: disconnect is %v, next step in %v", tt.verdict, len(tt.calls), plan.disconnect, plan.next.Sub(stepTime))
 		}
@@ -153,8 +160,26 @@ func TestLeaderChangesAreTrackedByTerm(t *testing.T) {
 		{prober.Leader{ID: 2, Term: 1}, true}, // restored from a backup
 	} {
 		now := stepTime.Add(time.Duration(i) * time.Second)
-		if l = l.observe(now, step.leader); l.changed.Equal(now) != step.changes {
+		if l = l.observe(now, &prober.Snapshot{Leader: step.leader}); l.changed.Equal(now) != step.changes || l.mayHaveChanged != l.changed {
 			t.Errorf("step %d: %+v, want a change to be %v", i, l, step.changes)
+		}
+	}
+}
+
+func TestOutageWithoutAKnownLeaderMayHaveBeenAnElection(t *testing.T) {
+	for _, tt := range []struct {
+		name          string
+		before, after prober.Snapshot
+		want          bool
+	}{
+		{"the outage ends", prober.Snapshot{Lost: ago(time.Second)}, prober.Snapshot{}, true},
+		{"it goes on", prober.Snapshot{Lost: ago(time.Second)}, prober.Snapshot{Lost: ago(time.Second)}, false},
+		{"it was short", prober.Snapshot{Lost: ago(100 * ms)}, prober.Snapshot{}, false},
+		{"the term is known", prober.Snapshot{Lost: ago(time.Second), Leader: prober.Leader{ID: 1, Term: 2}}, prober.Snapshot{}, false},
+	} {
+		l := leadership{}.observe(ago(ms), &tt.before).observe(stepTime, &tt.after)
+		if l.mayHaveChanged.Equal(stepTime) != tt.want || !l.changed.IsZero() {
+			t.Errorf("%s: %+v", tt.name, l)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func newLoop(publish func(balancer.State)) *loop {
 // that a repeated call does not return to the same member.
 func (l *loop) step(now time.Time, t topology) time.Time {
 	all := l.updateLinks(now, t)
-	l.leadership = l.leadership.observe(now, t.snapshot.Leader)
+	l.leadership = l.leadership.observe(now, t.snapshot)
 	l.spreading = l.spreading.observe(now, all)
 	r, next := planRoutes(now, t.snapshot, all, t.nearest)
 	l.publish(balancer.State{
@@ -108,7 +108,7 @@ func (r *memberRecord) update(now time.Time, s balancer.State, conn *dataConn) {
 
 // eject applies a verdict. A member is disconnected once, and again only if calls had to go there.
 func (l *loop) eject(now time.Time, c candidate, v verdict, t traffic) time.Time {
-	plan := planEjection(now, v, c.health, t, l.leadership.changed)
+	plan := planEjection(now, v, c.health, t, l.leadership)
 	why := leftError{c.health, now}
 	endCalls(plan.stuck, why)
 	endCalls(plan.orphaned, errLeaderLost)
@@ -138,9 +138,9 @@ func (l *loop) retire(now time.Time, m *member, replaced bool) time.Time {
 	wake, t := newSchedule(now), m.traffic()
 	v := keep
 	if !wake.waitUntil(record.removed.Add(abandonAfter)) && (replaced || len(t.calls) == 0) {
-		v = vacate
+		v = retire
 	}
-	plan := planEjection(now, v, prober.Member{Since: record.removed}, t, l.leadership.changed)
+	plan := planEjection(now, v, prober.Member{Since: record.removed}, t, l.leadership)
 	endCalls(plan.stuck, errNoEndpoint)
 	endCalls(plan.orphaned, errLeaderLost)
 	if plan.disconnect {
