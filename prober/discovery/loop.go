@@ -9,19 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cenkalti/backoff/v4"
-
 	"github.com/quorumwise/quorumwise/prober"
-)
-
-const (
-	// The interval between surveys doubles from minInterval to maxInterval.
-	minInterval = time.Second
-	maxInterval = 20 * time.Second
-	// idleInterval is the longest interval while the given endpoints are used as they are.
-	idleInterval = 5 * time.Minute
-	// fullSurveyEvery is how often a survey runs to its end although nothing seems to have changed.
-	fullSurveyEvery = 16
 )
 
 // loop repeats the survey for all handles with one configuration.
@@ -55,55 +43,27 @@ func (l *loop) run(ctx context.Context, current plan) {
 		l.publish(current, unsurveyedWarnings(l.config), nil)
 		return
 	}
-	intervals := backoff.NewExponentialBackOff(backoff.WithInitialInterval(minInterval), backoff.WithMultiplier(2), backoff.WithMaxElapsedTime(0))
-	var settled *findings // the latest full survey, unless it has to be repeated
-	for n := 1; ; n++ {
-		found := survey(ctx, l.config, current, settled)
-		if ctx.Err() != nil {
+	pace := newPace()
+	due := time.NewTimer(0)
+	defer due.Stop()
+	for {
+		select {
+		case <-ctx.Done():
 			return
-		}
-		current = found.plan()
-		warnings := found.warnings()
-		l.publish(current, warnings, found.notes())
-
-		intervals.MaxInterval = idleInterval
-		if found.wantsMembers() || !found.isComplete() {
-			intervals.MaxInterval = maxInterval
-		} else if len(warnings) == 0 {
-			// A list of members is protected as it is.
-			intervals.InitialInterval = idleInterval
-			intervals.Reset()
-			intervals.InitialInterval = minInterval
-		}
-		refreshed := l.sleep(ctx, intervals.NextBackOff())
-		if ctx.Err() != nil {
-			return
-		}
-		if refreshed {
-			intervals.Reset()
-		}
-		settled = found
-		if refreshed || !found.isComplete() || n%fullSurveyEvery == 0 {
-			settled = nil
+		case <-l.refresh:
+			if wait, sooner := pace.onFailure(time.Now()); sooner {
+				due.Reset(wait)
+			}
+		case <-due.C:
+			found := survey(ctx, l.config, current, pace.settled)
+			if ctx.Err() != nil {
+				return
+			}
+			current = found.plan()
+			l.publish(current, found.warnings(), found.notes())
+			due.Reset(pace.onSurvey(found))
 		}
 	}
-}
-
-// sleep waits for the next survey, and reports whether Refresh asked for it. It waits at least
-// minInterval, which limits the rate of refreshes.
-func (l *loop) sleep(ctx context.Context, interval time.Duration) bool {
-	due := time.After(interval)
-	select {
-	case <-time.After(minInterval):
-	case <-ctx.Done():
-	}
-	select {
-	case <-l.refresh:
-		return true
-	case <-due:
-	case <-ctx.Done():
-	}
-	return false
 }
 
 // publish logs what is new, and wakes the users if the result has changed.

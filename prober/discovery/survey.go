@@ -163,8 +163,8 @@ func (s surveyor) contactAdvertised(ctx context.Context) {
 // searchBalancers dials the load balancers until every member without an address has answered.
 func (s surveyor) searchBalancers(ctx context.Context) {
 	missing, attempts := s.found.membersToSearch(), pinAttempts
-	if s.found.previous.inUse() {
-		attempts /= 4 // The search repeats for as long as a member is down.
+	if s.found.previous.inUse() || len(responders(s.found.answersAt(s.found.shared()...))) < 2 {
+		attempts /= 4 // The search repeats for as long as a member is down, or sessions have affinity.
 	}
 	s.step(s.found.balancers(), func(target prober.Endpoint) site {
 		return s.asker.sample(ctx, target, identify, attempts, func(answers []answer) bool {

@@ -1,0 +1,293 @@
+package discovery_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"github.com/quorumwise/quorumwise/client"
+	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/discovery"
+)
+
+// These tests cover discovery as the client library uses it.
+
+func (n *network) options(more ...client.Option) []client.Option {
+	return append(more, client.WithDialer(n.dial), client.WithLogger(n.logger))
+}
+
+// connect returns a client of the service address unless cfg has endpoints. If cfg has dial options,
+// they are all that it gets of the library.
+func (n *network) connect(t *testing.T, cfg clientv3.Config, opts ...client.Option) *clientv3.Client {
+	t.Helper()
+	if cfg.Endpoints == nil {
+		cfg.Endpoints = []string{service}
+	}
+	cfg.Logger, cfg.DialTimeout = zap.NewNop(), 10*time.Second
+	var cli *clientv3.Client
+	var err error
+	if cfg.DialOptions != nil {
+		cli, err = clientv3.New(cfg)
+	} else {
+		cli, err = client.New(cfg, n.options(opts...)...)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { cli.Close() })
+	return cli
+}
+
+// expectAnswers makes a call every 10 ms for 0.3 s, and checks which members answered.
+func expectAnswers(t *testing.T, kv clientv3.KV, op clientv3.Op, want ...uint64) {
+	t.Helper()
+	var got []uint64
+	for range 30 {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		resp, err := kv.Do(ctx, op)
+		cancel()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if op.IsPut() {
+			got = append(got, resp.Put().Header.MemberId)
+		} else {
+			got = append(got, resp.Get().Header.MemberId)
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	slices.Sort(got)
+	if got = slices.Compact(got); want != nil && !slices.Equal(got, want) {
+		t.Errorf("members %v answered, want %v", got, want)
+	}
+}
+
+var (
+	put      = clientv3.OpPut("key", "value")
+	localGet = clientv3.OpGet("key", clientv3.WithSerializable())
+)
+
+func expectWarnings(t *testing.T, cli *clientv3.Client, want ...prober.Cause) {
+	t.Helper()
+	got := client.Warnings(cli)
+	if !slices.EqualFunc(got, want, func(w client.Warning, cause prober.Cause) bool { return w.Cause == cause && w.Remedy != "" }) {
+		t.Errorf("warnings %+v, want %v", got, want)
+	}
+}
+
+func TestClientFailsOverBehindALoadBalancer(t *testing.T) {
+	for name, urls := range map[string]string{"direct": "http://m#:2379", "pinned": "http://etcd:2379", "advertised": "http://m#:2379 http://etcd:2379"} {
+		t.Run(name, func(t *testing.T) {
+			inNetwork(t, func(t *testing.T, n *network) {
+				n.advertise(urls)
+				cli := n.connect(t, clientv3.Config{AutoSyncInterval: 3 * time.Second})
+				expectAnswers(t, cli, put) // No call fails while connections are being replaced.
+				time.Sleep(10 * time.Second)
+				expectAnswers(t, cli, put, 1)
+				expectAnswers(t, cli, localGet, 1, 2, 3)
+				n.set(func() { n.nodes[1].cutOff = true })
+				time.Sleep(time.Second)
+				expectAnswers(t, cli, localGet, 1, 3)
+				n.set(func() { n.nodes[1].cutOff = false })
+				time.Sleep(10 * time.Second)
+				expectAnswers(t, cli, localGet, 1, 2, 3)
+				expectWarnings(t, cli)
+			})
+		})
+	}
+}
+
+func TestClientPinsPastAFrozenMember(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		hideMembers(n)
+		cfg := clientv3.Config{DialOptions: client.DialOptions(n.options()...)}
+		expectAnswers(t, n.connect(t, cfg), put)
+		time.Sleep(10 * time.Second)
+		n.set(func() { n.nodes[2].frozen, n.backends[service] = true, n.nodes[2:] })
+		cli := n.connect(t, cfg)
+		cli.ActiveConnection().Connect()
+		time.Sleep(1200 * time.Millisecond)
+		n.set(func() { n.backends[service] = n.nodes[:2] })
+		time.Sleep(time.Second)
+		expectAnswers(t, cli, put, 1)
+	})
+}
+
+func TestTargetedCallsStayOnTheirEndpoint(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		cli := n.connect(t, clientv3.Config{Endpoints: []string{"m2:2379"}, DialOptions: client.DialOptions(n.options(client.WithDiscovery())...)})
+		conn, err := cli.Dial("m2:2379")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		expectAnswers(t, clientv3.NewKVFromKVClient(pb.NewKVClient(conn), cli), put, 2)
+		expectAnswers(t, cli, put)
+		expectAnswers(t, cli, put, 1)
+		for id := range uint64(3) {
+			resp, err := cli.Status(t.Context(), fmt.Sprintf("m%d:2379", id+1))
+			if err != nil || resp.Header.MemberId != id+1 {
+				t.Errorf("Status of member %d: %v, %v", id+1, resp, err)
+			}
+		}
+		if n.logged("WARN") > 0 {
+			t.Error("a targeted call caused a warning")
+		}
+	})
+}
+
+func TestClientsStayWithTheirOwnCluster(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		cfg := clientv3.Config{DialOptions: client.DialOptions(n.options()...)}
+		first := n.connect(t, cfg)
+		expectAnswers(t, first, put)
+		n.set(func() { n.backends[service] = []*node{n.add(foreign)} })
+		second := n.connect(t, cfg)
+		expectAnswers(t, second, localGet, 4)
+		time.Sleep(10 * time.Second)
+		expectAnswers(t, first, localGet, 1, 2, 3)
+		expectAnswers(t, second, localGet, 4)
+		expectWarnings(t, second, discovery.CauseMixedClusters)
+	})
+}
+
+func TestAddressThatPassesToAnotherClusterGetsNoCall(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		cli := n.connect(t, clientv3.Config{})
+		time.Sleep(time.Second)
+		n.set(func() { n.backends["m3:2379"], n.backends[service] = []*node{n.add(foreign)}, n.nodes[:2] })
+		n.nodes[2].server.Stop()
+		expectAnswers(t, cli, localGet, 1, 2)
+	})
+}
+
+func TestGivenEndpointServesWhenMembersBecomeUnreachable(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		cli := n.connect(t, clientv3.Config{})
+		time.Sleep(time.Second)
+		old := n.nodes
+		n.set(func() {
+			clear(n.backends)
+			n.nodes = nil
+			n.backends = map[string][]*node{service: {n.add(ours), n.add(ours), n.add(ours)}}
+		})
+		for _, m := range old {
+			m.server.Stop()
+		}
+		expectAnswers(t, cli, localGet)
+		expectAnswers(t, cli, put)
+		time.Sleep(time.Minute)
+		expectAnswers(t, cli, put, 1)
+	})
+}
+
+func TestChecksUseTheClientsOwnLogin(t *testing.T) {
+	for name, c := range map[string]struct {
+		cfg         clientv3.Config
+		dialOptions bool
+		logins      int
+	}{
+		"password":     {cfg: clientv3.Config{Username: "app", Password: password}, logins: 1},
+		"dial options": {cfg: clientv3.Config{Username: "app", Password: password}, dialOptions: true, logins: 1},
+		"token":        {cfg: clientv3.Config{Token: token}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inNetwork(t, func(t *testing.T, n *network) {
+				n.auth = true
+				if c.dialOptions {
+					c.cfg.DialOptions = client.DialOptions(n.options()...)
+				}
+				cli := n.connect(t, c.cfg)
+				time.Sleep(5 * time.Second)
+				expectAnswers(t, cli, put, 1)
+				expectWarnings(t, cli)
+				if got := n.count("Authenticate"); got != c.logins {
+					t.Errorf("%d logins, want %d", got, c.logins)
+				}
+			})
+		})
+	}
+}
+
+func TestLoginOfAnotherUserIsNotAdopted(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		n.auth = true
+		cli := n.connect(t, clientv3.Config{})
+		if _, err := cli.Authenticate(t.Context(), "visitor", password); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		if got := n.count("token 1"); got > 0 {
+			t.Errorf("%d calls carried the visitor's token", got)
+		}
+		expectWarnings(t, cli, prober.CauseLeaderUnknown)
+	})
+}
+
+// gauges returns the client's gauges that are not zero, as "label values=value".
+func gauges(t *testing.T, name string) string {
+	registry := prometheus.NewPedanticRegistry()
+	registry.MustRegister(client.Metrics()...)
+	families, err := registry.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var series []string
+	for _, family := range families {
+		for _, metric := range family.GetMetric() {
+			var labels []string
+			for _, label := range metric.GetLabel() {
+				labels = append(labels, label.GetValue())
+			}
+			if value := metric.GetGauge().GetValue(); family.GetName() == name && value != 0 {
+				series = append(series, fmt.Sprint(strings.Join(labels, ","), "=", value))
+			}
+		}
+	}
+	return strings.Join(series, " ")
+}
+
+func TestUnprotectedClientsAreReported(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		cfg := clientv3.Config{DialOptions: client.DialOptions(n.options(client.WithoutDiscovery())...)}
+		first, second := n.connect(t, cfg), n.connect(t, cfg)
+		expectAnswers(t, first, put)
+		expectAnswers(t, second, put)
+		expectWarnings(t, first, discovery.CauseSingleEndpoint)
+		if got := gauges(t, "quorumwise_client_unprotected"); got != "single_endpoint=2" || n.logged("remedy=") != 1 {
+			t.Errorf("gauge %q and %d log lines, want two clients and one line", got, n.logged("remedy="))
+		}
+		first.Close()
+		second.SetEndpoints("m1:2379", "m2:2379")
+		time.Sleep(time.Second)
+		if got := gauges(t, "quorumwise_client_unprotected"); got != "" {
+			t.Errorf("gauge %q, want none", got)
+		}
+	})
+}
+
+func TestStallToleranceDelaysTheEjection(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		n.connect(t, clientv3.Config{Endpoints: []string{"m1:2379", "m2:2379"}}, client.WithStallTolerance(3*time.Second))
+		time.Sleep(time.Second)
+		n.set(func() { n.nodes[1].cutOff = true })
+		for _, state := range []string{"suspect", "unhealthy"} {
+			time.Sleep(2 * time.Second)
+			if got, want := gauges(t, "quorumwise_client_member_state"), "m1:2379,1,healthy=1 m2:2379,2,"+state+"=1"; got != want {
+				t.Errorf("gauges %q, want %q", got, want)
+			}
+		}
+		_, err := client.New(clientv3.Config{Endpoints: []string{service}}, n.options(client.WithStallTolerance(-time.Second))...)
+		if err == nil || !strings.Contains(err.Error(), "-1s is negative") {
+			t.Errorf("a negative tolerance gave the error %v", err)
+		}
+	})
+}

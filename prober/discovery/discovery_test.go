@@ -1,0 +1,277 @@
+package discovery_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/discovery"
+)
+
+// These are results in the notation of summary.
+const (
+	direct   = "m1 m2 m3 (etcd)"
+	pinned   = "etcd#1 etcd#2 etcd#3 (etcd)"
+	byRecord = "192.0.2.1=etcd 192.0.2.2=etcd 192.0.2.3=etcd (etcd)"
+)
+
+// summary writes endpoints as host=servername#member, fallbacks in parentheses, and warnings as !cause.
+func summary(h *discovery.Handle) string {
+	r, _ := h.Result()
+	var words []string
+	for _, e := range r.Endpoints {
+		word := e.Address
+		if e.ServerName != e.Address {
+			word += "=" + e.ServerName
+		}
+		if e.Member != 0 {
+			word += "#" + e.Member.String()
+		}
+		words = append(words, word)
+	}
+	for _, e := range r.Fallback {
+		words = append(words, "("+e.Address+")")
+	}
+	for _, w := range r.Warnings {
+		words = append(words, "!"+string(w.Cause))
+	}
+	return strings.ReplaceAll(strings.Join(words, " "), ":2379", "")
+}
+
+func expect(t *testing.T, h *discovery.Handle, after time.Duration, want string) {
+	t.Helper()
+	time.Sleep(after)
+	if got := summary(h); got != want {
+		t.Fatalf("after %v: got %q, want %q", after, got, want)
+	}
+}
+
+func endpoints(hosts ...string) []prober.Endpoint {
+	var list []prober.Endpoint
+	for _, host := range hosts {
+		list = append(list, prober.Endpoint{Address: host + ":2379", ServerName: host + ":2379"})
+	}
+	return list
+}
+
+// open starts from the service address unless c has endpoints.
+func (n *network) open(t *testing.T, c discovery.Config) *discovery.Handle {
+	if c.Endpoints == nil {
+		c.Endpoints = endpoints("etcd")
+	}
+	c.Dial, c.LookupHost, c.Logger = n.dial, n.lookup, n.logger
+	h := discovery.Open(c)
+	t.Cleanup(h.Close)
+	return h
+}
+
+func hideMembers(n *network) { n.advertise("http://hidden#:2379") }
+
+type topologyCase struct {
+	name   string
+	setup  func(*network)
+	config discovery.Config
+	login  bool
+	want   string
+	logs   string // appears in the log exactly once
+	never  string // a count that stays zero
+}
+
+func runTopologies(t *testing.T, cases []topologyCase) {
+	for _, c := range cases {
+		t.Run(c.name, func(t *testing.T) {
+			inNetwork(t, func(t *testing.T, n *network) {
+				if c.setup != nil {
+					c.setup(n)
+				}
+				if c.login {
+					n.auth, c.config.Login = true, membership.NewLogin("app", password)
+				}
+				h := n.open(t, c.config)
+				expect(t, h, 10*time.Second, c.want)
+				expect(t, h, 10*time.Second, c.want)
+				if c.logs != "" && n.logged(c.logs) != 1 {
+					t.Errorf("%q was logged %d times, want once", c.logs, n.logged(c.logs))
+				}
+				if n.count(c.never) > 0 {
+					t.Errorf("%q happened %d times, want never", c.never, n.count(c.never))
+				}
+				if dials, logins := n.count("dial"), n.count("Authenticate"); dials > 150 || logins > 1 {
+					t.Errorf("%d connections and %d logins, want at most 150 and 1", dials, logins)
+				}
+			})
+		})
+	}
+}
+
+func TestSharedEndpointIsReplacedByItsMembers(t *testing.T) {
+	runTopologies(t, []topologyCase{
+		{name: "load balancer", want: direct, logs: "discovered etcd members"},
+		{name: "load balancer with login", login: true, want: direct},
+		{name: "load balancer without the required login", setup: func(n *network) { n.auth = true }, want: pinned},
+		{name: "load balancer as the only way", setup: hideMembers, want: pinned, logs: "hidden2:2379: nothing listens there"},
+		{name: "only the load balancer is advertised", setup: func(n *network) { n.advertise("http://etcd:2379") }, want: pinned},
+		{name: "advertised load balancer with session affinity", want: direct, setup: func(n *network) {
+			n.advertise("http://etcd:2379 http://m#:2379")
+			n.backends[service] = n.nodes[:1]
+		}},
+		{
+			name: "list after Sync", setup: func(n *network) { n.advertise("http://m#:2379 http://etcd:2379") },
+			config: discovery.Config{Endpoints: endpoints("m1", "etcd", "m2", "etcd", "m3", "etcd")}, want: direct,
+		},
+		{name: "records", setup: func(n *network) { n.headless(n.nodes...) }, want: direct},
+		{name: "records as the only way", setup: func(n *network) { hideMembers(n); n.headless(n.nodes...) }, want: byRecord},
+		{name: "records that are load balancers", want: "192.0.2.1=etcd#1 192.0.2.1=etcd#2 192.0.2.1=etcd#3 (etcd)", setup: func(n *network) {
+			hideMembers(n)
+			n.headless(n.nodes[:2]...)
+			n.backends["192.0.2.1:2379"], n.backends["192.0.2.2:2379"] = n.nodes, n.nodes
+		}},
+		{name: "learner", setup: func(n *network) { n.add(ours).learner = true }, want: direct, never: "dial m4:2379"},
+	})
+}
+
+func TestOtherEndpointsKeepTheirMeaning(t *testing.T) {
+	runTopologies(t, []topologyCase{
+		{name: "one member", config: discovery.Config{Endpoints: endpoints("m2")}, want: "m2 !single_endpoint", logs: "WithDiscovery", never: "dial m1:2379"},
+		{name: "one member, always", config: discovery.Config{Endpoints: endpoints("m2"), Mode: discovery.Always}, want: "m1 m2 m3"},
+		{name: "two members", config: discovery.Config{Endpoints: endpoints("m1", "m2")}, want: "m1 m2", never: "dial m3:2379"},
+		{name: "off", config: discovery.Config{Mode: discovery.Off}, want: "etcd !single_endpoint", never: "dial"},
+		{name: "socket", config: discovery.Config{Endpoints: endpoints("unix:s")}, want: "unix:s !single_endpoint", never: "dial"},
+		{name: "cluster of one", setup: func(n *network) { n.backends[service] = []*node{n.add(foreign)} }, want: "etcd !single_member"},
+		{name: "localhost, which all advertise", config: discovery.Config{Endpoints: endpoints("localhost")}, want: "localhost !single_endpoint", setup: func(n *network) {
+			n.advertise("http://m#:2379 http://localhost:2379")
+			n.backends["localhost:2379"] = n.nodes[:1]
+		}},
+		{name: "proxy that balances calls", want: "etcd !grpc_proxy", never: "dial m1:2379", setup: func(n *network) {
+			proxy := n.add(foreign)
+			proxy.proxyFor, n.backends[service] = n.nodes[:3], []*node{proxy}
+		}},
+	})
+}
+
+func TestTransportSecurityIsNeverWeaker(t *testing.T) {
+	https := func(n *network) { n.advertise("https://m#:2379") }
+	runTopologies(t, []topologyCase{
+		{name: "certificates for both names", setup: https, config: discovery.Config{Credentials: tlsFor("etcd", "m")}, want: direct},
+		{name: "certificates for the service only", setup: https, config: discovery.Config{Credentials: tlsFor("etcd")}, want: "m1=etcd m2=etcd m3=etcd (etcd)"},
+		{name: "members without TLS", config: discovery.Config{Credentials: tlsFor("etcd", "m")}, want: pinned, logs: "m1:2379: it has no TLS", never: "dial m1:2379"},
+		{
+			name: "login through a local tunnel", login: true, setup: func(n *network) { n.backends["localhost:2379"] = n.nodes },
+			config: discovery.Config{Endpoints: endpoints("localhost")}, want: "localhost#1 localhost#2 localhost#3 (localhost)", never: "dial m1:2379",
+		},
+	})
+}
+
+func TestBadAnswersCauseBoundedWork(t *testing.T) {
+	runTopologies(t, []topologyCase{
+		{name: "nothing listens", setup: func(n *network) { delete(n.backends, service) }, want: "etcd !discovery_failed", logs: "nothing listens there"},
+		{name: "loopback URLs", setup: func(n *network) { n.advertise("http://127.0.0.#:2379") }, want: pinned, logs: "127.0.0.1:2379: it is local", never: "dial 127.0.0.1:2379"},
+		{name: "invalid URLs", setup: func(n *network) { n.advertise("ftp://m#") }, want: pinned, logs: "member 1 advertises an invalid URL"},
+		{name: "URL that drops packets", setup: func(n *network) { n.backends["m3:2379"] = nil }, want: "etcd#3 m1 m2 (etcd)", logs: "no answer in time"},
+		{name: "URL of another member", setup: func(n *network) { n.backends["m3:2379"] = n.nodes[:1] }, want: "etcd#3 m1 m2 (etcd)", logs: "another member answers"},
+		{name: "URL of a foreign cluster", login: true, want: "etcd#3 m1 m2 (etcd)", logs: "another cluster, c2,", never: "token 4",
+			setup: func(n *network) { n.backends["m3:2379"] = []*node{n.add(foreign)} }},
+		{name: "foreign member with the same ID", want: "etcd#3 m1 m2 (etcd)", setup: func(n *network) {
+			twin := n.add(foreign)
+			twin.id, n.backends["m3:2379"] = 3, []*node{twin}
+		}},
+		{name: "name of two clusters", setup: func(n *network) { n.add(foreign); n.headless(n.nodes...) }, want: "etcd !mixed_clusters", logs: "[c1 c2]"},
+		{name: "frozen member", setup: func(n *network) { n.nodes[2].frozen = true }, want: "m1 m2 (etcd)"},
+		{name: "no pinning", setup: hideMembers, config: discovery.Config{NoPinning: true}, want: "etcd !members_unreachable"},
+		{name: "session affinity and hidden members", want: "etcd !members_unreachable", logs: "session affinity", setup: func(n *network) {
+			n.advertise("http://etcd:2379")
+			n.backends[service] = n.nodes[:1]
+		}},
+		{name: "hundreds of addresses", want: direct, logs: "has 503 addresses", setup: func(n *network) {
+			n.headless(n.nodes...)
+			for i := range 500 {
+				n.records["etcd"] = append(n.records["etcd"], fmt.Sprintf("2001:db8::%x", i))
+			}
+		}},
+	})
+}
+
+func (n *network) remove(m *node) {
+	m.unlisted = true
+	delete(n.backends, fmt.Sprintf("m%d:2379", m.id))
+	delete(n.backends, fmt.Sprintf("192.0.2.%d:2379", m.id))
+}
+
+func TestChangedRecordsAreFollowed(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		hideMembers(n)
+		n.headless(n.nodes...)
+		h := n.open(t, discovery.Config{})
+		expect(t, h, time.Minute, byRecord)
+		n.set(func() {
+			delete(n.backends, "192.0.2.3:2379")
+			n.records["etcd"][2], n.backends["192.0.2.9:2379"] = "192.0.2.9", n.nodes[2:]
+		})
+		expect(t, h, 31*time.Second, "192.0.2.1=etcd 192.0.2.2=etcd 192.0.2.9=etcd (etcd)")
+	})
+}
+
+func TestReplacementsAreFollowedWithoutTheGivenMember(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		h := n.open(t, discovery.Config{Endpoints: endpoints("m1"), Mode: discovery.Always})
+		expect(t, h, time.Minute, "m1 m2 m3")
+		n.set(func() { n.remove(n.nodes[0]); n.add(ours) })
+		expect(t, h, 31*time.Second, "m1 m2 m3 m4")
+		n.set(func() { n.remove(n.nodes[1]); n.add(ours) })
+		h.Refresh()
+		expect(t, h, 1600*time.Millisecond, "m1 m3 m4 m5")
+	})
+}
+
+func TestMembersOutlastAnOutageButNotTheirCluster(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		h := n.open(t, discovery.Config{})
+		expect(t, h, time.Second, direct)
+		n.set(func() { clear(n.backends) })
+		expect(t, h, 5*time.Minute, direct)
+		n.set(func() { n.backends[service] = []*node{n.add(foreign), n.add(foreign), n.add(foreign)} })
+		expect(t, h, 31*time.Second, "m4 m5 m6 (etcd)")
+	})
+}
+
+func TestSyncKeepsTheMembers(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		h := n.open(t, discovery.Config{})
+		expect(t, h, time.Second, direct)
+		h.SetEndpoints(endpoints("m1", "etcd", "m2", "etcd"))
+		expect(t, h, 0, direct)
+		h.SetEndpoints(endpoints("m1", "m2"))
+		expect(t, h, 0, "m1 m2")
+	})
+}
+
+func TestFrequentFailuresCauseFewSurveys(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		h := n.open(t, discovery.Config{})
+		for range 25 {
+			expect(t, h, 2*time.Second, direct)
+			h.Refresh()
+		}
+		if surveys := n.count("dial m1:2379"); surveys > 10 {
+			t.Errorf("%d full surveys, want at most 10", surveys)
+		}
+	})
+}
+
+func TestSteadyStateIsSharedAndCheap(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		first := n.open(t, discovery.Config{})
+		var last *discovery.Handle
+		for range 2000 {
+			last = n.open(t, discovery.Config{})
+		}
+		first.Close()
+		expect(t, last, 10*time.Minute, direct)
+		if dials := n.count("dial"); dials > 80 {
+			t.Errorf("%d connections in ten minutes, want at most 80", dials)
+		}
+	})
+}

@@ -1,0 +1,64 @@
+package discovery
+
+import (
+	"time"
+
+	"github.com/cenkalti/backoff/v4"
+)
+
+const (
+	// The interval between surveys doubles from minInterval to maxInterval, with a jitter of half.
+	minInterval = time.Second
+	maxInterval = 20 * time.Second
+	// idleInterval replaces maxInterval while the given endpoints work and are used as they are.
+	idleInterval = 5 * time.Minute
+	// restartEvery limits how often failures shorten the interval. In an overload all clients see
+	// failures, and their surveys must not add to it.
+	restartEvery = time.Minute
+	// fullSurveyEvery is how often a survey runs to its end although nothing seems to have changed.
+	fullSurveyEvery = 16
+)
+
+// pace decides when the next survey starts, and whether it may end early.
+type pace struct {
+	active, idle, listed backoff.BackOff
+	surveys              int
+	restarted            time.Time
+	settled              *findings // the latest survey, unless it has to be repeated in full
+}
+
+func newPace() *pace {
+	doubling := func(first, last time.Duration) backoff.BackOff {
+		return backoff.NewExponentialBackOff(backoff.WithInitialInterval(first), backoff.WithMaxInterval(last),
+			backoff.WithMultiplier(2), backoff.WithMaxElapsedTime(0))
+	}
+	return &pace{active: doubling(minInterval, maxInterval), idle: doubling(minInterval, idleInterval), listed: doubling(idleInterval, idleInterval)}
+}
+
+// onSurvey returns the time until the next survey.
+func (p *pace) onSurvey(f *findings) time.Duration {
+	p.surveys++
+	p.settled = nil
+	if f.isComplete() && p.surveys%fullSurveyEvery != 0 {
+		p.settled = f
+	}
+	switch {
+	case f.plan().inUse() || len(f.answersAt(f.config.Endpoints...)) == 0:
+		return p.active.NextBackOff()
+	case f.isComplete() && len(f.warnings()) == 0:
+		return p.listed.NextBackOff() // A list of members is protected as it is.
+	}
+	return p.idle.NextBackOff()
+}
+
+// onFailure makes the next survey a full one. It may also return a new time until that survey, which
+// leaves room for the failover.
+func (p *pace) onFailure(now time.Time) (time.Duration, bool) {
+	p.settled = nil
+	if now.Sub(p.restarted) < restartEvery {
+		return 0, false
+	}
+	p.restarted = now
+	p.active.Reset()
+	return p.active.NextBackOff(), true
+}
