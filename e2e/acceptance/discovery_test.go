@@ -232,8 +232,8 @@ func TestDiscoveryChecksCarryTheClientsLogin(t *testing.T) {
 	}
 }
 
-func discoveryProxy(t *testing.T, c *cluster.Cluster, flags ...string) string {
-	address, err := c.Network().Listen(cluster.ClientHost, 0)
+func discoveryProxy(t *testing.T, c *cluster.Cluster, number int, flags ...string) string {
+	address, err := c.Network().Listen(cluster.ClientHost, cluster.Port(23790+number))
 	must(t, err)
 	dir := t.TempDir()
 	cmd, err := cluster.Role(c.Network(), cluster.ClientHost, "etcd", append([]string{"grpc-proxy", "start", "--listen-addr", address, "--data-dir", dir}, flags...)...)
@@ -249,16 +249,16 @@ func TestDiscoveryBehindGRPCProxy(t *testing.T) {
 	c := start(t, cluster.Config{})
 	cfg := c.ClientConfig()
 	// Without an advertised URL the proxy passes on the real member list.
-	for _, advertised := range []string{"127.0.0.1:23790", ""} {
-		cfg.Endpoints = []string{discoveryProxy(t, c, "--endpoints", strings.Join(c.Endpoints(), ","), "--namespace", "app/", "--advertise-client-url", advertised)}
+	for i, advertised := range []string{"127.0.0.1:23790", ""} {
+		cfg.Endpoints = []string{discoveryProxy(t, c, i, "--endpoints", strings.Join(c.Endpoints(), ","), "--namespace", "app/", "--advertise-client-url", advertised)}
 		_, err := newOfficialClient(t, cfg).Get(harnessContext(t, setupTimeout), "key")
 		must(t, err)
 		discoveryAwaitWarning(t, newClient(t, cfg), discovery.CauseProxy)
 	}
 
 	cfg.Endpoints = nil
-	for _, m := range c.Members() {
-		cfg.Endpoints = append(cfg.Endpoints, discoveryProxy(t, c, "--endpoints", m.Endpoint()))
+	for i, m := range c.Members() {
+		cfg.Endpoints = append(cfg.Endpoints, discoveryProxy(t, c, 2+i, "--endpoints", m.Endpoint()))
 	}
 	cli := newClient(t, cfg)
 	discoveryAwait(t, cli, c.Members())
@@ -275,11 +275,11 @@ func TestDiscoveryBehindGRPCProxy(t *testing.T) {
 }
 
 func TestDiscoveryIsSharedByManyClients(t *testing.T) {
-	count := 2000
-	if testing.Short() {
-		count = 50
+	count, cfg := 50, cluster.Config{Topology: cluster.DNS}
+	if !testing.Short() {
+		count, cfg.Network = 2000, hostsNetwork(t) // Relays would triple the open files.
 	}
-	c := start(t, cluster.Config{Topology: cluster.DNS})
+	c := start(t, cfg)
 	lists := discoveryCalls(t, c, "MemberList")
 	for range count {
 		cli := newClient(t, c.ClientConfig())
