@@ -3,6 +3,7 @@ package prober
 import (
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -147,4 +148,20 @@ func (r *transcript) String() string {
 		lines = append(slices.Clone(lines), "RPCs: "+strings.Join(totals, ", "))
 	}
 	return strings.Join(lines, "\n")
+}
+
+func TestEveryRuleIsDocumented(t *testing.T) {
+	design, err := os.ReadFile("../docs/design.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	scripts, err := os.ReadDir("testdata")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, script := range scripts {
+		if !strings.Contains(string(design), "prober/testdata/"+script.Name()) {
+			t.Errorf("docs/design.md has no row that links to %s", script.Name())
+		}
+	}
 }
