@@ -9,6 +9,9 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
+// minStallTolerance is the shortest stall that the prober can detect.
+const minStallTolerance = 200 * time.Millisecond
+
 // Config says what [Run] relays. Fields are named after the command's flags, which errors name.
 type Config struct {
 	ListenAddr    string   // host:port
@@ -38,8 +41,8 @@ func (c Config) validate() error {
 		return fmt.Errorf("--prefer %s: want any, first or leader", c.Prefer)
 	case c.Cluster && c.NoDiscovery:
 		return errors.New("--cluster and --no-discovery contradict each other: give one of them")
-	case c.StallTolerance < 0:
-		return fmt.Errorf("--stall-tolerance %v: want a positive duration, such as 2s", c.StallTolerance)
+	case c.StallTolerance != 0 && c.StallTolerance < minStallTolerance:
+		return fmt.Errorf("--stall-tolerance %v: want at least %v", c.StallTolerance, minStallTolerance)
 	case c.DialTimeout < 0:
 		return fmt.Errorf("--dial-timeout %v: want a positive duration, such as 2s", c.DialTimeout)
 	}

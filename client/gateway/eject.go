@@ -45,7 +45,8 @@ func (v view) decide(now time.Time, l link, slowPasses map[string]time.Time) (ac
 		if !outranked(rankOf(m), v.members) {
 			continue
 		}
-		stalled := min(now.Sub(m.Since), now.Sub(slowPasses[m.Endpoint]))
+		// Slow checks start with the ejection, so the time before it does not count.
+		stalled := min(now.Sub(m.Since)-v.stallTolerance, now.Sub(slowPasses[m.Endpoint]))
 		if m.State != prober.Unhealthy || !isSlowLeader(m, stalled) && !l.isDownloading(now, m, stalled) {
 			return disconnect, m
 		}

@@ -40,7 +40,7 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
 			checker.SetEndpoints(probed)
 		}
 		snapshot, newSnapshot := checker.Snapshot()
-		current := newView(snapshot, found, g.Prefer)
+		current := newView(snapshot, found, g.Config)
 		if earlier := g.setView(current, seeds, probed); current.newlyUnhealthy(earlier) {
 			finder.Refresh()
 		}

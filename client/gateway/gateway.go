@@ -26,6 +26,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/picker"
+	"github.com/quorumwise/quorumwise/prober"
 )
 
 const (
@@ -89,6 +90,7 @@ func listen(address string) (net.Listener, error) {
 
 func newGateway(c Config, lis net.Listener) *gateway {
 	c.DialTimeout = cmp.Or(c.DialTimeout, defaultDialTimeout)
+	c.StallTolerance = cmp.Or(c.StallTolerance, prober.DefaultStallTolerance)
 	if c.Credentials == nil {
 		c.Credentials = insecure.NewCredentials()
 	}

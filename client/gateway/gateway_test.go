@@ -273,13 +273,24 @@ func TestSlowLeaderKeepsItsConnectionsUntilItHangs(t *testing.T) {
 	})
 }
 
+func TestLongerToleranceStillSparesASlowLeader(t *testing.T) {
+	play(t, Config{Endpoints: three[:2], StallTolerance: 3 * time.Second}, "", func(s *story) {
+		s.connects()
+		time.Sleep(time.Second)
+		s.Set(func() { s.Members[0].Away = 700 * time.Millisecond })
+		s.after(20*time.Second, "the leader is slow", "a")
+	})
+}
+
 func TestClientsOverTheLimitAreRefused(t *testing.T) {
 	logged := captureLog(t)
 	play(t, Config{Endpoints: three, MaxConnections: 2}, "", func(s *story) {
 		first := s.connects()
 		s.connects()
 		for range 50 {
-			if _, err := s.connects().Read(make([]byte, 1)); err != io.EOF {
+			client := s.connects()
+			client.SetDeadline(time.Now().Add(time.Millisecond))
+			if _, err := client.Read(make([]byte, 1)); err != io.EOF {
 				s.Fatalf("a client over the limit reads %v, want EOF", err)
 			}
 		}

@@ -16,12 +16,14 @@ type view struct {
 	members  []prober.Member
 	shared   []string // Given endpoints that lead to any member. They are the last resort.
 	warnings []prober.Warning
+
+	stallTolerance time.Duration
 }
 
-func newView(snapshot *prober.Snapshot, found *discovery.Result, prefer Prefer) view {
-	v := view{members: snapshot.Members, shared: addressesOf(found.Fallback)}
+func newView(snapshot *prober.Snapshot, found *discovery.Result, c Config) view {
+	v := view{members: snapshot.Members, shared: addressesOf(found.Fallback), stallTolerance: c.StallTolerance}
 	for _, w := range slices.Concat(found.Warnings, snapshot.Warnings) {
-		if prefer == Leader || !concernsLeaderRouting(w.Cause) {
+		if c.Prefer == Leader || !concernsLeaderRouting(w.Cause) {
 			v.warnings = append(v.warnings, w)
 		}
 	}

@@ -32,7 +32,7 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 		"--endpoints unix:///run/etcd.sock":                                                                   "is a Unix socket: want the host and port",
 		"--cacert " + filepath.Join(dir, "ca.pem") + " --endpoints http://" + taken.Addr().String():           "plain text, but --cacert or --cert is given",
 		"--cluster --no-discovery":                                                                            "--cluster and --no-discovery contradict each other",
-		"--stall-tolerance -1s":                                                                               "--stall-tolerance -1s: want",
+		"--stall-tolerance 1ms":                                                                               "--stall-tolerance 1ms: want",
 		"--max-connections 999999999":                                                                         "--max-connections 999999999: the limit of",
 		"--endpoints http://127.0.0.1:1,127.0.0.1:2,https://127.0.0.1:3":                                      "--endpoints: https://127.0.0.1:3 wants TLS and http://127.0.0.1:1 does not: write the same for all",
 		"--listen-addr 23790":                                                                                 "missing port in address: want a free host:port",
@@ -78,7 +78,7 @@ func TestGatewayWithARefusedCertificate(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			newCA(t, dir, "other")
 			log, _ := start(t, strings.Fields("gateway --listen-addr 127.0.0.1:0 --endpoints https://"+address+" --cacert "+file("ca.pem")+tt.flags)...)
-			says(t, log, "not fully protected.*"+tt.why)
+			says(t, log, "level=WARN .*"+tt.why+".* cause=.* remedy=")
 			if tt.flags != "" {
 				ours.issue("client", "127.0.0.1", time.Hour)
 				text, _ := os.ReadFile(file("ca.pem"))
