@@ -1,0 +1,137 @@
+package resume
+
+import (
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+const (
+	// MinInterval is the time between progress requests while the cluster is written to.
+	MinInterval = time.Second
+	// maxInterval is the time between progress requests while the revision stands still.
+	maxInterval = 4 * time.Second
+	// clientPause is how long we send no progress request after one of the client, or a reply to it.
+	clientPause = 3 * time.Second
+)
+
+// progress is the state of progress requests on one stream. A reply does not say which request it
+// answers, and etcd silently drops requests while a watch is catching up. So the client and the
+// session take turns: from a request of the client until it has had a reply and a pause has passed,
+// every reply is the client's.
+type progress struct {
+	trusted           bool // The member's replies never overtake events.
+	requests, replies int
+
+	interval     time.Duration
+	tickRevision int64 // The newest known revision at the last tick.
+
+	clientsTurn   bool
+	clientWaits   bool      // The client has had no reply since its last request.
+	clientUnsent  int       // Its requests that wait until all watches are recreated.
+	clientReplied bool      // It has had a reply since the last tick.
+	clientActive  time.Time // When it last asked or had a reply.
+}
+
+// successor returns the state for the next stream, which repeats an unanswered request of the client.
+func (p progress) successor() progress {
+	if !p.clientWaits {
+		return progress{}
+	}
+	return progress{clientsTurn: true, clientWaits: true, clientUnsent: 1, clientActive: p.clientActive}
+}
+
+// Tick requests progress if possible, and returns when to call it again.
+func (s *Session) Tick(now time.Time) time.Duration {
+	s.RequestProgress(now)
+	p := &s.stream.progress
+	if s.history.revision == p.tickRevision {
+		p.interval = min(max(2*p.interval, MinInterval), maxInterval)
+	} else {
+		p.interval = MinInterval
+	}
+	p.tickRevision = s.history.revision
+	return p.interval
+}
+
+// RequestProgress asks the member up to which revision the watches are complete, unless its reply
+// could not be trusted or could be confused with one for the client.
+func (s *Session) RequestProgress(now time.Time) {
+	p := &s.stream.progress
+	if p.clientReplied {
+		p.clientReplied, p.clientActive = false, now
+	}
+	if p.clientsTurn && now.Sub(p.clientActive) < clientPause {
+		return
+	}
+	if p.trusted && len(s.stream.active) > 0 {
+		p.clientsTurn = p.clientWaits
+		s.sendProgressRequest()
+	}
+}
+
+func (s *Session) onClientProgressRequest(now time.Time) {
+	p := &s.stream.progress
+	p.clientsTurn, p.clientActive = true, now
+	p.clientWaits = len(s.watches)+len(s.stream.queue) > 0 // etcd does not answer on a stream without watches.
+	p.clientUnsent++
+	s.sendClientProgressRequests()
+}
+
+// sendClientProgressRequests waits until all watches are recreated, because clientv3 applies a
+// reply to every watch that it knows.
+func (s *Session) sendClientProgressRequests() {
+	if s.Recreating() {
+		return
+	}
+	for p := &s.stream.progress; p.clientUnsent > 0; p.clientUnsent-- {
+		s.sendProgressRequest()
+	}
+}
+
+func (s *Session) sendProgressRequest() {
+	s.stream.progress.requests++
+	s.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
+}
+
+func (s *Session) onProgressReply(revision int64) Verdict {
+	p := &s.stream.progress
+	p.replies++
+	if !s.coversAllWatches(revision) {
+		if p.clientsTurn {
+			s.sendProgressRequest()
+		}
+		return Hide
+	}
+	if !p.clientsTurn {
+		for _, w := range s.stream.active {
+			w.skipThrough(revision)
+		}
+		return Hide
+	}
+	for _, w := range s.stream.active {
+		w.notified(revision)
+	}
+	p.clientWaits, p.clientReplied = false, true
+	return Deliver
+}
+
+// coversAllWatches reports whether the latest reply holds for every watch. etcd queues progress
+// replies and creation responses separately, so a reply can arrive after a watch that it predates.
+func (s *Session) coversAllWatches(revision int64) bool {
+	for _, w := range s.stream.active {
+		// The nth reply answers the nth request or a later one.
+		madeLater := s.stream.progress.replies > w.requestsBefore || revision > w.createdAt
+		if !madeLater && revision >= w.next {
+			return false
+		}
+	}
+	return true
+}
+
+// notified records a progress notification for the client, which believes it with any etcd version.
+func (w *watch) notified(revision int64) {
+	if revision > 0 && revision+1 >= w.next {
+		w.deliveredThrough(revision)
+	}
+}

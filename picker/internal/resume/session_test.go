@@ -1,0 +1,205 @@
+package resume
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+)
+
+func keyWatch(revision int64) *pb.WatchCreateRequest {
+	return &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: revision}
+}
+
+// put writes each key in a revision of its own.
+func (w *world) put(keys ...string) {
+	for _, key := range keys {
+		w.store.write(mvccpb.Event_PUT, key)
+	}
+	w.settle()
+}
+
+// quietWorld has a watch of the key k, which was created at revision 2 and is complete through 5.
+func quietWorld() (*world, *clientWatch) {
+	w := newWorld()
+	w.put("k")
+	watch := w.client.watch(keyWatch(0))
+	w.session.OnReliableVersion()
+	w.settle()
+	w.put("x", "x", "x")
+	w.tick()
+	w.settle()
+	return w, watch
+}
+
+func TestQuietWatchSurvivesCompactionAndRepeatedFailover(t *testing.T) {
+	w, watch := quietWorld()
+	w.store.compacted = w.store.revision
+	for range 3 {
+		if replay := w.session.Replay(); replay != 0 {
+			t.Errorf("resuming replays %d revisions, want none", replay)
+		}
+		w.failOver(0)
+		w.settle()
+	}
+	w.put("k")
+	if watch.compacted || len(watch.events) != 1 {
+		t.Errorf("compacted: %t, events: %v; want the one new event", watch.compacted, watch.events)
+	}
+}
+
+func TestWatchAtTheCreationRevisionOfAnotherGetsItsEvent(t *testing.T) {
+	w, first := quietWorld()
+	w.failOver(0)
+	w.client.close(first)
+	second := w.client.watch(keyWatch(2))
+	w.settle()
+	if len(second.events) != 1 {
+		t.Errorf("got %v, want the event of revision 2", second.events)
+	}
+}
+
+func TestClientGetsOneReplyPerProgressRequest(t *testing.T) {
+	w, watch := quietWorld()
+	w.failOver(0)
+	w.session.OnReliableVersion()
+	w.settle()
+	w.client.requestProgress()
+	for range 10 {
+		w.settle()
+		w.put("x")
+		w.tick()
+	}
+	if w.settle(); !slices.Equal(watch.progress, []int64{5}) || w.session.Replay() != 0 {
+		t.Errorf("got the replies %v and a replay of %d, want [5] and none", watch.progress, w.session.Replay())
+	}
+}
+
+func TestClientGetsAFreshReplyWhileOursIsInFlight(t *testing.T) {
+	w, watch := quietWorld()
+	w.tick()
+	w.send()
+	w.server.receive()
+	w.store.write(mvccpb.Event_PUT, "x")
+	w.server.apply()
+	w.client.requestProgress()
+	if w.settle(); !slices.Contains(watch.progress, 6) {
+		t.Errorf("got the replies %v, want one for revision 6", watch.progress)
+	}
+}
+
+func TestProxyGetsNoProgressRequest(t *testing.T) {
+	w, _ := quietWorld()
+	w.failOver(0)
+	w.settle()
+	w.session.OnReliableVersion()
+	w.session.TakeRequests()
+	w.session.OnResponse(&pb.WatchResponse{Header: &pb.ResponseHeader{}, WatchId: noWatch, Created: true, Canceled: true})
+	if w.tick(); w.session.HasRequests() {
+		t.Errorf("sent %v", w.session.TakeRequests())
+	}
+}
+
+func TestIdleClusterIsAskedLessOften(t *testing.T) {
+	w, _ := quietWorld()
+	var interval time.Duration
+	for range 5 {
+		interval = w.session.Tick(w.now)
+		w.settle()
+	}
+	if interval != maxInterval {
+		t.Errorf("the interval is %v, want %v", interval, maxInterval)
+	}
+}
+
+func TestRestoredClusterIsRecognized(t *testing.T) {
+	for name, h := range map[string]*pb.ResponseHeader{
+		"another cluster ID": {ClusterId: 2, RaftTerm: 5, Revision: 9},
+		"a lower term":       {ClusterId: 1, RaftTerm: 2, Revision: 9},
+		"a lower revision":   {ClusterId: 1, RaftTerm: 5, Revision: 4},
+	} {
+		if w, _ := quietWorld(); w.session.Observe(h) {
+			t.Errorf("%s is taken for the same history", name)
+		}
+	}
+}
+
+func TestFailedRecreationAbandonsTheSession(t *testing.T) {
+	for name, r := range map[string]*pb.WatchResponse{
+		"another cluster": {Header: &pb.ResponseHeader{ClusterId: 2, Revision: 9}, Created: true},
+		"a refusal":       {Header: header(5), Created: true, Canceled: true, WatchId: noWatch},
+	} {
+		w, _ := quietWorld()
+		if w.failOver(0); w.session.OnResponse(r) != Abandon {
+			t.Errorf("the session continues after %s", name)
+		}
+	}
+}
+
+func TestKeyReadBridgesACompaction(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change   func(*store)
+		survives bool
+	}{
+		"unchanged":       {func(*store) {}, true},
+		"changed":         {func(s *store) { s.write(mvccpb.Event_PUT, "k") }, false},
+		"deleted":         {func(s *store) { s.write(mvccpb.Event_DELETE, "k") }, false},
+		"rolled back":     {func(s *store) { s.events = s.events[:1] }, false},
+		"revision bumped": {func(s *store) { s.revision += 1e9 }, false},
+	} {
+		w, watch := quietWorld()
+		w.put("k")
+		tt.change(&w.store)
+		w.store.revision += 5
+		w.store.compacted = w.store.revision
+		w.readKeys()
+		w.failOver(0)
+		if w.settle(); watch.compacted == tt.survives {
+			t.Errorf("%s: compacted is %t", name, watch.compacted)
+		}
+	}
+}
+
+func TestCancelledWatchesAreForgotten(t *testing.T) {
+	w, _ := quietWorld()
+	for i := range 9 {
+		watch := w.client.watch(keyWatch(0))
+		if w.settle(); i%3 == 0 {
+			w.failOver(0)
+		}
+		if w.client.close(watch); i%3 == 1 {
+			w.failOver(0)
+		}
+		if w.settle(); len(w.session.watches) != 1 || len(w.session.stream.active) != 1 {
+			t.Fatalf("round %d: %d watches, %d active, want 1", i, len(w.session.watches), len(w.session.stream.active))
+		}
+	}
+}
+
+func TestHasReliableProgress(t *testing.T) {
+	for version, want := range map[string]bool{
+		"": false, "etcd": false, "3.3.27": false, "3.4.30": false, "3.5.12": false, "3.6.0-alpha.0": false,
+		"3.4.31": true, "3.5.13": true, "3.6.0": true, "3.7.4": true, "4.4.0": true,
+	} {
+		if got := HasReliableProgress(version); got != want {
+			t.Errorf("%q: %t, want %t", version, got, want)
+		}
+	}
+}
+
+func BenchmarkEventAmong1000Watches(b *testing.B) {
+	w := newWorld()
+	for range 1000 {
+		w.client.watch(keyWatch(0))
+	}
+	w.settle()
+	w.store.write(mvccpb.Event_PUT, "k")
+	r := &pb.WatchResponse{Header: header(2), Events: w.store.events}
+	b.ReportAllocs()
+	for b.Loop() {
+		r.WatchId = (r.WatchId + 1) % 1000
+		w.session.OnResponse(r)
+	}
+}
