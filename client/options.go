@@ -82,8 +82,8 @@ func usesSystemRoots(cfg clientv3.Config) bool {
 // dialers tells clients with dialers of their own apart: they share nothing.
 var dialers atomic.Int64
 
-// WithDialer replaces the dialer of all connections. The default is a plain [net.Dialer]; neither uses
-// the proxy of the environment.
+// WithDialer replaces the dialer of all connections. The default connects directly or through HTTPS_PROXY.
+// While a call of dial has not returned, another one starts every two seconds.
 func WithDialer(dial func(ctx context.Context, address string) (net.Conn, error)) Option {
 	return func(s *settings) {
 		s.dial = dial

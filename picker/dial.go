@@ -2,35 +2,41 @@ package picker
 
 import (
 	"context"
+	"fmt"
 	"net"
-	"strings"
-	"time"
+	"reflect"
+	"sync/atomic"
 
-	"google.golang.org/grpc/credentials"
+	"github.com/quorumwise/quorumwise/picker/internal/dial"
 )
 
-// unacknowledged is how long bytes may be on their way until their connection ends. TCP would
-// repeat them for minutes, seconds after the network is whole again, and deliver writes that were
-// given up. Where clientv3.Config has a DialKeepAliveTime, gRPC puts its timeout in place of this.
-const unacknowledged = 2 * time.Second
-
-// Dial is the dialer of gRPC, without the proxy of the environment.
+// Dial is the default dialer for members and shims. It connects directly if it can, and otherwise
+// through HTTPS_PROXY. While it has no answer, it starts a parallel attempt every two seconds.
 func Dial(ctx context.Context, address string) (net.Conn, error) {
-	network := "tcp"
-	if path, ok := strings.CutPrefix(address, "unix:"); ok {
-		network, address = "unix", strings.TrimPrefix(path, "//")
-	}
-	return (&net.Dialer{Control: limitUnacknowledged}).DialContext(ctx, network, address)
+	return dial.Default(ctx, address)
 }
 
-// Dialer makes a gRPC dialer that tells the policy of the connections that are for it. It returns them as they are:
-// gRPC needs 32 kB more for each that is not the system's own.
-func Dialer(dial func(context.Context, string) (net.Conn, error)) func(context.Context, string) (net.Conn, error) {
-	return func(ctx context.Context, address string) (net.Conn, error) {
-		conn, err := dial(ctx, address)
-		if m, ours := credentials.ClientHandshakeInfoFromContext(ctx).Attributes.Value(memberKey{}).(*member); ours && err == nil {
-			conn = m.dialed(conn)
-		}
-		return conn, err
+// Dialer returns a gRPC dialer that makes parallel attempts with connect, as [Dial] does.
+func Dialer(connect func(context.Context, string) (net.Conn, error)) func(context.Context, string) (net.Conn, error) {
+	return dial.Func(connect).Redialing
+}
+
+// foreignDialers counts the policies whose dialer the application gave directly to gRPC.
+var foreignDialers atomic.Int64
+
+// probeDialer returns the dialer for a policy's checks, given that of its gRPC connection, and a
+// suffix for [Config.Identity]. The identity does not account for a dialer that was given directly
+// to gRPC. Such a dialer may lead anywhere, so its policy must not share checks.
+func probeDialer(configured dial.Func) (dialer dial.Func, identitySuffix string) {
+	switch {
+	case configured == nil:
+		return Dial, ""
+	case sameCode(configured, Dial) || sameCode(configured, Dialer(Dial)):
+		return configured, ""
 	}
+	return configured.Redialing, fmt.Sprintf(" gRPC dialer %d", foreignDialers.Add(1))
+}
+
+func sameCode(a, b dial.Func) bool {
+	return reflect.ValueOf(a).Pointer() == reflect.ValueOf(b).Pointer()
 }

@@ -46,9 +46,7 @@ type endpointSet struct {
 
 func newEndpointSet(opts balancer.BuildOptions, connect func(resolver.State) error, changed func()) *endpointSet {
 	e := &endpointSet{opts: opts, connect: connect, changed: changed, report: protection.add(), config: &channelConfig{}}
-	if opts.Dialer == nil {
-		e.opts.Dialer = Dial
-	}
+	e.opts.Dialer, e.dialerID = probeDialer(opts.Dialer)
 	return e
 }
 

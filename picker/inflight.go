@@ -17,6 +17,7 @@ type call struct {
 	end      context.CancelCauseFunc // any goroutine may call it
 	done     func(balancer.DoneInfo) // gRPC calls it when the call leaves its member
 	progress *streamProgress         // nil for a unary call
+	mover    watchMover              // nil unless it is a watch stream that we resume
 	snapshot *prober.Snapshot        // the answer to a query
 
 	// Pick sets the fields below under the member's lock.

@@ -110,13 +110,14 @@ func (r *memberRecord) update(now time.Time, s balancer.State, conn *dataConn) {
 func (l *loop) eject(now time.Time, c candidate, v verdict, t traffic) time.Time {
 	plan := planEjection(now, v, c.health, t, l.leadership)
 	why := leftError{c.health, now}
-	endCalls(plan.stuck, why)
+	c.member.leaving.Store(v >= vacate)
+	evictCalls(c.member, plan.stuck, why)
 	endCalls(plan.orphaned, errLeaderLost)
 	record := l.members[c.member]
 	if c.rank() == rankUsable || len(t.calls) > 0 {
 		record.left = false
 	}
-	// A call that was picked by the previous routes may have arrived since the plan was made.
+	// A watch stream may still be moving, or a call picked by the previous routes may have arrived.
 	if plan.disconnect && len(c.member.calls()) > 0 {
 		return now.Add(minPoll)
 	}
@@ -141,8 +142,12 @@ func (l *loop) retire(now time.Time, m *member, replaced bool) time.Time {
 		v = retire
 	}
 	plan := planEjection(now, v, prober.Member{Since: record.removed}, t, l.leadership)
-	endCalls(plan.stuck, errNoEndpoint)
+	m.leaving.Store(v >= vacate)
+	evictCalls(m, plan.stuck, errNoEndpoint)
 	endCalls(plan.orphaned, errLeaderLost)
+	if plan.disconnect && len(m.calls()) > 0 {
+		return now.Add(minPoll)
+	}
 	if plan.disconnect {
 		m.disconnect(errNoEndpoint)
 		delete(l.members, m)
@@ -153,8 +158,8 @@ func (l *loop) retire(now time.Time, m *member, replaced bool) time.Time {
 func (l *loop) spread(now time.Time, calls []callState, choices int) time.Time {
 	move, next := l.spreading.plan(now, calls, choices)
 	for _, c := range move {
-		if c.progress.canMove() {
-			c.end(errSpread)
+		if c.mover != nil {
+			c.mover.spread(errSpread)
 		}
 	}
 	return next
@@ -172,6 +177,19 @@ func releaseBarriers(calls []callState) {
 	for _, c := range calls {
 		if c.kind == barrier {
 			c.call.end(errQuorumBack)
+		}
+	}
+}
+
+// evictCalls ends the calls that are stuck on m. Watch streams choose their own moment, unless a
+// write is among the calls: its connection must be reset at once, or it could arrive late.
+func evictCalls(m *member, calls []*call, why error) {
+	urgent := slices.ContainsFunc(calls, func(c *call) bool { return c.kind == write })
+	for _, c := range calls {
+		if c.mover == nil || urgent {
+			c.end(why)
+		} else {
+			c.mover.evict(why, m.leaving.Load)
 		}
 	}
 }

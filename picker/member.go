@@ -11,6 +11,7 @@ import (
 type member struct {
 	address string
 
+	leaving       atomic.Bool // the loop wants its streams elsewhere
 	inFlight      [kinds]atomic.Int32
 	readLatency   atomic.Int64              // of point reads, smoothed, in nanoseconds
 	barrierPassed atomic.Pointer[time.Time] // when it last answered a barrier read

@@ -67,7 +67,10 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 		return p.child.Pick(info)
 	}
 	now := time.Now()
-	chosen, err := p.choose(now, r, attempt)
+	chosen, err := p.chooseStreamMember(info)
+	if chosen == nil && err == nil {
+		chosen, err = p.choose(now, r, attempt)
+	}
 	if err != nil {
 		return balancer.PickResult{}, err
 	}

@@ -58,28 +58,20 @@ func (s *stream) RecvMsg(m any) error {
 // fail ends the stream and returns the error that its caller should see.
 func (s *stream) fail(err error) error { return s.call.outcome(s.caller, err) }
 
-// allowMove lets the policy move a watch stream to spread the load, whenever harmless returns true.
-func (s *stream) allowMove(harmless func() bool) {
-	p := s.call.progress
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.harmless = harmless
+// watchMover moves a watch stream at a moment when its watches survive that. No method blocks.
+type watchMover interface {
+	// evict moves the stream soon, unless wanted returns false by then.
+	evict(why error, wanted func() bool)
+	// spread moves the stream only if that is harmless.
+	spread(why error)
 }
 
 // streamProgress is what a stream tells the policy's loop about itself.
 type streamProgress struct {
 	mu           sync.Mutex
-	downloading  bool        // the response of a download has begun to arrive
-	unanswered   int         // renewals without a response; etcd answers them in order
-	waitingSince time.Time   // when the oldest of them had its turn; zero if there is none
-	harmless     func() bool // see allowMove
-}
-
-func (p *streamProgress) canMove() bool {
-	p.mu.Lock()
-	harmless := p.harmless
-	p.mu.Unlock()
-	return harmless != nil && harmless()
+	downloading  bool      // the response of a download has begun to arrive
+	unanswered   int       // renewals without a response; etcd answers them in order
+	waitingSince time.Time // when the oldest of them had its turn; zero if there is none
 }
 
 // keepaliveStream records whether a renewal is unanswered.

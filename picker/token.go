@@ -1,12 +1,19 @@
 package picker
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/picker/internal/resume"
 )
 
 // newToken is how long a member may not know a token yet. clientv3 logs in again for each watch
@@ -19,7 +26,7 @@ type refusals struct{ since atomic.Int64 }
 
 // again reports whether a watch that was answered with r is to be opened again.
 func (f *refusals) again(now time.Time, r *pb.WatchResponse) bool {
-	if !strings.Contains(r.GetCancelReason(), rpctypes.ErrInvalidAuthToken.Error()) {
+	if !isTokenRefusal(r) {
 		if r.GetCreated() {
 			f.since.Store(0)
 		}
@@ -27,4 +34,72 @@ func (f *refusals) again(now time.Time, r *pb.WatchResponse) bool {
 	}
 	f.since.CompareAndSwap(0, now.UnixNano())
 	return now.Sub(time.Unix(0, f.since.Load())).Abs() < newToken // the clock may be set
+}
+
+func isTokenRefusal(r *pb.WatchResponse) bool {
+	return strings.Contains(r.GetCancelReason(), rpctypes.ErrInvalidAuthToken.Error())
+}
+
+var (
+	errTokenRefused = status.Error(codes.Unavailable, rpctypes.ErrGRPCInvalidAuthToken.Error())
+	errTokenRenewed = errors.New("quorumwise: the watch stream needs the new token")
+	errLoggedIn     = errors.New("quorumwise: the stream was opened only to renew the token")
+)
+
+// checkToken handles a creation response that refuses the stream's token, which is fixed when the
+// stream is opened. It reports whether the response is withheld, or an error that ends the stream.
+func (a *watchAttempt) checkToken(r *pb.WatchResponse) (withheld bool, err error) {
+	var probing, serving bool
+	a.owner.withSession(func(s *resume.Session) { probing, serving = s.Probing(), s.Resumable() && !s.Recreating() })
+	switch {
+	case probing || a.keepToken.Swap(false):
+		return false, nil
+	case serving && isTokenRefusal(r):
+		a.running.Go(a.renewToken)
+		return true, nil
+	case a.owner.refused.again(time.Now(), r):
+		return false, errTokenRefused
+	}
+	return false, nil
+}
+
+// renewToken moves the watches to a stream with a new token. If they would not survive that, the
+// new watch is refused instead, as it is with the official client.
+func (a *watchAttempt) renewToken() {
+	always := func() bool { return true }
+	if logIn(a.ctx, a.owner.conn) == nil && (a.awaitSafeMove(always) == nil || !a.owner.resumable()) {
+		a.stream.call.end(errTokenRenewed)
+		return
+	}
+	a.keepToken.Store(true)
+	a.owner.withSession((*resume.Session).RetryCreate)
+}
+
+// loginOnly marks a stream that our interceptor does not open.
+var loginOnly = &grpc.StreamDesc{StreamName: "Watch", ClientStreams: true, ServerStreams: true}
+
+// logIn has clientv3 fetch a new token, which it does before it opens any stream.
+func logIn(ctx context.Context, conn grpc.ClientConnInterface) error {
+	if _, err := conn.NewStream(ctx, loginOnly, pb.Watch_Watch_FullMethodName); !errors.Is(err, errLoggedIn) {
+		return err
+	}
+	return nil
+}
+
+// rawWatchStream is a watch stream that its caller resumes. It ends if its member does not know a
+// new token yet.
+type rawWatchStream struct {
+	*stream
+	refused *refusals
+}
+
+// RecvMsg implements grpc.ClientStream.
+func (s *rawWatchStream) RecvMsg(m any) error {
+	if err := s.stream.RecvMsg(m); err != nil {
+		return err
+	}
+	if r, ok := m.(*pb.WatchResponse); ok && s.refused.again(time.Now(), r) {
+		return s.fail(errTokenRefused)
+	}
+	return nil
 }

@@ -22,6 +22,11 @@ func (p *position) isForeign(h *pb.ResponseHeader) bool {
 	return p.cluster != 0 && h.GetClusterId() != 0 && h.GetClusterId() != p.cluster
 }
 
+// leadsTo reports whether a header can stem from this point of the history or a later one.
+func (p *position) leadsTo(h *pb.ResponseHeader) bool {
+	return h.GetClusterId() == p.cluster && h.GetRaftTerm() >= p.term && h.GetRevision() >= p.revision
+}
+
 func (p *position) advance(h *pb.ResponseHeader) {
 	if h.GetClusterId() != 0 { // grpc-proxy makes up headers without one.
 		*p = position{cluster: h.GetClusterId(), term: max(p.term, h.GetRaftTerm()), revision: max(p.revision, h.GetRevision())}
@@ -32,8 +37,7 @@ func (p *position) advance(h *pb.ResponseHeader) {
 // session has seen. If a linearizable read after the end of a stream does not, the cluster was
 // restored or replaced, and the session must be dropped.
 func (s *Session) Observe(h *pb.ResponseHeader) bool {
-	seen := s.history
-	if h.GetClusterId() != seen.cluster || h.GetRaftTerm() < seen.term || h.GetRevision() < seen.revision {
+	if !s.history.leadsTo(h) {
 		return false
 	}
 	s.history.advance(h)
@@ -73,6 +77,7 @@ func (s *Session) CompactionCheck() *pb.RangeRequest {
 type KeyRead struct {
 	Request *pb.RangeRequest
 	watch   *watch
+	after   position // Concurrent reads can be answered in any order, but not before this point.
 }
 
 // KeyReads returns a read for each watch of a single key. Ranges have none: a key that was created
@@ -82,7 +87,7 @@ func (s *Session) KeyReads() []KeyRead {
 	var reads []KeyRead
 	for _, w := range slices.SortedFunc(maps.Values(s.watches), byID) {
 		if !w.ended && len(w.request.GetRangeEnd()) == 0 {
-			reads = append(reads, KeyRead{Request: &pb.RangeRequest{Key: w.key(), KeysOnly: true, Serializable: true}, watch: w})
+			reads = append(reads, KeyRead{Request: &pb.RangeRequest{Key: w.key(), KeysOnly: true, Serializable: true}, watch: w, after: s.history})
 		}
 	}
 	return reads
@@ -90,9 +95,10 @@ func (s *Session) KeyReads() []KeyRead {
 
 // OnKeyRead advances a watch whose key exists and was last changed before its resume revision.
 func (s *Session) OnKeyRead(read KeyRead, r *pb.RangeResponse) {
-	if !s.Observe(r.GetHeader()) || len(r.GetKvs()) != 1 {
+	if !read.after.leadsTo(r.GetHeader()) || len(r.GetKvs()) != 1 {
 		return
 	}
+	s.history.advance(r.GetHeader())
 	w, modified, revision := read.watch, r.GetKvs()[0].GetModRevision(), r.GetHeader().GetRevision()
 	restored := modified < w.lastEvent || revision-w.next > maxKeyGap
 	if modified < w.next && !restored {

@@ -1,0 +1,132 @@
+package dial
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// after returns a dialer that takes d to connect, or to fail with err.
+func after(d time.Duration, err error) Func {
+	return func(ctx context.Context, _ string) (net.Conn, error) {
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(d):
+		}
+		if err != nil {
+			return nil, err
+		}
+		conn, _ := net.Pipe()
+		return conn, nil
+	}
+}
+
+func TestRedialingOutlastsASlowLookup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		if _, err := after(5*time.Second, nil).Redialing(t.Context(), "a:1"); err != nil || time.Since(began) != 5*time.Second {
+			t.Errorf("%v after %v, want a connection after 5s", err, time.Since(began))
+		}
+	})
+}
+
+func TestRedialingNoticesARecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		recovering := Func(func(ctx context.Context, address string) (net.Conn, error) {
+			if time.Since(began) < 7*time.Second {
+				return after(time.Hour, nil)(ctx, address)
+			}
+			return after(time.Millisecond, nil)(ctx, address)
+		})
+		if _, err := recovering.Redialing(t.Context(), "a:1"); err != nil || time.Since(began) > 9*time.Second {
+			t.Errorf("%v after %v, want a connection within 9s", err, time.Since(began))
+		}
+	})
+}
+
+func TestFallback(t *testing.T) {
+	const ms = time.Millisecond
+	refused := errors.New("refused")
+	for name, tt := range map[string]struct {
+		direct, proxy Func
+		took          time.Duration
+		err           error
+	}{
+		"direct is preferred":       {after(100*ms, nil), after(ms, nil), 100 * ms, nil},
+		"direct is refused":         {after(ms, refused), after(ms, nil), 2 * ms, nil},
+		"direct is dropped":         {after(time.Hour, nil), after(ms, nil), 301 * ms, nil},
+		"slow direct, broken proxy": {after(time.Second, nil), after(ms, refused), time.Second, nil},
+		"both fail":                 {after(ms, refused), after(ms, io.EOF), 2 * ms, refused},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			if _, err := withFallback(t.Context(), "a:1", tt.direct, tt.proxy); !errors.Is(err, tt.err) || time.Since(began) != tt.took {
+				t.Errorf("%s: %v after %v, want %v after %v", name, err, time.Since(began), tt.err, tt.took)
+			}
+		})
+	}
+}
+
+func TestProxyExceptions(t *testing.T) {
+	t.Setenv("HTTPS_PROXY", "127.0.0.1:3128")
+	t.Setenv("NO_PROXY", ".near.test")
+	for address, want := range map[string]bool{"far.test:1": true, "a.near.test:1": false, "127.0.0.1:1": false, "unix:etcd.sock": false} {
+		if got := proxyFor(address) != nil; got != want {
+			t.Errorf("%s has a proxy: %t, want %t", address, got, want)
+		}
+	}
+}
+
+// tunnel connects through a proxy that checks the request and sends the given bytes.
+func tunnel(t *testing.T, answer string) (net.Conn, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	go func() {
+		conn, err := listener.Accept()
+		if err != nil {
+			return
+		}
+		defer conn.Close()
+		r, err := http.ReadRequest(bufio.NewReader(conn))
+		if err != nil || r.Host != "etcd.test:2379" || r.Header.Get("Proxy-Authorization") != "Basic bWU6c2VjcmV0" {
+			t.Errorf("the proxy got %v (%v)", r, err)
+		}
+		io.WriteString(conn, answer)
+	}()
+	t.Setenv("HTTPS_PROXY", "http://me:secret@"+listener.Addr().String())
+	t.Setenv("NO_PROXY", "other.test")
+	return proxyFor("etcd.test:2379").connect(t.Context(), "etcd.test:2379")
+}
+
+func TestTunnelKeepsTheMembersFirstBytes(t *testing.T) {
+	conn, err := tunnel(t, "HTTP/1.1 200 OK\r\nVia: test\r\n\r\nsettings")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if got, _ := io.ReadAll(conn); string(got) != "settings" {
+		t.Errorf("read %q from the tunnel", got)
+	}
+}
+
+func TestProxyErrorNamesTheRemedyButNoPassword(t *testing.T) {
+	oversized := "HTTP/1.1 200 OK\r\nVia: " + strings.Repeat("x", maxProxyResponse) + "\r\n\r\n"
+	for _, answer := range []string{"HTTP/1.1 403 Forbidden\r\n\r\n", "", "SSH-2.0\r\n", oversized} {
+		_, err := tunnel(t, answer)
+		if err == nil || !strings.Contains(err.Error(), "NO_PROXY") || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%.30q: %v", answer, err)
+		}
+	}
+}
