@@ -3,10 +3,11 @@
 //
 //	go run ./e2e/demo [SCENARIO]
 //
-// Any name that 'go run ./e2e/partition list' tells can be given.
+// Any name that 'go run ./e2e/partition list' prints can be given.
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -14,19 +15,21 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 	"github.com/quorumwise/quorumwise/e2e/scenario"
 )
 
 func main() {
 	cluster.Main(load.Role)
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := command().ExecuteContext(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
@@ -37,7 +40,7 @@ func main() {
 func command() *cobra.Command {
 	return &cobra.Command{
 		Use:           "demo [SCENARIO]",
-		Short:         "Show what two applications notice of a scenario that 'go run ./e2e/partition list' tells",
+		Short:         "Compare quorumwise and the official client live in one scenario of 'go run ./e2e/partition list'",
 		Args:          cobra.MaximumNArgs(1),
 		SilenceErrors: true, SilenceUsage: true,
 		RunE: func(cmd *cobra.Command, args []string) error { return run(cmd.Context(), args, cmd.OutOrStdout()) },
@@ -59,7 +62,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	fmt.Fprintf(out, "Three etcd members and two applications start, each a process of its own.\n\n")
+	fmt.Fprintf(out, "Starting %d etcd members and two applications, each in its own process.\n\n", cmp.Or(sc.Members, 3))
 	show := &show{out: out, about: sc.About}
 	try := scenario.Once(ctx, sc, scenario.Options{Dir: dir, Watch: show.moment})
 	show.end()
@@ -81,11 +84,11 @@ func (s *show) moment(m scenario.Moment, stage *scenario.Stage) {
 	s.end()
 	switch m {
 	case scenario.Calm:
-		fmt.Fprintf(s.out, "● got something done in the last half second   ○ did not\n\n%-8s%-42s%s\n", "", load.Ours, load.Official)
+		fmt.Fprintf(s.out, "One dot per worker: ● succeeded in the last half second, ○ stalled.\n\n%-8s%-42s%s\n", "", load.Ours, load.Official)
 	case scenario.Faulty:
-		fmt.Fprintf(s.out, "--- %s\n", s.about)
+		fmt.Fprintf(s.out, "--- Fault: %s\n", s.about)
 	case scenario.Healed:
-		fmt.Fprintf(s.out, "--- It is repaired.\n")
+		fmt.Fprintf(s.out, "--- The fault is healed.\n")
 	}
 	began, done, ended := time.Now(), make(chan struct{}), make(chan struct{})
 	s.stop = func() { close(done); <-ended; s.stop = nil }
@@ -134,12 +137,13 @@ func dots(app *load.App, now time.Time) string {
 // compare prints the two clients side by side.
 func compare(out io.Writer, try scenario.Try) {
 	ours, official := try.Sums[load.Ours], try.Sums[load.Official]
+	ourWaits, officialWaits := judge.Waits(try.Play.Apps[load.Ours], try.Play), judge.Waits(try.Play.Apps[load.Official], try.Play)
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', tabwriter.AlignRight)
-	fmt.Fprintf(w, "\nlongest time without\t%s\t%s\t\n", load.Ours, load.Official)
-	for _, row := range [][2]string{{"get", "a read"}, {"put", "a write"}, {"txn", "a transaction"}, {"watch", "an event of a watch"}, {"lock", "the lock"}} {
-		fmt.Fprintf(w, "%s\t%.1f s\t%.1f s\t\n", row[1], ours.Longest[row[0]].For.Seconds(), official.Longest[row[0]].For.Seconds())
+	fmt.Fprintf(w, "\nlongest wait for\t%s\t%s\t\n", load.Ours, load.Official)
+	for _, row := range [][2]string{{"get", "a read"}, {"put", "a write"}, {"txn", "a transaction"}, {"watch", "a watch event"}, {"lock", "the lock"}} {
+		fmt.Fprintf(w, "%s\t%s\t%s\t\n", row[1], judge.LongestWait(ourWaits, row[0]), judge.LongestWait(officialWaits, row[0]))
 	}
-	fmt.Fprintf(w, "calls that failed\t%d\t%d\t\n", ours.FailedCalls(), official.FailedCalls())
+	fmt.Fprintf(w, "failed calls\t%d\t%d\t\n", ours.FailedCalls(), official.FailedCalls())
 	fmt.Fprintf(w, "leases lost\t%d\t%d\t\n", ours.LeasesLost, official.LeasesLost)
 	w.Flush()
 	for _, why := range try.Why {

@@ -8,6 +8,9 @@ import (
 
 // Summary is how an application fared.
 type Summary struct {
+	// LongestWait is in wall-clock time from the fault on. Longest, which is judged, excludes leaderless time.
+	LongestWait Wait `json:"longestWait"`
+
 	Longest    map[string]Interruption `json:"longest"`    // by kind of worker
 	Failed     map[string]int          `json:"failed"`     // calls, by kind of worker
 	Unknown    int                     `json:"unknown"`    // writes that failed, but may have happened
@@ -26,6 +29,7 @@ const enough = 2 * time.Second
 // Sum sums up what an application saw from a moment on: the fault, or its repair.
 func Sum(app []load.Record, p load.Play, from time.Time) Summary {
 	s := Summary{Longest: map[string]Interruption{}, Failed: map[string]int{}, Overwritten: len(LateWrites(app, p))}
+	s.LongestWait = LongestWait(Waits(app, p), "")
 	for _, i := range interruptions(app, p, from) {
 		if longest, ok := s.Longest[i.Kind]; !ok || i.For > longest.For {
 			s.Longest[i.Kind] = i

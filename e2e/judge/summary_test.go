@@ -75,6 +75,7 @@ func TestSum(t *testing.T) {
 	}
 	got.Longest = nil
 	want := Summary{Failed: map[string]int{"put": 3, "lock": 2}, Unknown: 2, LeasesLost: 1, Cut: 1, EventsLost: 1, EventsDoubled: 1}
+	want.LongestWait = Wait{Kind: "put", Worker: "put 1", From: s.Fault, For: time.Second}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

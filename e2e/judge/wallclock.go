@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -14,6 +15,14 @@ type Wait struct {
 	From       time.Time     `json:"from"`
 	For        time.Duration `json:"nanoseconds"`           // wall-clock time
 	Leaderless time.Duration `json:"leaderlessNanoseconds"` // the part of For in which no member committed a write
+}
+
+// String gives the wall-clock time first, as in "2.1 s (1.8 s leaderless)".
+func (w Wait) String() string {
+	if w.Leaderless.Round(100*time.Millisecond) == 0 {
+		return fmt.Sprintf("%.1f s", w.For.Seconds())
+	}
+	return fmt.Sprintf("%.1f s (%.1f s leaderless)", w.For.Seconds(), w.Leaderless.Seconds())
 }
 
 // Waits returns the waits of all workers from the fault to the end of the run.

@@ -51,21 +51,23 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 func command() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "partition",
-		Short: "Faults on real etcd members, as applications notice them",
-		Long: `Faults on real etcd members, as applications notice them.
+		Short: "Test etcd clients against partitions and other faults",
+		Long: `Test etcd clients against partitions and other faults.
 
-Every scenario starts a cluster and two applications under the same load: one uses quorumwise,
-one the official client. Then something happens to a member, and is taken back. It
+Every scenario starts a real cluster, injects a fault and heals it. 'exec' does this under your own
+application. 'run' does it under two built-in applications with the same workload, one with quorumwise
+and one with the official client, and judges the result:
 
-  passed           nothing of ours waited longer than 2 s (an election does not count), nothing was
-                   lost, doubled or out of order, and the official client did get stuck
-  failed           something of ours did not hold
-  inconclusive     the official client did not get stuck either: it has shown nothing
+  passed         quorumwise kept its guarantees, and waited at most 2 s while the cluster had a leader
+  failed         quorumwise violated a guarantee, waited longer, or did worse than the official client
+  inconclusive   the fault did not stall the official client, so the run shows nothing
 
-Exit status: 0 all well, 1 something failed or nothing passed, 2 it could not run.`,
+Exit status of 'run': 0 on success, 1 if a scenario failed or none passed, 2 if it could not run.`,
+		Version:       versions(nil),
 		SilenceErrors: true, SilenceUsage: true,
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
 	}
+	root.SetVersionTemplate("partition: {{.Version}}\n")
 	root.AddCommand(listCommand(), runCommand())
 	return root
 }

@@ -55,11 +55,11 @@ func (s runFlags) run(cmd *cobra.Command, patterns []string) error {
 		chosen[i].For = cmp.Or(s.lasts, chosen[i].For)
 	}
 	results := play(cmd.Context(), slices.Concat(slices.Repeat([][]scenario.Scenario{chosen}, s.repeat)...), o, s.parallel, cmd.OutOrStdout())
-	page, err := report.Write(o.Dir, results)
+	page, err := report.WriteRun(o.Dir, describeRun(o), results)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n%s\n", report.Headline(results), page)
+	fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n%s\n", report.Summary(results), page)
 	if cmd.Context().Err() != nil {
 		return errors.New("interrupted")
 	}

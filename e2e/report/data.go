@@ -22,7 +22,13 @@ type jsonPlay struct {
 	Clients map[string]judge.Summary `json:"clients,omitempty"`
 }
 
-func renderJSON(results []scenario.Result) ([]byte, error) {
+type jsonReport struct {
+	Summary   string       `json:"summary"`
+	Run       Run          `json:"run"`
+	Scenarios []jsonResult `json:"scenarios"`
+}
+
+func renderJSON(run Run, results []scenario.Result) ([]byte, error) {
 	all := []jsonResult{}
 	for _, r := range results {
 		j := jsonResult{Name: r.Scenario.Name, About: r.Scenario.About, Status: r.Status}
@@ -31,7 +37,7 @@ func renderJSON(results []scenario.Result) ([]byte, error) {
 		}
 		all = append(all, j)
 	}
-	return json.MarshalIndent(map[string]any{"summary": Headline(results), "scenarios": all}, "", "  ")
+	return json.MarshalIndent(jsonReport{Headline(results), run, all}, "", "  ")
 }
 
 type junitSuite struct {
@@ -58,7 +64,7 @@ type junitText struct {
 	Text    string `xml:",chardata"`
 }
 
-func renderJUnit(results []scenario.Result) ([]byte, error) {
+func renderJUnit(_ Run, results []scenario.Result) ([]byte, error) {
 	n := count(results)
 	suite := junitSuite{Name: "partition", Tests: len(results), Failures: n[scenario.Failed], Errors: n[scenario.Broken]}
 	for _, r := range results {

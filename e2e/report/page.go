@@ -2,72 +2,92 @@ package report
 
 import (
 	"bytes"
-	_ "embed"
+	"embed"
 	"fmt"
 	"html/template"
-	"time"
+	"os"
+	"path/filepath"
+	"regexp"
 
-	"github.com/quorumwise/quorumwise/e2e/judge"
-	"github.com/quorumwise/quorumwise/e2e/load"
 	"github.com/quorumwise/quorumwise/e2e/scenario"
 )
 
-//go:embed page.html
-var pageText string
+//go:embed page.html timeline.html
+var templateFiles embed.FS
 
-var page = template.Must(template.New("page").Funcs(template.FuncMap{
-	"headline": Headline, "seconds": seconds, "lanes": lanes,
-	"clients": func() []string { return []string{load.Ours, load.Official} },
-	"height":  func(lanes []lane) int { return len(lanes) * laneHeight },
-	"fault":   func(p load.Play) gap { return newGap(p, p.Fault, p.Healed.Sub(p.Fault), "the fault") },
-	"play":    func(i int) string { return fmt.Sprint("play ", i+1, ": ") },
-}).Parse(pageText))
+// templates escape every value, so that names, errors and commands stay text in both HTML and SVG.
+var templates = template.Must(template.New("").Funcs(template.FuncMap{
+	"add": func(a, b int) int { return a + b },
+}).ParseFS(templateFiles, "*.html"))
 
-func renderPage(results []scenario.Result) ([]byte, error) {
-	var out bytes.Buffer
-	err := page.Execute(&out, results)
-	return out.Bytes(), err
+// section is one result on the page.
+type section struct {
+	scenario.Result
+	ID       string // unique, and safe as an anchor and as a file name
+	Attempts []attempt
 }
 
-// lane is one worker in a timeline, with the times in which it got nothing done.
-type lane struct {
-	Worker string
-	Y      int
-	Gaps   []gap
+type attempt struct {
+	scenario.Try
+	Timelines []timeline
 }
 
-// gap is a stretch of a timeline, in percent of its width.
-type gap struct{ From, Width, To, What string }
+// Timelines are those of the attempt that counts.
+func (s section) Timelines() []timeline { return s.Attempts[len(s.Attempts)-1].Timelines }
 
-func newGap(p load.Play, from time.Time, lasting time.Duration, what string) gap {
-	x, end := position(p, from), position(p, from.Add(lasting))
-	return gap{fmt.Sprintf("%.2f%%", x), fmt.Sprintf("%.2f%%", end-x), fmt.Sprintf("%.2f%%", end), what}
-}
+var unsafeInID = regexp.MustCompile(`[^\w-]`)
 
-// laneHeight leaves a line between two workers, in pixels.
-const laneHeight = 3
-
-// visible is the shortest time without success that is drawn: less is the worker's usual pace.
-const visible = 400 * time.Millisecond
-
-func lanes(t scenario.Try, client string) (all []lane) {
-	app := t.Play.Apps[client]
-	gaps := judge.Gaps(app, t.Play, visible)
-	for i, worker := range workers(app) {
-		l := lane{Worker: worker, Y: i*laneHeight + 1}
-		for _, g := range gaps {
-			if g.Worker == worker {
-				l.Gaps = append(l.Gaps, newGap(t.Play, g.From, g.For,
-					fmt.Sprintf("%s: %s, %s after the fault", worker, seconds(g.For), seconds(g.From.Sub(t.Play.Fault)))))
-			}
+func sections(results []scenario.Result) (all []section) {
+	seen := map[string]int{}
+	for _, r := range results {
+		s := section{Result: r, ID: unsafeInID.ReplaceAllString(r.Scenario.Name, "_")}
+		if seen[s.ID]++; seen[s.ID] > 1 {
+			s.ID = fmt.Sprintf("%s.%d", s.ID, seen[s.ID])
 		}
-		all = append(all, l)
+		for _, try := range r.Tries {
+			s.Attempts = append(s.Attempts, attempt{try, timelines(try)})
+		}
+		all = append(all, s)
 	}
 	return all
 }
 
-// position is a moment in percent of the timeline, which begins shortly before the fault.
-func position(p load.Play, t time.Time) float64 {
-	began := p.Fault.Add(-time.Second)
-	return 100 * min(1, max(0, t.Sub(began).Seconds()/p.Ended.Sub(began).Seconds()))
+func renderPage(run Run, results []scenario.Result) ([]byte, error) {
+	var out bytes.Buffer
+	err := templates.ExecuteTemplate(&out, "page.html", struct {
+		Run
+		Tally    string
+		Summary  []summaryRow
+		Sections []section
+	}{run, tally(results), summaryRows(results), sections(results)})
+	return out.Bytes(), err
+}
+
+// unsafeInXML matches the control characters that make an XML parser reject the whole file.
+var unsafeInXML = regexp.MustCompile(`[\x00-\x08\x0b\x0c\x0e-\x1f]`)
+
+// writePictures writes the timelines of each result as a standalone SVG file.
+func writePictures(dir string, results []scenario.Result) error {
+	for _, s := range sections(results) {
+		height := 0
+		for _, t := range s.Timelines() {
+			height = max(height, t.Height())
+		}
+		if height == 0 {
+			continue
+		}
+		var out bytes.Buffer
+		err := templates.ExecuteTemplate(&out, "picture", struct {
+			section
+			Height int
+		}{s, height})
+		if err != nil {
+			return fmt.Errorf("%s.svg: %w", s.ID, err)
+		}
+		text := bytes.ToValidUTF8(unsafeInXML.ReplaceAll(out.Bytes(), nil), nil)
+		if err := os.WriteFile(filepath.Join(dir, s.ID+".svg"), text, 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
 }

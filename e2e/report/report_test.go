@@ -17,7 +17,8 @@ import (
 func results() []scenario.Result {
 	now := time.Now()
 	stuck := func(d time.Duration, leases int) judge.Summary {
-		return judge.Summary{Longest: map[string]judge.Interruption{"watch": {Kind: "watch", Worker: "watch 1", From: now, For: d}}, LeasesLost: leases}
+		return judge.Summary{Longest: map[string]judge.Interruption{"watch": {Kind: "watch", Worker: "watch 1", From: now, For: d}}, LeasesLost: leases,
+			LongestWait: judge.Wait{Worker: "watch 1", For: d}}
 	}
 	play := load.Play{Began: now, Fault: now.Add(time.Second), Healed: now.Add(2 * time.Second), Ended: now.Add(9 * time.Second),
 		Apps: map[string][]load.Record{load.Official: {{Worker: "watch 1", What: load.Event, End: now}}}}
@@ -37,8 +38,8 @@ func TestWrite(t *testing.T) {
 	}
 	text, _ := os.ReadFile(page)
 	for _, want := range []string{
-		"<h1>Longest interruption: quorumwise 0.5 s, official client 6.0 s; leases lost 0 and 3; events lost 0 and 0; ",
-		"too &lt;late&gt;", "needs a disk", "watch 1: 8.0 s", "play 2: ",
+		"Longest wait</th><td>0.5 s</td><td>6.0 s</td>", "Leases lost</th><td>0</td><td>3</td>", "Events lost</th><td>0</td><td>0</td>",
+		"too &lt;late&gt;", "needs a disk", "watch 1: 8.0 s", "Attempt 2: ",
 	} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the page lacks %q", want)

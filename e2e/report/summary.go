@@ -1,0 +1,98 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/quorumwise/quorumwise/e2e/judge"
+	"github.com/quorumwise/quorumwise/e2e/load"
+	"github.com/quorumwise/quorumwise/e2e/scenario"
+)
+
+// total is how one client fared in all scenarios.
+type total struct {
+	longestWait                                      judge.Wait
+	failedCalls, leasesLost, eventsLost, overwritten int
+}
+
+func totalOf(results []scenario.Result, client string) (t total) {
+	for _, r := range results {
+		s := r.Last().Sums[client]
+		if s.LongestWait.For > t.longestWait.For {
+			t.longestWait = s.LongestWait
+		}
+		t.failedCalls += s.FailedCalls()
+		t.leasesLost += s.LeasesLost
+		t.eventsLost += s.EventsLost
+		t.overwritten += s.Overwritten
+	}
+	return t
+}
+
+type summaryRow struct{ Label, Ours, Official string }
+
+func summaryRows(results []scenario.Result) []summaryRow {
+	ours, official := totalOf(results, load.Ours), totalOf(results, load.Official)
+	return []summaryRow{
+		{"Longest wait", ours.longestWait.String(), official.longestWait.String()},
+		{"Failed calls", fmt.Sprint(ours.failedCalls), fmt.Sprint(official.failedCalls)},
+		{"Leases lost", fmt.Sprint(ours.leasesLost), fmt.Sprint(official.leasesLost)},
+		{"Events lost", fmt.Sprint(ours.eventsLost), fmt.Sprint(official.eventsLost)},
+		{"Keys hit by late writes", fmt.Sprint(ours.overwritten), fmt.Sprint(official.overwritten)},
+	}
+}
+
+// tally counts the results by status, as in "7 passed, 1 skipped".
+func tally(results []scenario.Result) string {
+	var parts []string
+	counts := count(results)
+	for _, status := range []scenario.Status{scenario.Passed, scenario.Failed, scenario.Broken, scenario.Inconclusive, scenario.Skipped} {
+		if n := counts[status]; n > 0 {
+			parts = append(parts, fmt.Sprint(n, " ", status))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// Summary compares the two clients over all scenarios, as a table for a terminal.
+func Summary(results []scenario.Result) string {
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 3, ' ', 0)
+	fmt.Fprintf(table, "\t%s\t%s\n", load.Ours, load.Official)
+	for _, row := range summaryRows(results) {
+		fmt.Fprintf(table, "%s\t%s\t%s\n", row.Label, row.Ours, row.Official)
+	}
+	table.Flush()
+	return fmt.Sprintf("%s\nScenarios: %s.", &text, tally(results))
+}
+
+// Headline is the content of [Summary] on one line.
+func Headline(results []scenario.Result) string {
+	var text strings.Builder
+	for _, row := range summaryRows(results) {
+		fmt.Fprintf(&text, "%s: %s %s, %s %s. ", row.Label, load.Ours, row.Ours, load.Official, row.Official)
+	}
+	return fmt.Sprintf("%sScenarios: %s.", &text, tally(results))
+}
+
+// Line is one result for a terminal.
+func Line(r scenario.Result) string {
+	last := r.Last()
+	line := fmt.Sprintf("%-12s  %-28s", r.Status, r.Scenario.Name)
+	if len(last.Sums) == 2 {
+		ours, official := last.Sums[load.Ours], last.Sums[load.Official]
+		line += fmt.Sprintf("  waited %s, official client %s;  failed calls %d / %d;  leases lost %d / %d",
+			ours.LongestWait, official.LongestWait, ours.FailedCalls(), official.FailedCalls(), ours.LeasesLost, official.LeasesLost)
+	}
+	for i, t := range r.Tries {
+		for _, why := range t.Why {
+			first, _, _ := strings.Cut(why, "\n")
+			if len(r.Tries) > 1 {
+				first = fmt.Sprintf("attempt %d: %s", i+1, first)
+			}
+			line += "\n    " + first
+		}
+	}
+	return line
+}
