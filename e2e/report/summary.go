@@ -12,8 +12,8 @@ import (
 
 // total is how one client fared in all scenarios.
 type total struct {
-	longestWait                                      judge.Wait
-	failedCalls, leasesLost, eventsLost, overwritten int
+	longestWait                                                        judge.Wait
+	failedCalls, leasesLost, quietWatchesLost, eventsLost, overwritten int
 }
 
 func totalOf(results []scenario.Result, client string) (t total) {
@@ -24,6 +24,8 @@ func totalOf(results []scenario.Result, client string) (t total) {
 		}
 		t.failedCalls += s.FailedCalls()
 		t.leasesLost += s.LeasesLost
+		play := r.Last().Play
+		t.quietWatchesLost += len(judge.Losses(play.Apps[client], play)[judge.LostQuietWatches])
 		t.eventsLost += s.EventsLost
 		t.overwritten += s.Overwritten
 	}
@@ -38,6 +40,7 @@ func summaryRows(results []scenario.Result) []summaryRow {
 		{"Longest wait", ours.longestWait.String(), official.longestWait.String()},
 		{"Failed calls", fmt.Sprint(ours.failedCalls), fmt.Sprint(official.failedCalls)},
 		{"Leases lost", fmt.Sprint(ours.leasesLost), fmt.Sprint(official.leasesLost)},
+		{"Quiet watches lost", fmt.Sprint(ours.quietWatchesLost), fmt.Sprint(official.quietWatchesLost)},
 		{"Events lost", fmt.Sprint(ours.eventsLost), fmt.Sprint(official.eventsLost)},
 		{"Keys hit by late writes", fmt.Sprint(ours.overwritten), fmt.Sprint(official.overwritten)},
 	}

@@ -37,9 +37,9 @@ type timeline struct {
 
 // lane is one worker.
 type lane struct {
-	Worker                         string
-	Y                              int
-	Waits, FailedCalls, LostLeases []span
+	Worker                     string
+	Y                          int
+	Waits, FailedCalls, Losses []span
 }
 
 // span is a period on the time axis, or a moment if it has no width.
@@ -90,6 +90,9 @@ func leaderlessSpans(p load.Play) (spans []span) {
 func lanes(p load.Play, app []load.Record) (all []lane) {
 	byWorker := map[string]*lane{}
 	for _, r := range app {
+		if !needsLane(r) {
+			continue
+		}
 		if byWorker[r.Worker] == nil {
 			byWorker[r.Worker] = &lane{Worker: r.Worker}
 		}
@@ -101,12 +104,16 @@ func lanes(p load.Play, app []load.Record) (all []lane) {
 			l.Waits = append(l.Waits, newSpan(p, w.From, w.From.Add(w.For), fmt.Sprintf("%s: %s", w.Worker, w)))
 		}
 	}
-	delete(byWorker, "client") // It records connections and is no worker.
 	for i, worker := range slices.SortedFunc(maps.Keys(byWorker), compareWorkers) {
 		byWorker[worker].Y = i*laneHeight + laneHeight/2 + 1
 		all = append(all, *byWorker[worker])
 	}
 	return all
+}
+
+// needsLane leaves out the client's own records, and quiet watches unless they are lost.
+func needsLane(r load.Record) bool {
+	return r.Worker != "client" && r.What != load.QuietOpened && r.What != load.QuietEvent
 }
 
 // mark adds a mark if the record is a failure between the fault and the end of the run.
@@ -116,7 +123,9 @@ func (l *lane) mark(p load.Play, r load.Record) {
 	case r.Err != "":
 		l.FailedCalls = append(l.FailedCalls, newSpan(p, r.End, r.End, r.Worker+" failed: "+r.Err))
 	case r.What == load.Lost:
-		l.LostLeases = append(l.LostLeases, newSpan(p, r.End, r.End, r.Worker+" lost its lease"))
+		l.Losses = append(l.Losses, newSpan(p, r.End, r.End, r.Worker+" lost its lease"))
+	case r.What == load.QuietEnded:
+		l.Losses = append(l.Losses, newSpan(p, r.End, r.End, r.Worker+" lost its watch: "+r.Value))
 	}
 }
 
