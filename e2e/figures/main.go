@@ -11,6 +11,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/signal"
 	"regexp"
@@ -62,13 +63,24 @@ func main() {
 		return err
 	})
 	flag.Usage = usage
-	flag.Parse()
+	names := parseFlags()
+	slog.SetLogLoggerLevel(slog.LevelError) // The clients' log would end up between the rows.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, c, flag.Args()); err != nil {
+	if err := run(ctx, c, names); err != nil {
 		fmt.Fprintln(os.Stderr, "figures:", err)
 		os.Exit(1)
 	}
+}
+
+// parseFlags accepts flags before, between and after the figures, whose names it returns.
+func parseFlags() (names []string) {
+	flag.Parse()
+	for flag.NArg() > 0 {
+		names = append(names, flag.Arg(0))
+		flag.CommandLine.Parse(flag.Args()[1:])
+	}
+	return names
 }
 
 func usage() {
@@ -77,7 +89,7 @@ func usage() {
 	for _, f := range figures {
 		fmt.Fprintf(out, "  %-16s %s\n", f.name, f.about)
 	}
-	fmt.Fprint(out, "  kubernetes PATH  failover of the kube-apiserver binary at PATH\n\nFlags:\n")
+	fmt.Fprint(out, "  kubernetes PATH  failover of the kube-apiserver binary at PATH; runs alone\n\nFlags:\n")
 	flag.PrintDefaults()
 }
 
@@ -121,7 +133,7 @@ func choose(names []string) (chosen []figure, err error) {
 	for _, name := range names {
 		i := slices.IndexFunc(figures, func(f figure) bool { return f.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("unknown figure %q: see --help; flags go before the figures, and kubernetes runs alone", name)
+			return nil, fmt.Errorf("unknown figure %q: see --help", name)
 		}
 		chosen = append(chosen, figures[i])
 	}

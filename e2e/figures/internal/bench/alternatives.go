@@ -2,13 +2,13 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -30,14 +30,8 @@ var faults = []fault{
 	{name: "follower-frozen", lasts: 13 * time.Second, inject: freeze},
 }
 
-func isolate(b *testbed, victim *cluster.Member) (err error) {
-	drop := cluster.Fault{Drop: true}
-	for _, m := range b.Members() {
-		if m != victim {
-			err = errors.Join(err, b.network.Set(m.Name, victim.Name, drop), b.network.Set(victim.Name, m.Name, drop))
-		}
-	}
-	return err
+func isolate(b *testbed, victim *cluster.Member) error {
+	return b.SetPeerFault(victim, cluster.Fault{Drop: true})
 }
 
 func freeze(_ *testbed, victim *cluster.Member) error { return victim.Etcd().Freeze() }
@@ -112,12 +106,12 @@ func (f fault) run(ctx context.Context, dir string, contenders []contender) (loa
 		workloads[who.name] = w
 	}
 	// A random part keeps the fault out of phase with the contenders' periodic checks.
-	sleep(ctx, time.Second+rand.N(500*time.Millisecond))
+	clock.Sleep(ctx, time.Second+rand.N(500*time.Millisecond))
 	p.Fault = time.Now()
 	if err := f.inject(b, victim); err != nil {
 		return p, err
 	}
-	sleep(ctx, f.lasts)
+	clock.Sleep(ctx, f.lasts)
 	p.Ended, p.Beats = time.Now(), stopBeats()
 	for name, w := range workloads {
 		p.Apps[name] = w.stop()

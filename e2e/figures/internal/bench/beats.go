@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 const beatKey = "/beat"
@@ -25,7 +26,7 @@ func startBeats(ctx context.Context, m *cluster.Member, interval time.Duration) 
 		}
 	}
 	writers.Go(func() {
-		for sleep(ctx, interval) {
+		for clock.Sleep(ctx, interval) {
 			writers.Go(write)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 const (
@@ -89,7 +90,7 @@ func (b *testbed) idleCost(ctx context.Context, clients int, shims shimCount) (c
 	}
 	defer p.Kill()
 	cost.steady, err = b.effortDuring(ctx, p, func() error {
-		sleep(ctx, costWindow)
+		clock.Sleep(ctx, costWindow)
 		return ctx.Err()
 	})
 	if err != nil || shims == 0 {
@@ -100,7 +101,7 @@ func (b *testbed) idleCost(ctx context.Context, clients int, shims shimCount) (c
 			if err := b.Transfer(ctx, members[(i+1)%len(members)]); err != nil {
 				return err
 			}
-			sleep(ctx, costWindow/elections)
+			clock.Sleep(ctx, costWindow/elections)
 		}
 		return ctx.Err()
 	})

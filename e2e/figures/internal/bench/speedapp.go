@@ -148,11 +148,17 @@ func (a speedApp) compareCalls(subject, official caller) (cells []string, err er
 // compare returns one cell of the table. The two callers take turns, and each goes first in every second pair.
 func (a speedApp) compare(concurrent int, subject, official caller) (cell string, err error) {
 	callers := [2]caller{subject, official}
+	// Without a warm-up, the first turn alone would pay for connections and heap growth.
+	for _, call := range callers {
+		if _, err := measureTurn(turnLength/6, concurrent, call); err != nil {
+			return "", err
+		}
+	}
 	var rate, p99 []float64
 	for i := range a.Runs {
 		var got [2]pace
 		for _, turn := range []int{i % 2, 1 - i%2} {
-			if got[turn], err = measureTurn(concurrent, callers[turn]); err != nil {
+			if got[turn], err = measureTurn(turnLength, concurrent, callers[turn]); err != nil {
 				return "", err
 			}
 		}
@@ -170,7 +176,7 @@ type pace struct {
 	p99  time.Duration
 }
 
-func measureTurn(concurrent int, call caller) (pace, error) {
+func measureTurn(length time.Duration, concurrent int, call caller) (pace, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	took := make([][]time.Duration, concurrent)
@@ -179,7 +185,7 @@ func measureTurn(concurrent int, call caller) (pace, error) {
 	var callers sync.WaitGroup
 	for i := range concurrent {
 		callers.Go(func() {
-			for start := began; start.Sub(began) < turnLength && errs[i] == nil; {
+			for start := began; start.Sub(began) < length && errs[i] == nil; {
 				errs[i] = call(ctx)
 				now := time.Now()
 				took[i] = append(took[i], now.Sub(start))

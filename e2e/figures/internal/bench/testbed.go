@@ -6,8 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 // testbed is a cluster on loopback that clients reach directly, without a relay.
@@ -87,7 +86,7 @@ func (b *testbed) startFleet(ctx context.Context, program string, f fleet) (*clu
 	if !f.Official {
 		settle += time.Duration(f.Clients) * 10 * time.Millisecond // Each client identifies every member and finds its shim.
 	}
-	sleep(ctx, settle)
+	clock.Sleep(ctx, settle)
 	return p, nil
 }
 
@@ -141,12 +140,10 @@ func (b *testbed) totalEffort(ctx context.Context, clients *cluster.Process) (e 
 		if m.HasShim {
 			e.shimCPU += m.Shim().CPU()
 		}
-		resp, err := http.Get("http://" + m.Client().Endpoints()[0] + "/metrics")
+		text, err := m.Metrics(ctx)
 		if err != nil {
 			return e, err
 		}
-		text, _ := io.ReadAll(resp.Body)
-		resp.Body.Close()
 		for _, found := range counters.FindAllSubmatch(text, -1) {
 			n, _ := strconv.ParseFloat(string(found[2]), 64)
 			if string(found[1]) == "started" {

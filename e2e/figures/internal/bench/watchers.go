@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -61,7 +62,7 @@ func (r watchersRow) measure(ctx context.Context, c Config) (effort, error) {
 	}
 	defer p.Kill()
 	return b.effortDuring(ctx, p, func() error {
-		sleep(ctx, costWindow)
+		clock.Sleep(ctx, costWindow)
 		return ctx.Err()
 	})
 }

@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -57,14 +58,10 @@ func (w *workload) stop() []load.Record {
 
 // watchOn opens watch streams until the client places one on the given member.
 func watchOn(ctx context.Context, cli *clientv3.Client, m *cluster.Member) (clientv3.WatchChan, error) {
-	direct, err := m.Client().Get(ctx, beatKey)
-	if err != nil {
-		return nil, err
-	}
-	for sleep(ctx, 10*time.Millisecond) {
+	for clock.Sleep(ctx, 10*time.Millisecond) {
 		watcher := clientv3.NewWatcher(cli)
 		events := watcher.Watch(ctx, beatKey, clientv3.WithCreatedNotify())
-		if created := <-events; created.Created && created.Header.MemberId == direct.Header.MemberId {
+		if created := <-events; created.Created && created.Header.MemberId == m.ID() {
 			return events, nil
 		}
 		watcher.Close()
@@ -82,7 +79,7 @@ func (w *workload) watch(ctx context.Context, events clientv3.WatchChan) {
 				w.record(load.Record{Worker: "watch", What: load.Event})
 			}
 		}
-		if !sleep(ctx, 10*time.Millisecond) {
+		if !clock.Sleep(ctx, 10*time.Millisecond) {
 			return
 		}
 		events = clientv3.NewWatcher(w.cli).Watch(ctx, beatKey, clientv3.WithRev(next))
@@ -90,7 +87,7 @@ func (w *workload) watch(ctx context.Context, events clientv3.WatchChan) {
 }
 
 func (w *workload) repeatCall(ctx context.Context, what load.What, op clientv3.Op) {
-	for sleep(ctx, callInterval) {
+	for clock.Sleep(ctx, callInterval) {
 		r := load.Record{Worker: string(what), What: what, Begin: time.Now()}
 		if err := w.call(ctx, op); err != nil {
 			r.Err = err.Error()
