@@ -42,6 +42,8 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 		return 0
 	case errors.Is(err, errFailed):
 		return 1
+	case errors.Is(err, errInconclusive):
+		return 3
 	default:
 		fmt.Fprintln(errs, "partition:", err)
 		return 2
@@ -68,7 +70,7 @@ Exit status of 'run': 0 on success, 1 if a scenario failed or none passed, 2 if 
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
 	}
 	root.SetVersionTemplate("partition: {{.Version}}\n")
-	root.AddCommand(listCommand(), runCommand())
+	root.AddCommand(listCommand(), runCommand(), execCommand())
 	return root
 }
 
@@ -79,7 +81,10 @@ func listCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, patterns []string) error {
 			chosen, err := choose(patterns)
 			for _, sc := range chosen {
-				fmt.Fprintf(cmd.OutOrStdout(), "%-28s %s\n", sc.Name, sc.About)
+				fmt.Fprintf(cmd.OutOrStdout(), "%-32s %s\n", sc.Name, sc.About)
+				for _, e := range sc.Exceptions {
+					fmt.Fprintf(cmd.OutOrStdout(), "%-32s   Exception for %s: %s.\n", "", e.Loss, e.Reason)
+				}
 			}
 			return err
 		},

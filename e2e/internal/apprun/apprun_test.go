@@ -1,0 +1,88 @@
+package apprun
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/judge"
+	"github.com/quorumwise/quorumwise/e2e/scenario"
+)
+
+func second(n int64) time.Time { return time.Unix(1000+n, 0) }
+
+func TestVerdict(t *testing.T) {
+	crash := errors.New("exit status 7")
+	down := func(d time.Duration) downtime { return downtime{total: judge.Wait{For: d}} }
+	for name, c := range map[string]struct {
+		outcome outcome
+		want    scenario.Status
+	}{
+		"still running":            {outcome{faultAt: second(0)}, scenario.Passed},
+		"succeeded":                {outcome{faultAt: second(0), exited: true}, scenario.Passed},
+		"failed":                   {outcome{faultAt: second(0), exited: true, exitErr: crash}, scenario.Failed},
+		"failed before the fault":  {outcome{exited: true, exitErr: crash}, scenario.Failed},
+		"ended before the fault":   {outcome{exited: true}, scenario.Inconclusive},
+		"another member was hit":   {outcome{faultAt: second(0), missed: "m2"}, scenario.Inconclusive},
+		"downtime at the limit":    {outcome{faultAt: second(0), downtime: down(time.Second)}, scenario.Passed},
+		"downtime above the limit": {outcome{faultAt: second(0), downtime: down(time.Second + 1)}, scenario.Failed},
+	} {
+		if got, reason := c.outcome.verdict(time.Second); got != c.want {
+			t.Errorf("%s: %s (%s), want %s", name, got, reason, c.want)
+		}
+	}
+}
+
+func TestDowntimeCountsOutagesFromTheFaultOn(t *testing.T) {
+	got := measureDowntime([]checkResult{
+		{second(-5), second(-4), false}, // The application is starting.
+		{second(-2), second(-1), true},
+		{second(0), second(1), false},
+		{second(1), second(2), false},
+		{second(2), second(3), true},
+		{second(8), second(9), false},
+	}, second(0), second(10), [][2]time.Time{{second(-1), second(2)}, {second(5), second(6)}})
+	want := "downtime: 5.0 s (2.0 s leaderless), longest outage 3.0 s, still down at the end\nchecks: 3 of 4 failed, slowest pass 1.0 s"
+	if got.String() != want {
+		t.Errorf("got  %q\nwant %q", got, want)
+	}
+}
+
+func TestUsageCountsOpenStreamsAndApplicationCalls(t *testing.T) {
+	got := parseUsage(`
+grpc_server_started_total{grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"} 3
+grpc_server_handled_total{grpc_code="Canceled",grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"} 2
+grpc_server_started_total{grpc_method="Watch",grpc_service="grpc.health.v1.Health",grpc_type="server_stream"} 9
+grpc_server_started_total{grpc_method="Status",grpc_service="etcdserverpb.Maintenance",grpc_type="unary"} 9
+grpc_server_started_total{grpc_method="Range",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1e+06
+grpc_server_handled_total{grpc_code="OK",grpc_method="Range",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1e+06
+grpc_server_started_total{grpc_method="Lock",grpc_service="v3lockpb.Lock",grpc_type="unary"} 2
+`)
+	if want := (usage{streams: 1, calls: 1_000_002, reads: 1_000_000}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestGatewayChecksAreNoUse(t *testing.T) {
+	all := []usage{{calls: 50, reads: 50}, {calls: 41, reads: 41}, {calls: 41, reads: 40}}
+	discountGatewayChecks(all)
+	if got := []int{all[0].calls, all[1].calls, all[2].calls}; !slices.Equal(got, []int{6, 0, 1}) {
+		t.Errorf("calls = %v, want the surplus reads of the first member and the write of the last", got)
+	}
+}
+
+func TestOutputIsSplitIntoBoundedLines(t *testing.T) {
+	var got []string
+	w := &lineWriter{emit: func(line string) { got = append(got, line) }}
+	long := strings.Repeat("x", maxLine)
+	for _, chunk := range []string{"o", "ne\r\n\ntwo\n", long, "rest"} {
+		io.WriteString(w, chunk)
+	}
+	w.flush()
+	if want := []string{"one", "", "two", long, "rest"}; !slices.Equal(got, want) {
+		t.Errorf("got %.10q, want %.10q", got, want)
+	}
+}

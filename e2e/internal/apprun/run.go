@@ -1,0 +1,190 @@
+// Package apprun runs a user's application through one scenario, for "partition exec".
+package apprun
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/scenario"
+)
+
+// Config describes one run.
+type Config struct {
+	Scenario     scenario.Scenario
+	Options      scenario.Options
+	Command      []string
+	Gateway      bool
+	Check        string // a shell command; empty for none
+	CheckTimeout time.Duration
+	MaxDowntime  time.Duration // 0 for no limit
+	StartTimeout time.Duration // until the application uses etcd and the check passes
+	WarmUp       time.Duration // between that and choosing the member
+	Out          io.Writer
+}
+
+const (
+	setupTimeout = 2 * time.Minute
+	// leadIn lets the shims resume their heartbeats before the fault.
+	leadIn = 500 * time.Millisecond
+	// stopGrace is how long the application has between SIGTERM and SIGKILL.
+	stopGrace = 2 * time.Second
+)
+
+type run struct {
+	Config
+	stage    *scenario.Stage
+	launcher launcher
+	timeline *timeline
+	checker  *checker // nil without a check
+	outcome  outcome
+}
+
+// Run prints the timeline and the verdict, and returns Passed, Failed or Inconclusive. An error means that the
+// run could not start or was interrupted. No process of the run is left when it returns.
+func Run(ctx context.Context, cfg Config) (scenario.Status, error) {
+	setup, cancel := context.WithTimeout(ctx, setupTimeout)
+	defer cancel()
+	cfg.Options.StandardPorts = true // Faults must also affect an application that discovers the members.
+	stage, err := scenario.Setup(setup, cfg.Scenario, cfg.Options)
+	if err != nil {
+		return scenario.Broken, err
+	}
+	defer stage.Close()
+	endpoints := stage.Cluster.Endpoints()
+	if cfg.Gateway {
+		gateway, url, err := stage.StartGateway(setup, cluster.ClientHost, filepath.Join(cfg.Options.Dir, "gateway.log"), "--prefer", "first")
+		if err != nil {
+			return scenario.Broken, err
+		}
+		defer gateway.Kill()
+		endpoints = []string{url}
+	}
+	r := &run{Config: cfg, stage: stage, launcher: newLauncher(stage.Cluster, endpoints, cfg.Options.Hosts), timeline: newTimeline(cfg.Out)}
+	r.timeline.eventf("starting the command with %s", r.launcher.endpointsVariable)
+	if err := r.runApplication(ctx); err != nil {
+		return scenario.Broken, err
+	}
+	fmt.Fprintln(cfg.Out)
+	if r.checker != nil && !r.outcome.faultAt.IsZero() {
+		r.outcome.downtime = measureDowntime(r.checker.results, r.outcome.faultAt, r.outcome.endAt, r.outcome.leaderless)
+		fmt.Fprintln(cfg.Out, r.outcome.downtime)
+	}
+	status, reason := r.outcome.verdict(cfg.MaxDowntime)
+	fmt.Fprintf(cfg.Out, "%s: %s\n", status, reason)
+	return status, nil
+}
+
+// runApplication runs the application until it exits or the scenario ends.
+func (r *run) runApplication(ctx context.Context) error {
+	meter, err := startMeter(ctx, r.stage.Cluster.Members(), r.Gateway)
+	if err != nil {
+		return err
+	}
+	stdout, stderr := r.timeline.writer("out"), r.timeline.writer("err")
+	defer stdout.flush()
+	defer stderr.flush()
+	app, err := r.launcher.start(r.Command, stdout, stderr)
+	if err != nil {
+		return err
+	}
+	defer app.stop(stopGrace)
+	r.stage.PauseApps = app.pause
+	running, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(app.alive, cancel)()
+	if r.Check != "" {
+		r.checker = startChecker(running, r.launcher, r.Check, r.CheckTimeout, r.timeline)
+		defer r.checker.stop()
+	}
+
+	err = r.runScenario(running, meter)
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case app.alive.Err() != nil:
+		r.outcome.exited, r.outcome.exitErr = true, app.err
+		r.timeline.eventf("the command ended: %s", app.cmd.ProcessState)
+		return nil // Its end cancelled the scenario, which explains err.
+	}
+	r.timeline.eventf("stopping the command")
+	if errors.As(err, &r.outcome.missed) {
+		return nil
+	}
+	return err
+}
+
+func (r *run) runScenario(ctx context.Context, meter *meter) error {
+	target, err := r.aim(ctx, meter)
+	if err != nil {
+		return err
+	}
+	if err := meter.stop(); err != nil {
+		return err
+	}
+	stopObserver := observeQuorum(ctx, r.stage.Cluster.Members())
+	defer func() { r.outcome.endAt, r.outcome.leaderless = time.Now(), stopObserver() }()
+	if !clock.Sleep(ctx, leadIn) {
+		return ctx.Err()
+	}
+	if err := r.injectAndHeal(ctx, target); err != nil {
+		return err
+	}
+	r.timeline.eventf("the fault is healed")
+	clock.Sleep(ctx, r.Scenario.After)
+	return nil
+}
+
+// aim finds the member that the application depends on most, and gives it the role that the scenario hits.
+func (r *run) aim(ctx context.Context, meter *meter) (*cluster.Member, error) {
+	if r.checker != nil {
+		if err := r.checker.awaitPass(ctx, r.StartTimeout); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := meter.awaitUse(ctx, nil, r.StartTimeout); err != nil {
+		return nil, err
+	}
+	clock.Sleep(ctx, r.WarmUp)
+	busiest, err := meter.awaitUse(ctx, nil, r.StartTimeout)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.stage.Aim(ctx, r.Scenario, busiest.member); err != nil {
+		return nil, err
+	}
+	// The use may have been a one-off at start-up, or may have followed the leadership to another member.
+	if err := meter.reset(ctx); err != nil {
+		return nil, err
+	}
+	if _, err := meter.awaitUse(ctx, busiest.member, r.StartTimeout); err != nil {
+		return nil, err
+	}
+	r.timeline.eventf("the application uses %s (open streams: %d, calls: %d)", busiest.member.Name, busiest.streams, busiest.calls)
+	return busiest.member, nil
+}
+
+func (r *run) injectAndHeal(ctx context.Context, target *cluster.Member) error {
+	ctx, cancel := context.WithTimeout(ctx, r.Scenario.For+setupTimeout)
+	defer cancel()
+	r.outcome.faultAt = time.Now()
+	r.timeline.eventf("fault %s: %s", r.Scenario.Name, r.Scenario.About)
+	heal, err := r.Scenario.Act(ctx, r.stage)
+	// A scenario that singles out no member affects the whole cluster or the application itself.
+	if affected := r.stage.Affected(); len(affected) > 0 && !slices.Contains(affected, target) {
+		r.outcome.missed = missed(fmt.Sprintf("the fault hit %s, but the application uses %s", affected[0].Name, target.Name))
+	}
+	if err == nil {
+		clock.Sleep(ctx, r.Scenario.For)
+	}
+	if heal != nil {
+		err = errors.Join(err, heal())
+	}
+	return errors.Join(err, ctx.Err())
+}

@@ -1,0 +1,43 @@
+package apprun
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/scenario"
+)
+
+// missed says why the fault did not, or would not, hit a member that the application uses.
+type missed string
+
+func (m missed) Error() string { return string(m) }
+
+// outcome is what was observed in a run.
+type outcome struct {
+	faultAt, endAt time.Time // faultAt is zero if no fault was injected
+	leaderless     [][2]time.Time
+	missed         missed
+	exited         bool // by itself, before the scenario ended
+	exitErr        error
+	downtime       downtime
+}
+
+func (o outcome) verdict(maxDowntime time.Duration) (status scenario.Status, reason string) {
+	switch {
+	case o.exitErr != nil && o.faultAt.IsZero():
+		return scenario.Failed, fmt.Sprintf("the command failed before the fault: %v", o.exitErr)
+	case o.exitErr != nil:
+		return scenario.Failed, fmt.Sprintf("the command failed: %v", o.exitErr)
+	case maxDowntime > 0 && o.downtime.total.For > maxDowntime:
+		return scenario.Failed, fmt.Sprintf("the downtime exceeds --max-downtime %v", maxDowntime)
+	case o.missed != "":
+		return scenario.Inconclusive, string(o.missed)
+	case o.faultAt.IsZero():
+		return scenario.Inconclusive, "the command ended before the fault; it must stay in the foreground and keep using etcd"
+	case o.exited:
+		return scenario.Passed, "the command succeeded"
+	case o.downtime.downAtEnd:
+		return scenario.Passed, "the command was still running at the end, but its check was failing; set --max-downtime to fail such a run"
+	}
+	return scenario.Passed, "the command was still running at the end"
+}
