@@ -14,9 +14,12 @@ const (
 	// repeatSilence is added for each repetition, so that a read which itself stalls its member
 	// completes in the end.
 	repeatSilence = time.Second
-	// writeGrace is how long a failed member may take to answer a write. It lets a slow leader finish
-	// after a handover, and delays no failover because an election takes as long.
+	// writeGrace is how long a failed member may take to answer a write. It delays no failover
+	// from a lost leader, because an election takes as long.
 	writeGrace = time.Second
+	// A member whose writes have been slow gets slowFactor times their latency on top, up to
+	// maxSlowness. A leader that steps down syncs its disk a few more times before it answers.
+	slowFactor, maxSlowness = 3, 4 * time.Second
 	// uploadPerByte is the time allowed for sending a write, which is 1 Mbit/s. A large write
 	// delays the prober's pings, so its member can look unreachable.
 	uploadPerByte = 8 * time.Microsecond
@@ -63,7 +66,8 @@ func judge(c candidate, all []candidate) verdict {
 // traffic is what is in flight on one member.
 type traffic struct {
 	calls        []callState
-	lastReceived time.Time // when the connection last received a byte
+	lastReceived time.Time     // when the connection last received a byte
+	writeLatency time.Duration // the recent peak
 }
 
 // ejection is what to do about one member's traffic.
@@ -79,12 +83,12 @@ func planEjection(now time.Time, v verdict, health prober.Member, t traffic, l l
 	var e ejection
 	wake := newSchedule(now)
 	due := func(deadline time.Time, applies bool) bool { return applies && !wake.waitUntil(deadline) }
-	s := newSituation(v, health, t)
+	s := newSituation(v, health, t, l)
 	for _, c := range t.calls {
 		switch {
 		case due(s.stuckAt(c)):
 			e.stuck = append(e.stuck, c.call)
-		case due(s.orphanedAt(c, l)):
+		case due(s.orphanedAt(c)):
 			e.orphaned = append(e.orphaned, c.call)
 		}
 	}
@@ -104,16 +108,18 @@ func planEjection(now time.Time, v verdict, health prober.Member, t traffic, l l
 type situation struct {
 	verdict      verdict
 	health       prober.Member
+	leadership   leadership
 	lastReceived time.Time
 	downloading  bool          // a download accounts for the bytes that arrive
-	upload       time.Duration // how long it may take to send all writes
+	allowance    time.Duration // extra time for writes that are large or have been slow
 }
 
-func newSituation(v verdict, health prober.Member, t traffic) situation {
-	s := situation{verdict: v, health: health, lastReceived: t.lastReceived}
+func newSituation(v verdict, health prober.Member, t traffic, l leadership) situation {
+	s := situation{verdict: v, health: health, leadership: l, lastReceived: t.lastReceived}
+	s.allowance = min(slowFactor*t.writeLatency, maxSlowness)
 	for _, c := range t.calls {
 		s.downloading = s.downloading || c.downloading
-		s.upload += time.Duration(c.size) * uploadPerByte
+		s.allowance += time.Duration(c.size) * uploadPerByte
 	}
 	return s
 }
@@ -127,14 +133,14 @@ func (s situation) stuckAt(c callState) (time.Time, bool) {
 	case c.repeatable():
 		return s.repeatAt(c)
 	case s.verdict == retire && c.kind == write:
-		return c.started.Add(abandonAfter + s.upload), true
+		return c.started.Add(abandonAfter + s.allowance), true
 	case s.verdict != eject, s.leaderIsOnlySlow():
 		return time.Time{}, false
 	case c.kind == job, c.downloading:
 		// They need no quorum and cannot be resumed. HTTP/2 keepalive ends them on a dead member.
 		return time.Time{}, false
 	case c.kind == write:
-		return s.abandonWriteAt(c), true
+		return s.abandonWriteAt(c), !s.leadership.handedOverSince(c.routed)
 	}
 	return later(c.started, s.health.Since).Add(abandonAfter), true
 }
@@ -162,18 +168,19 @@ func (s situation) repeatAt(c callState) (time.Time, bool) {
 func (s situation) leaderIsOnlySlow() bool { return s.health.Leads && !s.health.Unreachable }
 
 func (s situation) abandonWriteAt(c callState) time.Time {
-	sent := c.started.Add(s.upload)
+	expected := c.started.Add(s.allowance)
 	if s.health.Unreachable {
-		return later(sent, s.lastReceived.Add(firstSilence))
+		return later(expected, s.lastReceived.Add(firstSilence))
 	}
-	return sent.Add(writeGrace)
+	return expected.Add(writeGrace)
 }
 
 // orphanedAt ends what was sent or forwarded to a previous leader. If that leader is lost, even a
 // healthy member never answers it.
-func (s situation) orphanedAt(c callState, l leadership) (time.Time, bool) {
+func (s situation) orphanedAt(c callState) (time.Time, bool) {
+	l := s.leadership
 	if c.kind == write {
-		return l.changed.Add(abandonAfter + s.upload), c.routed.Before(l.changed)
+		return l.changed.Add(abandonAfter + s.allowance), c.routed.Before(l.changed)
 	}
 	if !c.routed.Before(l.mayHaveChanged) {
 		return time.Time{}, false
@@ -188,32 +195,4 @@ func (s situation) orphanedAt(c callState, l leadership) (time.Time, bool) {
 		return later(known, c.waitingSince.Add(forwardTimeout)), unanswered
 	}
 	return time.Time{}, false
-}
-
-// leadership tracks leader changes by term, so that none is missed when the prober is replaced or
-// forgets the leader in between.
-type leadership struct {
-	term    uint64
-	lost    time.Time // of the previous snapshot
-	changed time.Time // zero if no change was seen
-	// mayHaveChanged also counts the end of an outage while no leader was known, as before a new
-	// client's first login. That is enough to end what can be repeated.
-	mayHaveChanged time.Time
-}
-
-func (l leadership) observe(now time.Time, s *prober.Snapshot) leadership {
-	outageEnded := s.Lost.IsZero() && !l.lost.IsZero() && now.Sub(l.lost) >= forwardTimeout
-	if l.term == 0 && outageEnded {
-		l.mayHaveChanged = now
-	}
-	l.lost = s.Lost
-	switch {
-	case s.Leader.ID == 0, s.Leader.Term == l.term:
-	case l.term == 0:
-		l.term, l.changed = s.Leader.Term, s.Leader.Since
-	default:
-		l.term, l.changed = s.Leader.Term, now
-	}
-	l.mayHaveChanged = later(l.mayHaveChanged, l.changed)
-	return l
 }

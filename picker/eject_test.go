@@ -86,11 +86,11 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 		{"Snapshot without a response", flying(download), eject, follower, time.Hour, 1700 * ms},
 		{"Snapshot under way", snapshot, eject, follower, time.Hour, notEnded},
 	} {
-		if got := endedAfter(tt.verdict, tt.health, traffic{[]callState{tt.call}, ago(tt.silence)}, time.Time{}); got != tt.want {
+		if got := endedAfter(tt.verdict, tt.health, traffic{calls: []callState{tt.call}, lastReceived: ago(tt.silence)}, time.Time{}); got != tt.want {
 			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
 		}
 	}
-	if got := endedAfter(moveReads, follower, traffic{[]callState{flying(read), snapshot, flying(watch)}, stepTime}, time.Time{}); got != 0 {
+	if got := endedAfter(moveReads, follower, traffic{calls: []callState{flying(read), snapshot, flying(watch)}, lastReceived: stepTime}, time.Time{}); got != 0 {
 		t.Errorf("the bytes of a Snapshot hold a read back for %v", got)
 	}
 }
@@ -146,40 +146,23 @@ func TestConnectionIsLeftToCallsThatShouldFinish(t *testing.T) {
 	}
 }
 
-func TestLeaderChangesAreTrackedByTerm(t *testing.T) {
-	var l leadership
-	for i, step := range []struct {
-		leader  prober.Leader
-		changes bool
-	}{
-		{prober.Leader{ID: 1, Term: 2}, false},
-		{prober.Leader{}, false},
-		{prober.Leader{ID: 1, Term: 2}, false},
-		{prober.Leader{}, false},
-		{prober.Leader{ID: 2, Term: 3}, true},
-		{prober.Leader{ID: 2, Term: 1}, true}, // restored from a backup
-	} {
-		now := stepTime.Add(time.Duration(i) * time.Second)
-		if l = l.observe(now, &prober.Snapshot{Leader: step.leader}); l.changed.Equal(now) != step.changes || l.mayHaveChanged != l.changed {
-			t.Errorf("step %d: %+v, want a change to be %v", i, l, step.changes)
-		}
-	}
-}
-
-func TestOutageWithoutAKnownLeaderMayHaveBeenAnElection(t *testing.T) {
+func TestPreviousLeaderFinishesItsWrites(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
-		before, after prober.Snapshot
-		want          bool
+		handover      time.Time
+		latency, want time.Duration
 	}{
-		{"the outage ends", prober.Snapshot{Lost: ago(time.Second)}, prober.Snapshot{}, true},
-		{"it goes on", prober.Snapshot{Lost: ago(time.Second)}, prober.Snapshot{Lost: ago(time.Second)}, false},
-		{"it was short", prober.Snapshot{Lost: ago(100 * ms)}, prober.Snapshot{}, false},
-		{"the term is known", prober.Snapshot{Lost: ago(time.Second), Leader: prober.Leader{ID: 1, Term: 2}}, prober.Snapshot{}, false},
+		{"after a handover", stepTime, 0, abandonAfter},
+		{"after a handover from a slow disk", stepTime, time.Second, 5 * time.Second},
+		{"with a slow disk", time.Time{}, time.Second, 3600 * ms},
+		{"after one very slow write", time.Time{}, time.Minute, 4600 * ms},
 	} {
-		l := leadership{}.observe(ago(ms), &tt.before).observe(stepTime, &tt.after)
-		if l.mayHaveChanged.Equal(stepTime) != tt.want || !l.changed.IsZero() {
-			t.Errorf("%s: %+v", tt.name, l)
+		m := &member{}
+		m.observeWrite(tt.latency)
+		inFlight := m.traffic()
+		inFlight.calls = []callState{flying(write)}
+		if got := endedAfter(eject, prober.Member{}, inFlight, tt.handover); got != tt.want {
+			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
 		}
 	}
 }

@@ -63,7 +63,11 @@ func (c *call) Value(key any) any {
 // succeeded releases a unary call that was answered.
 func (c *call) succeeded() {
 	c.end(nil)
-	if c.isPointRead() && c.member != nil {
+	switch {
+	case c.member == nil: // Another policy has routed it.
+	case c.kind == write:
+		c.member.observeWrite(time.Since(c.placed.started))
+	case c.isPointRead():
 		c.member.observeRead(time.Since(c.placed.started))
 	}
 }

@@ -122,6 +122,51 @@ func TestWhoWaitsAtTheStart(t *testing.T) {
 	}
 }
 
+type failingPicker struct{ err error }
+
+func (f failingPicker) Pick(balancer.PickInfo) (balancer.PickResult, error) {
+	return balancer.PickResult{}, f.err
+}
+
+func TestPickWithoutTracking(t *testing.T) {
+	p := pickerOf("H")
+	if r, err := p.Pick(balancer.PickInfo{Ctx: t.Context()}); err != nil || r.SubConn == nil {
+		t.Errorf("a call without our interceptors gets no connection: %v", err)
+	}
+	if c := newCall(t.Context(), request{kind: query}); pick(c, p) == nil || c.snapshot != p.snapshot {
+		t.Error("a query is not answered by the picker")
+	}
+	refused := errors.New("connection refused")
+	unconnected := pickerOf("h")
+	p.calls[0].picker, unconnected.child = failingPicker{refused}, failingPicker{refused}
+	for _, p := range []*picker{p, unconnected} {
+		if c := newCall(t.Context(), request{kind: read}); pick(c, p) != refused || c.member != nil {
+			t.Error("a call without a connection is tracked, or does not get the connection's error")
+		}
+	}
+}
+
+func TestReadsAvoidAFailingLeaderWhileWritesNeedABarrier(t *testing.T) {
+	p := pickerOf("*S H")
+	p.writes, p.needsBarrier = p.handover, true
+	if got := chosen(t, p, request{kind: read}); got != 1 {
+		t.Errorf("the read goes to member %d", got)
+	}
+}
+
+func TestWhichCallsAreLatencySamples(t *testing.T) {
+	for r, want := range map[request][2]bool{
+		{kind: read}: {true, false}, {kind: write}: {false, true}, {kind: read, ranged: true}: {}, {kind: blocking}: {},
+	} {
+		m, c := &member{}, newCall(t.Context(), r)
+		m.track(c, placement{started: time.Now().Add(-ms)})
+		c.succeeded()
+		if got := [2]bool{m.readLatency.Load() > 0, m.writeLatency.Load() > 0}; got != want {
+			t.Errorf("%+v counts for reads and writes: %v, want %v", r, got, want)
+		}
+	}
+}
+
 func pick(ctx context.Context, v *picker) error {
 	r, err := v.Pick(balancer.PickInfo{Ctx: ctx})
 	if err == nil {
