@@ -1,4 +1,5 @@
 # Prometheus rules. Scrape the shims as job "quorumshim", for the first one.
+# Test them with: promtool test rules testdata/alerts_test.yaml
 groups:
 - name: quorumshim
   rules:
@@ -10,12 +11,13 @@ groups:
     annotations:
       summary: "{{ $labels.instance }}: no shim; clients check this member themselves"
   - alert: EtcdMemberWithoutQuorum
-    expr: quorumshim_quorum == 0 # not quorumshim_serving, which is 0 while a member drains too
+    # Not quorumshim_serving, which is also 0 while a member drains. A learner never has a quorum.
+    expr: quorumshim_quorum == 0 unless quorumshim_learner == 1
     for: 1m
     labels:
       severity: critical
     annotations:
-      summary: "{{ $labels.instance }}: the etcd member reaches no majority, or is a learner; quorumshim status tells why"
+      summary: "{{ $labels.instance }}: the etcd member reaches no majority; quorumshim status tells why"
   - alert: EtcdMemberSlow
     expr: histogram_quantile(0.9, rate(quorumshim_check_seconds_bucket[5m])) > 0.25
     for: 10m
@@ -30,3 +32,62 @@ groups:
       severity: critical
     annotations:
       summary: "{{ $labels.instance }}: the gateway finds no healthy member; its log tells why"
+  - alert: EtcdMemberCorrupt
+    expr: quorumshim_corrupt == 1
+    for: 1m
+    labels:
+      severity: critical
+    annotations:
+      summary: "{{ $labels.instance }}: a CORRUPT alarm names this member; replace it or restore its data"
+  - alert: EtcdMemberSlowDisk
+    expr: quorumshim_disk_latency_seconds >= 0.025
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      summary: "{{ $labels.instance }}: a WAL fsync takes {{ $value | humanizeDuration }}; if this member leads, it slows every client"
+  - alert: EtcdSlowLeaderReplaced
+    expr: increase(quorumshim_leader_transfers_total[15m]) > 0
+    labels:
+      severity: info
+    annotations:
+      summary: "{{ $labels.instance }}: the shim moved the leadership away from this member; check its disk"
+  - alert: EtcdSlowLeaderNotReplaced
+    expr: increase(quorumshim_leader_transfers_failed_total[15m]) > 0
+    labels:
+      severity: warning
+    annotations:
+      summary: "{{ $labels.instance }}: the shim could not move the leadership away from a slow disk; its log tells why"
+  - alert: QuorumshimUnprotected
+    expr: quorumshim_unprotected{cause!="late_writes_off"} > 0 # That cause is the operator's choice.
+    for: 10m
+    labels:
+      severity: warning
+    annotations:
+      summary: "{{ $labels.instance }}: the shim cannot give full protection ({{ $labels.cause }}); quorumshim status names the remedy"
+  - alert: EtcdClientUnprotected
+    expr: quorumwise_client_unprotected > 0
+    for: 10m
+    labels:
+      severity: warning
+    annotations:
+      summary: "{{ $labels.instance }}: failover or leader routing cannot work ({{ $labels.cause }}); the application's log names the remedy"
+  - alert: EtcdGatewayUnprotected
+    expr: quorumwise_gateway_unprotected > 0
+    for: 10m
+    labels:
+      severity: warning
+    annotations:
+      summary: "{{ $labels.instance }}: failover or leader routing cannot work ({{ $labels.cause }}); the gateway's /health names the remedy"
+  - alert: QuorumshimConnectionLimit
+    expr: increase(quorumshim_refused_connections_total[5m]) > 0
+    labels:
+      severity: warning
+    annotations:
+      summary: "{{ $labels.instance }}: the shim turns clients away, which then check the member themselves; see --max-connections"
+  - alert: EtcdGatewayConnectionLimit
+    expr: increase(quorumwise_gateway_refused_connections_total[5m]) > 0
+    labels:
+      severity: critical
+    annotations:
+      summary: "{{ $labels.instance }}: the gateway refuses connections; raise --max-connections or the file descriptor limit"

@@ -1,0 +1,142 @@
+# In each test, exactly one alert fires, and only for the instance "bad".
+rule_files: [../alerts.yaml]
+tests:
+- name: QuorumshimDown
+  interval: 1m
+  input_series:
+  - {series: 'up{instance="bad",job="quorumshim"}', values: 0x20}
+  - {series: 'up{instance="good",job="quorumshim"}', values: 1x20}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="QuorumshimDown",instance="bad"}', value: 1}]
+- name: EtcdMemberWithoutQuorum
+  interval: 1m
+  input_series:
+  - {series: 'quorumshim_quorum{instance="bad"}', values: 0x20}
+  - {series: 'quorumshim_learner{instance="bad"}', values: 0x20}
+  - {series: 'quorumshim_quorum{instance="learner"}', values: 0x20}
+  - {series: 'quorumshim_learner{instance="learner"}', values: 1x20}
+  - {series: 'quorumshim_quorum{instance="good"}', values: 1x20}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdMemberWithoutQuorum",instance="bad"}', value: 1}]
+- name: EtcdMemberWithoutQuorum beside an older shim
+  interval: 1m
+  input_series:
+  - {series: 'quorumshim_quorum{instance="bad"}', values: 0x20}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdMemberWithoutQuorum",instance="bad"}', value: 1}]
+- name: EtcdMemberSlow
+  interval: 1m
+  input_series:
+  - {series: 'quorumshim_check_seconds_bucket{instance="bad",le="0.128"}', values: 0x20}
+  - {series: 'quorumshim_check_seconds_bucket{instance="bad",le="0.512"}', values: 0+600x20}
+  - {series: 'quorumshim_check_seconds_bucket{instance="bad",le="+Inf"}', values: 0+600x20}
+  - {series: 'quorumshim_check_seconds_bucket{instance="good",le="0.128"}', values: 0+600x20}
+  - {series: 'quorumshim_check_seconds_bucket{instance="good",le="0.512"}', values: 0+600x20}
+  - {series: 'quorumshim_check_seconds_bucket{instance="good",le="+Inf"}', values: 0+600x20}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdMemberSlow",instance="bad"}', value: 1}]
+- name: EtcdGatewayWithoutMember
+  interval: 1m
+  input_series:
+  - {series: 'quorumwise_gateway_members{instance="bad",state="unknown"}', values: 1x20}
+  - {series: 'quorumwise_gateway_members{instance="good",state="unhealthy"}', values: 1x20}
+  - {series: 'quorumwise_gateway_members{instance="good",state="healthy"}', values: 1x20}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdGatewayWithoutMember",instance="bad"}', value: 1}]
+- name: EtcdMemberCorrupt
+  interval: 1m
+  input_series:
+  - {series: 'quorumshim_corrupt{instance="bad"}', values: 1x20}
+  - {series: 'quorumshim_corrupt{instance="good"}', values: 0x20}
+  - {series: 'quorumshim_corrupt{instance="brief"}', values: 0x19 1}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdMemberCorrupt",instance="bad"}', value: 1}]
+- name: EtcdMemberSlowDisk
+  interval: 1m
+  input_series:
+  - {series: 'quorumshim_disk_latency_seconds{instance="bad"}', values: 0.2x20}
+  - {series: 'quorumshim_disk_latency_seconds{instance="good"}', values: 0.008x20}
+  - {series: 'quorumshim_disk_latency_seconds{instance="brief"}', values: 0.002x18 1 1}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdMemberSlowDisk",instance="bad"}', value: 1}]
+- name: EtcdSlowLeaderReplaced
+  interval: 1m
+  input_series:
+  - {series: 'quorumshim_leader_transfers_total{instance="bad"}', values: 0x17 1 1 1}
+  - {series: 'quorumshim_leader_transfers_total{instance="long-ago"}', values: 0 1x19}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdSlowLeaderReplaced",instance="bad"}', value: 1}]
+- name: EtcdSlowLeaderNotReplaced
+  interval: 1m
+  input_series:
+  - {series: 'quorumshim_leader_transfers_failed_total{instance="bad"}', values: 0x17 1 1 1}
+  - {series: 'quorumshim_leader_transfers_failed_total{instance="long-ago"}', values: 0 1x19}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdSlowLeaderNotReplaced",instance="bad"}', value: 1}]
+- name: QuorumshimUnprotected
+  interval: 1m
+  input_series:
+  - {series: 'quorumshim_unprotected{instance="bad",cause="no_login"}', values: 1x20}
+  - {series: 'quorumshim_unprotected{instance="good",cause="no_login"}', values: 0x20}
+  - {series: 'quorumshim_unprotected{instance="brief",cause="no_login"}', values: 0x19 1}
+  - {series: 'quorumshim_unprotected{instance="chosen",cause="late_writes_off"}', values: 1x20}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="QuorumshimUnprotected",instance="bad"}', value: 1}]
+- name: EtcdClientUnprotected
+  interval: 1m
+  input_series:
+  - {series: 'quorumwise_client_unprotected{instance="bad",cause="leader_unknown"}', values: 1x20}
+  - {series: 'quorumwise_client_unprotected{instance="good",cause="leader_unknown"}', values: 0x20}
+  - {series: 'quorumwise_client_unprotected{instance="brief",cause="leader_unknown"}', values: 0x19 1}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdClientUnprotected",instance="bad"}', value: 1}]
+- name: EtcdGatewayUnprotected
+  interval: 1m
+  input_series:
+  - {series: 'quorumwise_gateway_unprotected{instance="bad",cause="checks_fail"}', values: 1x20}
+  - {series: 'quorumwise_gateway_unprotected{instance="good",cause="checks_fail"}', values: 0x20}
+  - {series: 'quorumwise_gateway_unprotected{instance="brief",cause="checks_fail"}', values: 0x19 1}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdGatewayUnprotected",instance="bad"}', value: 1}]
+- name: QuorumshimConnectionLimit
+  interval: 1m
+  input_series:
+  - {series: 'quorumshim_refused_connections_total{instance="bad"}', values: 0x17 1 1 1}
+  - {series: 'quorumshim_refused_connections_total{instance="long-ago"}', values: 0 1x19}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="QuorumshimConnectionLimit",instance="bad"}', value: 1}]
+- name: EtcdGatewayConnectionLimit
+  interval: 1m
+  input_series:
+  - {series: 'quorumwise_gateway_refused_connections_total{instance="bad"}', values: 0x17 1 1 1}
+  - {series: 'quorumwise_gateway_refused_connections_total{instance="long-ago"}', values: 0 1x19}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdGatewayConnectionLimit",instance="bad"}', value: 1}]
