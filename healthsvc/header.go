@@ -28,6 +28,7 @@ const (
 	headerSince     = "etcd-health-age-ms" // since the health or its reason changed last, at least 1
 
 	headerDraining    = "etcd-draining"            // 1 while the member drains
+	headerLearner     = "etcd-learner"             // 1 while the member is a learner
 	headerCorrupt     = "etcd-corrupt"             // 1 while a CORRUPT alarm names the member
 	headerDiskLatency = "etcd-disk-latency-us"     // of a WAL fsync
 	headerLeaderMoved = "etcd-leader-moved-age-ms" // since a shim began to replace a slow leader, at least 1
@@ -47,11 +48,10 @@ func (s *State) headers(now time.Time) metadata.MD {
 	set(headerTerm, s.Term, 10)
 	set(headerRoundTrip, uint64(s.RoundTrip.Microseconds()), 10)
 	set(headerDiskLatency, uint64(s.DiskLatency.Microseconds()), 10)
-	if s.Draining {
-		md.Set(headerDraining, "1")
-	}
-	if s.Corrupt {
-		md.Set(headerCorrupt, "1")
+	for key, holds := range map[string]bool{headerDraining: s.Draining, headerLearner: s.Learner, headerCorrupt: s.Corrupt} {
+		if holds {
+			md.Set(key, "1")
+		}
 	}
 	for _, w := range s.Warnings {
 		md.Append(headerWarning, w.header())
@@ -133,7 +133,9 @@ func parseState(list *healthpb.HealthListResponse, md metadata.MD, now time.Time
 		Since:       h.ago(headerSince, now),
 		LeaderMoved: h.ago(headerLeaderMoved, now),
 	}
-	s.Learner = (s.Member != 0 || !s.Checked.IsZero()) && !serves(Voter)
+	// Older shims do not send the header, and show a learner as a known member without a vote.
+	memberKnown := s.Member != 0 || !s.Checked.IsZero()
+	s.Learner = h.isSet(headerLearner) || memberKnown && !serves(Voter)
 	for _, text := range md.Get(headerWarning) {
 		s.Warnings = append(s.Warnings, parseWarning(text))
 	}

@@ -44,7 +44,7 @@ func FuzzHeaders(f *testing.F) {
 	f.Fuzz(func(t *testing.T, value string) {
 		md := metadata.MD{}
 		for _, key := range []string{headerCluster, headerMember, headerLeader, headerTerm, headerReason, headerAge, headerRoundTrip,
-			headerSince, headerDraining, headerCorrupt, headerDiskLatency, headerLeaderMoved, headerWarning} {
+			headerSince, headerDraining, headerLearner, headerCorrupt, headerDiskLatency, headerLeaderMoved, headerWarning} {
 			md.Set(key, value)
 		}
 		now := time.Unix(1e9, 0)

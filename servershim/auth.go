@@ -36,13 +36,11 @@ func (s *Shim) watchCertificateUser(ctx context.Context, etcd *remote) {
 		if !relevant || time.Since(tested) < userRecheckInterval {
 			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-		defer cancel()
-		// The read completes a pending login, whose token makes the certificate irrelevant.
-		if _, err := etcd.CheckRead(ctx); err != nil {
+		found, err := etcd.checksAsUnknownUser(ctx)
+		if err != nil {
 			return
 		}
-		tested, unknown = time.Now(), membership.IsUnknownUser(ctx, etcd.login.TokenConn(etcd.conn))
+		tested, unknown = time.Now(), found
 		if !unknown {
 			s.warnings.clear(healthsvc.CauseCertificateUser)
 			return
@@ -53,4 +51,18 @@ func (s *Shim) watchCertificateUser(ctx context.Context, etcd *remote) {
 			Remedy: "give the shim a valid --user and password, or run: etcdctl user add CN --no-password",
 		})
 	})
+}
+
+// checksAsUnknownUser reports whether the checks lack a token and the certificate's CN is no user.
+// An error means that this is not known yet, for example because a login timed out.
+func (r *remote) checksAsUnknownUser(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	if r.login.HasCredentials() {
+		// The read logs in if there is no token, and fails if the password is wrong.
+		if _, err := membership.CheckRead(ctx, r.login.Conn(r.conn)); !membership.IsAuthError(err) {
+			return false, err
+		}
+	}
+	return membership.IsUnknownUser(ctx, r.conn), ctx.Err()
 }

@@ -92,6 +92,9 @@ func (m *member) answered(asked time.Time, said membership.Report, err error) {
 	if !asked.Equal(m.asked) {
 		return
 	}
+	if membership.Explain(err) == membership.NoAnswer && m.term == m.said.Term {
+		return // A slow disk delays Status, but a term has only one leader.
+	}
 	if m.unsaid = err; err == nil {
 		m.said = said
 	} else {

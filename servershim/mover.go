@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"time"
 	"unicode"
@@ -19,6 +20,8 @@ import (
 const (
 	prepareInterval = time.Minute     // between two tests of whether a transfer would be possible
 	adminTimeout    = 5 * time.Second // for a call that may include a login on a slow member
+	pingsPerSample  = 10
+	maxPingGap      = 40 * time.Millisecond
 )
 
 // mover carries out the decisions of package slowleader. It runs on the sampler's goroutine.
@@ -29,6 +32,7 @@ type mover struct {
 
 	preparation  *retrySchedule
 	preparedTerm uint64             // the term of the latest preparation
+	roster       membership.Roster  // as of the latest preparation
 	permitted    bool               // etcd has confirmed that the shim may transfer the leadership
 	verdict      slowleader.Verdict // the latest, so that only changes are logged
 }
@@ -67,12 +71,21 @@ func transferWarning(err error, remedy string) healthsvc.Warning {
 	return healthsvc.Warning{Cause: healthsvc.CauseLeaderTransfer, Detail: "a slow leader cannot be replaced: " + err.Error(), Remedy: remedy}
 }
 
+// ping returns the mean of several pings at random moments. A member that is short of CPU answers
+// some at once and others very late.
 func (m *mover) ping(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, slowleader.SampleInterval/2)
 	defer cancel()
-	began := time.Now()
-	m.etcd.Ping(ctx)
-	return time.Since(began)
+	var total time.Duration
+	for n := 1; ; n++ {
+		time.Sleep(rand.N(maxPingGap))
+		began := time.Now()
+		m.etcd.Ping(ctx)
+		total += time.Since(began)
+		if n == pingsPerSample || ctx.Err() != nil {
+			return total / time.Duration(n)
+		}
+	}
 }
 
 // prepare reports what would prevent a transfer, before one is needed. It also runs in each new
@@ -84,7 +97,7 @@ func (m *mover) prepare(ctx context.Context) {
 		return
 	}
 	m.preparedTerm = state.Term
-	_, surveyErr := m.survey(ctx)
+	surveyErr := m.findPeers(ctx)
 	permissionErr := m.checkPermission(ctx)
 	switch {
 	case ctx.Err() != nil:
@@ -112,15 +125,23 @@ func (m *mover) checkPermission(ctx context.Context) error {
 	return err
 }
 
-// survey asks the other voters' shims, and adopts their cool-down.
-func (m *mover) survey(ctx context.Context) ([]healthsvc.State, error) {
+// findPeers refreshes the member list and tests whether other shims answer. Decisions use this
+// list, because with authentication a MemberList call waits for the slow disk.
+func (m *mover) findPeers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	roster, err := m.etcd.Members(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("ask etcd for its members: %w", err)
+		return fmt.Errorf("ask etcd for its members: %w", err)
 	}
-	peers, err := slowleader.Survey(ctx, m.etcd, roster, m.peerShims)
+	m.roster = roster
+	_, err = m.survey(ctx)
+	return err
+}
+
+// survey asks the other voters' shims, and adopts their cool-down.
+func (m *mover) survey(ctx context.Context) ([]healthsvc.State, error) {
+	peers, err := slowleader.Survey(ctx, m.etcd, m.roster, m.peerShims)
 	m.setLastTransfer(slowleader.Facts{Self: m.shim.state(), Peers: peers}.LastTransfer())
 	return peers, err
 }
@@ -142,9 +163,18 @@ func (m *mover) consider(ctx context.Context, samples []slowleader.Sample) {
 		m.transfer(ctx, facts.Self, target)
 	case slowleader.NotLeader, slowleader.NotSlow, m.verdict:
 	default:
-		m.shim.log.Warn("the disk is slow, but the leadership stays", "disk_latency", facts.Self.DiskLatency, "reason", verdict)
+		m.shim.log.Warn("the disk is slow, but the leadership stays", "reason", verdict,
+			"disk_latency", facts.Self.DiskLatency, "peers", describePeers(facts.Peers))
 	}
 	m.verdict = verdict
+}
+
+func describePeers(peers []healthsvc.State) string {
+	var lines []string
+	for _, peer := range peers {
+		lines = append(lines, strings.TrimSpace(fmt.Sprintf("%v: %v %s", peer.Member, peer.DiskLatency, peer.Why())))
+	}
+	return strings.Join(lines, "; ")
 }
 
 func (m *mover) transfer(ctx context.Context, self, target healthsvc.State) {

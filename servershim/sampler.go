@@ -16,6 +16,7 @@ type sampler struct {
 	source  etcdmetrics.Source
 	mover   *mover // nil unless a slow leader is to be replaced
 	history slowleader.History
+	failed  bool // the previous reading failed
 }
 
 // sampleMetrics runs a sampler until ctx ends, if the source has metrics.
@@ -28,10 +29,6 @@ func (s *Shim) sampleMetrics(ctx context.Context) {
 }
 
 func (p *sampler) step(ctx context.Context) {
-	var ping time.Duration
-	if p.mover != nil {
-		ping = p.mover.ping(ctx)
-	}
 	reading, err := p.read(ctx)
 	if ctx.Err() != nil {
 		return
@@ -40,7 +37,7 @@ func (p *sampler) step(ctx context.Context) {
 	p.report(state, err)
 	var sampled bool
 	if err == nil {
-		sampled = p.history.Add(now, reading, state.Term, ping)
+		sampled = p.history.Add(now, reading, state.Term)
 	} else {
 		p.history = slowleader.History{} // Stale samples could make a slow member look fast.
 	}
@@ -49,6 +46,9 @@ func (p *sampler) step(ctx context.Context) {
 		return
 	}
 	if sampled {
+		if p.history.NeedsPing() {
+			p.history.SetPing(p.mover.ping(ctx))
+		}
 		p.mover.consider(ctx, p.history.Samples())
 	}
 	p.mover.prepare(ctx)
@@ -64,12 +64,14 @@ func (p *sampler) read(ctx context.Context) (etcdmetrics.Reading, error) {
 	return reading, err
 }
 
-// report warns about missing metrics, unless the member itself is down.
+// report warns about metrics that are missing twice in a row, unless the member itself is down.
 func (p *sampler) report(state healthsvc.State, err error) {
+	repeated := p.failed
+	p.failed = err != nil
 	switch {
 	case err == nil:
 		p.shim.warnings.clear(healthsvc.CauseNoMetrics)
-	case state.Quorum || state.Learner:
+	case repeated && (state.Quorum || state.Learner):
 		p.shim.warnings.set(healthsvc.Warning{
 			Cause:  healthsvc.CauseNoMetrics,
 			Detail: "the disk latency is unknown, so a slow member is neither reported nor replaced as leader: " + err.Error(),

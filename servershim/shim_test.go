@@ -284,3 +284,14 @@ func TestOnlyTheCorruptMemberStopsServing(t *testing.T) {
 		})
 	}
 }
+
+func TestStatusTimeoutKeepsTheLeaderOfTheSameTerm(t *testing.T) {
+	for term, want := range map[uint64]membership.ID{3: 2, 4: 0, 0: 0} {
+		now := time.Now()
+		m := member{election: time.Second, said: membership.Report{Leader: 2, Term: 3}}
+		m.passed(now, now, term)
+		if m.answered(now, membership.Report{}, context.DeadlineExceeded); m.said.Leader != want {
+			t.Errorf("after a check in term %d the leader is %v, want %v", term, m.said.Leader, want)
+		}
+	}
+}

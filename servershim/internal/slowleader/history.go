@@ -26,7 +26,7 @@ type Sample struct {
 	At    time.Time     // the end of the interval
 	Term  uint64        // the member's term at that time
 	Fsync time.Duration // the mean duration of an fsync
-	Ping  time.Duration // how long the member took for work that needs only the CPU
+	Ping  time.Duration // how long the member took for work that needs only the CPU; set in slow samples
 }
 
 // History turns successive readings into samples. The zero value is empty.
@@ -36,7 +36,7 @@ type History struct {
 }
 
 // Add takes in a reading, and reports whether it yields a sample. An interval without writes yields none.
-func (h *History) Add(now time.Time, r etcdmetrics.Reading, term uint64, ping time.Duration) bool {
+func (h *History) Add(now time.Time, r etcdmetrics.Reading, term uint64) bool {
 	previous := h.previous
 	h.previous = &r
 	if previous == nil || r.Fsyncs < previous.Fsyncs || r.FsyncTime < previous.FsyncTime {
@@ -49,9 +49,15 @@ func (h *History) Add(now time.Time, r etcdmetrics.Reading, term uint64, ping ti
 	}
 	mean := time.Duration(uint64(r.FsyncTime-previous.FsyncTime) / (r.Fsyncs - previous.Fsyncs))
 	// Headers carry microseconds, and zero means unknown.
-	h.samples = last(append(h.samples, Sample{At: now, Term: term, Fsync: max(mean, time.Microsecond), Ping: ping}), persistence)
+	h.samples = last(append(h.samples, Sample{At: now, Term: term, Fsync: max(mean, time.Microsecond)}), persistence)
 	return true
 }
+
+// NeedsPing reports whether the sample just added is slow enough for its cause to matter.
+func (h *History) NeedsPing() bool { return couldBeSlow(h.samples[len(h.samples)-1].Fsync) }
+
+// SetPing completes the sample just added.
+func (h *History) SetPing(ping time.Duration) { h.samples[len(h.samples)-1].Ping = ping }
 
 // Samples returns the latest samples, oldest first.
 func (h *History) Samples() []Sample { return slices.Clone(h.samples) }

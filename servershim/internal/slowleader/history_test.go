@@ -26,7 +26,7 @@ func (d *disk) run(durations ...time.Duration) {
 
 func (d *disk) idle(duration time.Duration) {
 	d.now = d.now.Add(duration)
-	d.Add(d.now, d.reading, 7, 0)
+	d.Add(d.now, d.reading, 7)
 }
 
 func TestLatency(t *testing.T) {

@@ -3,8 +3,8 @@ package slowleader
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -52,30 +52,44 @@ func Survey(ctx context.Context, dialer Dialer, roster membership.Roster, shims 
 	if len(shims) == 0 {
 		shims = likelyShims(dialer, voters)
 	}
+	var asking sync.WaitGroup
+	defer asking.Wait()
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	states, errs := make([]healthsvc.State, len(shims)), make([]error, len(shims))
-	var asking sync.WaitGroup
-	for i, shim := range shims {
-		asking.Go(func() { states[i], errs[i] = ask(ctx, dialer, shim) })
+	type answer struct {
+		state healthsvc.State
+		err   error
 	}
-	asking.Wait()
+	answers := make(chan answer, len(shims))
+	for _, shim := range shims {
+		asking.Go(func() {
+			state, err := ask(ctx, dialer, shim)
+			if err != nil {
+				err = fmt.Errorf("%v: %s", shim, membership.Explain(err))
+			}
+			answers <- answer{state, err}
+		})
+	}
 
-	found := map[membership.ID]healthsvc.State{}
-	for _, state := range states {
-		if state.Cluster == roster.Cluster && slices.ContainsFunc(voters, func(v membership.Member) bool { return v.ID == state.Member }) {
-			found[state.Member] = state
+	var peers []healthsvc.State
+	var problems []string
+	for pending := len(shims); pending > 0 && len(voters) > 0; pending-- {
+		a := <-answers
+		i := slices.IndexFunc(voters, func(v membership.Member) bool { return v.ID == a.state.Member })
+		switch {
+		case a.err != nil:
+			problems = append(problems, a.err.Error())
+		case i < 0 || a.state.Cluster != roster.Cluster:
+			problems = append(problems, fmt.Sprintf("a shim answers for member %v of cluster %v", a.state.Member, a.state.Cluster))
+		default:
+			peers, voters = append(peers, a.state), slices.Delete(voters, i, i+1)
 		}
 	}
-	if len(found) > 0 {
-		return slices.Collect(maps.Values(found)), nil
+	if len(peers) == 0 {
+		slices.Sort(problems)
+		return nil, fmt.Errorf("no shim of another voter answers (%s)", strings.Join(slices.Compact(problems), "; "))
 	}
-	for i, err := range errs {
-		if err != nil {
-			return nil, fmt.Errorf("no shim of another voter answers (%v: %s)", shims[i], membership.Explain(err))
-		}
-	}
-	return nil, fmt.Errorf("no shim at %v speaks for another voter", shims)
+	return peers, nil
 }
 
 func otherVoters(roster membership.Roster) []membership.Member {
