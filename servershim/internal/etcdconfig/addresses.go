@@ -127,6 +127,11 @@ func parseListeners(setting, urls string) ([]endpoint.Endpoint, error) {
 		}
 		listeners = append(listeners, list...)
 	}
+	for _, e := range listeners {
+		if e.Scheme == "" {
+			return nil, fmt.Errorf("%s: %s does not say whether it uses TLS: write http:// or https://, as etcd requires", setting, e)
+		}
+	}
 	if len(listeners) == 0 {
 		return nil, fmt.Errorf("%s lists no URL", setting)
 	}

@@ -1,6 +1,9 @@
 package etcdconfig
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestAddresses(t *testing.T) {
 	t.Chdir(t.TempDir())
@@ -23,6 +26,14 @@ func TestAddresses(t *testing.T) {
 		}
 		if got, err := c.ShimAddress(); err != nil || got != tt.shim {
 			t.Errorf("%+v: the shim address is %v, %v", tt, got, err)
+		}
+	}
+}
+
+func TestUnusableListenURLIsNamed(t *testing.T) {
+	for urls, want := range map[string]string{"a:1": "a:1 does not say whether it uses TLS", "https://${IP}:1": "${IP}", ",": "lists no URL"} {
+		if _, err := (Config{ListenClientURLs: urls}).Endpoint(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", urls, err, want)
 		}
 	}
 }

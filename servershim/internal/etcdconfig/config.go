@@ -44,8 +44,8 @@ type Security struct {
 
 var (
 	activeVariable = regexp.MustCompile(`(?m)^\s*(export\s+)?(ETCD_\w+|DAEMON_ARGS)\s*=`)
-	// Distributions ship a file in which every variable is commented out.
-	commentedVariable = regexp.MustCompile(`(?m)^[\s#]*ETCD_\w+=`)
+	// Distributions ship a file of comments alone, which leaves etcd with its defaults.
+	onlyComments = regexp.MustCompile(`^(\s*#.*)+\s*$`)
 )
 
 // Load reads a file in either format, which it recognizes by the contents.
@@ -89,14 +89,10 @@ func parse(text string) (Config, error) {
 	if strings.Contains(text, "\x00") {
 		return Config{}, errors.New("it is not a text file: save it as UTF-8")
 	}
-	if activeVariable.MatchString(text) {
+	if activeVariable.MatchString(text) || onlyComments.MatchString(text) {
 		return parseEnvironment(text)
 	}
-	c, err := parseYAML(text)
-	if errors.Is(err, errNoSettings) && commentedVariable.MatchString(text) {
-		return parseEnvironment(text)
-	}
-	return c, err
+	return parseYAML(text)
 }
 
 var errNoSettings = errors.New("it contains no etcd settings: want the YAML file of etcd's --config-file, or a file of ETCD_* variables")

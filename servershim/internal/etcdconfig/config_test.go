@@ -77,7 +77,7 @@ func TestConfigFileVariableOverridesTheOthers(t *testing.T) {
 }
 
 func TestCommentedOutFileMeansDefaults(t *testing.T) {
-	if got, err := parse("## Member\n# ETCD_ELECTION_TIMEOUT=\"5000\"\n"); err != nil || got != (Config{}) {
+	if got, err := parse("## Options of etcd\n\n# election-timeout: 5000\n"); err != nil || got != (Config{}) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }

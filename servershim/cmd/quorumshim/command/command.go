@@ -48,11 +48,11 @@ func execute(ctx context.Context, root *cobra.Command, args []string) int {
 	if child, ok := errors.AsType[*exec.ExitError](err); ok && child.Exited() {
 		return child.ExitCode() // The command that drain ran has reported its own error.
 	}
-	root.PrintErrln("quorumshim:", err)
 	code := exitCode(err)
 	if variables := variablesInUse(cmd.Flags()); len(variables) > 0 && code != exitDegraded {
 		root.PrintErrln("quorumshim: flags were taken from", strings.Join(variables, ", "))
 	}
+	root.PrintErrln("quorumshim:", err)
 	return code
 }
 

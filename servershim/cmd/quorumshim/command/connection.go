@@ -46,7 +46,7 @@ func (c *connectionFlags) resolve(cmd *cobra.Command) (err error) {
 	case c.password != "":
 		// As in etcdctl, the name may then contain a colon.
 	case c.passwordFile != "":
-		c.password, err = readPasswordFile(c.passwordFile)
+		c.password, err = readPasswordFile(cmd, c.passwordFile)
 	case strings.HasPrefix(c.user, ":"):
 		return errors.New("--user: the name before the colon is empty: want name:password")
 	case strings.Contains(c.user, ":"):

@@ -51,7 +51,7 @@ func TestFlagsFromTheEnvironment(t *testing.T) {
 }
 
 func TestUserAndPasswordSources(t *testing.T) {
-	file := tempFile(t, "password", "\ufefffrom file \r\n")
+	file := tempFile(t, "password", "\ufefffrom file \r\n \r\n")
 	for _, tt := range []struct{ variables, args, user, password string }{
 		{"", "--user a:b:c", "a", "b:c"},
 		{"", "--user a:b --password c", "a:b", "c"},
@@ -83,6 +83,11 @@ func TestUnusablePasswordFile(t *testing.T) {
 	for text, want := range map[string]string{"\r\n": "is empty", "root\nsecret\n": "has several lines", "secret\xe9": "is not UTF-8"} {
 		expectExit(t, 3, "password.txt "+want, "status", "--endpoints", "127.0.0.1:"+free(t), "--user", "a", "--password-file", tempFile(t, "password.txt", text))
 	}
+}
+
+func TestSpaceAroundAPasswordIsPointedOut(t *testing.T) {
+	expectExit(t, 3, "white space.*\n.*wrong user or password", "status", "--endpoints", startLoginMember(t, 1).address,
+		"--shim-port", free(t), "--user", "a", "--password-file", tempFile(t, "password", "secret \n"))
 }
 
 func TestUnsupportedEtcdctlVariableIsNamed(t *testing.T) {

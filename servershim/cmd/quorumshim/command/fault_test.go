@@ -170,6 +170,7 @@ func await(t *testing.T, want string, args ...string) {
 		cmd := newCommand()
 		cmd.SetArgs(append([]string{"status"}, args...))
 		cmd.SetOut(&out)
+		cmd.SetErr(new(output))
 		_ = cmd.ExecuteContext(t.Context()) // no majority
 	}
 }
@@ -232,6 +233,8 @@ func TestAShimWithoutACertificateBesideTLS(t *testing.T) {
 	says(t, log, "level=WARN .*--cert-file and --key-file")
 	await(t, "no: the server speaks plain text, not TLS: start it with --cert-file and --key-file",
 		"--endpoints", "https://"+address, "--shim-port", port, "--cacert", filepath.Join(dir, "ca.pem"))
+	expectExit(t, 0, "etcd uses TLS and the shim does not.*\n remedy: .*--cert-file",
+		"status", "--endpoints", address, "--shim-port", port, "--cacert", filepath.Join(dir, "ca.pem"))
 }
 
 func TestRenewedCertificatesAreUsed(t *testing.T) {

@@ -32,5 +32,5 @@ func (l *logFlags) logger(w io.Writer) (*slog.Logger, error) {
 	}
 }
 
-// warn reports input that has no effect.
+// warn reports input that may not have the intended effect.
 func warn(cmd *cobra.Command, message string) { cmd.PrintErrln("quorumshim: warning:", message) }

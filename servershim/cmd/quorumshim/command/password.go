@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -16,21 +17,24 @@ import (
 
 var errNoPassword = errors.New("want name:password, --password-file or --password, because there is no terminal to prompt on")
 
-// readPasswordFile returns the file's only line. Spaces in it are part of the password.
-func readPasswordFile(path string) (string, error) {
+// readPasswordFile returns the file's only line that is not blank. Spaces in it are part of the password.
+func readPasswordFile(cmd *cobra.Command, path string) (string, error) {
 	text, err := textfile.Read(path)
-	password := strings.Trim(text, "\n")
+	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return strings.TrimSpace(line) == "" })
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("--password-file: %w", err)
-	case password == "":
+	case len(lines) == 0:
 		return "", fmt.Errorf("--password-file: %s is empty", path)
-	case !utf8.ValidString(password) || strings.Contains(password, "\x00"):
+	case !utf8.ValidString(text) || strings.Contains(text, "\x00"):
 		return "", fmt.Errorf("--password-file: %s is not UTF-8 text: save it as UTF-8", path)
-	case strings.Contains(password, "\n"):
+	case len(lines) > 1:
 		return "", fmt.Errorf("--password-file: %s has several lines: want the password alone", path)
 	}
-	return password, nil
+	if strings.TrimSpace(lines[0]) != lines[0] {
+		warn(cmd, "the line in "+path+" begins or ends with white space, which counts as part of the password")
+	}
+	return lines[0], nil
 }
 
 // promptForPassword reads a password from the terminal without echo. The prompt goes to standard

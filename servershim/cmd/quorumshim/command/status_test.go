@@ -127,7 +127,7 @@ func TestTokenIsNotSentToTheShim(t *testing.T) {
 func TestWrongPasswordIsBadInput(t *testing.T) {
 	t.Setenv("ETCDCTL_USER", "root:not-secret")
 	t.Setenv("ETCDCTL_PASSWORD", "other-secret")
-	expectExit(t, 3, `--user root:\.\.\.: wrong user or password\n.*ETCDCTL_USER`, "status", "--endpoints", startLoginMember(t, 1).address, "--shim-port", free(t))
+	expectExit(t, 3, `ETCDCTL_USER\n.*--user root:\.\.\.: wrong user or password`, "status", "--endpoints", startLoginMember(t, 1).address, "--shim-port", free(t))
 }
 
 func TestEndpointListsAsPeopleTypeThem(t *testing.T) {
@@ -154,5 +154,6 @@ func TestStatusNamesMissingProtection(t *testing.T) {
 	port, _ := startStubShim(t, members[0])
 	status := []string{"status", "--cluster", "--endpoints", members[0].address, "--shim-port", port}
 	expectExit(t, 0, "warning: m2, m3: no shim is reachable on port "+port+".*\n remedy: run 'quorumshim serve", status...)
+	expectExit(t, 0, "warning: m1: late writes are not dropped.*\n remedy: ", status...)
 	expectExit(t, 0, `"cause": "no_shim"`, append(status, "-w", "json\r")...)
 }
