@@ -6,8 +6,11 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -38,7 +41,7 @@ type watchTest struct {
 }
 
 func startWatchTest(t *testing.T, cfg cluster.Config, opts ...clientv3.OpOption) *watchTest {
-	cfg.Etcd = []string{*watchEtcd}
+	cfg.Etcd, cfg.EtcdFlags = []string{*watchEtcd}, append(cfg.EtcdFlags, "--bcrypt-cost=4")
 	c := start(t, cfg)
 	w := &watchTest{T: t, cluster: c, app: newClient(t, c.ClientConfig()), admin: leaderOf(t, c).Client()}
 	w.put("quiet", "old")
@@ -155,7 +158,7 @@ func TestWatchOfOneKeySurvivesCompactionDuringACrash(t *testing.T) {
 
 func TestWatchSurvivesAnExpiredToken(t *testing.T) {
 	t.Parallel()
-	w := startWatchTest(t, cluster.Config{Auth: true, EtcdFlags: []string{"--auth-token-ttl=3", "--bcrypt-cost=4"}}, clientv3.WithPrefix())
+	w := startWatchTest(t, cluster.Config{Auth: true, EtcdFlags: []string{"--auth-token-ttl=3"}}, clientv3.WithPrefix())
 	time.Sleep(4 * time.Second)
 	// Quorum checks may have kept the token alive. Setting the password revokes it for certain.
 	_, err := w.admin.UserChangePassword(t.Context(), cluster.AppUser, cluster.AppPassword)
@@ -177,6 +180,60 @@ func TestWatchOutlivesCredentialsThatCannotBeRenewed(t *testing.T) {
 		t.Errorf("the second watch got %+v, want a refusal", r)
 	}
 	w.mustDeliver(w.events, "quiet")
+}
+
+func TestWatchFailsOverWithARevokedToken(t *testing.T) {
+	t.Parallel()
+	w := startWatchTest(t, cluster.Config{Auth: true}, clientv3.WithPrefix())
+	_, err := w.admin.UserChangePassword(t.Context(), cluster.AppUser, cluster.AppPassword)
+	must(t, err)
+	w.compact(watchProgressAge)
+	w.follower.Etcd().Kill()
+	w.mustDeliver(w.events, "quiet")
+}
+
+// The new history reuses revisions that were quiet in the old one.
+func TestWatchSkipsNothingInARestoredCluster(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := start(t, cluster.Config{Members: 1, Dir: dir})
+	m := c.Members()[0]
+	w := &watchTest{T: t, admin: m.Client()}
+	events := newClient(t, c.ClientConfig()).Watch(t.Context(), "quiet")
+	w.compact(watchProgressAge)
+	m.Etcd().Kill()
+	must(t, os.RemoveAll(filepath.Join(dir, m.Name, "data")))
+	must(t, m.Start())
+	must(t, m.Ready(t.Context()))
+	w.mustDeliver(events, "quiet")
+}
+
+func TestWatchThroughGRPCProxySendsNoProgressRequest(t *testing.T) {
+	t.Parallel()
+	c := start(t, cluster.Config{Members: 1})
+	address, err := c.Network().Listen(cluster.ClientHost, cluster.GatewayPort)
+	must(t, err)
+	startProxy := func() *cluster.Process {
+		cmd, err := cluster.Role(c.Network(), cluster.ClientHost, "etcd", "grpc-proxy", "start", "--endpoints", c.Endpoints()[0],
+			"--listen-addr", address, "--advertise-client-url", address, "--data-dir", t.TempDir())
+		must(t, err)
+		proxy, err := cluster.Spawn(cmd, filepath.Join(t.TempDir(), "log"))
+		must(t, err)
+		t.Cleanup(proxy.Kill)
+		return proxy
+	}
+	proxy := startProxy()
+	cfg := c.ClientConfig()
+	cfg.Endpoints = []string{address}
+	w := &watchTest{T: t, admin: c.Members()[0].Client()}
+	events := newClient(t, cfg).Watch(t.Context(), "quiet")
+	w.mustDeliver(events, "quiet")
+	time.Sleep(2 * time.Second)
+	if proxy.Kill(); strings.Contains(proxy.Output(), "not supported request type") {
+		t.Errorf("the proxy got a progress request:\n%s", proxy.Output())
+	}
+	startProxy()
+	w.mustDeliver(events, "quiet")
 }
 
 func TestWatchDeliversEveryEventAcrossCrashes(t *testing.T) {

@@ -85,8 +85,33 @@ func TestClientGetsAFreshReplyWhileOursIsInFlight(t *testing.T) {
 	w.store.write(mvccpb.Event_PUT, "x")
 	w.server.apply()
 	w.client.requestProgress()
+	w.server.sendWatched()
+	w.receive()
+	w.tick()
 	if w.settle(); !slices.Contains(watch.progress, 6) {
 		t.Errorf("got the replies %v, want one for revision 6", watch.progress)
+	}
+}
+
+func TestClientGetsItsReplyFromAStalledMember(t *testing.T) {
+	w, watch := quietWorld()
+	w.client.requestProgress()
+	for range 5 {
+		w.tick()
+	}
+	if w.settle(); len(watch.progress) == 0 {
+		t.Error("the reply was hidden")
+	}
+}
+
+func TestCancelledWatchIsNotRecreated(t *testing.T) {
+	w, first := quietWorld()
+	w.client.watch(keyWatch(0))
+	w.settle()
+	w.client.close(first)
+	w.failOver(0)
+	if w.settle(); len(w.server.watchers) != 1 {
+		t.Errorf("%d watches were recreated, want 1", len(w.server.watchers))
 	}
 }
 
