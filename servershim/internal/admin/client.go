@@ -33,9 +33,10 @@ type Config struct {
 
 // Client queries one cluster. Its methods must not be called concurrently.
 type Client struct {
-	config Config
-	login  *membership.Login // Nil until a login has succeeded.
-	roster membership.Roster // The latest member list, which stays in use while no endpoint answers.
+	config   Config
+	login    *membership.Login // Nil without a user.
+	loggedIn bool              // The password has been accepted once.
+	roster   membership.Roster // The latest member list, which stays in use while no endpoint answers.
 }
 
 // New validates the configuration without connecting.
@@ -48,7 +49,12 @@ func New(config Config) (*Client, error) {
 			return nil, fmt.Errorf("%s: %w", e, err)
 		}
 	}
-	return &Client{config: config}, nil
+	c := &Client{config: config}
+	if config.User != "" {
+		// If logIn fails at the endpoints, this one can still succeed at another member.
+		c.login = membership.NewLogin(config.User, config.Password)
+	}
+	return c, nil
 }
 
 // call connects to e within the dial timeout, and then runs rpc with the command timeout.
@@ -123,7 +129,7 @@ func isUnavailable(err error) bool {
 // logIn fails only for wrong credentials. A login needs quorum, and without quorum the state of
 // the members is more useful than the login's error.
 func (c *Client) logIn(ctx context.Context) error {
-	if c.config.User == "" || c.login != nil {
+	if c.config.User == "" || c.loggedIn {
 		return nil
 	}
 	a := callAny(ctx, c.config, func(ctx context.Context, conn grpc.ClientConnInterface) (*membership.Login, error) {
@@ -134,7 +140,7 @@ func (c *Client) logIn(ctx context.Context) error {
 		return fmt.Errorf("--user %s: %s", c.printableUser(), membership.Explain(a.err))
 	}
 	if a.err == nil {
-		c.login = a.value
+		c.login, c.loggedIn = a.value, true
 	}
 	return nil
 }
@@ -172,8 +178,8 @@ func (c *Client) refreshRoster(ctx context.Context) error {
 		return nil
 	case membership.IsAuthError(a.err) && c.config.User == "":
 		return fmt.Errorf("cannot list the members at %s: etcd requires a login: give --user", a.from)
-	case membership.IsAuthError(a.err) && c.login == nil:
-		return OutageError{fmt.Errorf("--user %s: cannot log in, because no endpoint has quorum", c.printableUser())}
+	case membership.IsAuthError(a.err) && !c.loggedIn:
+		return OutageError{fmt.Errorf("--user %s: cannot log in: no endpoint has quorum, or --command-timeout is too short", c.printableUser())}
 	}
 	err := fmt.Errorf("cannot list the members at %s: %s", a.from, membership.Explain(a.err))
 	if isUnavailable(a.err) {
