@@ -71,6 +71,7 @@ func TestUserAndPasswordSources(t *testing.T) {
 			cmd := &cobra.Command{SilenceErrors: true, SilenceUsage: true, RunE: func(cmd *cobra.Command, _ []string) error { return c.resolve(cmd) }}
 			flags.register(cmd)
 			cmd.SetIn(strings.NewReader(""))
+			cmd.SetErr(new(output))
 			cmd.SetArgs(strings.Fields(strings.ReplaceAll(tt.args, "FILE", file)))
 			if err := cmd.Execute(); c.user != tt.user || c.password != tt.password || (err != nil) != (tt.password == "") {
 				t.Errorf("got %q, %q, %v; want %q, %q", c.user, c.password, err, tt.user, tt.password)

@@ -1,0 +1,123 @@
+package command
+
+import (
+	"io/fs"
+	"os"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+)
+
+var repository = os.DirFS("../../../..")
+
+// referenceSection returns the text of docs/reference.md between a heading and the next one.
+func referenceSection(t *testing.T, heading string) string {
+	page, err := fs.ReadFile(repository, "docs/reference.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rest, found := strings.Cut(strings.ReplaceAll(string(page), "\r", ""), "# "+heading+"\n")
+	if !found {
+		t.Fatalf("docs/reference.md has no section %q", heading)
+	}
+	section, _, _ := strings.Cut(rest, "\n#")
+	return section
+}
+
+// referenceRows maps the name in the first column of a section's table to the second column.
+func referenceRows(t *testing.T, headings ...string) map[string]string {
+	tableRow := regexp.MustCompile("(?m)^\\| `([^`]+)`[^|]*\\|([^|]*)")
+	rows := make(map[string]string)
+	for _, heading := range headings {
+		for _, match := range tableRow.FindAllStringSubmatch(referenceSection(t, heading), -1) {
+			rows[match[1]] = strings.TrimSpace(match[2])
+		}
+	}
+	return rows
+}
+
+func expectRows(t *testing.T, rows map[string]string, names []string) {
+	t.Helper()
+	for _, name := range names {
+		if _, ok := rows[name]; !ok {
+			t.Errorf("docs/reference.md needs a row for %s", name)
+		}
+	}
+	for name := range rows {
+		if !slices.Contains(names, name) {
+			t.Errorf("docs/reference.md lists %s, which does not exist", name)
+		}
+	}
+}
+
+// findInSource returns the first group of each match in the product's code. A running process
+// would not show a metric or a warning before its first occurrence.
+func findInSource(t *testing.T, pattern string) (found []string) {
+	expression := regexp.MustCompile(pattern)
+	visit := func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		source, err := fs.ReadFile(repository, path)
+		for _, match := range expression.FindAllStringSubmatch(string(source), -1) {
+			found = append(found, match[1])
+		}
+		return err
+	}
+	for _, dir := range []string{"client", "healthsvc", "membership", "picker", "prober", "servershim"} {
+		if err := fs.WalkDir(repository, dir, visit); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return found
+}
+
+func TestReferenceListsFlagsAndDefaults(t *testing.T) {
+	for _, cmd := range newCommand().Commands() {
+		t.Run(cmd.Name(), func(t *testing.T) {
+			rows := referenceRows(t, "All commands", cmd.CommandPath())
+			var names []string
+			cmd.Flags().VisitAll(func(f *pflag.Flag) {
+				names = append(names, "--"+f.Name)
+				documented, actual := rows["--"+f.Name], strings.Trim(f.DefValue, "[]")
+				if slices.Contains([]string{"", "0", "0s", "false"}, actual) {
+					return // The page describes in words what a zero value does.
+				}
+				if documented != "`"+actual+"`" {
+					t.Errorf("the default of --%s is %s, but docs/reference.md says %q", f.Name, actual, documented)
+				}
+			})
+			expectRows(t, rows, names)
+		})
+	}
+}
+
+func TestReferenceListsMetrics(t *testing.T) {
+	expectRows(t, referenceRows(t, "Shim metrics", "Gateway metrics", "Client metrics"), findInSource(t, `"(quorum(?:shim|wise)_\w+)"`))
+}
+
+func TestReferenceListsWarningCauses(t *testing.T) {
+	expectRows(t, referenceRows(t, "Warning causes"), findInSource(t, `\bCause = "(\w+)"`))
+}
+
+func TestReferenceListsEtcdctlVariables(t *testing.T) {
+	section := referenceSection(t, "Environment variables")
+	for _, flag := range slices.Concat(etcdctlFlags, etcdctlTLSFlags) {
+		if variable := etcdctlEnvironment.variable(flag); !strings.Contains(section, "`"+variable+"`") {
+			t.Errorf("docs/reference.md does not list %s", variable)
+		}
+	}
+}
+
+func TestReferenceListsJSONFields(t *testing.T) {
+	section := referenceSection(t, "Status JSON")
+	for field := range reflect.TypeFor[row]().Fields() {
+		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); !strings.Contains(section, "`"+name+"`") {
+			t.Errorf("docs/reference.md does not list the JSON field %s", name)
+		}
+	}
+}
