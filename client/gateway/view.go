@@ -8,8 +8,9 @@ import (
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
-// startupWait bounds how long the first clients wait for the view to settle.
-const startupWait = time.Second
+// startupWait bounds how long the first clients wait for the view to settle. That usually takes
+// milliseconds, but can include a login.
+const startupWait = 3 * time.Second
 
 // view is what the gateway knows about the cluster at one moment. It is immutable.
 type view struct {

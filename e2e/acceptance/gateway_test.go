@@ -210,7 +210,6 @@ func TestGatewayReportsThatItCannotProtect(t *testing.T) {
 }
 
 func TestGatewayFindsTheLeaderWithALoginOrWarns(t *testing.T) {
-	t.Parallel()
 	c := start(t, cluster.Config{Auth: true})
 	for range 9 {
 		g := gatewayStart(t, c, c.Endpoints(), "--prefer=leader")

@@ -195,8 +195,8 @@ func TestReleasedShimMetricsAndHealthServices(t *testing.T) {
 
 func TestReleasedGatewayRoutesAndMetrics(t *testing.T) {
 	members := startStubMembers(t, 2)
-	first, address, metrics := members[0].address, "127.0.0.1:"+free(t), "127.0.0.1:"+free(t)
-	start(t, "gateway", "start", "--endpoints", first+","+members[1].address, "--prefer=first", "--listen-addr", address, "--metrics-listen", metrics)
+	first, address, metrics := members[1].address, "127.0.0.1:"+free(t), "127.0.0.1:"+free(t)
+	start(t, "gateway", "start", "--endpoints", first+","+members[0].address, "--prefer=first", "--listen-addr", address, "--metrics-listen", metrics)
 	awaitPage(t, "http://"+metrics+"/health", first+" healthy")
 	client, err := net.Dial("tcp", address)
 	if err != nil {
@@ -206,7 +206,7 @@ func TestReleasedGatewayRoutesAndMetrics(t *testing.T) {
 	awaitPage(t, "http://"+metrics+"/metrics",
 		`quorumwise_gateway_connections{endpoint="`+first+`"} 1`,
 		`quorumwise_gateway_members{endpoint="`+first+`",state="healthy"} 1`)
-	members[0].partitioned.Store(true)
+	members[1].partitioned.Store(true)
 	awaitPage(t, "http://"+metrics+"/metrics", `quorumwise_gateway_disconnects_total{endpoint="`+first+`",state="unhealthy"} 1`)
 }
 
