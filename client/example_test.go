@@ -77,6 +77,25 @@ func ExampleOutcomeUnknown() {
 	// false <nil>
 }
 
+// Warnings tells why a client is not protected. This cluster has only one member.
+func ExampleWarnings() {
+	endpoint, stop := etcd()
+	defer stop()
+	cli, err := client.New(clientv3.Config{Endpoints: []string{endpoint}})
+	if err != nil {
+		panic(err)
+	}
+	defer cli.Close()
+	// The client examines its endpoints in the background.
+	for i := 0; i < 1000 && len(client.Warnings(cli)) == 0; i++ {
+		time.Sleep(10 * time.Millisecond)
+	}
+	for _, w := range client.Warnings(cli) {
+		fmt.Printf("%s: %s\n", w.Cause, w.Remedy)
+	}
+	// Output: single_member: run three or five members
+}
+
 // Health tells which members are avoided, and why. Suspect, unhealthy and excluded ones get no new
 // calls while another one is usable.
 func ExampleHealth() {

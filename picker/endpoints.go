@@ -47,6 +47,9 @@ type endpointSet struct {
 func newEndpointSet(opts balancer.BuildOptions, connect func(resolver.State) error, changed func()) *endpointSet {
 	e := &endpointSet{opts: opts, connect: connect, changed: changed, report: protection.add(), config: &channelConfig{}}
 	e.opts.Dialer, e.dialerID = probeDialer(opts.Dialer)
+	if opts.CredsBundle != nil {
+		e.opts.DialCreds = opts.CredsBundle.TransportCredentials()
+	}
 	return e
 }
 

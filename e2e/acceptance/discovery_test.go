@@ -165,14 +165,34 @@ func TestDiscoveryVerifiesMembersByTheServiceName(t *testing.T) {
 	discoveryAwait(t, newClient(t, c.ClientConfig()), c.Members())
 }
 
+func discoveryRecords(c *cluster.Cluster) (records []netip.Addr) {
+	for _, m := range c.Members() {
+		records = append(records, netip.MustParseAddrPort(strings.TrimPrefix(m.Endpoint(), "http://")).Addr())
+	}
+	return records
+}
+
+func TestDiscoveryOfANameWithHundredsOfAddresses(t *testing.T) {
+	t.Parallel()
+	c := start(t, cluster.Config{Topology: cluster.DNS})
+	records := discoveryRecords(c)
+	unused := records[0].As4() // The cluster has reserved this block of loopback addresses.
+	for unused[3] = 20; unused[3] < 250; unused[3]++ {
+		records = append(records, netip.AddrFrom4(unused))
+	}
+	cluster.SetRecords(c.Name(), records...)
+	cli := newClient(t, c.ClientConfig())
+	for range 100 {
+		_, err := cli.Put(harnessContext(t, setupTimeout), "key", "value")
+		must(t, err)
+	}
+	discoveryAwait(t, cli, c.Members())
+}
+
 func TestDiscoveryNeverMixesClusters(t *testing.T) {
 	t.Parallel()
 	c, other := start(t, cluster.Config{Topology: cluster.DNS}), start(t, cluster.Config{})
-	var records []netip.Addr
-	for _, m := range append(c.Members(), other.Members()...) {
-		records = append(records, netip.MustParseAddrPort(strings.TrimPrefix(m.Endpoint(), "http://")).Addr())
-	}
-	cluster.SetRecords(c.Name(), records...)
+	cluster.SetRecords(c.Name(), slices.Concat(discoveryRecords(c), discoveryRecords(other))...)
 	cli := newClient(t, c.ClientConfig())
 	_, err := cli.Put(t.Context(), "key", "value")
 	must(t, err)

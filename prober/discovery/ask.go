@@ -81,14 +81,7 @@ func (a *asker) askOnce(ctx context.Context, target prober.Endpoint, ask questio
 	ctx, cancel := context.WithCancel(ctx)
 	timeout := time.AfterFunc(askTimeout, cancel)
 	defer timeout.Stop()
-	conn, err := a.connect(ctx, target, &httptrace.ClientTrace{
-		// A lookup has its own limit, because each DNS server that is down costs 5 s.
-		DNSStart: func(httptrace.DNSStartInfo) {
-			a.usesTCP.Store(true)
-			timeout.Reset(lookupTimeout)
-		},
-		DNSDone: func(httptrace.DNSDoneInfo) { timeout.Reset(askTimeout) },
-	})
+	conn, err := a.connect(ctx, target, a.lookupTrace(timeout))
 	var got answer
 	if err == nil {
 		defer conn.Close()
@@ -99,6 +92,19 @@ func (a *asker) askOnce(ctx context.Context, target prober.Endpoint, ask questio
 		<-ctx.Done()
 	}
 	cancel()
+}
+
+// lookupTrace gives the dialer's first name lookup its own time limit, because each DNS server that
+// is down costs 5 s. Later lookups belong to the dialer's retries, and extend nothing.
+func (a *asker) lookupTrace(timeout *time.Timer) *httptrace.ClientTrace {
+	var started, ended sync.Once
+	return &httptrace.ClientTrace{
+		DNSStart: func(httptrace.DNSStartInfo) {
+			a.usesTCP.Store(true)
+			started.Do(func() { timeout.Reset(lookupTimeout) })
+		},
+		DNSDone: func(httptrace.DNSDoneInfo) { ended.Do(func() { timeout.Reset(askTimeout) }) },
+	}
 }
 
 // connect returns a channel whose socket is closed when ctx ends. gRPC alone would wait 5 s for a

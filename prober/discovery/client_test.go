@@ -121,6 +121,45 @@ func TestClientPinsPastAFrozenMember(t *testing.T) {
 	})
 }
 
+func TestBadURLsFailNoCall(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		n.nodes[0].urls = []string{"http://localhost:2379", "://"}
+		n.backends["m2:2379"], n.backends["m3:2379"] = nil, []*node{n.add(foreign)}
+		cli := n.connect(t, clientv3.Config{})
+		for range 15 {
+			expectAnswers(t, cli, put)
+		}
+		expectAnswers(t, cli, put, 1)
+		expectAnswers(t, cli, localGet, 1, 2, 3)
+		if got := n.count("Put 4"); got > 0 {
+			t.Errorf("%d writes reached the foreign cluster", got)
+		}
+	})
+}
+
+// The client's first connection leads to a partitioned member, and its first call hangs there.
+func TestCallsFromBeforeDiscoveryFailOver(t *testing.T) {
+	setUp := func(n *network) {
+		n.nodes[1].cutOff, n.backends[service] = true, n.nodes[1:2]
+		time.AfterFunc(time.Millisecond, func() { n.set(func() { n.backends[service] = n.nodes }) })
+	}
+	inNetwork(t, func(t *testing.T, n *network) {
+		setUp(n)
+		n.auth = true
+		cli := n.connect(t, clientv3.Config{Username: "app", Password: password})
+		time.Sleep(5 * time.Second)
+		expectAnswers(t, cli, put, 1)
+	})
+	inNetwork(t, func(t *testing.T, n *network) {
+		setUp(n)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := n.connect(t, clientv3.Config{}).Do(ctx, put); !client.OutcomeUnknown(err) || ctx.Err() != nil {
+			t.Errorf("the write ended with %v, want an unknown outcome before its deadline", err)
+		}
+	})
+}
+
 func TestTargetedCallsStayOnTheirEndpoint(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		cli := n.connect(t, clientv3.Config{Endpoints: []string{"m2:2379"}, DialOptions: client.DialOptions(n.options(client.WithDiscovery())...)})

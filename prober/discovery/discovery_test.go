@@ -1,7 +1,10 @@
 package discovery_test
 
 import (
+	"context"
 	"fmt"
+	"net"
+	"net/http/httptrace"
 	"strings"
 	"testing"
 	"time"
@@ -245,6 +248,25 @@ func TestSyncKeepsTheMembers(t *testing.T) {
 		expect(t, h, 0, direct)
 		h.SetEndpoints(endpoints("m1", "m2"))
 		expect(t, h, 0, "m1 m2")
+	})
+}
+
+func TestSlowDNSOnlyDelaysDiscovery(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		h := discovery.Open(discovery.Config{Endpoints: endpoints("etcd"), LookupHost: n.lookup, Logger: n.logger,
+			Dial: func(ctx context.Context, address string) (net.Conn, error) {
+				trace := httptrace.ContextClientTrace(ctx)
+				trace.DNSStart(httptrace.DNSStartInfo{})
+				select {
+				case <-time.After(5 * time.Second):
+				case <-ctx.Done():
+					return nil, ctx.Err()
+				}
+				trace.DNSDone(httptrace.DNSDoneInfo{})
+				return n.dial(ctx, address)
+			}})
+		defer h.Close()
+		expect(t, h, 30*time.Second, direct)
 	})
 }
 
