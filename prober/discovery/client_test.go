@@ -152,7 +152,7 @@ func TestCallsFromBeforeDiscoveryFailOver(t *testing.T) {
 	})
 	inNetwork(t, func(t *testing.T, n *network) {
 		setUp(n)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
 		if _, err := n.connect(t, clientv3.Config{}).Do(ctx, put); !client.OutcomeUnknown(err) || ctx.Err() != nil {
 			t.Errorf("the write ended with %v, want an unknown outcome before its deadline", err)
@@ -201,10 +201,17 @@ func TestClientsStayWithTheirOwnCluster(t *testing.T) {
 func TestAddressThatPassesToAnotherClusterGetsNoCall(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		cli := n.connect(t, clientv3.Config{})
-		time.Sleep(time.Second)
+		time.Sleep(time.Minute)
 		n.set(func() { n.backends["m3:2379"], n.backends[service] = []*node{n.add(foreign)}, n.nodes[:2] })
 		n.nodes[2].server.Stop()
 		expectAnswers(t, cli, localGet, 1, 2)
+		n.nodes[0].server.Stop()
+		n.nodes[1].server.Stop()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if resp, err := cli.Do(ctx, localGet); err == nil {
+			t.Errorf("member %d answered while our cluster was down", resp.Get().Header.MemberId)
+		}
 	})
 }
 

@@ -132,6 +132,10 @@ func TestSharedEndpointIsReplacedByItsMembers(t *testing.T) {
 			n.headless(n.nodes[:2]...)
 			n.backends["192.0.2.1:2379"], n.backends["192.0.2.2:2379"] = n.nodes, n.nodes
 		}},
+		{name: "second load balancer that all advertise", want: direct, never: "dial other:2379", setup: func(n *network) {
+			n.advertise("http://other:2379 http://m#:2379")
+			n.backends["other:2379"] = n.nodes
+		}},
 		{name: "learner", setup: func(n *network) { n.add(ours).learner = true }, want: direct, never: "dial m4:2379"},
 	})
 }
@@ -237,6 +241,22 @@ func TestMembersOutlastAnOutageButNotTheirCluster(t *testing.T) {
 		expect(t, h, 5*time.Minute, direct)
 		n.set(func() { n.backends[service] = []*node{n.add(foreign), n.add(foreign), n.add(foreign)} })
 		expect(t, h, 31*time.Second, "m4 m5 m6 (etcd)")
+	})
+}
+
+func TestSilentMemberKeepsItsAddressUntilAnotherAnswersThere(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		n.auth = true
+		h := n.open(t, discovery.Config{Login: membership.NewLogin("app", password)})
+		expect(t, h, time.Second, direct)
+		n.set(func() { n.backends["m3:2379"], n.backends[service] = nil, n.nodes[:2] })
+		h.Refresh()
+		expect(t, h, 15*time.Second, direct)
+		n.set(func() { n.backends["m3:2379"] = []*node{n.add(foreign)} })
+		expect(t, h, 40*time.Second, "m1 m2 (etcd)")
+		if n.count("token 4") > 0 {
+			t.Error("the foreign member was sent the token")
+		}
 	})
 }
 

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -88,7 +89,9 @@ func (n *network) add(cluster uint64) *node {
 	m := &node{cluster: cluster, id: uint64(len(n.nodes) + 1), listener: fakemember.Listen()}
 	address := fmt.Sprintf("m%d:2379", m.id)
 	m.urls = []string{"http://" + address}
-	m.server = grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error { return n.serve(m, stream) }))
+	m.server = grpc.NewServer(
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second}), // etcd's default
+		grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error { return n.serve(m, stream) }))
 	go m.server.Serve(m.listener)
 	n.nodes, n.backends[address] = append(n.nodes, m), []*node{m}
 	return m
