@@ -4,6 +4,7 @@ package acceptance
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"net/netip"
 	"path/filepath"
@@ -19,6 +20,14 @@ import (
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
+
+var discoveryEtcd = flag.String("discovery-etcd", "", "etcd binary for the discovery tests (default: the built-in one)")
+
+func discoveryStart(t *testing.T, cfg cluster.Config) *cluster.Cluster {
+	t.Helper()
+	cfg.Etcd = []string{*discoveryEtcd}
+	return start(t, cfg)
+}
 
 // discoveryAwait waits until the client knows exactly these members as healthy, and the leader.
 func discoveryAwait(t *testing.T, cli *clientv3.Client, members []*cluster.Member) {
@@ -112,7 +121,7 @@ func TestDiscoveryProtectsOneEndpoint(t *testing.T) {
 	for _, topology := range []cluster.Topology{cluster.DNS, cluster.Balancer, cluster.AdvertisedBalancer, cluster.OnlyBalancer} {
 		t.Run(string(topology), func(t *testing.T) {
 			t.Parallel()
-			c := start(t, cluster.Config{Topology: topology, TLS: true, Auth: true})
+			c := discoveryStart(t, cluster.Config{Topology: topology, TLS: true, Auth: true})
 			cfg := c.ClientConfig()
 			if topology == cluster.AdvertisedBalancer {
 				cfg.AutoSyncInterval = 500 * time.Millisecond
@@ -122,7 +131,7 @@ func TestDiscoveryProtectsOneEndpoint(t *testing.T) {
 	}
 	t.Run("one-member", func(t *testing.T) {
 		t.Parallel()
-		c := start(t, cluster.Config{TLS: true, Auth: true})
+		c := discoveryStart(t, cluster.Config{TLS: true, Auth: true})
 		follower, cfg := followersOf(t, c)[0], c.ClientConfig()
 		cfg.Endpoints = []string{follower.Endpoint()}
 		plain := newClient(t, cfg)
@@ -139,7 +148,7 @@ func TestDiscoveryFollowsAReplacement(t *testing.T) {
 		t.Skip("a new member is found only by the next survey")
 	}
 	t.Parallel()
-	c := start(t, cluster.Config{Topology: cluster.DNS, TLS: true, Auth: true})
+	c := discoveryStart(t, cluster.Config{Topology: cluster.DNS, TLS: true, Auth: true})
 	ctx := harnessContext(t, 2*setupTimeout)
 	old, cfg := followersOf(t, c)[0], c.ClientConfig()
 	byName := newClient(t, cfg)
@@ -161,7 +170,7 @@ func TestDiscoveryFollowsAReplacement(t *testing.T) {
 
 func TestDiscoveryVerifiesMembersByTheServiceName(t *testing.T) {
 	t.Parallel()
-	c := start(t, cluster.Config{Topology: cluster.DNS, TLS: true, ServerNames: func(all []string) []string { return all[:1] }})
+	c := discoveryStart(t, cluster.Config{Topology: cluster.DNS, TLS: true, ServerNames: func(all []string) []string { return all[:1] }})
 	discoveryAwait(t, newClient(t, c.ClientConfig()), c.Members())
 }
 
@@ -174,7 +183,7 @@ func discoveryRecords(c *cluster.Cluster) (records []netip.Addr) {
 
 func TestDiscoveryOfANameWithHundredsOfAddresses(t *testing.T) {
 	t.Parallel()
-	c := start(t, cluster.Config{Topology: cluster.DNS})
+	c := discoveryStart(t, cluster.Config{Topology: cluster.DNS})
 	records := discoveryRecords(c)
 	unused := records[0].As4() // The cluster has reserved this block of loopback addresses.
 	for unused[3] = 20; unused[3] < 250; unused[3]++ {
@@ -191,7 +200,7 @@ func TestDiscoveryOfANameWithHundredsOfAddresses(t *testing.T) {
 
 func TestDiscoveryNeverMixesClusters(t *testing.T) {
 	t.Parallel()
-	c, other := start(t, cluster.Config{Topology: cluster.DNS}), start(t, cluster.Config{})
+	c, other := discoveryStart(t, cluster.Config{Topology: cluster.DNS}), discoveryStart(t, cluster.Config{})
 	cluster.SetRecords(c.Name(), slices.Concat(discoveryRecords(c), discoveryRecords(other))...)
 	cli := newClient(t, c.ClientConfig())
 	_, err := cli.Put(t.Context(), "key", "value")
@@ -207,7 +216,7 @@ func TestDiscoveryNeverMixesClusters(t *testing.T) {
 // The default client certificate names no etcd user.
 func TestDiscoveryChecksCarryTheClientsLogin(t *testing.T) {
 	t.Parallel()
-	c := start(t, cluster.Config{TLS: true, Auth: true})
+	c := discoveryStart(t, cluster.Config{TLS: true, Auth: true})
 	ctx := harnessContext(t, setupTimeout)
 	complaints := func() (n int) {
 		for _, m := range c.Members() {
@@ -266,7 +275,7 @@ func discoveryProxy(t *testing.T, c *cluster.Cluster, number int, flags ...strin
 
 func TestDiscoveryBehindGRPCProxy(t *testing.T) {
 	t.Parallel()
-	c := start(t, cluster.Config{})
+	c := discoveryStart(t, cluster.Config{})
 	cfg := c.ClientConfig()
 	// Without an advertised URL the proxy passes on the real member list.
 	for i, advertised := range []string{"127.0.0.1:23790", ""} {
@@ -299,7 +308,7 @@ func TestDiscoveryIsSharedByManyClients(t *testing.T) {
 	if !testing.Short() {
 		count, cfg.Network = 2000, hostsNetwork(t) // Relays would triple the open files.
 	}
-	c := start(t, cfg)
+	c := discoveryStart(t, cfg)
 	lists := discoveryCalls(t, c, "MemberList")
 	for range count {
 		cli := newClient(t, c.ClientConfig())
