@@ -78,6 +78,9 @@ func parseEntry(entry, defaultPort string) (Endpoint, error) {
 		if e.Scheme != HTTP && e.Scheme != HTTPS {
 			return Endpoint{}, errors.New("the scheme is not http, https, unix or unixs")
 		}
+		if _, path, _ := strings.Cut(rest, "/"); strings.ContainsAny(path, ":;") {
+			return Endpoint{}, errors.New("another endpoint seems to follow without a comma")
+		}
 		authority, _, _ = strings.Cut(rest, "/")
 		authority = strings.Replace(authority, "%25", "%", 1) // A URL escapes the sign before an IPv6 zone.
 	}

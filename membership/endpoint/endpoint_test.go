@@ -26,7 +26,8 @@ var validLists = map[string]string{
 	"a,A.:2379,https://a,::1,[0::1]":   "[https://a:2379 [::1]:2379]",
 	"http://[fe80::1%25eth0]:1":        "[http://[fe80::1%25eth0]:1]",
 	"[fe80::1%eth0]:1":                 "[[fe80::1%eth0]:1]",
-	"https://root:se,cret@a:1":         "[https://a:1]",
+	"http://a:1,unix:@b":               "[http://a:1 unix://@b]",
+	"https://root:secret@a:1":          "[https://a:1]",
 	"unix:/my dir/s,unixs://local:1":   "[unix:///my dir/s unixs://local:1]",
 	"unix:///a unix:///b unix:@hidden": "[unix:///a unix:///b unix://@hidden]",
 }
@@ -49,6 +50,8 @@ func TestInvalidEndpointIsExplained(t *testing.T) {
 		"2379":                    "the host",
 		"10.0.0.256":              "the host",
 		"a:1;b:2":                 "the host",
+		"http://a:1/;http://b:2":  "without a comma",
+		"http://root:secret,x@a":  "not shown",
 		"a:":                      "the port",
 		"a:65536":                 "the port",
 		"unix://":                 "path is missing",

@@ -8,7 +8,7 @@ import (
 )
 
 // userInfo matches "user:password@" in an HTTP URL. clientv3 ignores it, and it must not reach a log.
-var userInfo = regexp.MustCompile(`(?i)(https?://)[^/]*@`)
+var userInfo = regexp.MustCompile(`(?i)(https?://)[^/,\s]*@`)
 
 // ParseList reads endpoints that are separated by commas, spaces or line breaks, each as [Parse]
 // does. It keeps their order, and drops empty entries and duplicates. The result may be empty.
