@@ -15,7 +15,8 @@ import (
 const (
 	minLoginInterval = time.Second
 	maxLoginInterval = 10 * time.Second // Also the interval after a wrong password, which etcd logs.
-	loginResetAfter  = time.Minute      // After this long without a login, the interval is the minimum again.
+	loginTimeout     = 15 * time.Second
+	loginResetAfter  = time.Minute // After this long without a login, the interval is the minimum again.
 )
 
 // Login holds an etcd user's credentials and current token. It is safe for concurrent use, and one Login serves all
@@ -24,6 +25,7 @@ type Login struct {
 	mu             sync.Mutex
 	user, password string
 	token          string
+	adopted        bool
 	tokenWanted    bool          // etcd has refused a call for lack of a valid token since the latest attempt.
 	inFlight       chan struct{} // Closed when the current attempt ends; nil if there is none.
 	err            error         // The result of the latest attempt.
@@ -44,6 +46,7 @@ func (l *Login) Adopt(user, password, token string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.user, l.password, l.token, l.err = user, password, token, nil
+	l.adopted = true
 }
 
 // HasCredentials reports whether there is a token, or a user for which to get one.
@@ -54,6 +57,16 @@ func (l *Login) HasCredentials() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.user != "" || l.token != ""
+}
+
+// Pending reports whether the Login is still waiting for its first [Login.Adopt].
+func (l *Login) Pending() bool {
+	if l == nil {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.user == "" && !l.adopted
 }
 
 // String keeps the password and the token out of logs.
@@ -85,10 +98,9 @@ func (l *Login) wantsToken() bool {
 func (l *Login) obtainToken(ctx context.Context, conn grpc.ClientConnInterface) (string, error) {
 	request, done := l.beginAttempt(time.Now())
 	if request != nil {
-		resp, err := pb.NewAuthClient(conn).Authenticate(ctx, request)
-		l.endAttempt(time.Now(), resp.GetToken(), err)
-		close(done)
-	} else if done != nil {
+		go l.attempt(context.WithoutCancel(ctx), conn, request, done)
+	}
+	if done != nil {
 		select {
 		case <-done:
 		case <-ctx.Done():
@@ -101,6 +113,16 @@ func (l *Login) obtainToken(ctx context.Context, conn grpc.ClientConnInterface) 
 		return l.token, nil
 	}
 	return "", l.err
+}
+
+// attempt outlives the deadline of the call that needs it, and ends at the latest when conn is closed. Otherwise a busy
+// member would pay for one bcrypt after another, and each result would be thrown away.
+func (l *Login) attempt(ctx context.Context, conn grpc.ClientConnInterface, request *pb.AuthenticateRequest, done chan struct{}) {
+	defer close(done)
+	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
+	defer cancel()
+	resp, err := pb.NewAuthClient(conn).Authenticate(ctx, request)
+	l.endAttempt(time.Now(), resp.GetToken(), err)
 }
 
 // beginAttempt returns a request if the caller is to log in, and the channel of the attempt that is now in flight.

@@ -28,6 +28,9 @@ type authServer struct {
 
 func (s *authServer) Invoke(ctx context.Context, _ string, args, reply any, _ ...grpc.CallOption) error {
 	time.Sleep(time.Millisecond)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if request, ok := args.(*pb.AuthenticateRequest); ok {
@@ -133,4 +136,19 @@ func TestRefusedCheckMakesTheNextCallLogIn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+func TestLoginOutlivesTheCallThatStartedIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &authServer{}
+		conn := NewLogin("app", "secret").Conn(server)
+		ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Microsecond) // Each call takes 1 ms.
+		defer cancel()
+		if _, err := Status(ctx, conn); err == nil {
+			t.Fatal("the call succeeded after its deadline")
+		}
+		if _, err := Status(t.Context(), conn); err != nil || server.logins != 1 {
+			t.Errorf("got %v after %d logins, want success with the first one", err, server.logins)
+		}
+	})
 }
