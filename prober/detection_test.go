@@ -63,14 +63,13 @@ func TestShimsThatFailInAnElectionDoNotHideItsResult(t *testing.T) {
 func TestEndedDrainIsNotTheReasonForAnOutage(t *testing.T) {
 	var s shims
 	probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-		defer close(s.done)
 		for _, draining := range []bool{true, false} {
 			c.Set(func() { s.state[1].Draining = draining })
 			time.Sleep(time.Second)
 		}
 		c.Set(func() {
 			for i := range s.state {
-				c.Members[i].Lost, s.silent[i] = true, true
+				c.Members[i].Lost, c.Members[i].Silent = true, true
 			}
 		})
 		time.Sleep(10 * time.Second)

@@ -55,9 +55,10 @@ type checkResult struct {
 }
 
 type statusResult struct {
-	report      membership.Report // Has the IDs even if etcd refused Status.
-	err         error
-	unknownUser bool // Checks carry no token, and the client certificate names no etcd user.
+	report       membership.Report // Has the IDs even if etcd refused Status.
+	err          error
+	loginPending bool // The application's first login had not ended, so a refusal is temporary.
+	unknownUser  bool // Checks carry no token, and the client certificate names no etcd user.
 }
 
 type listResult struct {

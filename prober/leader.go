@@ -51,8 +51,8 @@ func (l *leaderTracker) replace(now time.Time, next Leader) {
 }
 
 // excusesDelay reports whether a recent election explains a member's miss. It never excuses the previous leader.
-func (l *leaderTracker) excusesDelay(now time.Time, id membership.ID) bool {
-	return now.Sub(l.current.Since) < electionGrace && id != l.predecessor
+func (l *leaderTracker) excusesDelay(roundStart time.Time, id membership.ID) bool {
+	return roundStart.Sub(l.current.Since) < electionGrace && id != l.predecessor
 }
 
 func (m *machine) leads(mem *member) bool {

@@ -35,11 +35,15 @@ type statusState struct {
 
 func (s *statusState) record(now time.Time, result statusResult) {
 	next := statusState{lastResult: now, unknownUser: result.unknownUser}
-	if result.err != nil {
+	switch {
+	case result.err == nil:
+	case result.loginPending:
+		next.retryDelay = doubled(s.retryDelay, minStatusRetry, leaderPollInterval)
+	default:
 		next.retryDelay = doubled(s.retryDelay, minStatusRetry, maxStatusRetry)
-	}
-	if membership.IsAuthError(result.err) {
-		next.refusal = membership.Explain(result.err)
+		if membership.IsAuthError(result.err) {
+			next.refusal = membership.Explain(result.err)
+		}
 	}
 	*s = next
 }

@@ -23,7 +23,6 @@ func TestWhyNobodyAnswersIsTold(t *testing.T) {
 func TestShimsThatAreAllWrong(t *testing.T) {
 	var s shims
 	probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-		defer close(s.done)
 		c.Set(func() {
 			for i := range s.state {
 				s.state[i].Quorum = false

@@ -39,19 +39,29 @@ func newMemberConn(c Config, e Endpoint) *memberConn {
 
 // Invoke implements [grpc.ClientConnInterface].
 func (c *memberConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	select {
-	case l := <-c.links:
-		return l.conn.Invoke(ctx, method, args, reply, opts...)
-	case <-ctx.Done():
-		return ctx.Err()
+	l, err := c.awaitLink(ctx)
+	if err != nil {
+		return err
 	}
+	return l.conn.Invoke(ctx, method, args, reply, opts...)
 }
 
 // NewStream implements [grpc.ClientConnInterface].
 func (c *memberConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	l, err := c.awaitLink(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return l.conn.NewStream(ctx, desc, method, opts...)
+}
+
+func (c *memberConn) awaitLink(ctx context.Context) (*link, error) {
 	select {
-	case l := <-c.links:
-		return l.conn.NewStream(ctx, desc, method, opts...)
+	case l, open := <-c.links:
+		if !open {
+			return nil, net.ErrClosed
+		}
+		return l, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -59,6 +69,7 @@ func (c *memberConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, metho
 
 // maintain provides links until ctx ends.
 func (c *memberConn) maintain(ctx context.Context) {
+	defer close(c.links)
 	if c.endpoint.Member == 0 {
 		if l, err := c.config.connect(c.endpoint.Address, c.endpoint.ServerName); err == nil {
 			c.offer(l, ctx.Done()) // gRPC reconnects by itself.

@@ -102,9 +102,10 @@ func (m *machine) planShimCheck(now time.Time, mem *member) checkCause {
 	return noCheck
 }
 
-// doubtsOutage reports whether a shim might fail to tell us that its member has a quorum again.
+// doubtsOutage reports whether a shim might fail to tell us that its member has a quorum again. With two
+// endpoints, one lost member and one wrong shim are enough to look like an election.
 func (m *machine) doubtsOutage(now time.Time, mem *member) bool {
-	return mem.shim.silent(now) || m.quorum.outage(now) > maxElectionTime
+	return mem.shim.silent(now) || m.quorum.outage(now) > maxElectionTime || len(m.members) <= 2
 }
 
 // awaitsConfirmation reports whether this round could eject a member whose confirming check is still in flight.

@@ -11,9 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
 	"github.com/quorumwise/quorumwise/healthsvc"
@@ -185,7 +183,6 @@ func TestMemberThatIsReplacedAtItsAddress(t *testing.T) {
 		}
 	}
 	probing(t, start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-		defer close(s.done)
 		b, shim := c.Members[1], &s.state[1]
 		c.Set(func() { b.Lost, b.Removed, shim.Quorum = true, true, false })
 		time.Sleep(2 * time.Second)
@@ -210,35 +207,17 @@ func TestOverloadAfterALoss(t *testing.T) {
 	})
 }
 
-// shims are those beside the first three members.
+// shims lets a test say what the shims of the first three members report, whatever the members do.
 type shims struct {
-	state  [3]healthsvc.State // change them in Cluster.Set
-	silent [3]bool
-	done   chan struct{}
+	state [3]membership.Report // Change them in Cluster.Set.
 }
 
 func (s *shims) start(c *fakemember.Cluster) {
-	s.done = make(chan struct{})
 	for i, m := range c.Members[:3] {
-		s.state[i].Report = membership.Report{Cluster: 7, Member: membership.ID(i + 1), Leader: 1, Term: 2, Quorum: true}
-		server := healthsvc.NewServer()
-		m.Extra = func(s *grpc.Server) { healthpb.RegisterHealthServer(s, server) }
-		go func() {
-			for {
-				select {
-				case <-time.After(healthsvc.Beat):
-					c.Set(func() {
-						if !s.silent[i] {
-							server.Publish(s.state[i])
-						}
-					})
-				case <-s.done:
-					server.Stop()
-					return
-				}
-			}
-		}()
+		s.state[i] = membership.Report{Cluster: 7, Member: membership.ID(i + 1), Leader: 1, Term: 2, Quorum: true}
+		m.Heartbeat = func(r *membership.Report) { *r = s.state[i] }
 	}
+	c.AddShims()
 }
 
 func reads(c *fakemember.Cluster) (n int) {
@@ -252,7 +231,6 @@ func reads(c *fakemember.Cluster) (n int) {
 func TestShim(t *testing.T) {
 	var s shims
 	probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-		defer close(s.done)
 		first := reads(c)
 		say := func(i int, quorum bool) { c.Set(func() { s.state[i].Quorum = quorum }) }
 		time.Sleep(time.Minute)
@@ -307,7 +285,7 @@ func TestShim(t *testing.T) {
 		c.Set(func() { c.Members[2].Lost, s.state[2].Quorum = true, false })
 		time.Sleep(450 * time.Millisecond)
 		expect(t, p, "c is lost as well", "huu")
-		c.Set(func() { c.Members[1].Lost, s.silent[1] = false, true })
+		c.Set(func() { c.Members[1].Lost, c.Members[1].Silent = false, true })
 		time.Sleep(8 * time.Second)
 		expect(t, p, "b is back, and its shim silent", "hhu")
 	})
@@ -317,7 +295,6 @@ func TestShim(t *testing.T) {
 func TestFollowerThatIsLateAfterAnElection(t *testing.T) {
 	var s shims
 	probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-		defer close(s.done)
 		first := reads(c)
 		elect := func(term uint64, lost bool) {
 			c.Set(func() {
@@ -369,7 +346,6 @@ func TestFollowerThatIsLateWithoutShims(t *testing.T) {
 func TestManyClientsReadLess(t *testing.T) {
 	var s shims
 	probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-		defer close(s.done)
 		others, leave := context.WithCancel(t.Context())
 		defer leave()
 		for _, m := range c.Members[:3] {
@@ -383,7 +359,7 @@ func TestManyClientsReadLess(t *testing.T) {
 			}
 		}
 		time.Sleep(2 * time.Second)
-		c.Set(func() { s.silent[1] = true })
+		c.Set(func() { c.Members[1].Silent = true })
 		time.Sleep(10 * time.Second)
 		before := reads(c)
 		time.Sleep(20 * time.Second)
@@ -410,7 +386,6 @@ func TestSilentShimsAreNoLostQuorum(t *testing.T) {
 	for _, clients := range []int{0, 300} {
 		var s shims
 		probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-			defer close(s.done)
 			conn, err := p.config.connect("a:2379", "")
 			if err != nil {
 				t.Fatal(err)
@@ -420,7 +395,7 @@ func TestSilentShimsAreNoLostQuorum(t *testing.T) {
 				go healthsvc.Follow(t.Context(), conn.conn, func(membership.Report, time.Duration) {})
 			}
 			time.Sleep(2 * time.Second)
-			c.Set(func() { s.silent = [3]bool{true, true, true} })
+			c.Set(func() { c.Members[0].Silent, c.Members[1].Silent, c.Members[2].Silent = true, true, true })
 			var lost, longest time.Duration
 			for range 1000 {
 				time.Sleep(20 * time.Millisecond)

@@ -176,7 +176,7 @@ func (m *machine) updateHealth(now time.Time, counts bool, passes func(*member) 
 // missWeight says how much a member's miss in this round counts.
 func (m *machine) missWeight(now time.Time, mem *member) missWeight {
 	switch {
-	case m.leader.excusesDelay(now, mem.facts.id):
+	case m.leader.excusesDelay(m.schedule.lastStart, mem.facts.id):
 		return missExcused
 	case mem.shim.accuses(now):
 		return missReported

@@ -50,16 +50,22 @@ func (p *peer) call(req request) event {
 }
 
 func (p *peer) status(ctx context.Context) statusResult {
-	var result statusResult
+	result := statusResult{loginPending: p.login.Pending()}
 	result.report, result.err = membership.Status(ctx, p.login.Conn(p.conn))
 	if membership.IsAuthError(result.err) {
 		result.report, _ = membership.Identify(ctx, p.login.TokenConn(p.conn)) // The refusal is the error to report.
 	}
-	if p.denied.Load() && !p.login.HasCredentials() && !p.userKnown.Load() {
+	if p.mayBeUnknownUser() {
 		result.unknownUser = membership.IsUnknownUser(ctx, p.conn)
 		p.userKnown.Store(!result.unknownUser)
 	}
 	return result
+}
+
+// mayBeUnknownUser reports whether checks are denied although no token is, or is about to be, available.
+func (p *peer) mayBeUnknownUser() bool {
+	anonymous := !p.login.HasCredentials() && !p.login.Pending()
+	return anonymous && p.denied.Load() && !p.userKnown.Load()
 }
 
 // ping reports whether the member's gRPC server answers. Even a serializable read would wait for a slow disk.

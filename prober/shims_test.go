@@ -15,7 +15,6 @@ import (
 func TestTheSecondLossIsFoundAsSoonAsTheFirst(t *testing.T) {
 	var s shims
 	probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-		defer close(s.done)
 		lose := func(i int, lost bool) { c.Set(func() { c.Members[i].Lost, s.state[i].Quorum = lost, !lost }) }
 		for n := range 6 {
 			lose(n%3, true)
@@ -32,8 +31,7 @@ func TestTheSecondLossIsFoundAsSoonAsTheFirst(t *testing.T) {
 func TestQuorumIsLostAfterACheckOfOurOwn(t *testing.T) {
 	var s shims
 	probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-		defer close(s.done)
-		c.Set(func() { s.silent[2] = true })
+		c.Set(func() { c.Members[2].Silent = true })
 		time.Sleep(700 * time.Millisecond)
 		c.Set(func() {
 			for i := range s.state {
@@ -51,10 +49,9 @@ func TestQuorumIsLostAfterACheckOfOurOwn(t *testing.T) {
 func TestALossWhileShimsAreGone(t *testing.T) {
 	var s shims
 	probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-		defer close(s.done)
-		c.Set(func() { s.silent[0], s.silent[1] = true, true })
+		c.Set(func() { c.Members[0].Silent, c.Members[1].Silent = true, true })
 		time.Sleep(7 * time.Second)
-		c.Set(func() { s.silent[2], c.Members[0].Lost, c.Members[1].Lost = true, true, true })
+		c.Set(func() { c.Members[2].Silent, c.Members[0].Lost, c.Members[1].Lost = true, true, true })
 		time.Sleep(time.Second)
 		expect(t, p, "two members are lost, and the third shim is gone", "uuh")
 	})
@@ -67,7 +64,6 @@ func TestFollowerThatIsFirstAndLastInAnElection(t *testing.T) {
 	for range 20 {
 		var s shims
 		probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-			defer close(s.done)
 			lose := func(i int, lost bool, term uint64) {
 				c.Set(func() { c.Members[i].Lost, s.state[i].Quorum, s.state[i].Term = lost, !lost, term })
 			}
@@ -93,13 +89,12 @@ func TestFollowerThatIsFirstAndLastInAnElection(t *testing.T) {
 func TestLeaderThatIsNoLongerTold(t *testing.T) {
 	for _, withShims := range []bool{true, false} {
 		t.Run(map[bool]string{true: "shims", false: "no shims"}[withShims], func(t *testing.T) {
-			s := shims{done: make(chan struct{})}
+			var s shims
 			start := s.start
 			if !withShims {
 				start = nil
 			}
 			probing(t, start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-				defer close(s.done)
 				c.Set(func() {
 					for i := range s.state {
 						c.Members[i].Login, s.state[i].Leader = true, 0
@@ -120,7 +115,6 @@ func TestWritesWhileShimsAreWrong(t *testing.T) {
 	for _, wrong := range []int{3, 2} { // the shim of the third member is right: it is lost
 		var s shims
 		probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-			defer close(s.done)
 			c.Set(func() {
 				for i := range s.state {
 					c.Members[i].Lost, s.state[i].Quorum = i >= wrong, false
@@ -148,10 +142,9 @@ func TestWritesOfANewClientWhileAllShimsAreWrong(t *testing.T) {
 		c := fakemember.New("a:2379", "b:2379", "c:2379")
 		defer c.Close()
 		s.start(c)
-		defer close(s.done)
 		config := Config{Credentials: insecure.NewCredentials(), Dial: c.Dial, Identity: t.Name()}
 		for i, m := range c.Members {
-			s.state[i].Quorum = false
+			c.Set(func() { s.state[i].Quorum = false })
 			config.Endpoints = append(config.Endpoints, Endpoint{Address: m.Address})
 		}
 		p, release := Use(config)

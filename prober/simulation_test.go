@@ -32,6 +32,7 @@ const (
 	proxied     trait = "proxied"      // MemberList returns the list of a grpc-proxy.
 	denied      trait = "denied"       // Checks pass without a header.
 	refusing    trait = "refusing"     // Status is refused.
+	loggingIn   trait = "logging-in"   // The first login is in flight.
 	unknownUser trait = "unknown-user" // Our certificate names no user.
 	hasShim     trait = "shim"         // Turning it off closes the stream.
 	shimSilent  trait = "shim-silent"
@@ -42,7 +43,7 @@ const (
 )
 
 var traits = []trait{
-	cut, frozen, down, resetting, slowStatus, learner, corrupt, removed, foreign, stale, proxied, denied, refusing, unknownUser,
+	cut, frozen, down, resetting, slowStatus, learner, corrupt, removed, foreign, stale, proxied, denied, refusing, loggingIn, unknownUser,
 	hasShim, shimSilent, shimWrong, shimOld, shimNoLogin, draining,
 }
 
@@ -214,7 +215,7 @@ func (s *simulation) answer(member *simMember, req request, err error) event {
 		case err != nil:
 			return statusResult{err: err}
 		case member.is[refusing]:
-			return statusResult{report: header, err: rpctypes.ErrGRPCUserEmpty}
+			return statusResult{report: header, err: rpctypes.ErrGRPCUserEmpty, loginPending: member.is[loggingIn]}
 		}
 		return statusResult{report: full, unknownUser: member.is[unknownUser]}
 	}
