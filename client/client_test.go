@@ -79,7 +79,7 @@ func TestMemberWithoutQuorum(t *testing.T) {
 			}()
 		}
 		time.Sleep(1100 * time.Millisecond) // between two rounds
-		for i := range 20 {
+		for i := range 200 { // more than one batch per member
 			if i == 10 {
 				c.Set(func() { c.Members[1].Lost, c.Members[2].Lost = true, true })
 			}
@@ -93,8 +93,8 @@ func TestMemberWithoutQuorum(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Second)
-		if n := c.Members[0].Requests("Put"); n != 20 {
-			t.Errorf("%d of 20 Puts at the leader", n)
+		if n := c.Members[0].Requests("Put"); n != 200 {
+			t.Errorf("%d of 200 Puts at the leader", n)
 		}
 		c.Set(func() { c.Members[0].Lost = true }) // nobody is better off: the third stream stays
 		time.Sleep(time.Second)
@@ -354,7 +354,7 @@ func TestConnectionThatDoesNotCloseHoldsNobodyUp(t *testing.T) {
 			c.Set(func() { lost.Lost = true })
 			time.Sleep(time.Second)
 		}
-		for range 10 {
+		for range 200 { // more than one batch per member
 			began := time.Now()
 			if _, err := cli.Get(t.Context(), "k", clientv3.WithSerializable()); err != nil || time.Since(began) > 0 {
 				t.Errorf("a Get took %v (%v) although b and c are known to be lost", time.Since(began), err)
@@ -439,13 +439,13 @@ func TestNearestMember(t *testing.T) {
 		defer func() { cli.Close(); time.Sleep(time.Second) }() // in which the last reads end
 		time.Sleep(1100 * time.Millisecond)
 		began := time.Now()
-		for range 20 {
+		for range 200 { // more than one batch per member
 			if _, err := cli.Get(t.Context(), "k", clientv3.WithSerializable()); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if took := time.Since(began); took > 0 {
-			t.Errorf("20 serializable Gets took %v, want all from b, which is near", took)
+			t.Errorf("200 serializable Gets took %v, want all from b, which is near", took)
 		}
 	})
 }

@@ -3,7 +3,6 @@ package picker
 import (
 	"context"
 	"math/rand/v2"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -36,19 +35,6 @@ type picker struct {
 	snapshot *prober.Snapshot
 	child    balancer.Picker // reports connection errors while no member is connected
 	turns    *turns
-}
-
-// turns holds a policy's round-robin positions. Costly requests have their own, so that no
-// pattern of cheap calls in between can keep them on one member.
-type turns struct{ ranged, logins, rest atomic.Uint32 }
-
-// newTurns starts at random, so that the first calls of many clients spread too.
-func newTurns() *turns {
-	t := &turns{}
-	t.ranged.Store(rand.Uint32())
-	t.logins.Store(rand.Uint32())
-	t.rest.Store(rand.Uint32())
-	return t
 }
 
 // Pick implements balancer.Picker. It does not allocate.
@@ -102,8 +88,13 @@ func (p *picker) choose(now time.Time, r request, attempt int) (*candidate, erro
 		return inTurn(among, p.turns.logins.Add(1)), nil
 	case r.ranged, r.kind == download:
 		return inTurn(among, p.turns.ranged.Add(1)), nil
-	case r.isPointRead() && rand.N(sampleEvery) != 0 && p.leaderIsQuick():
+	case r.isPointRead() && p.leaderIsQuick():
+		if rand.N(sampleEvery) == 0 {
+			break
+		}
 		return &p.calls[p.leader], nil
+	case r.kind == read:
+		return inTurn(among, p.turns.nextRead(now)), nil
 	}
 	return inTurn(among, p.turns.rest.Add(1)), nil
 }

@@ -84,11 +84,30 @@ func TestCostlyRequestsSpreadEvenly(t *testing.T) {
 		var times [3]int
 		for range 30 {
 			times[chosen(t, p, r)]++
-			chosen(t, p, request{kind: read})
-			chosen(t, p, request{kind: read})
+			chosen(t, p, request{})
+			chosen(t, p, request{})
 		}
 		if times != [3]int{10, 10, 10} {
 			t.Errorf("%+v goes to the members %v times", r, times)
+		}
+	}
+}
+
+func TestSmallReadsAreBatched(t *testing.T) {
+	const calls = 3 * batchSize
+	for _, tt := range []struct {
+		kind     kind
+		interval time.Duration
+		batches  int
+	}{{read, 0, 3}, {read, batchWindow, calls}, {other, 0, calls}} {
+		p := pickerOf("H H H")
+		var members []*candidate
+		for i := range calls {
+			c, _ := p.choose(stepTime.Add(time.Duration(i)*tt.interval), request{kind: tt.kind}, 0)
+			members = append(members, c)
+		}
+		if got := len(slices.Compact(members)); got != tt.batches {
+			t.Errorf("%+v: %d batches", tt, got)
 		}
 	}
 }
