@@ -85,6 +85,21 @@ func TestWritesWaitThroughALongElection(t *testing.T) {
 	})
 }
 
+func TestWaitingWriteLeavesARemovedEndpoint(t *testing.T) {
+	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
+		changeAll(c, func(m *fakemember.Member) { m.Lost = true })
+		time.AfterFunc(3*time.Second, func() {
+			cli.SetEndpoints(cli.Endpoints()[1:]...)
+			c.Elect(c.Members[1])
+			c.Set(func() { c.Members[1].Lost, c.Members[2].Lost = false, false })
+		})
+		time.Sleep(time.Second)
+		if err := putWithin(t, cli, 4*time.Second); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestWritesSucceedWhileAllChecksTimeOut(t *testing.T) {
 	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
 		changeAll(c, func(m *fakemember.Member) { m.Away = 1500 * time.Millisecond })

@@ -17,7 +17,7 @@ const (
 	// writeGrace is how long a failed member may take to answer a write. It delays no failover
 	// from a lost leader, because an election takes as long.
 	writeGrace = time.Second
-	// A member whose writes have been slow gets slowFactor times their latency on top, up to
+	// A leader gets slowFactor times the latency of its last write on top, up to
 	// maxSlowness. A leader that steps down syncs its disk a few more times before it answers.
 	slowFactor, maxSlowness = 3, 4 * time.Second
 	// uploadPerByte is the time allowed for sending a write, which is 1 Mbit/s. A large write
@@ -67,7 +67,7 @@ func judge(c candidate, all []candidate) verdict {
 type traffic struct {
 	calls        []callState
 	lastReceived time.Time     // when the connection last received a byte
-	writeLatency time.Duration // the recent peak
+	writeLatency time.Duration // see member
 }
 
 // ejection is what to do about one member's traffic.
@@ -116,7 +116,9 @@ type situation struct {
 
 func newSituation(v verdict, health prober.Member, t traffic, l leadership) situation {
 	s := situation{verdict: v, health: health, leadership: l, lastReceived: t.lastReceived}
-	s.allowance = min(slowFactor*t.writeLatency, maxSlowness)
+	if slices.ContainsFunc(t.calls, func(c callState) bool { return c.kind == write && c.atLeader }) {
+		s.allowance = min(slowFactor*t.writeLatency, maxSlowness)
+	}
 	for _, c := range t.calls {
 		s.downloading = s.downloading || c.downloading
 		s.allowance += time.Duration(c.size) * uploadPerByte

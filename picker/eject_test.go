@@ -158,11 +158,20 @@ func TestPreviousLeaderFinishesItsWrites(t *testing.T) {
 		{"after one very slow write", time.Time{}, time.Minute, 4600 * ms},
 	} {
 		m := &member{}
-		m.observeWrite(tt.latency)
+		m.writeLatency.Store(int64(tt.latency))
 		inFlight := m.traffic()
 		inFlight.calls = []callState{flying(write)}
+		inFlight.calls[0].atLeader = true
 		if got := endedAfter(eject, prober.Member{}, inFlight, tt.handover); got != tt.want {
 			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
 		}
+	}
+}
+
+func TestPastSlownessDoesNotDelayForwardedWrites(t *testing.T) {
+	calls := []callState{flying(write), flying(watch)}
+	calls[1].atLeader = true
+	if got := endedAfter(eject, prober.Member{}, traffic{calls: calls, writeLatency: time.Second}, time.Time{}); got != 600*ms {
+		t.Errorf("ended after %v, want 600ms", got)
 	}
 }

@@ -28,9 +28,10 @@ type call struct {
 
 // placement records how a call came to its member.
 type placement struct {
-	started time.Time
-	routed  time.Time // when its routes were planned
-	choices int       // how many members took watches then
+	started  time.Time
+	routed   time.Time // when its routes were planned
+	choices  int       // how many members took watches then
+	atLeader bool
 }
 
 // callState is a copy of what the pure rules need to know about a call.
@@ -65,8 +66,8 @@ func (c *call) succeeded() {
 	c.end(nil)
 	switch {
 	case c.member == nil: // Another policy has routed it.
-	case c.kind == write:
-		c.member.observeWrite(time.Since(c.placed.started))
+	case c.kind == write && c.placed.atLeader:
+		c.member.writeLatency.Store(int64(time.Since(c.placed.started)))
 	case c.isPointRead():
 		c.member.observeRead(time.Since(c.placed.started))
 	}

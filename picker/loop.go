@@ -19,7 +19,7 @@ const closeTimeout = 500 * time.Millisecond
 // These are the reasons for ending a call, besides the state of its member.
 var (
 	errLeaderLost = errors.New("quorumwise: the leader that the call went to is lost")
-	errQuorumBack = errors.New("quorumwise: the cluster has a quorum again")
+	errRerouted   = errors.New("quorumwise: the routes for writes have changed")
 	errSpread     = errors.New("quorumwise: the watch stream is reopened to spread the load")
 	errNoEndpoint = errors.New("quorumwise: the member is no longer an endpoint of this client")
 	errClosed     = errors.New("quorumwise: the client was closed")
@@ -137,6 +137,7 @@ func (l *loop) retire(now time.Time, m *member, replaced bool) time.Time {
 		record.removed = now
 	}
 	wake, t := newSchedule(now), m.traffic()
+	releaseBarriers(t.calls)
 	v := keep
 	if !wake.waitUntil(record.removed.Add(abandonAfter)) && (replaced || len(t.calls) == 0) {
 		v = retire
@@ -176,7 +177,7 @@ func (l *loop) close() {
 func releaseBarriers(calls []callState) {
 	for _, c := range calls {
 		if c.kind == barrier {
-			c.call.end(errQuorumBack)
+			c.call.end(errRerouted)
 		}
 	}
 }

@@ -14,7 +14,7 @@ type member struct {
 	leaving       atomic.Bool // the loop wants its streams elsewhere
 	inFlight      [kinds]atomic.Int32
 	readLatency   atomic.Int64              // of point reads, smoothed, in nanoseconds
-	writeLatency  atomic.Int64              // a decaying peak, in nanoseconds
+	writeLatency  atomic.Int64              // of the last write that it took as the leader, in nanoseconds
 	barrierPassed atomic.Pointer[time.Time] // when it last answered a barrier read
 	conn          atomic.Pointer[dataConn]  // the newest; nil after disconnect
 
@@ -51,10 +51,6 @@ func (m *member) observeRead(took time.Duration) {
 		mean = took
 	}
 	m.readLatency.Store(int64(mean + (took-mean)/8))
-}
-
-func (m *member) observeWrite(took time.Duration) {
-	m.writeLatency.Store(max(int64(took), m.writeLatency.Load()*3/4))
 }
 
 // disconnect ends all calls and resets the connection, after which gRPC connects again. The reset

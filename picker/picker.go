@@ -62,7 +62,7 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 	}
 	result, err := chosen.picker.Pick(info)
 	if err == nil && tracked {
-		chosen.member.track(c, placement{started: now, routed: p.created, choices: len(p.local)})
+		chosen.member.track(c, placement{started: now, routed: p.created, choices: len(p.local), atLeader: chosen.health.Leads})
 		result.Done = c.done // pickfirst sets none.
 	}
 	return result, err

@@ -178,7 +178,7 @@ func TestWhichCallsAreLatencySamples(t *testing.T) {
 		{kind: read}: {true, false}, {kind: write}: {false, true}, {kind: read, ranged: true}: {}, {kind: blocking}: {},
 	} {
 		m, c := &member{}, newCall(t.Context(), r)
-		m.track(c, placement{started: time.Now().Add(-ms)})
+		m.track(c, placement{started: time.Now().Add(-ms), atLeader: true})
 		c.succeeded()
 		if got := [2]bool{m.readLatency.Load() > 0, m.writeLatency.Load() > 0}; got != want {
 			t.Errorf("%+v counts for reads and writes: %v, want %v", r, got, want)
