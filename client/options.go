@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -76,7 +75,11 @@ func withCredentials(cfg clientv3.Config) Option {
 // usesSystemRoots reports whether a client without a TLS configuration certainly uses the default
 // one. clientv3 goes by the first endpoint, and a dial option could bring other credentials.
 func usesSystemRoots(cfg clientv3.Config) bool {
-	return len(cfg.DialOptions) == 0 && len(cfg.Endpoints) > 0 && strings.HasPrefix(cfg.Endpoints[0], "https://")
+	if len(cfg.DialOptions) > 0 || len(cfg.Endpoints) == 0 {
+		return false
+	}
+	first, err := endpoint.Parse(cfg.Endpoints[0])
+	return err == nil && first.UsesTLS(false)
 }
 
 // dialers tells clients with dialers of their own apart: they share nothing.

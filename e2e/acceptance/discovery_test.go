@@ -234,8 +234,8 @@ func TestDiscoveryChecksCarryTheClientsLogin(t *testing.T) {
 	time.Sleep(2 * time.Second)
 	logins = discoveryCalls(t, c, "Authenticate") - logins
 	t.Logf("logins: %v; errors in etcd's log: %d before the token arrived, %d in the next 2 s", logins, atStart, complaints()-atStart)
-	if logins != 1 || complaints() != atStart {
-		t.Error("want one login, and no more errors")
+	if warnings := client.Warnings(cli); logins != 1 || complaints() != atStart || len(warnings) > 0 {
+		t.Errorf("want one login, no more errors and no warning; warnings: %v", warnings)
 	}
 
 	lease, err := cli.Grant(ctx, 5)

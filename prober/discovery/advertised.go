@@ -2,9 +2,7 @@ package discovery
 
 import (
 	"errors"
-	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/membership/endpoint"
@@ -74,13 +72,7 @@ func (f *findings) advertised(id membership.ID) []prober.Endpoint {
 // isLocal reports whether an address means the host on which it is dialed.
 func isLocal(address string) bool {
 	e, err := endpoint.Parse(address)
-	if err != nil {
-		return false
-	}
-	if ip, err := netip.ParseAddr(e.Host); err == nil {
-		return ip.IsLoopback() || ip.IsUnspecified()
-	}
-	return e.IsSocket() || strings.EqualFold(strings.TrimSuffix(e.Host, "."), "localhost")
+	return err == nil && e.IsLocal()
 }
 
 func isSocket(address string) bool {
