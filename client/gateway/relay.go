@@ -46,6 +46,9 @@ func (r *relay) reset() {
 const (
 	idleBufferSize = 1 << 10
 	busyBufferSize = 128 << 10
+	// Overflowing the idle buffer costs an extra read and write, so a connection that does it often keeps a larger one.
+	grownBufferSize    = 16 << 10
+	growAfterOverflows = 64
 )
 
 var busyBuffers = sync.Pool{New: func() any { return new([busyBufferSize]byte) }}
@@ -65,8 +68,14 @@ func pump(dst io.Writer, src io.Reader, count func(int)) {
 		return n == len(buffer), err
 	}
 	idle := make([]byte, idleBufferSize)
+	overflows := 0
 	for {
 		full, err := forward(idle)
+		if full {
+			if overflows++; overflows == growAfterOverflows {
+				idle = make([]byte, grownBufferSize)
+			}
+		}
 		for full && err == nil {
 			busy := busyBuffers.Get().(*[busyBufferSize]byte)
 			full, err = forward(busy[:])

@@ -23,6 +23,18 @@ func TestPumpCopiesAndCountsEveryByte(t *testing.T) {
 	}
 }
 
+func TestFrequentMessagesAreNoLongerSplit(t *testing.T) {
+	var messages []io.Reader
+	for range 200 {
+		messages = append(messages, bytes.NewReader(make([]byte, 3000)))
+	}
+	writes := 0
+	pump(io.Discard, io.MultiReader(messages...), func(int) { writes++ })
+	if want := 200 + growAfterOverflows; writes != want {
+		t.Errorf("%d writes, want %d", writes, want)
+	}
+}
+
 func TestOnlyLargeResponsesAreDownloads(t *testing.T) {
 	for _, tt := range []struct {
 		name           string
