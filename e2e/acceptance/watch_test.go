@@ -28,7 +28,7 @@ var (
 )
 
 // watchProgressAge is a little more than the longest interval between progress requests.
-const watchProgressAge = 4500 * time.Millisecond
+const watchProgressAge = 4 * time.Second
 
 // watchTest is a cluster with a client whose watch stream is on a follower.
 type watchTest struct {

@@ -7,10 +7,12 @@ import (
 )
 
 const (
-	// MinInterval is the time between progress requests while the cluster is written to.
+	// MinInterval is the time between the first progress requests of a stream, whose watches may
+	// still be catching up.
 	MinInterval = time.Second
-	// maxInterval is the time between progress requests while the revision stands still.
-	maxInterval = 4 * time.Second
+	// maxInterval is the time between later ones. A request costs etcd about 0.2 ms of CPU, so
+	// 1,000 idle clients stay below a tenth of a core.
+	maxInterval = 3 * time.Second
 	// clientPause is how long we send no progress request after one of the client, or a reply to it.
 	clientPause = 3 * time.Second
 )
@@ -23,8 +25,7 @@ type progress struct {
 	trusted           bool // The member's replies never overtake events.
 	requests, replies int
 
-	interval     time.Duration
-	tickRevision int64 // The newest known revision at the last tick.
+	interval time.Duration
 
 	clientsTurn   bool
 	clientWaits   bool      // The client has had no reply since its last request.
@@ -45,12 +46,7 @@ func (p progress) successor() progress {
 func (s *Session) Tick(now time.Time) time.Duration {
 	s.RequestProgress(now)
 	p := &s.stream.progress
-	if s.history.revision == p.tickRevision {
-		p.interval = min(max(2*p.interval, MinInterval), maxInterval)
-	} else {
-		p.interval = MinInterval
-	}
-	p.tickRevision = s.history.revision
+	p.interval = min(p.interval+MinInterval, maxInterval)
 	return p.interval
 }
 

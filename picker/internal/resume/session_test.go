@@ -127,15 +127,14 @@ func TestProxyGetsNoProgressRequest(t *testing.T) {
 	}
 }
 
-func TestIdleClusterIsAskedLessOften(t *testing.T) {
+func TestProgressIsRequestedEveryThreeSeconds(t *testing.T) {
 	w, _ := quietWorld()
-	var interval time.Duration
-	for range 5 {
-		interval = w.session.Tick(w.now)
-		w.settle()
+	before := w.session.stream.progress.requests
+	for end := w.now.Add(time.Minute); w.now.Before(end); w.tick() {
+		w.put("x")
 	}
-	if interval != maxInterval {
-		t.Errorf("the interval is %v, want %v", interval, maxInterval)
+	if sent := w.session.stream.progress.requests - before; sent < 20 || sent > 21 {
+		t.Errorf("sent %d requests in a minute, want about 20", sent)
 	}
 }
 
