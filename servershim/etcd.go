@@ -77,17 +77,11 @@ func (r *remote) CheckQuorum(ctx context.Context) (membership.Report, error) {
 	return report, err
 }
 
-// CheckRead also obtains the token for the quorum checks, which must not wait for a login.
-// Status cannot be relied on for that, since it may pass with the certificate alone.
 func (r *remote) CheckRead(ctx context.Context) (membership.Report, error) {
-	if r.refused.Load() {
-		if report, err := membership.CheckRead(ctx, r.login.Conn(r.conn)); err == nil {
-			return report, nil
-		}
-	}
 	return membership.CheckRead(ctx, r.login.TokenConn(r.conn))
 }
 
+// Status also obtains the token for the checks, which must not wait for a login.
 func (r *remote) Status(ctx context.Context) (membership.Report, error) {
 	return membership.Status(ctx, r.login.Conn(r.conn))
 }
