@@ -142,6 +142,8 @@ func withoutScheme(url string) string {
 
 // awaitFirstCall waits for a success of the workers that start last, after all streams are open.
 func awaitFirstCall(ctx context.Context, app *load.App) error {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
 	succeeded := func(r load.Record) bool {
 		return r.Err == "" && (strings.HasPrefix(r.Worker, "get") || strings.HasPrefix(r.Worker, "own"))
 	}
@@ -151,7 +153,8 @@ func awaitFirstCall(ctx context.Context, app *load.App) error {
 		case <-app.Done:
 			return fmt.Errorf("it exited: %s", app.Output())
 		case <-ctx.Done():
-			return ctx.Err()
+			records := app.Records()
+			return fmt.Errorf("%w; its latest records: %+v", ctx.Err(), records[max(0, len(records)-3):])
 		}
 	}
 	return nil
