@@ -19,6 +19,11 @@ func (a *app) quiet(i int, ready func()) {
 	defer ready()
 	watcher := clientv3.NewWatcher(a.cli)
 	defer watcher.Close()
+	if a.Auth && i == 0 {
+		// This keeps the client's own stream open. Otherwise each wait for the lock would open one and
+		// log in, and bcrypt would saturate the CPUs that the whole cluster shares.
+		watcher = a.cli.Watcher
+	}
 	var watches sync.WaitGroup
 	watch := func(key string, opts ...clientv3.OpOption) {
 		responses := watcher.Watch(a.stop, key, append(opts, clientv3.WithCreatedNotify())...)

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -77,12 +80,18 @@ func checkEtcd(program string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("--etcd: %w", err)
 	}
-	out, err := exec.Command(path, "--version").CombinedOutput()
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, path, "--version")
+	cmd.WaitDelay = time.Second
+	out, err := cmd.CombinedOutput()
 	v := etcdVersion.FindStringSubmatch(string(out))
 	if v == nil {
 		return "", fmt.Errorf("--etcd %s is no etcd server: '%s --version' says %q (%v)", program, program, firstLine(out), err)
 	}
-	if v[1] == "3" && len(v[2]) == 1 && v[2] < "4" || v[1] < "3" {
+	major, _ := strconv.Atoi(v[1])
+	minor, _ := strconv.Atoi(v[2])
+	if major < 3 || major == 3 && minor < 4 {
 		return "", fmt.Errorf("--etcd %s is version %s.%s: want 3.4 or later", program, v[1], v[2])
 	}
 	return filepath.Abs(path)

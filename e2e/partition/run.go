@@ -26,7 +26,7 @@ type runFlags struct {
 func runCommand() *cobra.Command {
 	var s runFlags
 	cmd := &cobra.Command{
-		Use: "run [PATTERN...]", Short: "Play scenarios: 'all' (as without a pattern), 'quick', or those that match",
+		Use: "run [PATTERN...]", Short: "Run scenarios: 'all' (as without a pattern), 'quick', or those that match",
 		Example: `  partition run quick --parallel 2 --report report
   partition run 'follower-disk-*' --network hosts
   partition run follower-mute --etcd ./etcd --version-mix`,
@@ -35,9 +35,9 @@ func runCommand() *cobra.Command {
 	f := cmd.Flags()
 	s.register(f)
 	f.StringVar(&s.dir, "report", "", "`directory` for the report and the members' logs (default: a new one for temporary files)")
-	f.IntVar(&s.repeat, "repeat", 1, "play each scenario so many times")
+	f.IntVar(&s.repeat, "repeat", 1, "how many times to run each scenario")
 	f.DurationVar(&s.lasts, "for", 0, "how long each fault lasts, such as 1h of machine-busy (default: as the scenario says)")
-	f.IntVar(&s.parallel, "parallel", 1, "play so many at the same time; they share the processors")
+	f.IntVar(&s.parallel, "parallel", 1, "how many scenarios run at the same time; they share the CPUs")
 	return cmd
 }
 

@@ -147,7 +147,7 @@ var List = []Scenario{
 	{Name: "all-unreachable", About: "Packets between the clients and all members are dropped.",
 		Act: clients(nil, drop), For: long, Shims: all, Calm: true, Apart: true},
 	{Name: "shims-terminated", About: "All shims get SIGTERM at once; etcd stays healthy.",
-		Act: every(terminateShim, restartShim), For: 7 * time.Second, Shims: all, Calm: true, MaxWait: time.Second},
+		Act: every(terminateShim, restartShim), For: 7 * time.Second, Shims: all, Drained: true, Grey: true, MaxWait: time.Second},
 
 	{Name: "follower-slow-disk", About: "Each fdatasync of a follower takes 0.3 s.",
 		Hits: HitsFollower, Act: slowDisk(follower, 300*time.Millisecond), For: long, Shims: all, Grey: true, Needs: SlowDisks},

@@ -37,6 +37,10 @@ func TestRules(t *testing.T) {
 	failed := load.Record{Worker: "lease 0", What: load.Granted, Err: "connection reset"}
 	bothLose := played(6*time.Second, 6*time.Second, lost)
 	bothLose.Apps[load.Official] = bothLose.Apps[load.Ours]
+	slowCluster := played(5*time.Second, time.Second)
+	slowCluster.Beats = []time.Time{slowCluster.Began}
+	deadCluster := played(0, 0)
+	deadCluster.Ended = deadCluster.Ended.Add(time.Minute)
 	for _, c := range []struct {
 		name string
 		sc   Scenario
@@ -56,6 +60,8 @@ func TestRules(t *testing.T) {
 		{"only our write fails", calm, played(0, 0, failed), Failed, "failed writes: 1, official client 0"},
 		{"the scenario names that exception", Scenario{Calm: true, Exceptions: writesAtLostLeader}, played(0, 0, failed), Passed, ""},
 		{"a grey fault stalls nobody", Scenario{Grey: true}, played(0, 0, closed), Passed, ""},
+		{"only ours waits for a slow cluster", Scenario{Grey: true}, slowCluster, Failed, "get 0 waited 5.0 s"},
+		{"nothing works", calm, deadCluster, Inconclusive, "served nobody"},
 		{"a tighter limit is missed", Scenario{Calm: true, MaxWait: time.Second}, played(1500*time.Millisecond, 0), Failed, "1.5 s"},
 	} {
 		got := c.sc.judge(c.play)

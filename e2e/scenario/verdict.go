@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -26,11 +27,25 @@ func (sc Scenario) judge(p load.Play) Try {
 	switch {
 	case len(t.Why) > 0:
 		t.Status, t.late = Failed, len(violations) == 0
+	case longestOutage(p) > maxOutage:
+		t.Status = Inconclusive
+		t.Why = []string{fmt.Sprintf("the cluster served nobody for %.1f s; the machine may be overloaded", longestOutage(p).Seconds())}
 	case sc.stallsOfficialClient() && official.Worst().For <= Patience:
 		t.Status = Inconclusive
 		t.Why = []string{fmt.Sprintf("the official client did not get stuck: it waited %.1f s at most", official.Worst().For.Seconds())}
 	}
 	return t
+}
+
+// maxOutage is longer than several elections. Outages are subtracted from all waits, so without a
+// limit a run would pass because nothing worked at all.
+const maxOutage = 10 * time.Second
+
+func longestOutage(p load.Play) (longest time.Duration) {
+	for _, outage := range judge.Leaderless(p) {
+		longest = max(longest, outage[1].Sub(outage[0]))
+	}
+	return longest
 }
 
 func (sc Scenario) stallsOfficialClient() bool { return !sc.Calm && !sc.Drained && !sc.Grey }
@@ -64,6 +79,10 @@ func (sc Scenario) checkTiming(ours, official judge.Summary) (bad []string) {
 		bad = append(bad, fmt.Sprintf("%d working connections were given up, %d by the official client, although no failover was needed", ours.Cut, official.Cut))
 	}
 	limit := cmp.Or(sc.MaxWait, Patience)
+	// A slow cluster looks like a series of short outages, so grey faults are also judged by the clock.
+	if sc.Grey && ours.LongestWait.For > official.LongestWait.For+limit {
+		bad = append(bad, fmt.Sprintf("%s waited %v, the official client %v", ours.LongestWait.Worker, ours.LongestWait, official.LongestWait))
+	}
 	if sc.Calm || sc.Grey {
 		limit += official.Worst().For // Failover cannot always help here.
 	}
