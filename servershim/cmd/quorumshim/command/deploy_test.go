@@ -102,7 +102,8 @@ func TestDeployedMetricsExist(t *testing.T) {
 	}
 	for name, text := range deployed(t) {
 		for _, metric := range regexp.MustCompile(`quorum(shim|wise)_\w+`).FindAllString(text, -1) {
-			if !regexp.MustCompile(`(?m)^` + metric + `[ {]`).MatchString(exported.String()) {
+			ofClient := strings.Contains(describeClientMetrics(), `"`+metric+`"`)
+			if !ofClient && !regexp.MustCompile(`(?m)^`+metric+`[ {]`).MatchString(exported.String()) {
 				t.Errorf("%s: nothing exports %s", name, metric)
 			}
 		}

@@ -210,7 +210,8 @@ func TestReleasedGatewayRoutesAndMetrics(t *testing.T) {
 	awaitPage(t, "http://"+metrics+"/metrics", `quorumwise_gateway_disconnects_total{endpoint="`+first+`",state="unhealthy"} 1`)
 }
 
-func TestReleasedClientMetrics(t *testing.T) {
+// describeClientMetrics returns a line for each metric of the Go client, even if it has no series yet.
+func describeClientMetrics() string {
 	descriptions := make(chan *prometheus.Desc)
 	go func() {
 		defer close(descriptions)
@@ -222,9 +223,14 @@ func TestReleasedClientMetrics(t *testing.T) {
 	for description := range descriptions {
 		fmt.Fprintln(&all, description)
 	}
+	return all.String()
+}
+
+func TestReleasedClientMetrics(t *testing.T) {
+	all := describeClientMetrics()
 	for name, labels := range map[string]string{"quorumwise_client_disconnects_total": "endpoint,state", "quorumwise_client_repeated_reads_total": ""} {
-		if !regexp.MustCompile(`"` + name + `".*variableLabels: {` + labels + `}`).MatchString(all.String()) {
-			t.Errorf("no metric %s{%s} among:\n%s", name, labels, &all)
+		if !regexp.MustCompile(`"` + name + `".*variableLabels: {` + labels + `}`).MatchString(all) {
+			t.Errorf("no metric %s{%s} among:\n%s", name, labels, all)
 		}
 	}
 }
