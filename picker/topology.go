@@ -1,6 +1,7 @@
 package picker
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -37,6 +38,9 @@ func newTopology(slots []*slot, cluster membership.ID, snapshot *prober.Snapshot
 	for _, s := range slots {
 		t.members = append(t.members, s.member)
 		t.connections[s.member], t.healths[s.member] = s.state, s.health(snapshot)
+		if s.origin == originFallback {
+			t.healths[s.member] = s.fallbackHealth(snapshot, slots)
+		}
 		if s.isReady() && !s.isVerified(cluster) {
 			t.connections[s.member] = stillConnecting
 		} else if s.isReady() {
@@ -53,9 +57,6 @@ func newTopology(slots []*slot, cluster membership.ID, snapshot *prober.Snapshot
 func (t topology) health(m *member) prober.Member { return t.healths[m] }
 
 func (s *slot) health(snapshot *prober.Snapshot) prober.Member {
-	if s.origin == originFallback {
-		return s.fallbackHealth(snapshot)
-	}
 	for _, m := range snapshot.Members {
 		if m.Endpoint == s.endpoint.Address && (s.endpoint.Member == 0 || s.endpoint.Member == m.ID) {
 			return m
@@ -65,15 +66,18 @@ func (s *slot) health(snapshot *prober.Snapshot) prober.Member {
 }
 
 // fallbackHealth lets the calls on a shared endpoint fail over with the member that they reached.
-func (s *slot) fallbackHealth(snapshot *prober.Snapshot) prober.Member {
+func (s *slot) fallbackHealth(snapshot *prober.Snapshot, slots []*slot) prober.Member {
 	who, _ := s.identity.result()
-	i := slices.IndexFunc(snapshot.Members, func(m prober.Member) bool { return m.ID == who.Member && isFailing(m) })
-	if who.Member == 0 || i < 0 {
-		return prober.Member{Endpoint: s.endpoint.Address, ID: who.Member, State: stateFallback}
+	for _, other := range slots {
+		// The prober knows no ID for a member that has never passed a check.
+		reported, _ := other.identity.result()
+		health := other.health(snapshot)
+		if who.Member != 0 && who.Member == cmp.Or(health.ID, reported.Member) && isFailing(health) {
+			health.Endpoint, health.ID = s.endpoint.Address, who.Member
+			return health
+		}
 	}
-	health := snapshot.Members[i]
-	health.Endpoint = s.endpoint.Address
-	return health
+	return prober.Member{Endpoint: s.endpoint.Address, ID: who.Member, State: stateFallback}
 }
 
 func isFailing(m prober.Member) bool {
