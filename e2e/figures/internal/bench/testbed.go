@@ -77,11 +77,15 @@ func (b *testbed) startFleet(ctx context.Context, program string, f fleet) (*clu
 	if err != nil {
 		return nil, err
 	}
-	defer context.AfterFunc(ctx, p.Kill)()
+	timeout := 30*time.Second + time.Duration(f.Clients)*30*time.Millisecond
+	starting, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	keep := context.AfterFunc(starting, p.Kill)
 	if _, err := bufio.NewReader(stdout).ReadString('\n'); err != nil {
 		p.Kill()
-		return nil, endedEarly(p)
+		return nil, fmt.Errorf("%d clients did not become ready within %v: %w", f.Clients, timeout, endedEarly(p))
 	}
+	keep()
 	settle := 3 * time.Second
 	if !f.Official {
 		settle += time.Duration(f.Clients) * 10 * time.Millisecond // Each client identifies every member and finds its shim.
