@@ -15,6 +15,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumwise/quorumwise/client"
 )
@@ -34,33 +35,33 @@ func fleetMain() {
 	if err := json.Unmarshal([]byte(os.Args[1]), &f); err != nil {
 		log.Fatal(err)
 	}
-	ready := make(chan struct{}, f.Clients)
+	// Few clients start at once. Otherwise their first checks saturate this process, time out and are repeated.
+	var starting errgroup.Group
+	starting.SetLimit(20)
 	for i := range f.Clients {
-		go f.runClient(fmt.Sprint("/quiet/", i), ready)
+		starting.Go(func() error { return f.startClient(fmt.Sprint("/quiet/", i)) })
 		time.Sleep(5 * time.Millisecond)
 	}
-	for range f.Clients {
-		<-ready
+	if err := starting.Wait(); err != nil {
+		log.Fatal(err)
 	}
 	fmt.Println("ready")
 	io.Copy(io.Discard, os.Stdin)
 }
 
-func (f fleet) runClient(key string, ready chan<- struct{}) {
+func (f fleet) startClient(key string) error {
 	cli, err := f.open()
-	if err != nil {
-		log.Fatal(err)
-	}
-	if !f.Watch {
-		ready <- struct{}{}
-		return
+	if err != nil || !f.Watch {
+		return err
 	}
 	responses := cli.Watch(context.Background(), key, clientv3.WithCreatedNotify())
 	last := <-responses
-	ready <- struct{}{}
-	for last = range responses {
-	}
-	log.Fatalf("the watch of %s ended: %v", key, last.Err())
+	go func() {
+		for last = range responses {
+		}
+		log.Fatalf("the watch of %s ended: %v", key, last.Err())
+	}()
+	return nil
 }
 
 func (f fleet) open() (*clientv3.Client, error) {

@@ -83,7 +83,7 @@ func (b *testbed) startFleet(ctx context.Context, program string, f fleet) (*clu
 	keep := context.AfterFunc(starting, p.Kill)
 	if _, err := bufio.NewReader(stdout).ReadString('\n'); err != nil {
 		p.Kill()
-		return nil, fmt.Errorf("%d clients did not become ready within %v: %w", f.Clients, timeout, endedEarly(p))
+		return nil, fmt.Errorf("%d clients did not become ready within %v; use an idle machine or fewer --clients: %w", f.Clients, timeout, endedEarly(p))
 	}
 	keep()
 	settle := 3 * time.Second
