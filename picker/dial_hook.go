@@ -21,6 +21,7 @@ func (p *policy) NewSubConn(addresses []resolver.Address, opts balancer.NewSubCo
 	}
 	//lint:ignore SA1019 The suggested attributes cannot wrap credentials that clientv3 has chosen.
 	opts.CredsBundle = hooked
+	//lint:ignore SA1019 Only passing several addresses is deprecated, and the child passes one.
 	return p.ClientConn.NewSubConn(addresses, opts)
 }
 
