@@ -24,6 +24,9 @@ type Endpoint struct {
 	// Member is set if Address is a load balancer. The prober then redials until this member answers, and looks for
 	// no shim by default. Several endpoints can have the same Address with different Members.
 	Member membership.ID
+	// Cluster is set if Address was discovered, and could pass to another cluster as pod addresses do. A connection
+	// then carries no credentials until it has answered with this ID.
+	Cluster membership.ID
 }
 
 // Config says which members to check, and how to reach them.

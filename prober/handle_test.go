@@ -213,3 +213,15 @@ func TestWarningIsLoggedOnceWithItsRemedy(t *testing.T) {
 		}
 	})
 }
+
+func TestDiscoveredAddressOfAnotherClusterIsOnlyIdentified(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		h := n.open(t, Config{Endpoints: []Endpoint{{Address: "a:2379", Cluster: 7}, {Address: "b:2379", Cluster: 8}}})
+		time.Sleep(3 * time.Second)
+		expectStates(t, h, Healthy, Unhealthy)
+		s, _ := h.Snapshot()
+		if calls := n.Members[1].Requests("Status"); calls > 0 || s.Members[1].Reason != "belongs to another cluster, 7" {
+			t.Errorf("%+v after %d Status calls, want none, since they log in", s.Members[1], calls)
+		}
+	})
+}

@@ -3,6 +3,7 @@ package prober
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"sync/atomic"
 	"time"
@@ -24,13 +25,17 @@ const (
 	identifyTimeout = 2 * time.Second
 )
 
-var errLinkUsed = errors.New("the connection through the load balancer has ended")
+var (
+	errLinkUsed    = errors.New("the connection has ended")
+	errOtherMember = errors.New("the load balancer leads to other members only")
+)
 
 // memberConn is the prober's connection to one member, directly or through a load balancer.
 type memberConn struct {
 	config   Config
 	endpoint Endpoint
-	links    chan *link // maintain offers the current link here, while there is one.
+	links    chan *link            // maintain offers the current link here, while there is one.
+	failure  atomic.Pointer[error] // Why there is none.
 }
 
 func newMemberConn(c Config, e Endpoint) *memberConn {
@@ -63,6 +68,9 @@ func (c *memberConn) awaitLink(ctx context.Context) (*link, error) {
 		}
 		return l, nil
 	case <-ctx.Done():
+		if failure := c.failure.Load(); failure != nil {
+			return nil, *failure
+		}
 		return nil, ctx.Err()
 	}
 }
@@ -70,7 +78,7 @@ func (c *memberConn) awaitLink(ctx context.Context) (*link, error) {
 // maintain provides links until ctx ends.
 func (c *memberConn) maintain(ctx context.Context) {
 	defer close(c.links)
-	if c.endpoint.Member == 0 {
+	if c.endpoint.Member == 0 && c.endpoint.Cluster == 0 {
 		if l, err := c.config.connect(c.endpoint.Address, c.endpoint.ServerName); err == nil {
 			c.offer(l, ctx.Done()) // gRPC reconnects by itself.
 			l.close()
@@ -80,7 +88,9 @@ func (c *memberConn) maintain(ctx context.Context) {
 	retry := backoff.NewExponentialBackOff(backoff.WithInitialInterval(minRedialInterval), backoff.WithMultiplier(redialMultiplier),
 		backoff.WithMaxInterval(maxRedialInterval), backoff.WithMaxElapsedTime(0))
 	for ok := true; ok; ok = sleep(ctx, retry.NextBackOff()) {
-		if c.tryBalancer(ctx) {
+		if err := c.tryVerifiedLink(ctx); err != nil {
+			c.failure.Store(&err)
+		} else {
 			retry.Reset()
 		}
 	}
@@ -96,35 +106,52 @@ func (c *memberConn) offer(l *link, until <-chan struct{}) {
 	}
 }
 
-// tryBalancer dials once. If the right member answers, it offers the link for as long as that connection lasts.
-func (c *memberConn) tryBalancer(ctx context.Context) (reached bool) {
+// tryVerifiedLink dials once. If the right member answers, it offers the link for as long as that connection lasts.
+func (c *memberConn) tryVerifiedLink(ctx context.Context) error {
 	dialCtx, cancel := context.WithTimeout(ctx, Reconnect.MinConnectTimeout)
 	defer cancel()
 	raw, err := c.config.dial(dialCtx, c.endpoint.Address)
 	if err != nil {
-		return false
+		return err
 	}
 	defer raw.Close()
 	single := c.config
 	single.Dial = dialOnce(raw)
 	l, err := single.connect(c.endpoint.Address, c.endpoint.ServerName)
 	if err != nil {
-		return false
+		return err
 	}
 	defer l.close()
 
 	limited, cancel := context.WithTimeout(ctx, identifyTimeout)
 	defer cancel()
-	if report, _ := membership.Identify(limited, c.config.Login.TokenConn(l.conn)); report.Member != c.endpoint.Member {
-		return false
+	if err := c.verify(limited, l.conn); err != nil {
+		return err
 	}
+	c.failure.Store(nil)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		l.conn.WaitForStateChange(ctx, connectivity.Ready)
 	}()
 	c.offer(l, ended)
-	return true
+	return nil
+}
+
+func (c *memberConn) verify(ctx context.Context, conn grpc.ClientConnInterface) error {
+	if c.endpoint.Member != 0 {
+		conn = c.config.Login.TokenConn(conn) // The load balancer is the application's own endpoint.
+	}
+	report, err := membership.Identify(ctx, conn)
+	switch {
+	case err != nil:
+		return err
+	case c.endpoint.Cluster != 0 && report.Cluster != c.endpoint.Cluster:
+		return fmt.Errorf("belongs to another cluster, %v", report.Cluster)
+	case c.endpoint.Member != 0 && report.Member != c.endpoint.Member:
+		return errOtherMember
+	}
+	return nil
 }
 
 // dialOnce keeps gRPC from reconnecting, which could lead to another member.

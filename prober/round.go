@@ -130,9 +130,12 @@ func (m *machine) finishRound(now time.Time) {
 	}
 	m.updateExclusions(now)
 
-	// A round counts only if a member passed it at this very moment. Credit speaks for a member, never against others.
+	// A round counts only if a member passed it at this very moment. Credit, or a heartbeat that came during the round,
+	// speaks for a member but never against others.
 	counts := m.anyVoter(func(mem *member) bool { return r.passed[mem.serial] })
-	passes := func(mem *member) bool { return r.passed[mem.serial] || m.hasCredit(r.started, mem) }
+	passes := func(mem *member) bool {
+		return r.passed[mem.serial] || m.hasCredit(r.started, mem) || mem.shim.vouches(now)
+	}
 	m.updateQuorum(r, counts, passes)
 	m.updateHealth(now, counts, passes)
 	m.forgetHealthAfterOutage(now)

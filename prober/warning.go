@@ -25,7 +25,7 @@ const (
 	CauseSameMember Cause = "same_member"
 	// CauseLeaderUnknown means that etcd refuses to name the leader, so writes can go through followers.
 	CauseLeaderUnknown Cause = "leader_unknown"
-	// CauseLeaderNotListed means that the leader is not among the endpoints, so writes go through followers.
+	// CauseLeaderNotListed means that the leader is not among the reachable endpoints, so writes go through followers.
 	CauseLeaderNotListed Cause = "leader_not_listed"
 	// CauseUnknownUser means that the client certificate names no etcd user, so etcd logs an error for every check.
 	CauseUnknownUser Cause = "unknown_user"
@@ -102,7 +102,7 @@ func (m *machine) leaderUnknown() *Warning {
 
 // leaderNotListed leaves a single endpoint to the caller, who knows whether that is intended.
 func (m *machine) leaderNotListed() *Warning {
-	mayLead := func(mem *member) bool { return mem.facts.id == 0 || m.leads(mem) }
+	mayLead := func(mem *member) bool { return m.leads(mem) || mem.facts.id == 0 && mem.isUsable() }
 	if len(m.members) < 2 || m.leader.current.ID == 0 || m.find(mayLead) != nil {
 		return nil
 	}
