@@ -67,7 +67,8 @@ func (c *call) succeeded() {
 	switch {
 	case c.member == nil: // Another policy has routed it.
 	case c.kind == write && c.placed.atLeader:
-		c.member.writeLatency.Store(int64(time.Since(c.placed.started)))
+		now := time.Now()
+		c.member.observeWrite(now, now.Sub(c.placed.started))
 	case c.isPointRead():
 		c.member.observeRead(time.Since(c.placed.started))
 	}

@@ -15,6 +15,7 @@ type member struct {
 	inFlight      [kinds]atomic.Int32
 	readLatency   atomic.Int64              // of point reads, smoothed, in nanoseconds
 	writeLatency  atomic.Int64              // of the last write that it took as the leader, in nanoseconds
+	slowUntil     atomic.Pointer[time.Time] // see observeWrite
 	barrierPassed atomic.Pointer[time.Time] // when it last answered a barrier read
 	conn          atomic.Pointer[dataConn]  // the newest; nil after disconnect
 
@@ -51,6 +52,27 @@ func (m *member) observeRead(took time.Duration) {
 		mean = took
 	}
 	m.readLatency.Store(int64(mean + (took-mean)/8))
+}
+
+// A write is slow if a check of that length would have missed its deadline. The answer then vouches
+// for the leader for twice its latency, by when the next is due, but at most for maxSlowCredit.
+const (
+	slowWrite     = 100 * time.Millisecond
+	maxSlowCredit = 2 * time.Second
+)
+
+// observeWrite records a write that the member answered as the leader.
+func (m *member) observeWrite(now time.Time, took time.Duration) {
+	m.writeLatency.Store(int64(took))
+	if took >= slowWrite {
+		m.slowUntil.Store(new(now.Add(min(2*took, maxSlowCredit))))
+	}
+}
+
+// commitsSlowly reports whether slowness, rather than a loss, explains the member's missed checks.
+func (m *member) commitsSlowly(now time.Time) bool {
+	until := m.slowUntil.Load()
+	return until != nil && now.Before(*until) && m.writeLatency.Load() >= int64(slowWrite)
 }
 
 // disconnect ends all calls and resets the connection, after which gRPC connects again. The reset

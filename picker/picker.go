@@ -76,8 +76,8 @@ func (p *picker) choose(now time.Time, r request, attempt int) (*candidate, erro
 	switch {
 	case r.mutates():
 		return p.chooseForWrite(now)
-	case r.kind == handover && len(p.handover) > 0:
-		return &p.handover[0], nil
+	case r.kind == handover && len(p.leaders) > 0:
+		return &p.leaders[0], nil
 	case r.kind == barrier && p.needsBarrier:
 		return &p.writes[attempt%len(p.writes)], nil
 	case p.starting && (r.reopened() || r.kind == login):
@@ -100,6 +100,13 @@ func (p *picker) choose(now time.Time, r request, attempt int) (*candidate, erro
 }
 
 func (p *picker) chooseForWrite(now time.Time) (*candidate, error) {
+	// A leader that still commits keeps the writes. Holding them would add to its latency, and raft
+	// silently drops forwarded writes while a slow leader is being replaced.
+	for i := range p.leaders {
+		if c := &p.leaders[i]; c.health.State != prober.Excluded && c.member.commitsSlowly(now) {
+			return c, nil
+		}
+	}
 	if len(p.writes) == 0 {
 		return nil, balancer.ErrNoSubConnAvailable
 	}

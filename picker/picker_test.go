@@ -131,6 +131,29 @@ func TestMoveLeaderGoesToTheLeader(t *testing.T) {
 	}
 }
 
+func TestWritesStayAtALeaderThatCommitsSlowly(t *testing.T) {
+	for _, tt := range []struct {
+		members string
+		writes  []time.Duration // their latencies
+		age     time.Duration
+		want    int
+	}{
+		{"*U H", []time.Duration{600 * ms}, time.Second, 0},
+		{"*U H", []time.Duration{600 * ms}, 1200 * ms, 1},
+		{"*U H", []time.Duration{time.Minute}, maxSlowCredit, 1},
+		{"*U H", []time.Duration{600 * ms, ms}, 0, 1},
+		{"*D H", []time.Duration{600 * ms}, 0, 1},
+	} {
+		p := pickerOf(tt.members)
+		for _, took := range tt.writes {
+			p.leaders[0].member.observeWrite(ago(tt.age), took)
+		}
+		if got := chosen(t, p, request{kind: write}); got != tt.want {
+			t.Errorf("%+v: the write goes to member %d", tt, got)
+		}
+	}
+}
+
 func TestWhoWaitsAtTheStart(t *testing.T) {
 	p := pickerOf("*H H H")
 	p.starting, p.writes = true, nil
@@ -167,7 +190,7 @@ func TestPickWithoutTracking(t *testing.T) {
 
 func TestReadsAvoidAFailingLeaderWhileWritesNeedABarrier(t *testing.T) {
 	p := pickerOf("*S H")
-	p.writes, p.needsBarrier = p.handover, true
+	p.writes, p.needsBarrier = p.leaders, true
 	if got := chosen(t, p, request{kind: read}); got != 1 {
 		t.Errorf("the read goes to member %d", got)
 	}

@@ -68,11 +68,11 @@ func (c candidate) rank() rank {
 
 // routes says which members get which calls.
 type routes struct {
-	calls    []candidate // get every call that the fields below do not cover
-	local    []candidate // get watches and serializable reads
-	writes   []candidate // if there are none, writes wait
-	handover []candidate // the leader in whatever state, if it is connected
-	leader   int         // the index in calls, or -1
+	calls   []candidate // get every call that the fields below do not cover
+	local   []candidate // get watches and serializable reads
+	writes  []candidate // if there are none, writes wait
+	leaders []candidate // the connected endpoints of the leader, in whatever state
+	leader  int         // the index in calls, or -1
 
 	needsBarrier bool // a write goes only to a member that has just answered a barrier read
 	starting     bool // streams and logins wait
@@ -81,7 +81,7 @@ type routes struct {
 // planRoutes returns the routes and the time at which they expire.
 func planRoutes(now time.Time, s *prober.Snapshot, all []candidate, nearestOnly bool) (routes, time.Time) {
 	expiry := newSchedule(now)
-	r := routes{calls: bestRanked(all), handover: bestRanked(filter(all, leads))}
+	r := routes{calls: bestRanked(all), leaders: bestRanked(filter(all, leads))}
 	r.leader = slices.IndexFunc(r.calls, leads)
 	r.local = r.calls
 	if nearestOnly {
