@@ -130,6 +130,9 @@ func (s situation) stuckAt(c callState) (time.Time, bool) {
 	switch {
 	case s.verdict == keep:
 		return time.Time{}, false
+	case s.health.State == stateFallback:
+		// Nothing is wrong with a shared endpoint, so only what the application cannot notice moves.
+		return time.Time{}, c.resumable || c.kind == keepalive
 	case c.reopened():
 		return time.Time{}, s.verdict >= vacate
 	case c.repeatable():

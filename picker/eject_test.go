@@ -44,6 +44,8 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 	slowLeader := prober.Member{Since: follower.Since, Leads: true}
 	lostLeader := prober.Member{Since: follower.Since, Leads: true, Unreachable: true}
 	third, large, snapshot := flying(read), flying(write), flying(download)
+	shared, resumable := prober.Member{State: stateFallback}, flying(watch)
+	resumable.resumable = true
 	list := flying(read)
 	list.ranged = true
 	third.attempt, large.size, snapshot.downloading = 2, 1_000_000, true
@@ -68,6 +70,10 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 		{"read, removed endpoint", flying(read), retire, follower, time.Hour, 1600 * ms},
 		{"write, removed endpoint", flying(write), retire, follower, time.Hour, 1600 * ms},
 		{"Lock, removed endpoint", flying(blocking), retire, follower, time.Hour, notEnded},
+		{"read, shared endpoint", flying(read), vacate, shared, time.Hour, notEnded},
+		{"raw watch, shared endpoint", flying(watch), vacate, shared, 0, notEnded},
+		{"clientv3 watch, shared endpoint", resumable, vacate, shared, 0, 0},
+		{"keepalive, shared endpoint", flying(keepalive), vacate, shared, 0, 0},
 		{"login, suspect member", flying(login), moveReads, follower, time.Hour, notEnded},
 		{"login, failed member", flying(login), eject, follower, time.Hour, 0},
 		{"watch, suspect member", flying(watch), moveReads, follower, time.Hour, notEnded},

@@ -40,6 +40,7 @@ type callState struct {
 	request
 	placement
 	attempt      int
+	resumable    bool      // a watch stream that we reopen ourselves
 	downloading  bool      // see streamProgress
 	waitingSince time.Time // see streamProgress
 }
@@ -76,7 +77,7 @@ func (c *call) succeeded() {
 
 // state requires the lock of the call's member.
 func (c *call) state() callState {
-	s := callState{call: c, request: c.request, placement: c.placed, attempt: c.attempt}
+	s := callState{call: c, request: c.request, placement: c.placed, attempt: c.attempt, resumable: c.mover != nil}
 	if p := c.progress; p != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/quorumwise/quorumwise/prober"
 )
@@ -155,6 +156,6 @@ const snapshotMethod = "/quorumwise/Snapshot"
 // Snapshot returns what the policy of conn knows about the members, or nil if conn has another policy.
 func Snapshot(ctx context.Context, conn grpc.ClientConnInterface) *prober.Snapshot {
 	c := &call{Context: ctx, request: request{kind: query}}
-	_ = conn.Invoke(c, snapshotMethod, nil, nil)
+	_ = conn.Invoke(c, snapshotMethod, &emptypb.Empty{}, &emptypb.Empty{})
 	return c.snapshot
 }

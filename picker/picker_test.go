@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/balancer"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/quorumwise/quorumwise/prober"
 )
@@ -206,6 +207,26 @@ func TestWhichCallsAreLatencySamples(t *testing.T) {
 		if got := [2]bool{m.readLatency.Load() > 0, m.writeLatency.Load() > 0}; got != want {
 			t.Errorf("%+v counts for reads and writes: %v, want %v", r, got, want)
 		}
+	}
+}
+
+// messageRecorder stands for an application's interceptor, which may assume protobuf messages.
+type messageRecorder struct {
+	grpc.ClientConnInterface
+	valid bool
+}
+
+func (r *messageRecorder) Invoke(_ context.Context, _ string, req, reply any, _ ...grpc.CallOption) error {
+	_, reqValid := req.(proto.Message)
+	_, replyValid := reply.(proto.Message)
+	r.valid = reqValid && replyValid
+	return nil
+}
+
+func TestSnapshotPassesMessagesToInterceptors(t *testing.T) {
+	var r messageRecorder
+	if Snapshot(t.Context(), &r); !r.valid {
+		t.Error("the request or the reply is not a protobuf message")
 	}
 }
 
