@@ -6,6 +6,7 @@ import (
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/servershim/internal/etcdmetrics"
+	"github.com/quorumwise/quorumwise/servershim/internal/slowleader"
 )
 
 // member is what the shim knows of its member: what came of the calls to it. It has no clock and
@@ -121,7 +122,20 @@ func (m *member) answers(now time.Time) bool {
 // window is how old the newest quorum check may be. It grows with the way to the other members, so
 // that a cluster across regions is not called lost.
 func (m *member) window() time.Duration {
-	return max(m.windowFloor(), min(3*m.roundTrip, m.election)) + m.distantPause()
+	return max(m.windowFloor(), min(3*m.roundTrip, m.election)) + m.distantPause() + m.slowLeaderAllowance()
+}
+
+// syncsPerCheck is how many fsyncs a check can wait for: two of the WAL and two of a backend commit.
+const syncsPerCheck = 4
+
+// slowLeaderAllowance keeps a leader with a slow disk from being reported as lost. Clients gain
+// nothing by leaving it, and the writes that they would send through followers are silently
+// dropped during a leadership transfer. A slow follower gets no allowance.
+func (m *member) slowLeaderAllowance() time.Duration {
+	if m.said.Leader != m.said.Member || m.said.Leader == 0 || !slowleader.CouldBeSlow(m.diskLatency) {
+		return 0
+	}
+	return min(syncsPerCheck*m.diskLatency, m.election)
 }
 
 func (m *member) state(now time.Time) healthsvc.State {

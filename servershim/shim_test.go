@@ -295,3 +295,20 @@ func TestStatusTimeoutKeepsTheLeaderOfTheSameTerm(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyALeaderWithASlowDiskGetsALongerWindow(t *testing.T) {
+	for _, tt := range []struct {
+		leader      membership.ID
+		disk, extra time.Duration
+	}{
+		{2, 200 * time.Millisecond, 800 * time.Millisecond},
+		{2, time.Minute, time.Second},
+		{2, 10 * time.Millisecond, 0},
+		{3, 200 * time.Millisecond, 0},
+	} {
+		m := member{election: time.Second, said: membership.Report{Member: 2, Leader: tt.leader}, diskLatency: tt.disk}
+		if got := m.window(); got != leastWindow+tt.extra {
+			t.Errorf("leader %v, disk latency %v: window %v", tt.leader, tt.disk, got)
+		}
+	}
+}

@@ -44,7 +44,7 @@ func Decide(now time.Time, f Facts) (Verdict, healthsvc.State) {
 	switch {
 	case f.follows():
 		return NotLeader, none
-	case !couldBeSlow(latency):
+	case !CouldBeSlow(latency):
 		return NotSlow, none
 	case f.isOverloaded(latency):
 		return Overloaded, none
@@ -88,8 +88,8 @@ func (f Facts) sustainedLatency() time.Duration {
 	return slices.MinFunc(samples, func(a, b Sample) int { return cmp.Compare(a.Fsync, b.Fsync) }).Fsync
 }
 
-// couldBeSlow reports whether a perfect disk would be clearly faster.
-func couldBeSlow(latency time.Duration) bool { return healthsvc.SlowDisk(latency, time.Nanosecond) }
+// CouldBeSlow reports whether a perfect disk would be clearly faster.
+func CouldBeSlow(latency time.Duration) bool { return healthsvc.SlowDisk(latency, time.Nanosecond) }
 
 // isOverloaded reports whether waiting for a CPU may explain the latency. etcd times an fsync
 // until its goroutine runs again, and the load would move with the leadership.

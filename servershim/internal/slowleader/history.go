@@ -54,7 +54,7 @@ func (h *History) Add(now time.Time, r etcdmetrics.Reading, term uint64) bool {
 }
 
 // NeedsPing reports whether the sample just added is slow enough for its cause to matter.
-func (h *History) NeedsPing() bool { return couldBeSlow(h.samples[len(h.samples)-1].Fsync) }
+func (h *History) NeedsPing() bool { return CouldBeSlow(h.samples[len(h.samples)-1].Fsync) }
 
 // SetPing completes the sample just added.
 func (h *History) SetPing(ping time.Duration) { h.samples[len(h.samples)-1].Ping = ping }
