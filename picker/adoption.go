@@ -2,6 +2,7 @@ package picker
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/connectivity"
@@ -19,7 +20,7 @@ const adoptionWait = time.Second
 type adoption struct {
 	offered  membership.ID // the cluster of the discovered members, or zero
 	since    time.Time
-	accepted bool          // final for as long as the same cluster is offered
+	accepted bool
 	foreign  membership.ID // the other cluster to which the client is connected, or zero
 }
 
@@ -27,7 +28,8 @@ func (a adoption) next(now time.Time, offered membership.ID, slots []*slot, wake
 	if offered != a.offered {
 		a = adoption{offered: offered, since: now}
 	}
-	if offered == 0 || a.accepted {
+	moved := slices.ContainsFunc(slots, func(s *slot) bool { return s.wasMovedFrom(offered) })
+	if offered == 0 || (a.accepted && !moved) {
 		return a
 	}
 	undecided := false
@@ -46,6 +48,13 @@ func (a adoption) next(now time.Time, offered membership.ID, slots []*slot, wake
 	waiting := undecided && wake.waitUntil(a.since.Add(adoptionWait))
 	a.accepted = a.foreign == 0 && !waiting
 	return a
+}
+
+// wasMovedFrom reports whether a shared endpoint has ended the connection to a cluster and now leads
+// to another, where the official client would follow. Our own failover never changes the cluster.
+func (s *slot) wasMovedFrom(cluster membership.ID) bool {
+	who, _ := s.identity.result()
+	return s.origin == originFallback && !s.ejected && who.Cluster != 0 && who.Cluster != cluster
 }
 
 func (a adoption) warning() prober.Warning {

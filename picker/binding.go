@@ -54,7 +54,7 @@ func (b *binding) unary(ctx context.Context, method string, req, reply any, cc *
 			return nil
 		}
 	}
-	if request, ok := req.(*pb.AuthenticateRequest); ok {
+	if request, ok := req.(*pb.AuthenticateRequest); ok && calledByClientv3("New") {
 		return offerLogin(cc, request, reply, func() error { return invoke(ctx, method, req, reply, cc, opts...) })
 	}
 	return invoke(ctx, method, req, reply, cc, opts...)

@@ -43,7 +43,9 @@ type channelConfig struct {
 
 // ParseConfig implements balancer.ConfigParser.
 func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfig, error) {
-	c := &channelConfig{targeted: calledByClientDial()}
+	// Dial uses the target and the options of the client's main channel, possibly with the same
+	// endpoint, and either channel may connect first. Only the call stack tells them apart.
+	c := &channelConfig{targeted: calledByClientv3("(*Client).Dial")}
 	if err := json.Unmarshal(js, &c.Config); err != nil {
 		return nil, fmt.Errorf("%s: %w", Name, err)
 	}
@@ -57,17 +59,15 @@ func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfi
 	return c, nil
 }
 
-// calledByClientDial reports whether clientv3's Dial is creating the channel. Only the call stack
-// tells: Dial uses the target and the options of the client's main channel, possibly with the same
-// endpoint, and either channel may connect first.
-func calledByClientDial() bool {
-	const depth = 32 // Dial is fewer than ten frames up.
+// calledByClientv3 reports whether an exported function of clientv3 is on the call stack.
+func calledByClientv3(function string) bool {
+	const depth = 128 // This leaves room for the application's interceptors.
 	var callers [depth]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
 	for more := true; more; {
 		var frame runtime.Frame
 		frame, more = frames.Next()
-		if strings.HasSuffix(frame.Function, "go.etcd.io/etcd/client/v3.(*Client).Dial") {
+		if strings.HasSuffix(frame.Function, "go.etcd.io/etcd/client/v3."+function) {
 			return true
 		}
 	}

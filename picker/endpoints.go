@@ -103,6 +103,7 @@ func (e *endpointSet) current(now time.Time, child balancer.State) topology {
 		_ = e.connectSlots() // It fails only without endpoints, which update has reported.
 	}
 	t := newTopology(e.slots, e.adoption.offered, e.withWarnings(*snapshot, found), child)
+	e.noteEjections(t)
 	t.nearest, t.outdated, t.discovered, t.expires = e.config.Nearest, outdated, discovered, wake.next
 	if !e.config.targeted {
 		e.report.Store(t.snapshot)
@@ -150,8 +151,18 @@ func (e *endpointSet) observe(child balancer.State, identify bool) {
 func (e *endpointSet) adopt(next adoption) {
 	if next.foreign != 0 && e.adoption.foreign == 0 {
 		logWarning(e.config.logger, next.warning())
+		e.finder.Refresh()
 	}
 	e.adoption = next
+}
+
+// noteEjections records which connections the policy may reset because of their member.
+func (e *endpointSet) noteEjections(t topology) {
+	for _, s := range e.slots {
+		if who, _ := s.identity.result(); who.Cluster == e.adoption.offered {
+			s.ejected = isFailing(t.health(s.member))
+		}
+	}
 }
 
 // use keeps one slot for each endpoint of an adopted result, or else for each given endpoint. It

@@ -28,9 +28,8 @@ var (
 	loginCalls sync.Map
 )
 
-// loginCall is an Authenticate call in flight. clientv3.New makes one before any other call, so the
-// one that starts a channel's first policy carries the client's own credentials. Later ones may be
-// for other users, and are never adopted.
+// loginCall is the Authenticate call of clientv3.New. It carries the client's own credentials, and
+// starts the channel's first policy. The application's logins may be for other users.
 type loginCall struct {
 	request *pb.AuthenticateRequest
 	adopter atomic.Pointer[membership.Login] // set by the policy that the call has started

@@ -42,6 +42,7 @@ type slot struct {
 	state    balancer.State  // as pickfirst reported it
 	identity *identification // of the current connection; nil until it is needed
 	search   pinSearch
+	ejected  bool // the last member of our cluster that it reached was failing
 }
 
 // address returns what the child balancer is given. It merges equal addresses, so a pinned

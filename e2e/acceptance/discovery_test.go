@@ -118,6 +118,7 @@ func discoveryCutWatch(t *testing.T, c *cluster.Cluster, cli *clientv3.Client) {
 
 // The clusters have mutual TLS, passwords and no shims, which is the hardest case.
 func TestDiscoveryProtectsOneEndpoint(t *testing.T) {
+	t.Parallel()
 	for _, topology := range []cluster.Topology{cluster.DNS, cluster.Balancer, cluster.AdvertisedBalancer, cluster.OnlyBalancer} {
 		t.Run(string(topology), func(t *testing.T) {
 			t.Parallel()

@@ -183,18 +183,74 @@ func TestTargetedCallsStayOnTheirEndpoint(t *testing.T) {
 	})
 }
 
+// Like the official client, each stays with the cluster of its connection to the given endpoint.
 func TestClientsStayWithTheirOwnCluster(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		cfg := clientv3.Config{DialOptions: client.DialOptions(n.options()...)}
 		first := n.connect(t, cfg)
 		expectAnswers(t, first, put)
-		n.set(func() { n.backends[service] = []*node{n.add(foreign)} })
+		n.set(func() { n.backends[service] = []*node{n.add(foreign), n.add(foreign)} })
 		second := n.connect(t, cfg)
-		expectAnswers(t, second, localGet, 4)
+		expectCluster(t, second, foreign)
 		time.Sleep(10 * time.Second)
-		expectAnswers(t, first, localGet, 1, 2, 3)
-		expectAnswers(t, second, localGet, 4)
-		expectWarnings(t, second, discovery.CauseMixedClusters)
+		expectCluster(t, first, ours)
+		expectWarnings(t, first, discovery.CauseMixedClusters)
+		expectAnswers(t, second, localGet, 4, 5)
+	})
+}
+
+func expectCluster(t *testing.T, cli *clientv3.Client, want uint64) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	for range 10 {
+		if resp, err := cli.Put(ctx, "key", "value"); err != nil || resp.Header.ClusterId != want {
+			t.Fatalf("Put gave %v, %v; want cluster %d", resp, err, want)
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+func TestClientFollowsItsEndpointToAnotherCluster(t *testing.T) {
+	for name, fault := range map[string]func(*network){
+		"migration": func(*network) {},
+		"restore with a survivor": func(n *network) {
+			for _, m := range n.nodes {
+				m.cutOff = true
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inNetwork(t, func(t *testing.T, n *network) {
+				cli := n.connect(t, clientv3.Config{})
+				time.Sleep(5 * time.Second)
+				n.set(func() { fault(n) })
+				time.Sleep(30 * time.Second)
+				n.set(func() {
+					n.backends[service] = []*node{n.add(foreign), n.add(foreign)}
+					for _, conn := range n.balanced {
+						conn.Close()
+					}
+				})
+				time.Sleep(10 * time.Millisecond)
+				expectCluster(t, cli, foreign)
+				time.Sleep(31 * time.Second)
+				expectAnswers(t, cli, localGet, 4, 5)
+			})
+		})
+	}
+}
+
+func TestEjectionNeverChangesTheCluster(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		n.backends[service] = n.nodes[1:]
+		cli := n.connect(t, clientv3.Config{})
+		time.Sleep(time.Minute)
+		// The connection that replaces the ejected one reaches the other cluster.
+		n.set(func() { n.nodes[1].cutOff, n.nodes[2].cutOff, n.detour = true, true, n.add(foreign) })
+		for range 20 {
+			expectCluster(t, cli, ours)
+		}
 	})
 }
 
@@ -266,7 +322,7 @@ func TestChecksUseTheClientsOwnLogin(t *testing.T) {
 func TestLoginOfAnotherUserIsNotAdopted(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		n.auth = true
-		cli := n.connect(t, clientv3.Config{})
+		cli := n.connect(t, clientv3.Config{DialOptions: client.DialOptions(n.options()...)})
 		if _, err := cli.Authenticate(t.Context(), "visitor", password); err != nil {
 			t.Fatal(err)
 		}

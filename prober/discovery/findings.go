@@ -152,10 +152,25 @@ func (f *findings) cluster() membership.ID {
 	return 0
 }
 
-// clusterWasReplaced reports whether no known member answers any more, while another cluster does
-// at the given endpoints, as after a restore. The official client would reconnect to that one too.
+// clusterWasReplaced reports whether only other clusters answer at the given endpoints, as after a
+// restore or a migration. A shared endpoint defines the cluster, as it does for the official client.
+// One member's address may just have been reused, so it counts only if no known member answers.
 func (f *findings) clusterWasReplaced() bool {
-	return f.previous.inUse() && len(f.ownAnswers()) == 0 && len(clustersOf(f.answersAt(f.config.Endpoints...))) > 0
+	if !f.previous.inUse() || !f.onlyOthersAnswer(f.config.Endpoints...) {
+		return false
+	}
+	return f.onlyOthersAnswer(f.shared()...) || len(f.ownAnswers()) == 0
+}
+
+func (f *findings) onlyOthersAnswer(endpoints ...prober.Endpoint) bool {
+	clusters := clustersOf(f.answersAt(endpoints...))
+	return len(clusters) > 0 && !slices.Contains(clusters, f.previous.cluster)
+}
+
+// possiblyMoved returns the shared endpoints at which the cluster in use has not answered yet, but
+// another has. More connections tell whether they lead to both.
+func (f *findings) possiblyMoved() []prober.Endpoint {
+	return filter(f.shared(), func(e prober.Endpoint) bool { return f.answered(e) && f.onlyOthersAnswer(e) })
 }
 
 // ownAnswers returns the answers of our cluster, in a stable order.

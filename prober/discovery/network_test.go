@@ -45,6 +45,8 @@ type network struct {
 	nodes    []*node
 	backends map[string][]*node // an address with an empty list drops packets
 	records  map[string][]string
+	detour   *node      // gets the next connection to the service
+	balanced []net.Conn // the connections to the service
 	auth     bool
 	random   *rand.Rand
 	counts   map[string]int // of "dial", "dial ADDRESS", "METHOD", "METHOD ID" and "token ID"
@@ -149,6 +151,9 @@ func (n *network) dial(ctx context.Context, address string) (net.Conn, error) {
 		if backends, known = n.backends[address]; len(backends) > 0 {
 			target = *backends[n.random.IntN(len(backends))]
 		}
+		if address == service && n.detour != nil {
+			target, n.detour = *n.detour, nil
+		}
 	})
 	switch {
 	case !known:
@@ -160,7 +165,11 @@ func (n *network) dial(ctx context.Context, address string) (net.Conn, error) {
 		conn, _ := net.Pipe()
 		return conn, nil
 	}
-	return target.listener.DialContext(ctx)
+	conn, err := target.listener.DialContext(ctx)
+	if err == nil && address == service {
+		n.set(func() { n.balanced = append(n.balanced, conn) })
+	}
+	return conn, err
 }
 
 func (n *network) serve(m *node, stream grpc.ServerStream) error {

@@ -50,6 +50,7 @@ func survey(ctx context.Context, c Config, previous plan, earlier *findings) *fi
 		return earlier
 	}
 	s.contact(ctx, append(f.recordsOf(c.Endpoints...), previous.directRoutes()...))
+	s.collect(ctx, f.possiblyMoved(), sharingSamples)
 	if f.clusterWasReplaced() {
 		return survey(ctx, c, plan{}, nil)
 	}
