@@ -4,6 +4,7 @@ package acceptance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -295,5 +296,35 @@ func TestGatewayFailsOverToADrainingMember(t *testing.T) {
 	t.Logf("longest watch silence: %v", silence)
 	if silence >= 2*time.Second {
 		t.Error("want under 2s")
+	}
+}
+
+// This is the remedy that docs/gateway.md gives for quiet watches.
+func TestGatewayKeepsAQuietWatchWithProgressNotifications(t *testing.T) {
+	t.Parallel()
+	c := start(t, cluster.Config{EtcdFlags: []string{"--watch-progress-notify-interval=100ms"}})
+	g := gatewayStart(t, c, c.Endpoints())
+	g.awaitHealthy()
+	ctx, follower, writer := harnessContext(t, setupTimeout), followersOf(t, c)[0], leaderOf(t, c).Client()
+	events := g.connectTo(follower).Watch(ctx, "quiet", clientv3.WithProgressNotify())
+	next := func() clientv3.WatchResponse {
+		resp := <-events
+		must(t, errors.Join(resp.Err(), ctx.Err()))
+		return resp
+	}
+	var revision int64
+	for range 5 {
+		resp, err := writer.Put(ctx, "other", "")
+		must(t, err)
+		revision = resp.Header.Revision
+	}
+	for next().Header.Revision < revision {
+	}
+	_, err := writer.Compact(ctx, revision)
+	must(t, err)
+	must(t, c.SetPeerFault(follower, cluster.Fault{Drop: true}))
+	_, err = writer.Put(ctx, "quiet", "")
+	must(t, err)
+	for len(next().Events) == 0 {
 	}
 }
