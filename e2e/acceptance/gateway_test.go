@@ -78,6 +78,13 @@ func (g *gatewayRun) awaitWarning(cause string) {
 	}
 }
 
+// requireEjection fails a test that has shown nothing because the fault was tolerated.
+func (g *gatewayRun) requireEjection() {
+	if !strings.Contains(g.Output(), "member is unhealthy") {
+		g.t.Error("no member was ejected")
+	}
+}
+
 // connect returns an official client behind the gateway, and the ID of its member.
 func (g *gatewayRun) connect() (*clientv3.Client, uint64) {
 	g.t.Helper()
@@ -241,14 +248,15 @@ func TestGatewaySpreadsAndLimitsConnections(t *testing.T) {
 
 func TestGatewayFailsNoWriteAtASlowLeader(t *testing.T) {
 	t.Parallel()
-	c := start(t, cluster.Config{Shims: 3, SlowDisks: true, ElectionTimeout: 2 * time.Second})
+	c := start(t, cluster.Config{Shims: 3, SlowDisks: true, ElectionTimeout: 3 * time.Second})
 	g := gatewayStart(t, c, c.Endpoints(), "--prefer=leader")
 	g.awaitHealthy()
 	leader := leaderOf(t, c)
 	cli, ctx := g.connectTo(leader), harnessContext(t, setupTimeout)
-	must(t, leader.SlowDisk(300*time.Millisecond))
+	must(t, leader.SlowDisk(500*time.Millisecond))
 	var writers sync.WaitGroup
 	for range 16 {
+		time.Sleep(50 * time.Millisecond) // Staggered writes keep the disk busy.
 		writers.Go(func() {
 			for end := time.Now().Add(5 * time.Second); time.Now().Before(end); {
 				if _, err := cli.Put(ctx, "key", "value"); err != nil {
@@ -277,6 +285,11 @@ func TestGatewayLetsADownloadFinishOnASlowLink(t *testing.T) {
 	snapshot, err := cli.SnapshotWithVersion(ctx)
 	must(t, err)
 	defer snapshot.Snapshot.Close()
+	// The simulated link does not queue checks for long enough, so a short partition causes the ejection.
+	must(t, c.SetPeerFault(follower, cluster.Fault{Drop: true}))
+	heal := time.AfterFunc(2*time.Second, func() { c.SetPeerFault(follower, cluster.Fault{}) })
+	defer heal.Stop()
+	defer g.requireEjection()
 	if n, err := io.Copy(io.Discard, snapshot.Snapshot); err != nil || n < 2<<20 {
 		t.Errorf("received %d bytes of the snapshot: %v", n, err)
 	}
