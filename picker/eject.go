@@ -110,12 +110,13 @@ type situation struct {
 	health       prober.Member
 	leadership   leadership
 	lastReceived time.Time
+	writeLatency time.Duration // zero if unknown
 	downloading  bool          // a download accounts for the bytes that arrive
 	allowance    time.Duration // extra time for writes that are large or have been slow
 }
 
 func newSituation(v verdict, health prober.Member, t traffic, l leadership) situation {
-	s := situation{verdict: v, health: health, leadership: l, lastReceived: t.lastReceived}
+	s := situation{verdict: v, health: health, leadership: l, lastReceived: t.lastReceived, writeLatency: t.writeLatency}
 	if slices.ContainsFunc(t.calls, func(c callState) bool { return c.kind == write && c.atLeader }) {
 		s.allowance = min(slowFactor*t.writeLatency, maxSlowness)
 	}
@@ -145,7 +146,7 @@ func (s situation) stuckAt(c callState) (time.Time, bool) {
 		// They need no quorum and cannot be resumed. HTTP/2 keepalive ends them on a dead member.
 		return time.Time{}, false
 	case c.kind == write:
-		return s.abandonWriteAt(c), !s.leadership.handedOverSince(c.routed)
+		return s.abandonWriteAt(c), !s.steppedDownSlowly(c)
 	}
 	return later(c.started, s.health.Since).Add(abandonAfter), true
 }
@@ -171,6 +172,14 @@ func (s situation) repeatAt(c callState) (time.Time, bool) {
 // leaderIsOnlySlow reports whether the member will still answer. Another member passes quorum
 // checks in its term, which is impossible without it, and this client can reach it.
 func (s situation) leaderIsOnlySlow() bool { return s.health.Leads && !s.health.Unreachable }
+
+// steppedDownSlowly reports whether the member handed its leadership over and is still answering.
+// An election that fits into one long round of checks looks like a handover too, but a leader whose
+// writes were fast would have answered by now.
+func (s situation) steppedDownSlowly(c callState) bool {
+	wasFast := s.writeLatency > 0 && s.writeLatency < slowWrite
+	return !wasFast && s.leadership.handedOverSince(c.routed)
+}
 
 func (s situation) abandonWriteAt(c callState) time.Time {
 	expected := c.started.Add(s.allowance)

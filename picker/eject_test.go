@@ -160,6 +160,7 @@ func TestPreviousLeaderFinishesItsWrites(t *testing.T) {
 	}{
 		{"after a handover", stepTime, 0, abandonAfter},
 		{"after a handover from a slow disk", stepTime, time.Second, 5 * time.Second},
+		{"after an election that the prober did not see", stepTime, 10 * ms, 630 * ms},
 		{"with a slow disk", time.Time{}, time.Second, 3600 * ms},
 		{"after one very slow write", time.Time{}, time.Minute, 4600 * ms},
 	} {
