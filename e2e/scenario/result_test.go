@@ -49,7 +49,7 @@ func TestRules(t *testing.T) {
 		why  string
 	}{
 		{"ours goes on", cut, played(time.Second, 5*time.Second), Passed, ""},
-		{"ours waits", cut, played(3*time.Second, 5*time.Second), Failed, "get 0 got nothing done for 3.0 s"},
+		{"ours waits", cut, played(3*time.Second, 5*time.Second), Failed, "get 0 waited 3.0 s"},
 		{"nobody waits", cut, played(0, time.Second), Inconclusive, "did not get stuck"},
 		{"a lease is lost", cut, played(0, 5*time.Second, lost), Failed, "1 leases were lost"},
 		{"etcd revokes it", Scenario{Revoked: "so"}, played(0, 5*time.Second, lost), Passed, ""},

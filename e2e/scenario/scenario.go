@@ -77,7 +77,7 @@ func (sc Scenario) Supported(o Options) error {
 	switch {
 	case !sc.Needs.isMet(o):
 		return fmt.Errorf("needs %s", sc.Needs)
-	case o.Topology == cluster.OnlyBalancer && (sc.Gateway != nil || sc.Drained):
+	case o.Topology == cluster.OnlyBalancer && (sc.Gateway != nil || sc.Drained || sc.SlowLeader != 0):
 		return errors.New("needs direct connections to the members, so another --topology")
 	case otherLanguage && (o.TLS || o.Auth || o.Topology.Shared()):
 		return fmt.Errorf("the workload for %s needs a list of endpoints without TLS or authentication", sc.Client)

@@ -33,6 +33,8 @@ type Stage struct {
 
 // Setup starts the network and the cluster for a scenario, without applications.
 func Setup(ctx context.Context, sc Scenario, o Options) (*Stage, error) {
+	// Shims compare their disks, and look for each other at the standard port.
+	o.StandardPorts = o.StandardPorts || sc.SlowLeader != 0
 	n, err := network(o.Hosts)
 	if err != nil {
 		return nil, err

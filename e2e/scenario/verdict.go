@@ -87,7 +87,7 @@ func (sc Scenario) checkTiming(ours, official judge.Summary) (bad []string) {
 		limit += official.Worst().For // Failover cannot always help here.
 	}
 	if worst := ours.Worst(); worst.For > limit {
-		bad = append(bad, fmt.Sprintf("%s got nothing done for %.1f s while the cluster served others", worst.Worker, worst.For.Seconds()))
+		bad = append(bad, fmt.Sprintf("%s waited %.1f s, not counting leaderless time", worst.Worker, worst.For.Seconds()))
 	}
 	return bad
 }
