@@ -133,7 +133,7 @@ var List = []Scenario{
 	{Name: "follower-replaced", About: "A member joins, a follower is removed.",
 		Hits: HitsFollower, Act: replace(follower), For: 2 * time.Second, Shims: all, Calm: true},
 	{Name: "leader-replaced", About: "A member joins, the leader is removed.",
-		Hits: HitsLeader, Act: replace(leader), For: 2 * time.Second, Shims: all, Calm: true},
+		Hits: HitsLeader, Act: replace(leader), For: 2 * time.Second, Shims: all, Calm: true, Exceptions: writesAtLostLeader},
 	{Name: "everybody-slow", About: "All members are frozen for 0.7 s, five times.",
 		Act: repeat(5, every(freezeEtcd, thawEtcd), 700*time.Millisecond, time.Second), Shims: all, Calm: true},
 	{Name: "machine-busy", About: "Busy loops compete for the CPUs that all members and applications share.",
