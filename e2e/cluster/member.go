@@ -211,8 +211,12 @@ func (m *Member) founded(ctx context.Context) {
 
 // Ready waits until the member answers and knows a leader.
 func (m *Member) Ready(ctx context.Context) error {
+	timeout := 300 * time.Millisecond
+	if m.client.Username != "" {
+		timeout = loginTimeout // A restart invalidates the token.
+	}
 	for {
-		s, err := m.status(ctx, time.Second) // long enough for a login after a restart
+		s, err := m.status(ctx, timeout)
 		if err == nil && s.Leader != 0 {
 			m.id = s.Header.MemberId
 			return nil

@@ -86,6 +86,11 @@ func (o *observer) close() {
 // in an election would make the outage look longer than it was.
 func (o *observer) beatThrough(ctx context.Context, m *cluster.Member) {
 	for n := 0; ctx.Err() == nil; n++ {
+		if m.Client().Username != "" {
+			// A restart invalidates the token. This read renews it once, where concurrent beats would
+			// each log in. If it fails, so does the beat.
+			_, _ = m.Client().Get(ctx, load.BeatEnd, clientv3.WithSerializable())
+		}
 		o.writers.Go(func() { o.beat(ctx, m, n) })
 		clock.Sleep(ctx, beatInterval)
 	}
