@@ -7,13 +7,14 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/picker/internal/resume"
 )
 
 const (
-	// maxCompactionHold is how long a stream stays on an ejected member if moving would end one of
-	// its watches. Only that member can still deliver the compacted revisions, and it may recover.
-	maxCompactionHold = 3 * time.Second
+	// maxMoveHold is how long a stream stays on an ejected member if moving would end one of
+	// its watches. Only that member can still serve that watch, and it may recover.
+	maxMoveHold = 3 * time.Second
 	holdPollInterval  = 100 * time.Millisecond
 	// moveCheckTimeout limits the reads that precede a move.
 	moveCheckTimeout = time.Second
@@ -72,23 +73,29 @@ func (a *watchAttempt) serveMoves() {
 	}
 }
 
-// awaitSafeMove returns nil if no watch would resume from a compacted revision. Otherwise it gives
+// awaitSafeMove returns nil if every watch can be recreated on another member. Otherwise it gives
 // the member some time to advance the watches, while the move is wanted.
 func (a *watchAttempt) awaitSafeMove(wanted func() bool) error {
-	deadline := time.Now().Add(maxCompactionHold)
+	deadline := time.Now().Add(maxMoveHold)
 	var err error
 	for checked := int64(-1); ; {
 		a.owner.withSession(func(s *resume.Session) { s.RequestProgress(time.Now()) })
 		if revision := a.owner.compactionCheck().GetRevision(); revision != checked {
 			checked, err = revision, a.checkMove()
 		}
-		if !errors.Is(err, rpctypes.ErrCompacted) || time.Now().After(deadline) {
+		if !endsWatches(err) || time.Now().After(deadline) {
 			return err
 		}
 		if !sleep(a.ctx, holdPollInterval) || !wanted() {
 			return err
 		}
 	}
+}
+
+// endsWatches reports whether a check has shown that a watch could not be recreated elsewhere. etcd
+// checks credentials only when it creates a watch, so an open stream outlives them.
+func endsWatches(err error) bool {
+	return errors.Is(err, rpctypes.ErrCompacted) || membership.IsAuthError(err)
 }
 
 func (a *watchAttempt) checkMove() error {

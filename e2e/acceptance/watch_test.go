@@ -161,7 +161,9 @@ func TestWatchSurvivesAnExpiredToken(t *testing.T) {
 	w := startWatchTest(t, cluster.Config{Auth: true, EtcdFlags: []string{"--auth-token-ttl=3"}}, clientv3.WithPrefix())
 	time.Sleep(4 * time.Second)
 	// Quorum checks may have kept the token alive. Setting the password revokes it for certain.
-	_, err := w.admin.UserChangePassword(t.Context(), cluster.AppUser, cluster.AppPassword)
+	ctx, cancel := context.WithTimeout(t.Context(), setupTimeout)
+	defer cancel()
+	_, err := w.admin.UserChangePassword(ctx, cluster.AppUser, cluster.AppPassword)
 	must(t, err)
 	w.compact(0)
 	w.sync()
@@ -179,6 +181,8 @@ func TestWatchOutlivesCredentialsThatCannotBeRenewed(t *testing.T) {
 	if r := w.next(w.app.Watch(t.Context(), "second")); r.Err() == nil {
 		t.Errorf("the second watch got %+v, want a refusal", r)
 	}
+	w.mustDeliver(w.events, "quiet")
+	w.freeze(func() { time.Sleep(time.Second) })
 	w.mustDeliver(w.events, "quiet")
 }
 

@@ -16,7 +16,7 @@ func (s *Session) createNext() {
 	}
 	w := s.stream.queue[0]
 	w.dropBelow, w.requestsBefore = w.next, s.stream.progress.requests
-	s.send(w.createRequest())
+	s.send(w.createRequest(s.history.revision))
 }
 
 // RetryCreate sends the current create request again. It is for a caller that has kept the

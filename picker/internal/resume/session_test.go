@@ -115,6 +115,17 @@ func TestCancelledWatchIsNotRecreated(t *testing.T) {
 	}
 }
 
+func TestClientGetsAReplyAfterResumingAtTheHead(t *testing.T) {
+	w, watch := quietWorld()
+	w.put("k")
+	w.failOver(0)
+	w.settle()
+	w.client.requestProgress()
+	if w.settle(); len(watch.progress) != 1 || len(watch.events) != 1 {
+		t.Errorf("got the replies %v and the events %v, want one of each", watch.progress, watch.events)
+	}
+}
+
 func TestProxyGetsNoProgressRequest(t *testing.T) {
 	w, _ := quietWorld()
 	w.failOver(0)

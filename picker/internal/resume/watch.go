@@ -46,12 +46,15 @@ func (w *watch) skipThrough(revision int64) {
 	}
 }
 
-// createRequest returns the request that creates or recreates the watch.
-func (w *watch) createRequest() *pb.WatchRequest {
+// createRequest returns the request that creates or recreates the watch, given the newest known revision.
+func (w *watch) createRequest(head int64) *pb.WatchRequest {
 	request := w.request
 	if w.announced() {
 		request = proto.CloneOf(request)
 		request.StartRevision = w.start
+		if w.start == head+1 {
+			request.StartRevision = head // As in skipThrough, it must not start in the future.
+		}
 	}
 	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: request}}
 }
