@@ -195,6 +195,7 @@ func (e *endpointSet) use(found *discovery.Result) bool {
 
 // slotFor returns the existing slot for an endpoint, or a new one, with its origin set.
 func (e *endpointSet) slotFor(endpoint prober.Endpoint, o origin) *slot {
+	endpoint.Cluster = 0 // The connection stays when Sync turns a discovered address into a given one.
 	for _, s := range e.slots {
 		if s.endpoint == endpoint {
 			s.origin = o

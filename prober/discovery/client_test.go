@@ -271,6 +271,21 @@ func TestAddressThatPassesToAnotherClusterGetsNoCall(t *testing.T) {
 	})
 }
 
+func TestAddressThatPassesToAnotherClusterGetsNoCheckWithCredentials(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		n.auth = true
+		n.connect(t, clientv3.Config{Username: "app", Password: password})
+		time.Sleep(5 * time.Second)
+		n.set(func() { n.backends["m3:2379"], n.backends[service] = []*node{n.add(foreign)}, n.nodes[:2] })
+		n.nodes[2].server.Stop()
+		time.Sleep(10 * time.Second)
+		// clientv3 adds its token to the identification of the data connection, before and after the ejection.
+		if logins, tokens := n.count("Authenticate 4"), n.count("token 4"); logins > 0 || tokens > 2 {
+			t.Errorf("the foreign member got %d logins and %d tokens", logins, tokens)
+		}
+	})
+}
+
 func TestGivenEndpointServesWhenMembersBecomeUnreachable(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		cli := n.connect(t, clientv3.Config{})

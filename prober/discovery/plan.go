@@ -47,6 +47,7 @@ func (p plan) result(given []prober.Endpoint) *Result {
 		}
 	}
 	for _, route := range p.routes {
+		route.Cluster = p.cluster
 		r.Endpoints = append(r.Endpoints, route.Endpoint)
 	}
 	r.Endpoints = sortedEndpoints(r.Endpoints)
