@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -94,26 +93,18 @@ func MayLeave(members []Member, leaving Member) error {
 }
 
 // isAvailableVoter is false for a member that lags, since it fails the quorum check, and for one
-// that is draining, since it is about to stop.
-func (m Member) isAvailableVoter() bool { return m.Quorum && !m.Learner && m.State != Draining }
+// that does not serve, since it is corrupt or about to stop.
+func (m Member) isAvailableVoter() bool { return m.Quorum && !m.Learner && m.Serving }
 
 func remainingVoters(members []Member, leaving Member) []Member {
 	return filter(members, func(m Member) bool { return m.ID != leaving.ID && m.isAvailableVoter() })
 }
 
-// successor chooses the next leader, and avoids one that is corrupt or slow. [MayLeave] ensures
+// successor chooses the next leader, and avoids one that is slow. [MayLeave] ensures
 // that there is a candidate.
 func successor(members []Member, leaving Member) Member {
-	penalty := func(m Member) int {
-		switch {
-		case !m.Serving:
-			return 2
-		case m.SlowDisk:
-			return 1
-		}
-		return 0
-	}
-	return slices.MinFunc(remainingVoters(members, leaving), func(a, b Member) int { return cmp.Compare(penalty(a), penalty(b)) })
+	candidates := remainingVoters(members, leaving)
+	return candidates[max(0, slices.IndexFunc(candidates, func(m Member) bool { return !m.SlowDisk }))]
 }
 
 func filter(members []Member, keep func(Member) bool) []Member {

@@ -88,3 +88,11 @@ func TestSuccessorIsNeitherCorruptNorSlow(t *testing.T) {
 		}
 	}
 }
+
+func TestCorruptMemberDoesNotCountForTheQuorum(t *testing.T) {
+	members := cluster("hhu")
+	members[2].Quorum = true // It passes checks, but does not serve.
+	if MayLeave(members, members[0]) == nil {
+		t.Error("m1 may leave although only m2 would serve")
+	}
+}

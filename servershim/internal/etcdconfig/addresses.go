@@ -14,6 +14,9 @@ import (
 // defaultClientURL is etcd's default for --listen-client-urls.
 const defaultClientURL = "http://localhost:2379"
 
+// defaultTLSClientURL is assumed for a file that has certificates but no listeners.
+const defaultTLSClientURL = "https://localhost:2379"
+
 // Endpoint returns the client URL at which a process on the member's host reaches it.
 func (c Config) Endpoint() (endpoint.Endpoint, error) {
 	listeners, err := c.clientListeners()
@@ -108,7 +111,11 @@ func localNames(listener endpoint.Endpoint) []endpoint.Endpoint {
 }
 
 func (c Config) clientListeners() ([]endpoint.Endpoint, error) {
-	return parseListeners("listen-client-urls", cmp.Or(c.ListenClientURLs, defaultClientURL))
+	fallback := defaultClientURL
+	if c.ServesTLS() {
+		fallback = defaultTLSClientURL
+	}
+	return parseListeners("listen-client-urls", cmp.Or(c.ListenClientURLs, fallback))
 }
 
 // advertised only guides the choice among listeners, so an invalid value counts as none.

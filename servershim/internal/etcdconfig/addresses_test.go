@@ -9,6 +9,7 @@ func TestAddresses(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, tt := range []struct{ listen, advertise, certifiedName, endpoint, shim string }{
 		{"", "", "", "http://localhost:2379", "localhost:2378"},
+		{"", "", "localhost", "https://localhost:2379", "localhost:2378"},
 		{"http://0.0.0.0:1", "http://m1:1", "m1", "http://127.0.0.1:1", ":2378"},
 		{"https://[::]:1", "https://m1:1", "localhost", "https://localhost:1", ":2378"},
 		{"https://0.0.0.0:1", "https://other:9,https://m1:9", "m1", "https://m1:1", ":2378"},

@@ -45,6 +45,9 @@ func (c *connectionFlags) resolve(cmd *cobra.Command) (err error) {
 		}
 	case c.password != "":
 		// As in etcdctl, the name may then contain a colon.
+	case c.passwordFile != "" && strings.Contains(c.user, ":"):
+		// etcd would log the password as part of an unknown user's name.
+		return errors.New("--user contains a password, and --password-file is set too: give only the name in --user")
 	case c.passwordFile != "":
 		c.password, err = readPasswordFile(cmd, c.passwordFile)
 	case strings.HasPrefix(c.user, ":"):

@@ -48,6 +48,9 @@ func applyOperatorEnvironment(cmd *cobra.Command, _ []string) error {
 	if err := ownEnvironment.applyForUser(flags, flagNames(flags)); err != nil {
 		return err
 	}
+	if downgradesEtcdctl(flags) {
+		return nil
+	}
 	if err := etcdctlEnvironment.applyForUser(flags, etcdctlFlags); err != nil {
 		return err
 	}
@@ -56,6 +59,15 @@ func applyOperatorEnvironment(cmd *cobra.Command, _ []string) error {
 		return nil // etcdctl, too, ignores its certificates for http URLs.
 	}
 	return etcdctlEnvironment.apply(flags, etcdctlTLSFlags)
+}
+
+// downgradesEtcdctl reports whether the user has named a plain-text endpoint while etcdctl is set up
+// for TLS. Its variables are then for another cluster, and its password must not be sent in clear.
+func downgradesEtcdctl(flags *pflag.FlagSet) bool {
+	endpoints, _ := endpoint.ParseList(etcdctlEnvironment.value("endpoints"))
+	hasTLSFiles := slices.ContainsFunc(etcdctlTLSFlags, func(flag string) bool { return etcdctlEnvironment.value(flag) != "" })
+	usesTLS := hasTLSFiles || slices.ContainsFunc(endpoints, func(e endpoint.Endpoint) bool { return e.UsesTLS(false) })
+	return usesTLS && flags.Changed("endpoints") && hasPlainEndpoint(flags)
 }
 
 // applyForUser is like apply, but skips a password that is not needed or is another user's.

@@ -33,6 +33,9 @@ func TestFlagsFromTheEnvironment(t *testing.T) {
 		{"ETCDCTL_ENDPOINTS=a:1 QUORUMSHIM_ENDPOINTS=b:1", "drain --endpoints c:1", "endpoints", "[c:1]"},
 		{"ETCDCTL_CACERT=\"ca.pem\"\r", "drain", "cacert", "ca.pem"},
 		{"ETCDCTL_CACERT=ca.pem", "status --endpoints http://a:1", "cacert", ""},
+		{"ETCDCTL_CACERT=ca.pem ETCDCTL_USER=root:secret", "status --endpoints http://a:1", "user", ""},
+		{"ETCDCTL_ENDPOINTS=https://b:1 ETCDCTL_PASSWORD=secret", "status --endpoints http://a:1", "password", ""},
+		{"ETCDCTL_ENDPOINTS=b:1 ETCDCTL_PASSWORD=secret", "status --endpoints http://a:1", "password", "secret"},
 		{"ETCDCTL_DIAL_TIMEOUT=3s\r\n", "status", "dial-timeout", "3s"},
 		{"ETCDCTL_WRITE_OUT=simple", "status", "write-out", "table"},
 		{"ETCDCTL_USER=root:secret", "serve", "user", ""},
@@ -56,6 +59,7 @@ func TestUserAndPasswordSources(t *testing.T) {
 		{"", "--user a:b:c", "a", "b:c"},
 		{"", "--user a:b --password c", "a:b", "c"},
 		{"", "--user a --password-file FILE", "a", "from file "},
+		{"", "--user a:b --password-file FILE", "a:b", ""}, // It is refused.
 		{"ETCDCTL_USER=a:b\r", "", "a", "b"},
 		{"ETCDCTL_USER=a ETCDCTL_PASSWORD='b'\r", "", "a", "'b'"},
 		{"ETCDCTL_PASSWORD=b", "--user a", "a", "b"},
