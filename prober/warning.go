@@ -108,7 +108,7 @@ func (m *machine) leaderNotListed() *Warning {
 	}
 	return &Warning{
 		Cause:  CauseLeaderNotListed,
-		Detail: "the leader is not among the endpoints, so writes go through followers",
+		Detail: "the leader is not among the reachable endpoints, so writes go through followers",
 		Remedy: "list every member, or turn on discovery",
 	}
 }
