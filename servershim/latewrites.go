@@ -46,11 +46,11 @@ func (s *Shim) dropLateWrites(ctx context.Context, etcd *remote) {
 		if !refresh.due() || !s.state().Quorum {
 			return
 		}
-		listed, listErr := listPeers(ctx, etcd)
+		listed, listErr := listPeers(ctx, etcd, known.listTimeout())
 		switch {
 		case ctx.Err() != nil:
 		case listErr != nil && len(known.accepted) == 0:
-			s.warnings.set(lateWritesWarning(listErr, "give the shim --user if etcd requires a login"))
+			s.warnings.set(listWarning(listErr))
 		case scanErr != nil:
 			s.warnings.set(lateWritesWarning(scanErr, "run the shim in etcd's network namespace, and let peers dial the port on which etcd listens"))
 		default:
@@ -71,12 +71,28 @@ func lateWritesWarning(err error, remedy string) healthsvc.Warning {
 // peers selects the connections that the member has accepted from other members, and those that it has dialled.
 type peers struct{ accepted, dialled []sockdiag.Ports }
 
-func listPeers(ctx context.Context, etcd *remote) (peers, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+// listTimeout leaves time for a login while no peer is known. Later it is short, because scans wait for the list.
+func (p peers) listTimeout() time.Duration {
+	if len(p.accepted) == 0 {
+		return 20 * time.Second
+	}
+	return time.Second
+}
+
+func listWarning(err error) healthsvc.Warning {
+	remedy := "check that etcdctl member list works at this member and shows TCP peer URLs"
+	if membership.IsAuthError(err) {
+		remedy = "give the shim a valid --user and password"
+	}
+	return lateWritesWarning(fmt.Errorf("list the peers: %s", membership.Explain(err)), remedy)
+}
+
+func listPeers(ctx context.Context, etcd *remote, timeout time.Duration) (peers, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	roster, err := etcd.Members(ctx)
 	if err != nil {
-		return peers{}, fmt.Errorf("ask etcd for its members: %s", membership.Explain(err))
+		return peers{}, err
 	}
 	var p peers
 	for _, m := range roster.Members {
