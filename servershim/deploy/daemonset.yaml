@@ -44,7 +44,7 @@ spec:
             cpu: 50m
             memory: 64Mi
           limits:
-            memory: 768Mi # 30 MB, and 170 MB when 3,000 clients listen; it lets in 10,000
+            memory: 768Mi # Sized for the default of --max-connections.
         securityContext: # to drop late writes; without it the shim says that it does not
           capabilities:
             drop: [ALL]

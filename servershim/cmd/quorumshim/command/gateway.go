@@ -38,8 +38,9 @@ the leader. The log and /health say when failover cannot work, and why.`,
 		Example: `  quorumshim gateway --endpoints a:2379,b:2379,c:2379
   quorumshim gateway --endpoints etcd.default.svc:2379 --user gateway --password-file password.txt
   quorumshim gateway --endpoints https://127.0.0.1:2379 --cluster --prefer first --cacert ca.pem --cert client.pem --key client.key`,
-		Args: flagsOnly("--endpoints", "start"), // as etcd has it
-		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
+		Args:              flagsOnly("--endpoints", "start"), // as etcd has it
+		PersistentPreRunE: applyGatewayEnvironment,
+		RunE:              func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
 	f, c := cmd.Flags(), &o.config
 	f.StringVar(&c.ListenAddr, "listen-addr", "127.0.0.1:23790", "`host:port` that clients connect to")
@@ -58,6 +59,15 @@ the leader. The log and /health say when failover cannot work, and why.`,
 	f.StringVar(&o.connection.files.CA, "trusted-ca-file", "", "the name that 'etcd gateway' has for --cacert")
 	o.logs.register(f)
 	return cmd
+}
+
+// applyGatewayEnvironment lets either flag for the CA win over the variables of both.
+func applyGatewayEnvironment(cmd *cobra.Command, args []string) error {
+	flag, alias := cmd.Flag("cacert"), cmd.Flag("trusted-ca-file")
+	if flag.Changed || alias.Changed {
+		flag.Changed, alias.Changed = true, true
+	}
+	return applyEnvironment(cmd, args)
 }
 
 func (o *gatewayOptions) run(cmd *cobra.Command) error {

@@ -109,6 +109,16 @@ func TestGatewayWithOneEndpointWarns(t *testing.T) {
 	}
 }
 
+func TestGatewayCAFlagWinsOverBothVariables(t *testing.T) {
+	t.Setenv("QUORUMSHIM_CACERT", "variable.pem")
+	t.Setenv("QUORUMSHIM_TRUSTED_CA_FILE", "variable.pem")
+	for _, flag := range []string{"--cacert", "--trusted-ca-file"} {
+		if got := parsedFlag(t, "gateway", "cacert", flag, "flag.pem"); got != "flag.pem" {
+			t.Errorf("%s flag.pem: the CA is %s", flag, got)
+		}
+	}
+}
+
 // says waits until the log matches.
 func says(t *testing.T, log *output, want string) {
 	t.Helper()
