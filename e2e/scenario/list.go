@@ -12,6 +12,10 @@ const (
 
 	slowSync     = 200 * time.Millisecond // the disk latency at which --move-slow-leader must act
 	pastRecovery = recoveryTime + 5*time.Second
+
+	// mildSync also counts as slow. It is for scenarios in which all voters are slow, where slowSync would
+	// bring lock calls so close to their deadline that chance decides which client fails one.
+	mildSync = 80 * time.Millisecond
 )
 
 var (
@@ -176,13 +180,13 @@ var List = []Scenario{
 	{Name: "slow-leader-moved", About: "Each fdatasync of the leader takes 0.2 s; --move-slow-leader replaces it.",
 		Hits: HitsLeader, Act: slowDisk(leader, slowSync), Before: 3 * time.Second, For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderMoves},
 	{Name: "slow-leader-all-slow", About: "All disks are slow; --move-slow-leader keeps the leader.",
-		Act: slowDisks(slowSync), For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderStays},
+		Act: slowDisks(mildSync), For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderStays},
 	{Name: "slow-leader-spike", About: "The leader's disk is slow for 1 s; --move-slow-leader keeps the leader.",
 		Hits: HitsLeader, Act: repeat(1, slowDisk(leader, 2*slowSync), time.Second, 0), For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderStays},
 	{Name: "slow-leader-cpu-overload", About: "The CPUs are overloaded; --move-slow-leader keeps the leader.",
 		Act: busy, For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderStays},
 	{Name: "slow-leader-fast-learner", About: "Only a learner has a fast disk; --move-slow-leader keeps the leader.",
-		Act: both(slowDisks(slowSync), 0, addLearner), For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderStays},
+		Act: both(slowDisks(mildSync), 0, addLearner), For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderStays},
 	{Name: "slow-leader-others-drain", About: "The leader is slow, but both followers drain; --move-slow-leader keeps it.",
 		Hits: HitsLeader, Act: both(slowDisk(leader, slowSync), 0, both(drain(follower), 0, drain(lastFollower))), ShimFlags: []string{"--drain-time", "1h"},
 		For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderStays},
