@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/protobuf/proto"
@@ -227,6 +228,17 @@ func TestSnapshotPassesMessagesToInterceptors(t *testing.T) {
 	var r messageRecorder
 	if Snapshot(t.Context(), &r); !r.valid {
 		t.Error("the request or the reply is not a protobuf message")
+	}
+}
+
+func TestPickSendsAVersionCheckOnlyToTheMemberOfItsStream(t *testing.T) {
+	p := pickerOf("*H H H")
+	for ofStream, want := range map[*member]*member{p.calls[2].member: p.calls[2].member, {}: nil} {
+		c := newCall(context.WithValue(t.Context(), streamMemberKey{}, ofStream), request{kind: read})
+		_, err := p.Pick(balancer.PickInfo{Ctx: c, FullMethodName: pb.Maintenance_Status_FullMethodName})
+		if c.member != want {
+			t.Errorf("the check for member %q goes elsewhere (%v)", ofStream.address, err)
+		}
 	}
 }
 
