@@ -14,8 +14,8 @@ import (
 const (
 	// maxMoveHold is how long a stream stays on an ejected member if moving would end one of
 	// its watches. Only that member can still serve that watch, and it may recover.
-	maxMoveHold = 3 * time.Second
-	holdPollInterval  = 100 * time.Millisecond
+	maxMoveHold      = 3 * time.Second
+	holdPollInterval = 100 * time.Millisecond
 	// moveCheckTimeout limits the reads that precede a move.
 	moveCheckTimeout = time.Second
 	// maxHarmlessReplay is how many revisions an optional move may make the next member scan.
