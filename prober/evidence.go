@@ -62,6 +62,12 @@ func (s shimState) overdueAt() time.Time {
 func (s shimState) present(now time.Time) bool { return now.Sub(s.lastHeartbeat) <= shimAbsentAfter }
 func (s shimState) silent(now time.Time) bool  { return !now.Before(s.overdueAt()) }
 
+// fellSilentAfter reports whether the heartbeats stopped later than t. Even from a wrong shim that is news: its host may
+// be gone.
+func (s shimState) fellSilentAfter(now, t time.Time) bool {
+	return s.silent(now) && s.overdueAt().After(t)
+}
+
 // vouches reports whether a good heartbeat lets the member pass a round without a check.
 func (s shimState) vouches(now time.Time) bool { return now.Before(s.vouchesUntil) }
 
@@ -127,7 +133,10 @@ func (c checkState) inFlight() bool { return c.lastSent.After(c.lastAnswered) }
 // hasCredit reports whether an earlier successful check lets a member pass the round that starts at the given time.
 func (m *machine) hasCredit(at time.Time, mem *member) bool {
 	period := m.creditPeriod(at, mem)
-	return period > 0 && at.Sub(mem.checks.lastSuccess) < period && !mem.shim.trusted(at)
+	if mem.shim.trusted(at) || mem.shim.fellSilentAfter(at, mem.checks.lastSuccess) {
+		return false
+	}
+	return period > 0 && at.Sub(mem.checks.lastSuccess) < period
 }
 
 // creditPeriod is how long a successful check stays valid. Without shims it is zero: every round checks every member.

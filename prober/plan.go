@@ -66,6 +66,8 @@ func (m *machine) planDirectCheck(now time.Time, mem *member) checkCause {
 	switch {
 	case mem.health.state == Unhealthy && now.Sub(mem.checks.lastSent) < m.creditPeriod(now, mem):
 		return noCheck
+	case m.isStarting(mem) && mem.checks.inFlight():
+		return noCheck
 	case !m.hasCredit(now, mem):
 		return checkRoutine
 	case m.needsWitness(now):
@@ -75,6 +77,10 @@ func (m *machine) planDirectCheck(now time.Time, mem *member) checkCause {
 	}
 	return noCheck
 }
+
+// isStarting reports whether we have seen neither a quorum nor the member's RTT. Checks then go out one at a time, because
+// the cause may be that hundreds of clients are starting together.
+func (m *machine) isStarting(mem *member) bool { return !m.quorum.holds && !mem.rtt.known() }
 
 // needsWitness reports whether a member is about to be judged while no heartbeat can make the round count.
 func (m *machine) needsWitness(now time.Time) bool {

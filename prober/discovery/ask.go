@@ -65,10 +65,19 @@ func (a *asker) sample(ctx context.Context, target prober.Endpoint, ask question
 			} else {
 				found.answers = append(found.answers, r.answer)
 			}
-		case <-time.After(hedgeAfter):
+		case <-time.After(a.hedgeDelay()):
 		}
 	}
 	return found
+}
+
+// hedgeDelay is long for a list of endpoints, whose protection does not wait for the survey. Clients
+// that start together would otherwise multiply their connections just when the members are busiest.
+func (a *asker) hedgeDelay() time.Duration {
+	if len(a.config.Endpoints) > 1 && a.cluster == 0 {
+		return askTimeout
+	}
+	return hedgeAfter
 }
 
 type reply struct {
