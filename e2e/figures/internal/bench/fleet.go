@@ -40,7 +40,7 @@ func fleetMain() {
 	starting.SetLimit(20)
 	for i := range f.Clients {
 		starting.Go(func() error { return f.startClient(fmt.Sprint("/quiet/", i)) })
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(20 * time.Millisecond)
 	}
 	if err := starting.Wait(); err != nil {
 		log.Fatal(err)
@@ -51,7 +51,12 @@ func fleetMain() {
 
 func (f fleet) startClient(key string) error {
 	cli, err := f.open()
-	if err != nil || !f.Watch {
+	if err != nil {
+		return err
+	}
+	if !f.Watch {
+		// Opening does not wait for a connection, so without a call the limit on starts would have no effect.
+		_, err := cli.Get(context.Background(), key)
 		return err
 	}
 	responses := cli.Watch(context.Background(), key, clientv3.WithCreatedNotify())
