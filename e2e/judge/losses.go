@@ -14,7 +14,8 @@ type Loss string
 // The kinds of loss.
 const (
 	FailedReads      Loss = "failed reads"
-	FailedWrites     Loss = "failed writes" // including lease grants and lock calls
+	FailedWrites     Loss = "failed writes" // including lease grants and unlocks
+	FailedLocks      Loss = "failed locks"  // several calls, and the wait for the holder, under one deadline
 	LostWatches      Loss = "lost watches"
 	LostQuietWatches Loss = "lost quiet watches"
 	LostLeases       Loss = "lost leases"
@@ -43,6 +44,8 @@ func lossOf(r load.Record) (Loss, bool) {
 		return LostLeases, true
 	case load.Event:
 		return LostWatches, r.Err != ""
+	case load.Locked:
+		return FailedLocks, r.Err != ""
 	case load.Get:
 		return FailedReads, r.Err != ""
 	default:
@@ -55,10 +58,11 @@ func lossOf(r load.Record) (Loss, bool) {
 // It returns a sentence for each kind of loss that breaks the rule and is not excepted.
 func NeverWorse(p load.Play, excepted ...Loss) (bad []string) {
 	ours, official := Losses(p.Apps[load.Ours], p), Losses(p.Apps[load.Official], p)
-	officialFailedCalls := len(official[FailedReads])+len(official[FailedWrites]) > 0
+	officialFailedCalls := len(official[FailedReads])+len(official[FailedWrites])+len(official[FailedLocks]) > 0
 	tolerated := map[Loss]bool{
 		FailedReads:  officialFailedCalls,
 		FailedWrites: officialFailedCalls,
+		FailedLocks:  officialFailedCalls || slices.Contains(excepted, FailedWrites), // A lock begins with a write.
 		LostWatches:  len(official[LostWatches]) > 0,
 		LostLeases:   len(official[LostLeases]) > 0,
 	}

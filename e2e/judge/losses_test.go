@@ -25,6 +25,8 @@ func TestNeverWorse(t *testing.T) {
 	}{
 		"nothing is lost":            {ours: records{{What: load.Put}, opened, {What: load.QuietEvent}}},
 		"only our write fails":       {ours: records{write}, official: records{watch, lease}, want: "failed writes: 1, official client 0"},
+		"only our lock fails":        {ours: records{{What: load.Locked, Err: "timeout"}}, want: "failed locks: 1"},
+		"locks excuse no write":      {ours: records{write}, excepted: []Loss{FailedLocks}, want: "failed writes: 1"},
 		"both fail a call":           {ours: records{write}, official: records{read}},
 		"only our watch ends":        {ours: records{watch}, official: records{read}, want: "lost watches: 1"},
 		"only our lease is lost":     {ours: records{lease}, official: records{read}, want: "lost leases: 1"},
