@@ -93,7 +93,7 @@ func planEjection(now time.Time, v verdict, health prober.Member, t traffic, l l
 		}
 	}
 	if v >= vacate {
-		e.disconnect = len(e.stuck)+len(e.orphaned) == len(t.calls)
+		e.disconnect = len(e.stuck)+len(e.orphaned) == len(t.calls) && !s.mayGetWrites()
 		if !e.disconnect {
 			wake.waitUntil(now.Add(min(max(now.Sub(health.Since)/8, minPoll), maxPoll)))
 		}
@@ -117,7 +117,12 @@ type situation struct {
 
 func newSituation(v verdict, health prober.Member, t traffic, l leadership) situation {
 	s := situation{verdict: v, health: health, leadership: l, lastReceived: t.lastReceived, writeLatency: t.writeLatency}
-	if slices.ContainsFunc(t.calls, func(c callState) bool { return c.kind == write && c.atLeader }) {
+	// Until its successor is readmitted, a slow leader can get writes even after the change.
+	atSlowLeader := func(c callState) bool {
+		justChanged := c.started.After(l.changed) && c.started.Sub(l.changed) < abandonAfter
+		return c.kind == write && (c.atLeader || justChanged)
+	}
+	if slices.ContainsFunc(t.calls, atSlowLeader) {
 		s.allowance = min(slowFactor*t.writeLatency, maxSlowness)
 	}
 	for _, c := range t.calls {
@@ -172,6 +177,12 @@ func (s situation) repeatAt(c callState) (time.Time, bool) {
 // leaderIsOnlySlow reports whether the member will still answer. Another member passes quorum
 // checks in its term, which is impossible without it, and this client can reach it.
 func (s situation) leaderIsOnlySlow() bool { return s.health.Leads && !s.health.Unreachable }
+
+// mayGetWrites reports whether new writes can be routed to the member although it is ejected. A reset
+// of its idle connection would then fail the next one.
+func (s situation) mayGetWrites() bool {
+	return s.health.State == prober.Unhealthy && s.leaderIsOnlySlow()
+}
 
 // steppedDownSlowly reports whether the member handed its leadership over and is still answering.
 // An election that fits into one long round of checks looks like a handover too, but a leader whose

@@ -182,3 +182,26 @@ func TestPastSlownessDoesNotDelayForwardedWrites(t *testing.T) {
 		t.Errorf("ended after %v, want 600ms", got)
 	}
 }
+
+func TestIdleConnectionToASlowLeaderIsKept(t *testing.T) {
+	for health, want := range map[prober.Member]bool{
+		{State: prober.Unhealthy, Leads: true}:                    false,
+		{State: prober.Unhealthy, Leads: true, Unreachable: true}: true,
+		{State: prober.Excluded, Leads: true}:                     true,
+		{State: prober.Unhealthy}:                                 true,
+	} {
+		if got := planEjection(time.Unix(1000, 0), eject, health, traffic{}, leadership{}).disconnect; got != want {
+			t.Errorf("%+v: disconnect is %v, want %v", health, got, want)
+		}
+	}
+}
+
+func TestSlowLeaderKeepsItsAllowanceJustAfterTheChange(t *testing.T) {
+	c := flying(write)
+	for since, want := range map[time.Duration]time.Duration{-time.Second: 0, time.Second: 3 * time.Second, time.Minute: 0} {
+		l := leadership{changed: c.started.Add(-since)}
+		if got := newSituation(eject, prober.Member{}, traffic{calls: []callState{c}, writeLatency: time.Second}, l).allowance; got != want {
+			t.Errorf("a write sent %v after the change gets %v, want %v", since, got, want)
+		}
+	}
+}
