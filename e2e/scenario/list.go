@@ -128,7 +128,7 @@ var List = []Scenario{
 	{Name: "rolling-restart-drained", About: "The members restart in turn, each under 'quorumshim drain'.",
 		Act: rolling(drained(restart)), Shims: all, Drained: true},
 	{Name: "rolling-defragmentation", About: "The members defragment 300 MB, one after the other.",
-		Hits: HitsLeader, Act: rolling(defragment), Shims: all, Data: 300,
+		Hits: HitsLeader, Act: rolling(defragment), Shims: all, Data: 300, WritesWait: true,
 		Revoked: "a leader that defragments renews no lease"},
 	{Name: "rolling-defragmentation-drained", About: "The members defragment 300 MB in turn, each under 'quorumshim drain'.",
 		Act: rolling(drained(defragment)), Shims: all, Data: 300, Drained: true},

@@ -42,6 +42,7 @@ type Scenario struct {
 	Before     time.Duration // how long the workload runs before the fault; at least a second
 	ShimFlags  []string      // see [cluster.Config]
 	Grey       bool          // the fault only slows things: failover is optional, and waits are compared with the official client's
+	WritesWait bool          // the leader stalls but stays: writes in flight there must not be failed, so only they wait as under Grey
 	MaxWait    time.Duration // replaces Patience
 	SlowLeader SlowLeader    // what --move-slow-leader must do
 	Exceptions []Exception   // to the rule that we are never worse than the official client

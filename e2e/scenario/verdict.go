@@ -83,11 +83,26 @@ func (sc Scenario) checkTiming(ours, official judge.Summary) (bad []string) {
 	if sc.Grey && ours.LongestWait.For > official.LongestWait.For+limit {
 		bad = append(bad, fmt.Sprintf("%s waited %v, the official client %v", ours.LongestWait.Worker, ours.LongestWait, official.LongestWait))
 	}
-	if sc.Calm || sc.Grey {
-		limit += official.Worst().For // Failover cannot always help here.
+	var worst judge.Interruption
+	for _, wait := range ours.Longest {
+		allowed := limit
+		if !sc.failoverHelps(wait) {
+			allowed += official.Worst().For
+		}
+		if wait.For > max(allowed, worst.For) {
+			worst = wait
+		}
 	}
-	if worst := ours.Worst(); worst.For > limit {
+	if worst.For > 0 {
 		bad = append(bad, fmt.Sprintf("%s waited %.1f s, not counting leaderless time", worst.Worker, worst.For.Seconds()))
 	}
 	return bad
+}
+
+// failoverHelps reports whether another member could have ended a wait without failing a call.
+func (sc Scenario) failoverHelps(wait judge.Interruption) bool {
+	if sc.WritesWait && slices.Contains([]string{"put", "txn", "lock"}, wait.Kind) {
+		return false
+	}
+	return !sc.Calm && !sc.Grey
 }
