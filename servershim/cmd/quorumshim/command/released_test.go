@@ -1,7 +1,8 @@
 package command
 
-// These tests list what scripts, dashboards and health checkers written for the release eba8bf5
-// rely on. Entries may be added, but never changed or removed. `.ci/run api` checks the Go API.
+// These tests list what scripts, dashboards and health checkers written for the releases eba8bf5 and
+// 00099d6 rely on. Entries may be added, but never changed or removed.
+// `.ci/run api` checks the Go API.
 
 import (
 	"bytes"
@@ -13,6 +14,7 @@ import (
 	"net"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -26,6 +28,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/quorumwise/quorumwise/picker"
+	"github.com/quorumwise/quorumwise/servershim/internal/admin"
 )
 
 // releasedFlag is a flag with its default and another value that it accepts. Its environment
@@ -62,6 +65,24 @@ var releasedFlags = []releasedFlag{
 	{"gateway", "listen-addr", "127.0.0.1:23790", ":2379"},
 	{"gateway", "prefer", "any", "leader"},
 	{"gateway", "retry-delay", "1m", "5s"},
+
+	// These came with 00099d6.
+	{"serve status drain gateway", "password-file", "", "password.txt"},
+	{"serve gateway", "dial-timeout", "1s", "3s"},
+	{"serve gateway", "max-connections", "0", "100"},
+	{"serve", "allow-drain", "local,verified", "cn=ops"},
+	{"serve", "client-cert-auth", "false", "true"},
+	{"serve", "etcd-config", "", "etcd.yaml"},
+	{"serve", "etcd-metrics-url", "", "http://127.0.0.1:2381"},
+	{"serve", "move-slow-leader", "false", "true"},
+	{"serve", "peer-shims", "", "b:2378,c:2378"},
+	{"serve", "proof-interval", "0s", "100ms"},
+	{"serve", "window", "0s", "500ms"},
+	{"status drain gateway", "password", "", "secret"},
+	{"status drain", "dial-timeout", "2s", "3s"},
+	{"gateway", "no-discovery", "false", "true"},
+	{"gateway", "stall-tolerance", "400ms", "2s"},
+	{"gateway", "user", "", "name:secret"},
 }
 
 // parsedFlag returns the value that a command would run with.
@@ -95,6 +116,41 @@ func TestReleasedFlagsAndVariables(t *testing.T) {
 					t.Errorf("%s=%s gives %q, and the flag gives %q", variable, f.example, got, example)
 				}
 			})
+		}
+	}
+}
+
+func TestReleasedEtcdctlVariables(t *testing.T) {
+	for _, v := range []struct{ variable, flag, example string }{
+		{"ETCDCTL_ENDPOINTS", "endpoints", "a:2379,b:2379"},
+		{"ETCDCTL_CACERT", "cacert", "ca.pem"},
+		{"ETCDCTL_CERT", "cert", "client.pem"},
+		{"ETCDCTL_KEY", "key", "client.key"},
+		{"ETCDCTL_USER", "user", "name:secret"},
+		{"ETCDCTL_PASSWORD", "password", "secret"},
+		{"ETCDCTL_DIAL_TIMEOUT", "dial-timeout", "3s"},
+		{"ETCDCTL_COMMAND_TIMEOUT", "command-timeout", "3s"},
+	} {
+		for _, command := range []string{"status", "drain"} {
+			t.Run(command+"/"+v.variable, func(t *testing.T) {
+				want := parsedFlag(t, command, v.flag, "--"+v.flag+"="+v.example)
+				t.Setenv(v.variable, v.example)
+				if got := parsedFlag(t, command, v.flag); got != want {
+					t.Errorf("the variable gives %q, and the flag gives %q", got, want)
+				}
+			})
+		}
+	}
+}
+
+// Alerts select on these values of the label "cause".
+func TestReleasedWarningCauses(t *testing.T) {
+	causes := findInSource(t, `\bCause = "(\w+)"`)
+	for cause := range strings.FieldsSeq(`no_shim slow_disk no_tls no_login certificate_user late_writes late_writes_off
+		no_metrics leader_transfer checks_fail single_endpoint single_member same_member members_unreachable mixed_clusters
+		grpc_proxy discovery_failed leader_unknown leader_not_listed unknown_user policy_replaced`) {
+		if !slices.Contains(causes, cause) {
+			t.Errorf("the cause %s is gone", cause)
 		}
 	}
 }
@@ -179,6 +235,13 @@ func TestReleasedShimMetricsAndHealthServices(t *testing.T) {
 	port, metrics := startStubShim(t, startStubMembers(t, 1)[0])
 	awaitPage(t, metrics, "quorumshim_quorum 1", "quorumshim_serving 1", "quorumshim_listeners 0",
 		`quorumshim_check_seconds_bucket{le=`, `quorumshim_checks_failed_total \d`, `go_goroutines \d`)
+	awaitPage(t, metrics, "quorumshim_learner 0", "quorumshim_corrupt 0", `quorumshim_unprotected{cause="late_writes_off"} 1`,
+		`quorumshim_window_seconds \d`, `quorumshim_late_wakes_total \d`, "quorumshim_disk_latency_seconds 0",
+		"quorumshim_leader_transfers_total 0", "quorumshim_leader_transfers_failed_total 0",
+		"quorumshim_connections 0", "quorumshim_connection_limit [1-9]", "quorumshim_refused_connections_total 0",
+		"quorumshim_quorum_held 1", "quorumshim_watchers 0", `quorumshim_proof_seconds_bucket{le=`,
+		`quorumshim_proofs_total{outcome="completed"}`, `quorumshim_proofs_total{outcome="late"}`,
+		`quorumshim_proofs_total{outcome="timeout"}`, `quorumshim_proofs_total{outcome="failed"}`)
 
 	conn, err := grpc.NewClient("127.0.0.1:"+port, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -205,7 +268,10 @@ func TestReleasedGatewayRoutesAndMetrics(t *testing.T) {
 	defer client.Close()
 	awaitPage(t, "http://"+metrics+"/metrics",
 		`quorumwise_gateway_connections{endpoint="`+first+`"} 1`,
-		`quorumwise_gateway_members{endpoint="`+first+`",state="healthy"} 1`)
+		`quorumwise_gateway_members{endpoint="`+first+`",state="healthy"} 1`,
+		`quorumwise_gateway_unprotected{cause="checks_fail"} 0`,
+		"quorumwise_gateway_connection_limit [1-9]",
+		`quorumwise_gateway_refused_connections_total \d`)
 	members[1].partitioned.Store(true)
 	awaitPage(t, "http://"+metrics+"/metrics", `quorumwise_gateway_disconnects_total{endpoint="`+first+`",state="unhealthy"} 1`)
 }
@@ -228,7 +294,12 @@ func describeClientMetrics() string {
 
 func TestReleasedClientMetrics(t *testing.T) {
 	all := describeClientMetrics()
-	for name, labels := range map[string]string{"quorumwise_client_disconnects_total": "endpoint,state", "quorumwise_client_repeated_reads_total": ""} {
+	for name, labels := range map[string]string{
+		"quorumwise_client_disconnects_total":    "endpoint,state",
+		"quorumwise_client_repeated_reads_total": "",
+		"quorumwise_client_member_state":         "endpoint,member,state",
+		"quorumwise_client_unprotected":          "cause",
+	} {
 		if !regexp.MustCompile(`"` + name + `".*variableLabels: {` + labels + `}`).MatchString(all) {
 			t.Errorf("no metric %s{%s} among:\n%s", name, labels, all)
 		}
@@ -257,9 +328,22 @@ func TestReleasedStatusJSON(t *testing.T) {
 		"endpoint": `"` + member.address + `"`, "name": `"m1"`, "cluster": `"c1"`, "member": `"1"`, "version": `"3.7.4"`,
 		"leader": `"1"`, "is_leader": "true", "learner": "false", "term": "2", "serving": "true", "quorum": "true",
 		"state": `"healthy"`, "since": timestamp, "checked": timestamp, "round_trip_ns": `\d+`, "shim": `"yes"`, "why": `".+"`,
+		"warnings": `(?s)\[\s*{\s*"cause": "\w+",\s*"detail": ".+",\s*"remedy": ".+"\s*}\s*\]`,
 	} {
 		if !regexp.MustCompile("^" + want + "$").Match(fields[name]) {
 			t.Errorf("%s is %s, want %s", name, fields[name], want)
+		}
+	}
+}
+
+func TestReleasedStatusJSONOfASlowDisk(t *testing.T) {
+	var out bytes.Buffer
+	if err := writeJSON(&out, []admin.Member{{DiskLatency: time.Second, SlowDisk: true}}); err != nil {
+		t.Fatal(err)
+	}
+	for _, field := range []string{`"disk_latency_ns": 1000000000`, `"slow_disk": true`} {
+		if !strings.Contains(out.String(), field) {
+			t.Errorf("no %s in %s", field, &out)
 		}
 	}
 }
