@@ -1,6 +1,7 @@
 package servershim
 
 import (
+	"crypto/tls"
 	"log/slog"
 	"time"
 
@@ -37,6 +38,9 @@ type Config struct {
 	// default they are sought on the hosts of the members' client URLs, at port 2378 and that of Listen.
 	PeerShims string
 
+	// ServerRestrictions optionally limits TLS clients by version, cipher suite or VerifyConnection.
+	// The certificate and the CAs always come from Server.
+	ServerRestrictions *tls.Config
 	// AllowDrain says which clients may drain the member.
 	AllowDrain healthsvc.DrainPolicy
 	// MaxConnections limits the connections that may watch the shim. The default and maximum is

@@ -47,7 +47,7 @@ func Serve(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer etcd.Close()
-	creds, err := cfg.Server.serverCredentials()
+	creds, err := cfg.Server.serverCredentials(cfg.ServerRestrictions)
 	if err != nil {
 		return err
 	}

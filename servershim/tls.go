@@ -38,6 +38,6 @@ func (f TLS) dialer(timeout time.Duration) connect.Dialer {
 
 func (f TLS) clientConfig() (*tls.Config, error) { return connect.Files(f).ClientConfig() }
 
-func (f TLS) serverCredentials() (credentials.TransportCredentials, error) {
-	return connect.Files(f).ServerCredentials()
+func (f TLS) serverCredentials(restrictions *tls.Config) (credentials.TransportCredentials, error) {
+	return connect.Files(f).ServerCredentials(restrictions)
 }

@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -34,12 +35,14 @@ func (f Files) ClientConfig() (*tls.Config, error) {
 }
 
 // serverConfig requires client certificates if there is a CA, as etcd does.
-func (f Files) serverConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
+func (f Files) serverConfig(restrictions *tls.Config) (*tls.Config, error) {
 	pair, err := readKeyPair(f.Cert, f.Key)
 	if err != nil {
 		return nil, err
 	}
-	cfg := &tls.Config{Certificates: []tls.Certificate{*pair}, MinVersion: tls.VersionTLS12, NextProtos: []string{"h2"}}
+	cfg := cmp.Or(restrictions.Clone(), new(tls.Config))
+	cfg.Certificates, cfg.NextProtos = []tls.Certificate{*pair}, []string{"h2"}
+	cfg.MinVersion = max(cfg.MinVersion, tls.VersionTLS12)
 	if f.CA != "" {
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
 	}
@@ -50,8 +53,9 @@ func (f Files) serverConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
 }
 
 // ServerCredentials returns the credentials of a server, which are plain text without files.
-func (f Files) ServerCredentials() (credentials.TransportCredentials, error) {
-	if f == (Files{}) {
+// The files are added to a copy of restrictions, which may be nil.
+func (f Files) ServerCredentials(restrictions *tls.Config) (credentials.TransportCredentials, error) {
+	if f == (Files{}) && restrictions == nil {
 		return insecure.NewCredentials(), nil
 	}
 	if f.Cert == "" || f.Key == "" {
@@ -60,7 +64,8 @@ func (f Files) ServerCredentials() (credentials.TransportCredentials, error) {
 	if _, err := f.serverConfig(nil); err != nil {
 		return nil, fmt.Errorf("--cert-file, --key-file, --trusted-ca-file: %w", err)
 	}
-	return credentials.NewTLS(&tls.Config{GetConfigForClient: f.serverConfig}), nil
+	reload := func(*tls.ClientHelloInfo) (*tls.Config, error) { return f.serverConfig(restrictions) }
+	return credentials.NewTLS(&tls.Config{GetConfigForClient: reload}), nil
 }
 
 // ClientCredentials returns the credentials of a client, which are plain text unless secure is set.

@@ -49,7 +49,8 @@ func handshake(t *testing.T, client, server Files) error {
 		t.Fatal(err)
 	}
 	cfg.ServerName = "etcd"
-	lis, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{GetConfigForClient: server.serverConfig})
+	reload := func(*tls.ClientHelloInfo) (*tls.Config, error) { return server.serverConfig(nil) }
+	lis, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{GetConfigForClient: reload})
 	if err != nil {
 		t.Fatal(err)
 	}
