@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/quorumwise/quorumwise/servershim/internal/connect"
+	"github.com/quorumwise/quorumwise/servershim/internal/textfile"
 )
 
 // ServesTLS reports whether clients reach the member over TLS. If the file does not say where it
@@ -27,41 +28,67 @@ func (c Config) ServerFiles(given connect.Files) (connect.Files, error) {
 	if !c.ServesTLS() {
 		return given, nil // etcd ignores its certificates too.
 	}
+	var pairErr, caErr error
+	if given.CA == "" && c.requiresClientCertificate() {
+		given.CA = c.Security.TrustedCAFile
+		caErr = checkFile("trusted-ca-file", given.CA)
+	}
 	if given.Cert == "" {
 		given.Cert, given.Key = c.Security.CertFile, cmp.Or(given.Key, c.Security.KeyFile)
+		pairErr = cmp.Or(checkFile("cert-file", given.Cert), checkFile("key-file", given.Key))
 	}
-	given.CA = cmp.Or(given.CA, c.Security.TrustedCAFile)
-	if given.CA == "" && c.requiresClientCertificate() {
-		return given, errors.New("client-cert-auth is set without trusted-ca-file: give --trusted-ca-file")
+	if given == (connect.Files{}) && caErr == nil {
+		return given, ErrPlainText
 	}
-	return given, nil
+	return given, errors.Join(withRemedy(pairErr, "--cert-file and --key-file"), withRemedy(caErr, "--trusted-ca-file"))
 }
+
+// ErrPlainText means that etcd admits every client over TLS, but names no certificate for the shim.
+var ErrPlainText = errors.New("for the shim to serve TLS too, give --cert-file and --key-file")
 
 // ClientFiles completes the files that the user has given for a TLS connection to the member.
-func (c Config) ClientFiles(given connect.Files) (files connect.Files, err error) {
+func (c Config) ClientFiles(given connect.Files) (connect.Files, error) {
+	var pairErr, caErr error
 	if given.CA == "" {
-		if given.CA, err = c.trustAnchor(); err != nil {
-			return given, err
-		}
+		given.CA, caErr = c.trustAnchor()
 	}
-	if given.Cert != "" || !c.requiresClientCertificate() {
-		return given, nil
+	if given.Cert == "" && c.requiresClientCertificate() {
+		given.Cert = cmp.Or(c.Security.ClientCertFile, c.Security.CertFile)
+		given.Key = cmp.Or(given.Key, c.Security.ClientKeyFile, c.Security.KeyFile)
+		pairErr = cmp.Or(checkFile("cert-file", given.Cert), checkClientUsage(given.Cert), checkFile("key-file", given.Key))
 	}
-	given.Cert = cmp.Or(c.Security.ClientCertFile, c.Security.CertFile)
-	given.Key = cmp.Or(given.Key, c.Security.ClientKeyFile, c.Security.KeyFile)
-	chain, err := connect.ReadCertificates(given.Cert)
-	if err != nil {
-		return given, fmt.Errorf("cert-file: %w", err)
-	}
-	if !allowsClientAuth(chain[0]) {
-		return given, fmt.Errorf("etcd requires a client certificate, and %s is valid only for servers: give --cert and --key", given.Cert)
-	}
-	return given, nil
+	return given, errors.Join(withRemedy(caErr, "--cacert"), withRemedy(pairErr, "--cert and --key"))
 }
 
+func withRemedy(err error, flags string) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: give %s", err, flags)
+}
+
+func checkFile(setting, path string) error {
+	if path == "" {
+		return fmt.Errorf("%s is not set", setting)
+	}
+	if _, err := textfile.ReadBytes(path); err != nil {
+		return fmt.Errorf("%s: %w", setting, err)
+	}
+	return nil
+}
+
+func checkClientUsage(path string) error {
+	chain, err := connect.ReadCertificates(path)
+	if err == nil && !allowsClientAuth(chain[0]) {
+		return fmt.Errorf("etcd requires a client certificate, and %s is valid only for servers", path)
+	}
+	return err
+}
+
+// requiresClientCertificate takes a value that it cannot read, such as an unresolved reference, as true.
 func (c Config) requiresClientCertificate() bool {
-	required, _ := strconv.ParseBool(c.Security.ClientCertAuth)
-	return required || c.Security.TrustedCAFile != ""
+	required, err := strconv.ParseBool(cmp.Or(c.Security.ClientCertAuth, "false"))
+	return required || err != nil || c.Security.TrustedCAFile != ""
 }
 
 func allowsClientAuth(certificate *x509.Certificate) bool {
@@ -74,7 +101,7 @@ func allowsClientAuth(certificate *x509.Certificate) bool {
 // certificate itself is trusted.
 func (c Config) trustAnchor() (string, error) {
 	if c.Security.CertFile == "" {
-		return "", errors.New("etcd serves TLS without a cert-file, as with auto-tls: give --cacert")
+		return "", errors.New("etcd serves TLS without a cert-file, as with auto-tls")
 	}
 	chain, err := connect.ReadCertificates(c.Security.CertFile)
 	if err != nil {

@@ -27,8 +27,15 @@ func selfSigned(t *testing.T, name string, usages ...x509.ExtKeyUsage) string {
 	return writeFile(t, name, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
 }
 
-func TestClientFiles(t *testing.T) {
+func enterDirWith(t *testing.T, files ...string) {
 	t.Chdir(t.TempDir())
+	for _, file := range files {
+		writeFile(t, file, "")
+	}
+}
+
+func TestClientFiles(t *testing.T) {
+	enterDirWith(t, "k", "k2")
 	both, server, other := selfSigned(t, "both"), selfSigned(t, "server", x509.ExtKeyUsageServerAuth), selfSigned(t, "other")
 	for want, security := range map[string]Security{
 		"{server  } <nil>":        {CertFile: server, KeyFile: "k"},
@@ -44,6 +51,7 @@ func TestClientFiles(t *testing.T) {
 }
 
 func TestShimServesTLSAsEtcdDoes(t *testing.T) {
+	enterDirWith(t, "c", "k", "ca")
 	mutual := Security{CertFile: "c", KeyFile: "k", TrustedCAFile: "ca"}
 	for want, c := range map[string]Config{
 		"{ca c k} <nil>":         {ListenClientURLs: "http://127.0.0.1:1,https://10.0.0.1:1", Security: mutual},

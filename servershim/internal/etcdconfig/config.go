@@ -1,5 +1,5 @@
-// Package etcdconfig reads etcd's own configuration, from its YAML file or from an environment
-// file, and derives the settings of the shim that runs beside it.
+// Package etcdconfig reads etcd's own configuration, from its YAML file, an environment file, a
+// systemd unit or a pod manifest, and derives the settings of the shim that runs beside it.
 package etcdconfig
 
 import (
@@ -7,10 +7,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"strings"
-
-	"sigs.k8s.io/yaml"
 
 	"github.com/quorumwise/quorumwise/servershim/internal/textfile"
 )
@@ -24,15 +23,20 @@ type Config struct {
 	ListenMetricsURLs    string   `json:"listen-metrics-urls"`
 	ElectionTimeout      string   `json:"election-timeout"`
 	Security             Security `json:"client-transport-security"`
+	CipherSuites         nameList `json:"cipher-suites"`
+	TLSMinVersion        string   `json:"tls-min-version"`
+	TLSMaxVersion        string   `json:"tls-max-version"`
+	ClientTLSInfo        tlsInfo
 
 	// These two only show that a file with default addresses is a configuration of etcd.
 	Name    string `json:"name"`
 	DataDir string `json:"data-dir"`
 
 	configFile string // ETCD_CONFIG_FILE, which makes etcd ignore all other variables.
+	workingDir string // That of etcd, if a unit or a pod names it.
 }
 
-// Security names the TLS files of etcd's client port.
+// Security names the TLS files of etcd's client port, and the clients that it admits.
 type Security struct {
 	CertFile       string `json:"cert-file"`
 	KeyFile        string `json:"key-file"`
@@ -40,44 +44,72 @@ type Security struct {
 	ClientKeyFile  string `json:"client-key-file"`
 	TrustedCAFile  string `json:"trusted-ca-file"`
 	ClientCertAuth string `json:"client-cert-auth"`
+
+	AllowedCNs       nameList `json:"allowed-cn"`
+	AllowedHostnames nameList `json:"allowed-hostname"`
+}
+
+// tlsInfo holds the restrictions that etcd's YAML accepts under their Go names. It has no other
+// key for a CRL.
+type tlsInfo struct {
+	CRLFile, AllowedCN, AllowedHostname string
+	CipherSuites                        []uint16
 }
 
 var (
-	activeVariable = regexp.MustCompile(`(?m)^\s*(export\s+)?(ETCD_\w+|DAEMON_ARGS)\s*=`)
+	activeVariable = regexp.MustCompile(`(?m)^\s*(export\s+)?(ETCD_\w+|` + flagVariableNames + `)\s*=`)
 	// Distributions ship a file of comments alone, which leaves etcd with its defaults.
 	onlyComments = regexp.MustCompile(`^(\s*#.*)+\s*$`)
 )
 
-// Load reads a file in either format, which it recognizes by the contents.
-func Load(path string) (Config, error) {
-	c, err := loadFile(path, parse)
+// Load reads a file in any of the formats, which it recognizes by the contents.
+func Load(path string) (c Config, err error) {
+	err = readFile(path, func(text string) (err error) {
+		if isUnit(text) {
+			c, err = loadUnit(path, text)
+		} else {
+			c, err = parse(text)
+		}
+		return err
+	})
+	workingDir := c.workingDir
 	if err == nil && c.configFile != "" {
-		return loadFile(c.configFile, parseYAML)
+		path = locate(c.configFile, workingDir, filepath.Dir(path))
+		err = readFile(path, func(text string) (err error) {
+			c, err = parseYAML(text)
+			return err
+		})
+	}
+	s := &c.Security
+	for _, file := range []*string{&s.CertFile, &s.KeyFile, &s.ClientCertFile, &s.ClientKeyFile, &s.TrustedCAFile, &c.ClientTLSInfo.CRLFile} {
+		*file = locate(*file, workingDir, filepath.Dir(path))
 	}
 	return c, err
 }
 
-func loadFile(path string, parse func(string) (Config, error)) (Config, error) {
+// readFile passes the text of a file to parse. Its errors name the file.
+func readFile(path string, parse func(text string) error) error {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return Config{}, err
+		return err
 	}
-	c, err := parse(text)
-	if err != nil {
-		return Config{}, fmt.Errorf("%s: %w", path, err)
+	if strings.Contains(text, "\x00") {
+		return fmt.Errorf("%s: it is not a text file: save it as UTF-8", path)
 	}
-	s := &c.Security
-	for _, file := range []*string{&s.CertFile, &s.KeyFile, &s.ClientCertFile, &s.ClientKeyFile, &s.TrustedCAFile, &c.configFile} {
-		*file = locate(*file, filepath.Dir(path))
+	if err := parse(text); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
 	}
-	return c, nil
+	return nil
 }
 
-// locate finds a relative path. etcd resolves it in its working directory, which we do not know,
-// so we try ours and then the directory of the configuration.
-func locate(path, configDir string) string {
+// locate finds a relative path. etcd resolves it in its working directory. If that is unknown,
+// we try ours and then the directory of the configuration.
+func locate(path, workingDir, configDir string) string {
 	if path == "" || filepath.IsAbs(path) {
 		return path
+	}
+	if workingDir != "" {
+		return filepath.Join(workingDir, path)
 	}
 	if _, err := os.Stat(path); err == nil {
 		return path
@@ -85,26 +117,28 @@ func locate(path, configDir string) string {
 	return filepath.Join(configDir, path)
 }
 
+// parse reads the formats that consist of one file.
 func parse(text string) (Config, error) {
-	if strings.Contains(text, "\x00") {
-		return Config{}, errors.New("it is not a text file: save it as UTF-8")
-	}
-	if activeVariable.MatchString(text) || onlyComments.MatchString(text) {
+	switch {
+	case onlyComments.MatchString(text):
+		return Config{}, nil
+	case podKind.MatchString(text):
+		return parsePod(text)
+	case activeVariable.MatchString(text):
 		return parseEnvironment(text)
+	default:
+		return parseYAML(text)
 	}
-	return parseYAML(text)
 }
 
-var errNoSettings = errors.New("it contains no etcd settings: want the YAML file of etcd's --config-file, or a file of ETCD_* variables")
+var errNoSettings = errors.New("it contains no etcd settings that the shim uses: want the YAML file, environment file, systemd unit or pod manifest with etcd's client URLs")
 
-// parseYAML uses the same library as etcd.
-func parseYAML(text string) (Config, error) {
-	var c Config
-	if err := yaml.Unmarshal([]byte(text), &c); err != nil {
-		return Config{}, fmt.Errorf("it is neither etcd's YAML nor a file of ETCD_* variables: %w", err)
-	}
-	if c == (Config{}) {
-		return Config{}, errNoSettings
+// IsEmpty reports whether nothing is set.
+func (c Config) IsEmpty() bool { return reflect.ValueOf(c).IsZero() }
+
+func requireSettings(c Config) (Config, error) {
+	if c.IsEmpty() {
+		return c, errNoSettings
 	}
 	return c, nil
 }

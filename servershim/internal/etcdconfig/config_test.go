@@ -3,6 +3,7 @@ package etcdconfig
 import (
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"unicode/utf16"
@@ -16,6 +17,30 @@ var equivalentFiles = []string{
 	"[Member]\n; it's a comment\n ETCD_LISTEN_CLIENT_URLS = \"https://a:1,\\\nhttps://b:1\" \nETCD_ELECTION_TIMEOUT=5000 # it's slow\nETCD_CLIENT_CERT_AUTH='true'\n",
 	"A=a\nB='b'\nexport ETCD_LISTEN_CLIENT_URLS=\"https://${A}:1\",\\\nhttps://$B:1\nexport ETCD_ELECTION_TIMEOUT=5000\nexport ETCD_CLIENT_CERT_AUTH=true\n",
 	"DAEMON_ARGS=\"--listen-client-urls https://a:1,https://b:1\n --client-cert-auth --election-timeout=5000\"\n",
+	`ETCD_ARGS="--listen-client-urls 'https://a:1,https://b:1' --client-cert-auth --election-timeout=5000"`,
+	"ETCD_OPTS=--listen-client-urls=https://a:1,https://b:1 --client-cert-auth --election-timeout\u00a05000",
+	"OPTIONS=--listen-client-urls=https://a:1,https://b:1\nETCD_EXTRA_FLAGS='-client-cert-auth -election-timeout 5000'",
+	"x: &urls https://a:1,https://b:1\nlisten-client-urls: *urls\nelection-timeout: 5000\nclient-transport-security: {client-cert-auth: yes}",
+	`[Service]
+Environment="ETCD_LISTEN_CLIENT_URLS=https://a:1,https://b:1" \
+  ETCD_ELECTION_TIMEOUT=5000
+Environment="ETCD_ARGS=--client-cert-auth"`,
+	`[Service]
+Environment=A=a "REST=--election-timeout 5000"
+ExecStart=/usr/bin/etcd --listen-client-urls https://${A}:1,https://b:1 \
+# It's off: --name=old
+  --client-cert-auth $UNSET $REST`,
+	`apiVersion: v1
+kind: Pod
+spec:
+  containers:
+  - {name: backup, args: [--election-timeout=1]}
+  - name: etcd
+    command:
+    - etcd
+    - --listen-client-urls=https://$(A):1,https://b:1
+    args: [--client-cert-auth=true]
+    env: [{name: A, value: a}, {name: ETCD_ELECTION_TIMEOUT, value: "5000"}]`,
 }
 
 func writeFile(t *testing.T, path, text string) string {
@@ -39,7 +64,7 @@ func TestFormatsAndEncodingsAgree(t *testing.T) {
 	for _, text := range equivalentFiles {
 		windows := "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n")
 		for _, saved := range []string{text, windows, toUTF16(windows)} {
-			if got, err := Load(writeFile(t, path, saved)); err != nil || got != want {
+			if got, err := Load(writeFile(t, path, saved)); err != nil || !reflect.DeepEqual(got, want) {
 				t.Errorf("%q: got %+v, %v", saved, got, err)
 			}
 		}
@@ -59,6 +84,19 @@ func TestUnusableFileIsExplained(t *testing.T) {
 		toUTF16("ETCD_NAME=a"):         "save it as UTF-8",
 		strings.Repeat("#", 5<<20):     "larger than 4 MiB",
 		strings.Repeat("ETCD_A=$ETCD_A$ETCD_A\n", 99): "expand to more than 1 MiB",
+
+		"ETCD_UNKNOWN=secret":                 "no etcd settings",
+		"[Service]\nNice=1":                   "no etcd settings",
+		"[Service]\nEnvironment=A=secret":     "no etcd settings",
+		"[Service]\nEnvironment='A=secret":    "a quote is not closed",
+		"[Service]\nEnvironmentFile=/missing": "/missing",
+		"[Service]\nEnvironmentFile=-/%m":     "specifier",
+		"[Service]\nExecStart=sh -c secret":   "runs sh",
+		"ETCD_NAME=a\nETCD_ARGS=(--a\n--b)":   "ETCD_ARGS",
+		"name: [secret]":                      "name cannot be",
+
+		"kind: Pod\nspec: {containers: [{envFrom: [{}]}]}": "envFrom",
+		"kind: Pod\nspec: {containers: [{command: [sh]}]}": "runs sh",
 	} {
 		_, err := Load(writeFile(t, path, text))
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), path) || strings.Contains(err.Error(), "secret") {
@@ -67,17 +105,29 @@ func TestUnusableFileIsExplained(t *testing.T) {
 	}
 }
 
+func TestYAMLAliasesAreLimited(t *testing.T) {
+	for _, text := range []string{
+		"name: &a " + strings.Repeat("x", 200_000) + "\nb: [" + strings.Repeat("*a,", 100) + "]",
+		"name: a\nb: &b [*b]",
+	} {
+		_, err := Load(writeFile(t, filepath.Join(t.TempDir(), "etcd.yaml"), text))
+		if err == nil || !strings.Contains(err.Error(), "aliases") {
+			t.Errorf("%.20q: %v", text, err)
+		}
+	}
+}
+
 func TestConfigFileVariableOverridesTheOthers(t *testing.T) {
 	dir := t.TempDir()
 	writeFile(t, filepath.Join(dir, "etcd.yaml"), "client-transport-security: {cert-file: server.pem}")
 	got, err := Load(writeFile(t, filepath.Join(dir, "etcd.env"), "ETCD_ELECTION_TIMEOUT=5000\nETCD_CONFIG_FILE=etcd.yaml"))
-	if want := (Config{Security: Security{CertFile: filepath.Join(dir, "server.pem")}}); err != nil || got != want {
+	if want := (Config{Security: Security{CertFile: filepath.Join(dir, "server.pem")}}); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }
 
 func TestCommentedOutFileMeansDefaults(t *testing.T) {
-	if got, err := parse("## Options of etcd\n\n# election-timeout: 5000\n"); err != nil || got != (Config{}) {
+	if got, err := parse("## Options of etcd\n\n# election-timeout: 5000\n"); err != nil || !reflect.DeepEqual(got, Config{}) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }
@@ -107,7 +157,7 @@ func FuzzQuotedValue(f *testing.F) {
 		if err != nil && strings.Contains(value, "\n") {
 			return // A later line may look like an assignment.
 		}
-		if want := (Security{KeyFile: strings.TrimSpace(value), CertFile: "next"}); c.Security != want {
+		if want := (Security{KeyFile: strings.TrimSpace(value), CertFile: "next"}); !reflect.DeepEqual(c.Security, want) {
 			t.Errorf("%q is read as %+v, %v", value, c.Security, err)
 		}
 	})

@@ -12,74 +12,40 @@ var (
 	reference  = regexp.MustCompile(`\$\w+|\$\{\w+\}`)
 	// A value is a sequence of quoted strings, escaped characters, spaces and plain text.
 	valuePart = regexp.MustCompile(`(?s)^(?:"(?:[^"\\]|\\.)*"|'[^']*'|\\.?|[ \t]+|[^"'\\ \t\n]+)`)
+	toSpaces  = strings.NewReplacer("\\\n", " ", "\n", " ", "\u00a0", " ")
 	unescaper = strings.NewReplacer("\\\n", "", `\"`, `"`, `\\`, `\`, `\ `, " ")
 )
 
-// maxExpansion limits the bytes that variable references add, which could double on every line.
-const maxExpansion = 1 << 20
+var errOpenQuote = errors.New("a quote is not closed")
 
-// parseEnvironment reads a file as systemd's EnvironmentFile or a shell would. Its errors do not
-// quote the file, which may contain passwords.
 func parseEnvironment(text string) (Config, error) {
-	p := environmentParser{rest: text, variables: make(map[string]string)}
-	for p.rest != "" {
-		p.rest = strings.TrimLeft(p.rest, " \t\n")
-		before := text[:len(text)-len(p.rest)]
-		if err := p.statement(); err != nil {
-			return Config{}, fmt.Errorf("line %d: %w", strings.Count(before, "\n")+1, err)
-		}
+	p := newProcess()
+	if err := p.addVariables(text); err != nil {
+		return Config{}, err
 	}
-	var c Config
-	for flag, field := range c.fieldsByFlag() {
-		*field = p.variables["ETCD_"+strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))]
-		if value, ok := flagValue(p.variables["DAEMON_ARGS"]+" "+p.variables["ETCD_OPTS"], flag); ok {
-			*field = value
-		}
+	if err := p.addFlagVariables(); err != nil {
+		return Config{}, err
 	}
-	return c, nil
+	return p.config()
 }
 
-func (c *Config) fieldsByFlag() map[string]*string {
-	return map[string]*string{
-		"config-file":             &c.configFile,
-		"listen-client-urls":      &c.ListenClientURLs,
-		"advertise-client-urls":   &c.AdvertiseClientURLs,
-		"listen-client-http-urls": &c.ListenClientHTTPURLs,
-		"listen-metrics-urls":     &c.ListenMetricsURLs,
-		"election-timeout":        &c.ElectionTimeout,
-		"cert-file":               &c.Security.CertFile,
-		"key-file":                &c.Security.KeyFile,
-		"client-cert-file":        &c.Security.ClientCertFile,
-		"client-key-file":         &c.Security.ClientKeyFile,
-		"trusted-ca-file":         &c.Security.TrustedCAFile,
-		"client-cert-auth":        &c.Security.ClientCertAuth,
-	}
-}
-
-// flagValue finds a flag among the arguments that a unit file takes from a variable.
-func flagValue(arguments, flag string) (value string, found bool) {
-	words := strings.Fields(arguments)
-	for i, word := range words {
-		name, inline, hasInline := strings.Cut(word, "=")
-		switch {
-		case name != "--"+flag && name != "-"+flag:
-			continue
-		case hasInline:
-			value = inline
-		case i+1 < len(words) && !strings.HasPrefix(words[i+1], "-"):
-			value = words[i+1]
-		default:
-			value = "true"
+// addVariables reads a file as systemd's EnvironmentFile or a shell would. Its errors do not
+// quote the file, which may contain passwords.
+func (p *process) addVariables(text string) error {
+	parser := environmentParser{process: p, rest: text}
+	for parser.rest != "" {
+		parser.rest = strings.TrimLeft(parser.rest, " \t\n")
+		before := text[:len(text)-len(parser.rest)]
+		if err := parser.statement(); err != nil {
+			return fmt.Errorf("line %d: %w", strings.Count(before, "\n")+1, err)
 		}
-		found = true
 	}
-	return strings.Trim(value, `"'`), found
+	return nil
 }
 
 type environmentParser struct {
-	rest      string // The text that has not been read.
-	variables map[string]string
-	expanded  int // Bytes that references have added.
+	*process
+	rest string // The text that has not been read.
 }
 
 // statement reads one assignment. Like systemd, it skips any other line.
@@ -98,7 +64,7 @@ func (p *environmentParser) value() (string, error) {
 	for p.rest != "" && p.rest[0] != '\n' {
 		part := valuePart.FindString(p.rest)
 		if part == "" || swallowsAssignment(part) {
-			return "", errors.New("a quote is not closed")
+			return "", errOpenQuote
 		}
 		p.rest = p.rest[len(part):]
 		if strings.TrimSpace(part) == "" && strings.HasPrefix(p.rest, "#") {
@@ -106,7 +72,7 @@ func (p *environmentParser) value() (string, error) {
 		}
 		value.WriteString(p.interpret(part))
 		if p.expanded > maxExpansion {
-			return "", errors.New("variables expand to more than 1 MiB")
+			return "", errExpansion
 		}
 	}
 	return strings.TrimSpace(value.String()), nil
@@ -119,21 +85,36 @@ func swallowsAssignment(part string) bool {
 }
 
 func (p *environmentParser) interpret(part string) string {
+	if part[0] == '\'' {
+		return unquote(part)
+	}
+	return reference.ReplaceAllStringFunc(unquote(part), p.expand)
+}
+
+// unquote returns the text for which a match of valuePart stands.
+func unquote(part string) string {
 	switch part[0] {
 	case '\'':
 		return part[1 : len(part)-1]
 	case '"':
 		part = part[1 : len(part)-1]
 	}
-	return reference.ReplaceAllStringFunc(unescaper.Replace(part), p.expand)
+	return unescaper.Replace(part)
 }
 
-// expand leaves a variable that the file does not define as it is, so that a later error names it.
-func (p *environmentParser) expand(reference string) string {
-	value, ok := p.variables[strings.Trim(reference, "${}")]
-	p.expanded += len(value)
-	if !ok || p.expanded > maxExpansion {
-		return reference
+// splitWords splits a command line at white space outside quotes, and removes the quotes.
+func splitWords(text string) (words []string, err error) {
+	var parts []string
+	for text = toSpaces.Replace(text + "\n\n"); text != ""; {
+		part := valuePart.FindString(text)
+		switch text = text[len(part):]; {
+		case part == "":
+			return nil, errOpenQuote
+		case strings.TrimSpace(part) != "":
+			parts = append(parts, unquote(part))
+		case parts != nil:
+			words, parts = append(words, strings.Join(parts, "")), nil
+		}
 	}
-	return value
+	return words, nil
 }

@@ -2,6 +2,7 @@ package command
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/pflag"
@@ -18,11 +19,19 @@ func applyEtcdConfig(c *servershim.Config, path string, flags *pflag.FlagSet) er
 	if err != nil {
 		return err
 	}
+	if etcd.IsEmpty() {
+		c.Logger.Warn("etcd's configuration has only comments, so its defaults are assumed: if its systemd unit has settings, give that file", "file", path)
+	}
 	if err := applyAddresses(c, etcd, flags); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if err := applyCertificates(c, etcd, flags); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
+	}
+	if c.Server.Cert != "" {
+		if c.ServerRestrictions, err = etcd.Restrictions(c.Server.CA != ""); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
 	}
 	if etcd.ElectionTimeout != "" && !flags.Changed("election-timeout") {
 		if c.ElectionTimeout, err = parseElectionTimeout(etcd.ElectionTimeout); err != nil {
@@ -31,7 +40,7 @@ func applyEtcdConfig(c *servershim.Config, path string, flags *pflag.FlagSet) er
 	}
 	c.Logger.Info("read etcd's configuration", "file", path, "etcd-endpoint", c.EtcdEndpoint, "listen", c.Listen,
 		"election-timeout", c.ElectionTimeout, "cacert", c.Client.CA, "cert", c.Client.Cert, "key", c.Client.Key,
-		"cert-file", c.Server.Cert, "key-file", c.Server.Key, "trusted-ca-file", c.Server.CA)
+		"cert-file", c.Server.Cert, "key-file", c.Server.Key, "trusted-ca-file", c.Server.CA, "tls-restrictions", c.ServerRestrictions != nil)
 	return nil
 }
 
@@ -56,7 +65,16 @@ func applyAddresses(c *servershim.Config, etcd etcdconfig.Config, flags *pflag.F
 	return err
 }
 
+// applyCertificates reports the missing files of both directions at once.
 func applyCertificates(c *servershim.Config, etcd etcdconfig.Config, flags *pflag.FlagSet) error {
+	clientErr, serverErr := applyClientFiles(c, etcd), applyServerFiles(c, etcd, flags)
+	if clientErr == nil && errors.Is(serverErr, etcdconfig.ErrPlainText) {
+		return nil // The shim runs, and reports the warning no_tls.
+	}
+	return errors.Join(clientErr, serverErr)
+}
+
+func applyClientFiles(c *servershim.Config, etcd etcdconfig.Config) error {
 	member, err := endpoint.Parse(c.EtcdEndpoint)
 	if err != nil {
 		return fmt.Errorf("--etcd-endpoint: %w", err)
@@ -70,6 +88,10 @@ func applyCertificates(c *servershim.Config, etcd etcdconfig.Config, flags *pfla
 		c.Client = servershim.TLS(files)
 	}
 	c.EtcdEndpoint = member.String()
+	return nil
+}
+
+func applyServerFiles(c *servershim.Config, etcd etcdconfig.Config, flags *pflag.FlagSet) error {
 	// A flag wins even if it is empty: that turns TLS, or client certificates, off.
 	isCleared := func(name string) bool { return flags.Changed(name) && flags.Lookup(name).Value.String() == "" }
 	if isCleared("cert-file") {

@@ -35,6 +35,8 @@ func newServeCommand() *cobra.Command {
 
 With --etcd-config, the shim takes the endpoint, certificates, election timeout and metrics URL from
 etcd's own configuration, and listens on port 2378 of etcd's client address. Other flags override it.
+It also applies etcd's CRL, allowed names, cipher suites and TLS versions to its own clients. The file
+is etcd's YAML, an environment file, a systemd unit or drop-in, or a pod manifest.
 
 If etcd has authentication enabled, give --user so that the shim can learn the leader, the members and
 alarms. The user needs no role, except root for --move-slow-leader.
