@@ -106,3 +106,22 @@ func TestServiceConfigAfterDialOptionsIsReported(t *testing.T) {
 		}
 	})
 }
+
+func TestSocketPathThatIsNotUTF8IsEjected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := ownConfig()
+		cfg.Endpoints = []string{"unix:a.sock", "unix:\xff.sock"}
+		c := fakemember.New(cfg.Endpoints...)
+		defer c.Close()
+		c.Members[1].Lost = true
+		cli, err := New(cfg, WithDialer(c.Dial))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cli.Close()
+		time.Sleep(2 * time.Second)
+		if m := Health(cli)[1]; m.State != "unhealthy" {
+			t.Errorf("%+v, want it unhealthy", m)
+		}
+	})
+}

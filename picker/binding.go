@@ -3,6 +3,7 @@ package picker
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -43,25 +44,65 @@ var (
 func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
 	c.Binding = lastBinding.Add(1)
 	b := bindings.loadOrStore(c.Binding, &binding{logger: logger, token: token})
-	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(b.unary), grpc.WithChainStreamInterceptor(b.stream)}
+	return []grpc.DialOption{
+		grpc.WithDefaultCallOptions(bindingOption{binding: b}),
+		grpc.WithChainUnaryInterceptor(b.unary), grpc.WithChainStreamInterceptor(b.stream),
+	}
+}
+
+// bindingOption shows a binding to every interceptor of its channel. A channel has several if it was
+// given our dial options more than once.
+type bindingOption struct {
+	grpc.EmptyCallOption
+	binding *binding
+}
+
+// claimOption marks a call that one of our interceptors on a channel has taken on.
+type claimOption struct {
+	grpc.EmptyCallOption
+	channel *grpc.ClientConn
+}
+
+// claim lets only the first of our interceptors in a chain act. It returns the options to call on with.
+func claim(cc *grpc.ClientConn, opts []grpc.CallOption) (next []grpc.CallOption, first bool) {
+	bound := 0
+	for _, o := range opts {
+		if _, ok := o.(bindingOption); ok {
+			bound++
+		} else if o == (claimOption{channel: cc}) {
+			return opts, false
+		}
+	}
+	if bound > 1 {
+		opts = append(slices.Clip(opts), claimOption{channel: cc})
+	}
+	return opts, true
+}
+
+// hasPolicy reports whether gRPC uses the service config of this binding, or of another one of the channel.
+func (b *binding) hasPolicy(opts []grpc.CallOption) bool {
+	return b.parsed.Load() || slices.ContainsFunc(opts, func(o grpc.CallOption) bool {
+		other, ok := o.(bindingOption)
+		return ok && other.binding.parsed.Load()
+	})
 }
 
 func (b *binding) unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-	if !b.parsed.Load() && cc.GetState() != connectivity.Shutdown {
+	if !b.hasPolicy(opts) && cc.GetState() != connectivity.Shutdown {
 		b.reportReplaced(cc)
 		if c, ok := ctx.Value(callKey{}).(*call); ok && method == snapshotMethod {
-			c.snapshot = policyReplaced
+			c.snapshot.Store(policyReplaced)
 			return nil
 		}
 	}
-	if request, ok := req.(*pb.AuthenticateRequest); ok && calledByClientv3("New") {
-		return offerLogin(cc, request, reply, func() error { return invoke(ctx, method, req, reply, cc, opts...) })
+	if request, ok := req.(*pb.AuthenticateRequest); ok {
+		return interceptLogin(ctx, cc, request, reply, func() error { return invoke(ctx, method, req, reply, cc, opts...) })
 	}
 	return invoke(ctx, method, req, reply, cc, opts...)
 }
 
 func (b *binding) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	if !b.parsed.Load() {
+	if !b.hasPolicy(opts) {
 		b.reportReplaced(cc)
 	}
 	return open(ctx, desc, cc, method, opts...)

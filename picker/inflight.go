@@ -2,6 +2,8 @@ package picker
 
 import (
 	"context"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/balancer"
@@ -13,17 +15,40 @@ import (
 type call struct {
 	context.Context
 	request
-	attempt  int                     // how many came before it
-	end      context.CancelCauseFunc // any goroutine may call it
-	done     func(balancer.DoneInfo) // gRPC calls it when the call leaves its member
-	progress *streamProgress         // nil for a unary call
-	mover    watchMover              // nil unless it is a watch stream that we resume
-	snapshot *prober.Snapshot        // the answer to a query
+	attempt  int                             // how many came before it
+	end      context.CancelCauseFunc         // any goroutine may call it
+	progress *streamProgress                 // nil for a unary call
+	mover    watchMover                      // nil unless it is a watch stream that we resume
+	snapshot atomic.Pointer[prober.Snapshot] // the answer to a query
 
-	// Pick sets the fields below under the member's lock.
+	// An interceptor after ours can send a call several times, even concurrently. The usual single
+	// send uses this one, so that Pick does not allocate.
+	spare     send
+	spareBusy atomic.Bool
+
+	mu     sync.Mutex // guards the fields below, which describe the latest send
+	member *member
+	placed placement
+}
+
+// send is a call's stay on one member, from Pick until gRPC is done with it.
+type send struct {
+	call         *call
+	done         func(balancer.DoneInfo)
 	member       *member
 	placed       placement
-	older, newer *call // the member's list, which needs no allocation
+	older, newer *send // the member's list, under its lock
+}
+
+func (s *send) init(c *call) *send {
+	s.call = c
+	s.done = func(balancer.DoneInfo) {
+		s.member.untrack(s)
+		if s == &c.spare {
+			c.spareBusy.Store(false)
+		}
+	}
+	return s
 }
 
 // placement records how a call came to its member.
@@ -50,7 +75,7 @@ type callKey struct{}
 func newCall(ctx context.Context, r request) *call {
 	c := &call{request: r}
 	c.Context, c.end = context.WithCancelCause(ctx)
-	c.done = func(balancer.DoneInfo) { c.member.untrack(c) }
+	c.spare.init(c)
 	return c
 }
 
@@ -62,54 +87,81 @@ func (c *call) Value(key any) any {
 	return c.Context.Value(key)
 }
 
+// latestSend returns a nil member if the call was not sent, or if another policy has routed it.
+func (c *call) latestSend() (*member, placement) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.member, c.placed
+}
+
+func (c *call) wasSent() bool {
+	m, _ := c.latestSend()
+	return m != nil
+}
+
 // succeeded releases a unary call that was answered.
 func (c *call) succeeded() {
 	c.end(nil)
-	switch {
-	case c.member == nil: // Another policy has routed it.
-	case c.kind == write && c.placed.atLeader:
+	switch m, placed := c.latestSend(); {
+	case m == nil:
+	case c.kind == write && placed.atLeader:
 		now := time.Now()
-		c.member.observeWrite(now, now.Sub(c.placed.started))
+		m.observeWrite(now, now.Sub(placed.started))
 	case c.isPointRead():
-		c.member.observeRead(time.Since(c.placed.started))
+		m.observeRead(time.Since(placed.started))
 	}
 }
 
-// state requires the lock of the call's member.
-func (c *call) state() callState {
-	s := callState{call: c, request: c.request, placement: c.placed, attempt: c.attempt, resumable: c.mover != nil}
+// state requires the lock of the member.
+func (s *send) state() callState {
+	c := s.call
+	state := callState{call: c, request: c.request, placement: s.placed, attempt: c.attempt, resumable: c.mover != nil}
 	if p := c.progress; p != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		s.downloading, s.waitingSince = p.downloading, p.waitingSince
+		state.downloading, state.waitingSince = p.downloading, p.waitingSince
 	}
+	return state
+}
+
+func (c *call) newSend(m *member, p placement) *send {
+	s := &c.spare
+	if c.spareBusy.Swap(true) {
+		s = new(send).init(c)
+	}
+	s.member, s.placed = m, p
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.member, c.placed = m, p
 	return s
 }
 
-func (m *member) track(c *call, p placement) {
+// track lists a call as in flight until gRPC calls the returned function.
+func (m *member) track(c *call, p placement) func(balancer.DoneInfo) {
+	s := c.newSend(m, p)
 	m.inFlight[c.kind].Add(1)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c.member, c.placed = m, p
-	if c.older = m.newest; c.older != nil {
-		c.older.newer = c
+	if s.older = m.newest; s.older != nil {
+		s.older.newer = s
 	}
-	m.newest = c
+	m.newest = s
+	return s.done
 }
 
-func (m *member) untrack(c *call) {
-	m.inFlight[c.kind].Add(-1)
+func (m *member) untrack(s *send) {
+	m.inFlight[s.call.kind].Add(-1)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if c.older != nil {
-		c.older.newer = c.newer
+	if s.older != nil {
+		s.older.newer = s.newer
 	}
-	if c.newer != nil {
-		c.newer.older = c.older
+	if s.newer != nil {
+		s.newer.older = s.older
 	} else {
-		m.newest = c.older
+		m.newest = s.older
 	}
-	c.older, c.newer = nil, nil
+	s.older, s.newer = nil, nil
 }
 
 // calls lists the calls in flight that have not been ended.
@@ -117,9 +169,9 @@ func (m *member) calls() []callState {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var calls []callState
-	for c := m.newest; c != nil; c = c.older {
-		if c.Err() == nil {
-			calls = append(calls, c.state())
+	for s := m.newest; s != nil; s = s.older {
+		if s.call.Err() == nil {
+			calls = append(calls, s.state())
 		}
 	}
 	return calls

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 )
 
 const (
@@ -27,11 +28,29 @@ const (
 // Unary is the interceptor for unary calls. It tells the policy what kind of request each call is.
 // It repeats reads and logins, and writes only if they are certainly in no raft log.
 func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	opts, first := claim(cc, opts)
+	if !first {
+		return invoke(ctx, method, req, reply, cc, opts...)
+	}
 	if method == snapshotMethod {
 		_ = invoke(ctx, method, req, reply, cc, opts...) // Pick answers it.
 		return nil
 	}
 	r := classify(method, req)
+	message, isProto := reply.(proto.Message)
+	guarded := isProto && r.mutates()
+	if guarded && !unsettledWrites.begin(message) {
+		return unanswered{errGivenUp}
+	}
+	sent, err := sendAttempts(ctx, r, method, req, reply, cc, invoke, opts)
+	if guarded {
+		unsettledWrites.end(message, sent && endsLikeAContext(err))
+	}
+	return err
+}
+
+// sendAttempts makes a call, and reports whether its last attempt was sent to a member.
+func sendAttempts(ctx context.Context, r request, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts []grpc.CallOption) (sent bool, _ error) {
 	var pauses backoff.BackOff
 	for attempt := 0; ; attempt++ {
 		c := newCall(ctx, r)
@@ -39,12 +58,12 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 		err := invoke(c, method, req, reply, cc, opts...)
 		if err == nil {
 			c.succeeded()
-			return nil
+			return true, nil
 		}
 		if errors.Is(err, errNeedsBarrier) {
 			c.end(nil)
 			if err := awaitQuorum(ctx, cc, invoke, opts); err != nil {
-				return err
+				return false, err
 			}
 			continue
 		}
@@ -52,18 +71,18 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 		err = c.outcome(ctx, err)
 		switch {
 		case ctx.Err() != nil:
-			return err
+			return c.wasSent(), err
 		case moved:
 			repeated.Inc()
 			continue
-		case c.member == nil, !shouldRetry(method, r, err):
-			return err
+		case !c.wasSent(), !shouldRetry(method, r, err):
+			return c.wasSent(), err
 		}
 		if pauses == nil {
 			pauses = newRetryPauses(ctx)
 		}
 		if !pause(ctx, pauses) {
-			return err
+			return true, err
 		}
 	}
 }
@@ -95,15 +114,15 @@ func awaitQuorum(ctx context.Context, cc *grpc.ClientConn, invoke grpc.UnaryInvo
 		err := invoke(c, pb.KV_Range_FullMethodName, probe, &pb.RangeResponse{}, cc, opts...)
 		released := c.Err() != nil
 		c.end(nil)
-		switch {
+		switch m, _ := c.latestSend(); {
 		case ctx.Err() != nil:
 			return status.FromContextError(ctx.Err()).Err()
 		case released:
 			return nil
-		case c.member == nil:
+		case m == nil:
 			return err
 		case passedBarrier(err):
-			c.member.barrierPassed.Store(new(time.Now()))
+			m.barrierPassed.Store(new(time.Now()))
 			return nil
 		case !isTransient(err) || !pause(ctx, pauses):
 			return err

@@ -1,12 +1,14 @@
 package picker
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/membership"
 )
@@ -34,6 +36,39 @@ type loginCall struct {
 	request *pb.AuthenticateRequest
 	adopter atomic.Pointer[membership.Login] // set by the policy that the call has started
 	done    chan struct{}
+}
+
+// ownLoginKey marks the context of a login that clientv3 makes at our request, with the client's own credentials.
+type ownLoginKey struct{}
+
+// requestedLogins holds the channels on which such a login is in flight.
+var requestedLogins sync.Map
+
+// interceptLogin makes an Authenticate call through invoke. The call stack shows whether it is the
+// client's own, unless an earlier interceptor has called on from another goroutine. So before any
+// other login starts the policy, clientv3 is asked for one.
+func interceptLogin(ctx context.Context, cc *grpc.ClientConn, request *pb.AuthenticateRequest, reply any, invoke func() error) error {
+	if ctx.Value(ownLoginKey{}) != nil || calledByClientv3("New") {
+		return offerLogin(cc, request, reply, invoke)
+	}
+	if cc.GetState() == connectivity.Idle {
+		requestOwnLogin(ctx, cc)
+	}
+	return invoke()
+}
+
+// requestOwnLogin waits only for a limited time, because the earlier interceptor may admit one call at a time.
+func requestOwnLogin(ctx context.Context, cc *grpc.ClientConn) {
+	if _, inFlight := requestedLogins.LoadOrStore(cc, true); inFlight {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithValue(ctx, ownLoginKey{}, true), firstLoginWait)
+	go func() {
+		defer cancel()
+		defer requestedLogins.Delete(cc)
+		_ = logIn(ctx, cc) // The login that waits for this one reports any error.
+	}()
+	<-ctx.Done()
 }
 
 // offerLogin makes an Authenticate call through invoke, and offers its result to the channel's policy.

@@ -124,7 +124,7 @@ func (l *loop) eject(now time.Time, c candidate, v verdict, t traffic) time.Time
 	// A shared endpoint keeps its idle connection: nothing is wrong with it.
 	if plan.disconnect && !record.left && c.rank() != rankFallback {
 		record.left = true
-		disconnected.WithLabelValues(c.health.Endpoint, string(c.health.State)).Inc()
+		disconnected.WithLabelValues(endpointLabel(c.health.Endpoint), string(c.health.State)).Inc()
 		c.member.disconnect(why)
 	}
 	return plan.next

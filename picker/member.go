@@ -20,7 +20,7 @@ type member struct {
 	conn          atomic.Pointer[dataConn]  // the newest; nil after disconnect
 
 	mu     sync.Mutex
-	newest *call // the head of the list of calls in flight
+	newest *send // the head of the list of calls in flight
 }
 
 // dataConn is the network connection underneath a gRPC transport.

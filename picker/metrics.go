@@ -1,6 +1,10 @@
 package picker
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
 
 var (
 	disconnected = prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -17,3 +21,6 @@ var (
 func Metrics() []prometheus.Collector {
 	return []prometheus.Collector{disconnected, repeated, protection}
 }
+
+// endpointLabel cleans an address, because a socket path need not be UTF-8 but a label must.
+func endpointLabel(address string) string { return strings.ToValidUTF8(address, "?") }

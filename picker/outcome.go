@@ -15,23 +15,28 @@ var errClientClosed = grpc.ErrClientConnClosing
 
 // outcome releases the call and returns the error that its caller should see. clientv3 resends any
 // call, even a write, that ends as Canceled or DeadlineExceeded while the caller's context lives.
-// etcd also uses those codes for writes that raft has accepted, so a write never ends with them.
+// etcd also uses those codes for writes that raft has accepted, so a write ends with them only
+// if the context that we were given has ended. [resendGuard] covers that case.
 func (c *call) outcome(caller context.Context, err error) error {
 	defer c.end(nil)
 	if err == nil || caller.Err() != nil || errors.Is(err, errClientClosed) {
 		return err
 	}
 	why := context.Cause(c) // It is set if the policy ended the call.
-	code := status.Code(err)
 	switch {
 	case c.mutates() && why != nil:
 		return unanswered{why}
-	case c.mutates() && (code == codes.DeadlineExceeded || code == codes.Canceled):
+	case c.mutates() && endsLikeAContext(err):
 		return unanswered{err}
 	case why != nil:
 		return status.Error(codes.Unavailable, why.Error())
 	}
 	return err
+}
+
+func endsLikeAContext(err error) bool {
+	code := status.Code(err)
+	return code == codes.DeadlineExceeded || code == codes.Canceled
 }
 
 // unanswered is the error of a write with an unknown outcome. It matches etcd's ErrTimeout.

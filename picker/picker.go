@@ -47,7 +47,8 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 		r, attempt = c.request, c.attempt
 	}
 	if r.kind == query {
-		c.snapshot = p.snapshot
+		c.snapshot.Store(p.snapshot)
+		c.end(nil) // An interceptor that retries stops here.
 		return balancer.PickResult{}, errAnswered
 	}
 	if len(p.calls) == 0 {
@@ -63,8 +64,8 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 	}
 	result, err := chosen.picker.Pick(info)
 	if err == nil && tracked {
-		chosen.member.track(c, placement{started: now, routed: p.created, choices: len(p.local), atLeader: chosen.health.Leads})
-		result.Done = c.done // pickfirst sets none.
+		// pickfirst sets no Done of its own.
+		result.Done = chosen.member.track(c, placement{started: now, routed: p.created, choices: len(p.local), atLeader: chosen.health.Leads})
 	}
 	return result, err
 }
@@ -155,7 +156,8 @@ const snapshotMethod = "/quorumwise/Snapshot"
 
 // Snapshot returns what the policy of conn knows about the members, or nil if conn has another policy.
 func Snapshot(ctx context.Context, conn grpc.ClientConnInterface) *prober.Snapshot {
-	c := &call{Context: ctx, request: request{kind: query}}
+	c := newCall(ctx, request{kind: query})
+	defer c.end(nil)
 	_ = conn.Invoke(c, snapshotMethod, &emptypb.Empty{}, &emptypb.Empty{})
-	return c.snapshot
+	return c.snapshot.Load()
 }

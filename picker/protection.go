@@ -3,7 +3,6 @@ package picker
 import (
 	"cmp"
 	"log/slog"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -79,8 +78,7 @@ func (p *protectionCollector) Collect(metrics chan<- prometheus.Metric) {
 			causes[w.Cause]++
 		}
 		for _, m := range s.Members {
-			// A socket path need not be UTF-8, but a label must.
-			labels := memberLabels{strings.ToValidUTF8(m.Endpoint, "?"), m.ID.String()}
+			labels := memberLabels{endpointLabel(m.Endpoint), m.ID.String()}
 			if members[labels] == nil {
 				members[labels] = make(map[prober.State]float64)
 			}

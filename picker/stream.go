@@ -13,6 +13,10 @@ import (
 func Stream() grpc.StreamClientInterceptor {
 	watches := newWatches()
 	return func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+		opts, first := claim(cc, opts)
+		if !first {
+			return open(ctx, desc, cc, method, opts...)
+		}
 		if kindOf(method) == watch {
 			return watches.intercept(ctx, desc, cc, method, open, opts...)
 		}

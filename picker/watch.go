@@ -3,6 +3,7 @@ package picker
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -50,11 +51,15 @@ func (w *watches) intercept(ctx context.Context, desc *grpc.StreamDesc, cc *grpc
 	return s, nil
 }
 
-// isClientv3Watcher reports whether a stream belongs to a clientv3.Watcher, whose context has no
-// deadline but returns the Unix epoch for it. Other callers expect to see their stream break.
+// isClientv3Watcher reports whether a stream belongs to a clientv3.Watcher. Other callers expect to
+// see their stream break. A Watcher's context has no deadline, but returns the Unix epoch for it. If an
+// interceptor has added one, the description of the context still begins with the Watcher's type.
 func isClientv3Watcher(ctx context.Context) bool {
-	deadline, ok := ctx.Deadline()
-	return !ok && deadline.Equal(time.Unix(0, 0))
+	if deadline, ok := ctx.Deadline(); !ok && deadline.Equal(time.Unix(0, 0)) {
+		return true
+	}
+	described, ok := ctx.(fmt.Stringer)
+	return ok && strings.HasPrefix(described.String(), "*clientv3.valCtx")
 }
 
 // watchStream is what clientv3 takes for one watch stream. When the gRPC stream behind it breaks,

@@ -39,7 +39,7 @@ func (a *watchAttempt) startVersionCheck(r *pb.WatchResponse) {
 // worth a retry.
 func (a *watchAttempt) hasReliableProgress(memberID uint64) (bool, error) {
 	// The stream has had a response, so gRPC no longer changes its member. It has none without our policy.
-	m := a.stream.call.member
+	m, _ := a.stream.call.latestSend()
 	ctx := context.WithValue(a.ctx, streamMemberKey{}, m)
 	r, err := pb.NewMaintenanceClient(a.owner.conn).Status(ctx, &pb.StatusRequest{})
 	switch {

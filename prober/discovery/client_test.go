@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/prober"
@@ -306,21 +307,32 @@ func TestGivenEndpointServesWhenMembersBecomeUnreachable(t *testing.T) {
 	})
 }
 
+func callFromGoroutine(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	done := make(chan error)
+	go func() { done <- invoke(ctx, method, req, reply, cc, opts...) }()
+	return <-done
+}
+
 func TestChecksUseTheClientsOwnLogin(t *testing.T) {
 	for name, c := range map[string]struct {
 		cfg         clientv3.Config
 		dialOptions bool
+		earlier     []grpc.DialOption
 		logins      int
 	}{
 		"password":     {cfg: clientv3.Config{Username: "app", Password: password}, logins: 1},
 		"dial options": {cfg: clientv3.Config{Username: "app", Password: password}, dialOptions: true, logins: 1},
-		"token":        {cfg: clientv3.Config{Token: token}},
+		"interceptor with a goroutine": {
+			cfg: clientv3.Config{Username: "app", Password: password}, dialOptions: true, logins: 2,
+			earlier: []grpc.DialOption{grpc.WithChainUnaryInterceptor(callFromGoroutine)},
+		},
+		"token": {cfg: clientv3.Config{Token: token}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inNetwork(t, func(t *testing.T, n *network) {
 				n.auth = true
 				if c.dialOptions {
-					c.cfg.DialOptions = client.DialOptions(n.options()...)
+					c.cfg.DialOptions = append(c.earlier, client.DialOptions(n.options()...)...)
 				}
 				cli := n.connect(t, c.cfg)
 				time.Sleep(5 * time.Second)
