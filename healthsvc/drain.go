@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
 
@@ -20,11 +21,19 @@ import (
 // so that a full server can be drained.
 const maxDrains = 100
 
-// Draining reports whether somebody watches [Drain].
+// headerHoldDrain is 1 in a Watch request that is meant to drain, whatever else its sender watches.
+const headerHoldDrain = "etcd-hold-drain"
+
+// Draining reports whether somebody other than a monitor of all services watches [Drain].
 func (s *Server) Draining() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.drains > 0
+	for d := range s.drains {
+		if d.holds(s.watches) {
+			return true
+		}
+	}
+	return false
 }
 
 // SetDrainPolicy says who may drain the member from now on. Unless log is nil, it receives the
@@ -39,8 +48,9 @@ func (s *Server) SetDrainPolicy(policy DrainPolicy, log *slog.Logger) {
 func (s *Server) beginDrain(c caller) (end func(), err error) {
 	s.mu.Lock()
 	log := cmp.Or(s.drainLog, slog.New(slog.DiscardHandler))
+	watch := &drainWatch{caller: c, whileListed: s.state.Draining}
 	if err = s.mayDrain(c); err == nil {
-		s.drains++
+		s.drains[watch] = struct{}{}
 	}
 	s.mu.Unlock()
 
@@ -53,7 +63,7 @@ func (s *Server) beginDrain(c caller) (end func(), err error) {
 	began := time.Now()
 	return func() {
 		s.mu.Lock()
-		s.drains--
+		delete(s.drains, watch)
 		s.mu.Unlock()
 		log.Info("drain ended", "after", time.Since(began).Round(time.Millisecond))
 	}, nil
@@ -67,7 +77,7 @@ func (s *Server) mayDrain(c caller) error {
 				"client certificate of its --trusted-ca-file); SIGTERM to the shim always drains",
 			c.address, strings.Join(s.drainPolicy.rules(), ","))
 	}
-	if s.drains >= maxDrains {
+	if len(s.drains) >= maxDrains {
 		return status.Errorf(codes.ResourceExhausted, "%d clients already drain this member", maxDrains)
 	}
 	return nil
@@ -96,7 +106,7 @@ func HoldDrain(ctx context.Context, conn grpc.ClientConnInterface, began func())
 
 // watchDrain holds one stream open, and returns why it ended.
 func watchDrain(ctx context.Context, conn grpc.ClientConnInterface, began func()) error {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(ctx, headerHoldDrain, "1"))
 	defer cancel()
 	stream, err := healthpb.NewHealthClient(conn).Watch(ctx, &healthpb.HealthCheckRequest{Service: Drain}, grpc.WaitForReady(true))
 	if err != nil {

@@ -49,13 +49,17 @@ func TestDrainPolicy(t *testing.T) {
 	}
 }
 
-func TestDrainIsNotListedButCanBeChecked(t *testing.T) {
+func TestDrainIsListedOnlyWhileTheMemberDrains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv, state := NewServer(), healthy
-		state.Draining = true
 		srv.Publish(state)
 		if list, err := srv.List(t.Context(), nil); err != nil || list.Statuses[Drain] != nil {
 			t.Errorf("List: %v, %v", list, err)
+		}
+		state.Draining = true
+		srv.Publish(state)
+		if list, err := srv.List(t.Context(), nil); list.GetStatuses()[Drain].GetStatus() != healthpb.HealthCheckResponse_SERVING {
+			t.Errorf("List during a drain: %v, %v", list, err)
 		}
 		answer, err := srv.Check(t.Context(), &healthpb.HealthCheckRequest{Service: Drain})
 		if answer.GetStatus() != healthpb.HealthCheckResponse_SERVING {

@@ -27,10 +27,11 @@ type Server struct {
 	published time.Time
 	heartbeat string // the fields of state.Report
 	listeners map[*listener]struct{}
+	watches   watchCounts // of the listeners
 
 	drainPolicy DrainPolicy
-	drainLog    *slog.Logger // nil: nothing is logged
-	drains      int          // open Watch streams of Drain
+	drainLog    *slog.Logger             // nil: nothing is logged
+	drains      map[*drainWatch]struct{} // open Watch streams of Drain
 
 	refusalLog rate.Sometimes
 }
@@ -54,6 +55,7 @@ var errStopped = status.Error(codes.Unavailable, "the health server of this memb
 func NewServer() *Server {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Server{stop: cancel, done: ctx.Done(), listeners: make(map[*listener]struct{}),
+		watches: make(watchCounts), drains: make(map[*drainWatch]struct{}),
 		refusalLog: rate.Sometimes{Interval: 10 * time.Second}}
 }
 
@@ -96,6 +98,7 @@ func (s *Server) Publish(state State) {
 // listener is one Watch stream.
 type listener struct {
 	service string
+	caller  caller
 	answers chan *healthpb.HealthCheckResponse // holds the newest that was not sent yet
 	last    healthpb.HealthCheckResponse_ServingStatus
 
@@ -138,8 +141,9 @@ func (s *Server) expire(now time.Time) {
 // Watch implements the health protocol.
 func (s *Server) Watch(req *healthpb.HealthCheckRequest, stream healthpb.Health_WatchServer) error {
 	l := &listener{service: name(req), answers: make(chan *healthpb.HealthCheckResponse, 1), phase: rand.N(time.Second)}
+	l.caller = callerOf(stream.Context())
 	if l.service == Drain {
-		end, err := s.beginDrain(callerOf(stream.Context()))
+		end, err := s.beginDrain(l.caller)
 		if err != nil {
 			return err
 		}
@@ -172,6 +176,7 @@ func (s *Server) enter(l *listener, stream healthpb.Health_WatchServer) error {
 	now := time.Now()
 	s.expire(now)
 	s.listeners[l] = struct{}{}
+	s.watches.add(l.caller, l.service, 1)
 	every := interval(len(s.listeners))
 	l.next = l.after(now, every)
 	s.tell(l, every)
@@ -182,6 +187,7 @@ func (s *Server) leave(l *listener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.listeners, l)
+	s.watches.add(l.caller, l.service, -1)
 }
 
 // Check implements the health protocol.
@@ -197,7 +203,8 @@ func (s *Server) Check(ctx context.Context, req *healthpb.HealthCheckRequest) (*
 	return &healthpb.HealthCheckResponse{Status: state.status(service)}, nil
 }
 
-// List implements the health protocol. It does not list [Drain].
+// List implements the health protocol. It lists [Drain] only while the member drains: older
+// commands look for a drain there, and at other times a monitor must not be led to start one.
 func (s *Server) List(ctx context.Context, _ *healthpb.HealthListRequest) (*healthpb.HealthListResponse, error) {
 	state, err := s.answer(ctx)
 	if err != nil {
@@ -206,6 +213,9 @@ func (s *Server) List(ctx context.Context, _ *healthpb.HealthListRequest) (*heal
 	statuses := make(map[string]*healthpb.HealthCheckResponse, len(services)+1)
 	for _, service := range services {
 		statuses[service] = &healthpb.HealthCheckResponse{Status: state.status(service)}
+	}
+	if state.Draining {
+		statuses[Drain] = &healthpb.HealthCheckResponse{Status: state.status(Drain)}
 	}
 	statuses[""] = statuses[Serving]
 	return &healthpb.HealthListResponse{Statuses: statuses}, nil

@@ -41,8 +41,7 @@ const (
 	Drain   = "etcd.drain"   // the member drains: it does for as long as somebody watches this
 )
 
-// services are those that List returns. Drain is left out, because a monitor that watches every
-// listed service would drain the member.
+// services are those that List always returns.
 var services = []string{Serving, Quorum, Leader, Read, Write, Voter, Live}
 
 // State is all that a shim knows of its member.
