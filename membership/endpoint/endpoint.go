@@ -32,6 +32,9 @@ const (
 	Unixs Scheme = "unixs"
 )
 
+// tcp says nothing about TLS, so it is read as no scheme.
+const tcp Scheme = "tcp"
+
 // Endpoint is either a host and a port, or the path of a Unix socket.
 type Endpoint struct {
 	Scheme Scheme
@@ -74,8 +77,11 @@ func parseEntry(entry, defaultPort string) (Endpoint, error) {
 	var e Endpoint
 	authority := strings.TrimRight(entry, "/")
 	if scheme, rest, ok := strings.Cut(entry, "://"); ok {
-		e.Scheme = Scheme(strings.ToLower(scheme))
-		if e.Scheme != HTTP && e.Scheme != HTTPS {
+		switch scheme := Scheme(strings.ToLower(scheme)); scheme {
+		case HTTP, HTTPS:
+			e.Scheme = scheme
+		case tcp:
+		default:
 			return Endpoint{}, errors.New("the scheme is not http, https, unix or unixs")
 		}
 		if _, path, _ := strings.Cut(rest, "/"); strings.ContainsAny(path, ":;") {

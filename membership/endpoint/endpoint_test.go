@@ -15,6 +15,7 @@ import (
 
 var validLists = map[string]string{
 	"":                                 "[]",
+	"tcp://a:1,TCP://b":                "[a:1 b:2379]",
 	"a:1,b:2,":                         "[a:1 b:2]",
 	"a:1, b:2":                         "[a:1 b:2]",
 	"a:1 b:2":                          "[a:1 b:2]",
@@ -44,7 +45,7 @@ func TestInvalidEndpointIsExplained(t *testing.T) {
 	for text, want := range map[string]string{
 		" ,":                      "empty",
 		"a:1,b:2":                 "2 endpoints",
-		"tcp://a:1":               `"tcp://a:1": the scheme`,
+		"ftp://a:1":               `"ftp://a:1": the scheme`,
 		"http:/a:1":               "the host",
 		":2379":                   "the host",
 		"2379":                    "the host",

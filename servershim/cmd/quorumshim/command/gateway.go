@@ -1,9 +1,12 @@
 package command
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -76,12 +79,21 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	slog.SetDefault(log)
-	if err := o.connection.resolve(cmd); err != nil {
+	if err := o.connection.resolve(cmd); errors.Is(err, errNoPassword) {
+		// Relaying and quorum checks need no login, and the variable may be meant for a shim.
+		log.Warn("--user has no password, so the gateway does not log in: give --password-file", "user", o.connection.user)
+		o.connection.user = ""
+	} else if err != nil {
 		return err
 	}
+	o.dropUnknownSchemes(log)
 	secure, err := o.usesTLS()
 	if err != nil {
 		return fmt.Errorf("--endpoints: %w", err)
+	}
+	if !secure && o.connection.files != (servershim.TLS{}) {
+		log.Warn("--cacert, --cert and --key are ignored for http:// endpoints: write https, or remove them")
+		o.connection.files = servershim.TLS{}
 	}
 	c := o.config
 	if c.Credentials, err = o.connection.files.ClientCredentials(secure); err != nil {
@@ -89,6 +101,22 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 	}
 	c.User, c.Password, c.DialTimeout = o.connection.user, o.connection.password, o.connection.dialTimeout
 	return gateway.Run(cmd.Context(), c)
+}
+
+var schemePrefix = regexp.MustCompile(`[a-zA-Z][a-zA-Z0-9+.-]*://`)
+
+// dropUnknownSchemes accepts the URLs that 'etcd gateway' does, which uses only their host and port.
+func (o *gatewayOptions) dropUnknownSchemes(log *slog.Logger) {
+	for i, list := range o.config.Endpoints {
+		o.config.Endpoints[i] = schemePrefix.ReplaceAllStringFunc(list, func(prefix string) string {
+			switch endpoint.Scheme(strings.ToLower(strings.TrimSuffix(prefix, "://"))) {
+			case endpoint.HTTP, endpoint.HTTPS, endpoint.Unix, endpoint.Unixs:
+				return prefix
+			}
+			log.Warn("the scheme of an endpoint is ignored: write http:// or https://", "scheme", prefix)
+			return ""
+		})
+	}
 }
 
 // usesTLS decides for the checks of all members. With the wrong choice every check would fail.
@@ -106,8 +134,8 @@ func (o *gatewayOptions) usesTLS() (bool, error) {
 	switch {
 	case plain >= 0 && secure >= 0:
 		return false, fmt.Errorf("%s wants TLS and %s does not: write the same for all", endpoints[secure], endpoints[plain])
-	case plain >= 0 && hasFiles:
-		return false, fmt.Errorf("%s is plain text, but --cacert or --cert is given: write https, or remove them", endpoints[plain])
+	case plain >= 0:
+		return false, nil
 	}
 	return hasFiles || secure >= 0, nil
 }

@@ -30,7 +30,6 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 		"--listen-addr :" + port + " --endpoints localhost:" + port:                                           "localhost:" + port + " is this gateway itself",
 		"--endpoints no-such.invalid:2379":                                                                    "--endpoints: no host name resolves, correct them or the DNS: lookup no-such.invalid",
 		"--endpoints unix:///run/etcd.sock":                                                                   "is a Unix socket: want the host and port",
-		"--cacert " + filepath.Join(dir, "ca.pem") + " --endpoints http://" + taken.Addr().String():           "plain text, but --cacert or --cert is given",
 		"--cluster --no-discovery":                                                                            "--cluster and --no-discovery contradict each other",
 		"--stall-tolerance 1ms":                                                                               "--stall-tolerance 1ms: want",
 		"--max-connections 999999999":                                                                         "--max-connections 999999999: the limit of",
@@ -159,5 +158,24 @@ func TestGatewayTellsItsHealth(t *testing.T) {
 		if !regexp.MustCompile(want).Match(text) {
 			t.Errorf("/%s says %s, want %s", path, text, want)
 		}
+	}
+}
+
+func TestGatewayWarnsAndRunsWithDoubtfulInput(t *testing.T) {
+	dir := t.TempDir()
+	newCA(t, dir, "ca")
+	for _, tt := range []struct{ name, variables, scheme, flag, warning string }{
+		{"certificate with http", "", "http://", "--cacert=" + filepath.Join(dir, "ca.pem"), "--cacert"},
+		{"user without password", "QUORUMSHIM_USER=shim", "", "start", "--user has no password"},
+		{"tcp", "", "tcp://", "start", "tcp://"},
+		{"other scheme", "", "grpc://", "start", "grpc://"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			setVariables(t, tt.variables)
+			members := startStubMembers(t, 2)
+			log, _ := start(t, "gateway", tt.flag, "--listen-addr", "127.0.0.1:0", "--endpoints", tt.scheme+members[0].address+","+tt.scheme+members[1].address)
+			says(t, log, "level=WARN .*"+tt.warning)
+			says(t, log, "etcd member is healthy")
+		})
 	}
 }
