@@ -68,7 +68,7 @@ func TestCLIFindsAndDrainsASlowLeaderWithTLSAndPasswords(t *testing.T) {
 	})
 	must(t, leader.SlowDisk(0))
 
-	drain := []string{"drain", leader.Name, "--drain-time=0"}
+	drain := []string{"drain", leader.Name, "--endpoints", leader.Endpoint(), "--drain-time=0"}
 	out, err := cliRun(t, c, append(drain, "--user", cluster.AppUser+":"+cluster.AppPassword, "--", "true")...)
 	if err == nil || !strings.Contains(out, "role root") {
 		t.Error("a user without the role root was not told to use one")

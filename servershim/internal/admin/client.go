@@ -126,6 +126,14 @@ func isUnavailable(err error) bool {
 	return status.Code(err) == codes.Unavailable || status.Code(err) == codes.DeadlineExceeded
 }
 
+// Reach returns nil if an endpoint answers and the login is not refused. It needs no quorum.
+func (c *Client) Reach(ctx context.Context) error {
+	if a := callAny(ctx, c.config, membership.CheckRead); a.err != nil {
+		return fmt.Errorf("%s: %s", a.from, membership.Explain(a.err))
+	}
+	return c.logIn(ctx)
+}
+
 // logIn fails only for wrong credentials. A login needs quorum, and without quorum the state of
 // the members is more useful than the login's error.
 func (c *Client) logIn(ctx context.Context) error {
@@ -167,11 +175,10 @@ func (c *Client) loginFor(e endpoint.Endpoint) *membership.Login {
 func (c *Client) refreshRoster(ctx context.Context) error {
 	a := callAny(ctx, c.config, func(ctx context.Context, conn grpc.ClientConnInterface) (membership.Roster, error) {
 		// An expired token is renewed by checkMember, at a member that has quorum.
-		return membership.List(ctx, c.login.TokenConn(conn))
+		return listByName(ctx, c.login.TokenConn(conn))
 	})
 	if a.err == nil {
 		c.roster = a.value
-		slices.SortFunc(c.roster.Members, func(a, b membership.Member) int { return cmp.Compare(a.Name, b.Name) })
 	}
 	switch {
 	case a.err == nil || len(c.roster.Members) > 0:
@@ -186,4 +193,10 @@ func (c *Client) refreshRoster(ctx context.Context) error {
 		return OutageError{err}
 	}
 	return err
+}
+
+func listByName(ctx context.Context, conn grpc.ClientConnInterface) (membership.Roster, error) {
+	roster, err := membership.List(ctx, conn)
+	slices.SortFunc(roster.Members, func(a, b membership.Member) int { return cmp.Compare(a.Name, b.Name) })
+	return roster, err
 }

@@ -29,7 +29,8 @@ type Drain struct {
 
 	client   *Client
 	progress io.Writer
-	release  func() // Nil if no shim holds the drain.
+	announce sync.Once // Names the cluster after the first survey.
+	release  func()    // Nil if no shim holds the drain.
 }
 
 // Drain moves the leadership and the clients away from a member, if the cluster can do without it.
@@ -68,6 +69,7 @@ func (d *Drain) vacate(ctx context.Context, member string) error {
 	if err != nil {
 		return err
 	}
+	d.announce.Do(func() { fmt.Fprintln(d.progress, "checking", d.client.describe()) })
 	if d.Member, err = Find(members, member); err != nil {
 		return err
 	}
@@ -77,7 +79,7 @@ func (d *Drain) vacate(ctx context.Context, member string) error {
 	if err := MayLeave(members, d.Member); err != nil {
 		return err
 	}
-	if d.Member.IsLeader() {
+	if d.Member.IsLeader() && !d.Member.outvoted {
 		return d.transferLeadership(ctx, successor(members, d.Member))
 	}
 	return nil
@@ -154,7 +156,7 @@ func (d *Drain) AwaitRecovery(ctx context.Context) error {
 	retries := backoff.NewExponentialBackOff(backoff.WithInitialInterval(100*time.Millisecond),
 		backoff.WithMaxInterval(500*time.Millisecond), backoff.WithMaxElapsedTime(recoveryTimeout))
 	err := backoff.Retry(func() error {
-		state = d.client.check(context.WithoutCancel(ctx), d.Member.Endpoint)
+		state, _ = d.client.check(context.WithoutCancel(ctx), d.Member.Endpoint)
 		if state.Quorum || state.Learner {
 			return nil
 		}

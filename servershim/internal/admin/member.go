@@ -17,7 +17,7 @@ type State string
 const (
 	Healthy   State = "healthy"   // It has quorum and accepts writes, or is a learner that answers.
 	Suspect   State = "suspect"   // It has only just lost quorum, as in an election.
-	Unhealthy State = "unhealthy" // It is unreachable, has lost quorum for longer, or has an alarm.
+	Unhealthy State = "unhealthy" // It is unreachable, has lost quorum for longer, has an alarm, or has split off.
 	Draining  State = "draining"  // Its shim tells clients to move away.
 )
 
@@ -65,6 +65,9 @@ type Member struct {
 
 	Shim     Shim
 	Warnings []healthsvc.Warning
+
+	roster   membership.Roster // Its own member list, if it has quorum.
+	outvoted bool              // Its quorum is not that of the cluster: see markSplit.
 }
 
 // HasEndpoint is false for a member that was added to the cluster and has not started.
@@ -92,6 +95,7 @@ type observation struct {
 	direct   healthsvc.State // Our own check.
 	reported healthsvc.State // The shim's report, or without a shim the same as direct.
 	shim     Shim
+	roster   membership.Roster
 }
 
 // assess combines the answers. Where they differ our own check wins, because the shim may not have
@@ -112,7 +116,7 @@ func assess(m Member, o observation) Member {
 	m.Reachable, m.Quorum, m.Serving = direct.Read, direct.Quorum, o.isServing()
 	m.Since, m.Checked = reported.Since, reported.Checked
 	m.RoundTrip, m.DiskLatency = reported.RoundTrip, reported.DiskLatency
-	m.Shim, m.Warnings = o.shim, o.warnings()
+	m.Shim, m.Warnings, m.roster = o.shim, o.warnings(), o.roster
 	return m
 }
 

@@ -29,6 +29,7 @@ func (c *Client) SurveyEndpoints(ctx context.Context) ([]Member, error) {
 		members[i].Endpoint = e
 	}
 	c.inspectAll(ctx, members)
+	markSplit(members, members)
 	return members, requireOneCluster(members)
 }
 
@@ -40,28 +41,34 @@ func (c *Client) SurveyCluster(ctx context.Context) ([]Member, error) {
 	if err := c.refreshRoster(ctx); err != nil {
 		return nil, err
 	}
+	given := make([]Member, len(c.config.Endpoints))
+	var calls sync.WaitGroup
+	for i, e := range c.config.Endpoints {
+		calls.Go(func() {
+			s, roster := c.check(ctx, e)
+			given[i] = Member{Endpoint: e, Cluster: s.Cluster, ID: s.Member, Leader: s.Leader, Quorum: s.Quorum, roster: roster}
+		})
+	}
+	members := c.inspectListed(ctx)
+	calls.Wait()
+	// So far the list is that of whichever endpoint answered first.
+	sameID := func(a, b membership.Member) bool { return a.ID == b.ID }
+	if best, found := bestRoster(given); found && !slices.EqualFunc(best.Members, c.roster.Members, sameID) {
+		c.roster = best
+		members = c.inspectListed(ctx)
+	}
+	markSplit(members, given)
+	return members, requireOneCluster(append(given, members...))
+}
+
+func (c *Client) inspectListed(ctx context.Context) []Member {
 	members := make([]Member, len(c.roster.Members))
 	for i, listed := range c.roster.Members {
 		urls := clientURLs(listed)
 		members[i] = Member{ID: listed.ID, Endpoint: preferRemote(urls), ClientURLs: urls}
 	}
-	// If the endpoints belong to two clusters, the list is that of whichever answered first.
-	given := make([]Member, len(c.config.Endpoints))
-	var calls sync.WaitGroup
-	for i, e := range c.config.Endpoints {
-		calls.Go(func() { given[i] = Member{Endpoint: e, Cluster: c.clusterAt(ctx, e)} })
-	}
 	c.inspectAll(ctx, members)
-	calls.Wait()
-	return members, requireOneCluster(append(given, members...))
-}
-
-// clusterAt returns zero if e does not answer.
-func (c *Client) clusterAt(ctx context.Context, e endpoint.Endpoint) membership.ID {
-	report, _ := call(ctx, c.config, e, func(ctx context.Context, conn grpc.ClientConnInterface) (membership.Report, error) {
-		return membership.Identify(ctx, c.login.TokenConn(conn))
-	})
-	return report.Cluster
+	return members
 }
 
 func clientURLs(m membership.Member) []endpoint.Endpoint {
@@ -100,7 +107,7 @@ func (c *Client) inspect(ctx context.Context, m Member) Member {
 	} else {
 		m.State, m.Reason = Unhealthy, "it has not started yet"
 	}
-	for _, listed := range c.roster.Members {
+	for _, listed := range slices.Concat(c.roster.Members, m.roster.Members) {
 		if listed.ID == m.ID {
 			m.Name, m.Learner = listed.Name, listed.Learner
 		}
@@ -118,7 +125,7 @@ func (c *Client) observe(ctx context.Context, m Member) observation {
 	var calls sync.WaitGroup
 	calls.Go(func() { sidecar, sidecarErr = call(ctx, c.config, sidecarAddress, healthsvc.Ask) })
 	calls.Go(func() { inProcess, inProcessErr = call(ctx, c.config, m.Endpoint, healthsvc.Ask) })
-	calls.Go(func() { o.direct = c.check(ctx, m.Endpoint) })
+	calls.Go(func() { o.direct, o.roster = c.check(ctx, m.Endpoint) })
 	calls.Wait()
 	o.at = time.Now()
 
@@ -150,13 +157,19 @@ func (c *Client) ownsShim(e endpoint.Endpoint, id, shimFor membership.ID) bool {
 	return !slices.ContainsFunc(c.config.Endpoints, func(other endpoint.Endpoint) bool { return other != e && other.Host == e.Host })
 }
 
-// check asks the member itself, without a shim.
-func (c *Client) check(ctx context.Context, e endpoint.Endpoint) healthsvc.State {
+// check asks the member itself, without a shim. The member list is empty unless the member has
+// quorum and lets the user read it.
+func (c *Client) check(ctx context.Context, e endpoint.Endpoint) (state healthsvc.State, roster membership.Roster) {
 	state, err := call(ctx, c.config, e, func(ctx context.Context, conn grpc.ClientConnInterface) (healthsvc.State, error) {
-		return checkMember(ctx, conn, c.loginFor(e))
+		login := c.loginFor(e)
+		state, err := checkMember(ctx, conn, login)
+		if state.Quorum {
+			roster, _ = listByName(ctx, login.TokenConn(conn))
+		}
+		return state, err
 	})
 	state.Reason = membership.Explain(err)
-	return state
+	return state, roster
 }
 
 // checkMember returns what it has learned up to the first check that failed.

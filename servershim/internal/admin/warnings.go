@@ -11,8 +11,9 @@ import (
 
 // The causes that a survey adds to those that shims report.
 const (
-	CauseNoShim   healthsvc.Cause = "no_shim"
-	CauseSlowDisk healthsvc.Cause = "slow_disk"
+	CauseNoShim        healthsvc.Cause = "no_shim"
+	CauseSlowDisk      healthsvc.Cause = "slow_disk"
+	CauseMixedClusters healthsvc.Cause = "mixed_clusters"
 )
 
 // warnings returns what keeps the member from being fully protected.

@@ -24,11 +24,14 @@ type clusterFlags struct {
 	endpoints  []string
 	shimPort   string
 	timeout    time.Duration
+
+	hasDialTimeout bool          // A flag or a variable has set it.
+	withoutEtcdctl *clusterFlags // Nil unless variables of etcdctl are in use that may be for another cluster.
 }
 
 // register also makes cmd fall back to etcdctl's environment.
 func (c *clusterFlags) register(cmd *cobra.Command) {
-	cmd.PersistentPreRunE = applyOperatorEnvironment
+	cmd.PersistentPreRunE = c.applyEnvironment
 	f := cmd.Flags()
 	c.connection.register(f, defaultTimeout)
 	f.StringArrayVar(&c.endpoints, "endpoints", []string{defaultEndpoint}, "comma-separated client `URLs` of members")
@@ -36,7 +39,7 @@ func (c *clusterFlags) register(cmd *cobra.Command) {
 	f.DurationVar(&c.timeout, "command-timeout", defaultTimeout, "timeout for a member's answer, and for connecting unless --dial-timeout is set")
 }
 
-func (c *clusterFlags) client(cmd *cobra.Command) (*admin.Client, error) {
+func (c *clusterFlags) newClient(cmd *cobra.Command) (*admin.Client, error) {
 	endpoints, err := endpoint.ParseList(c.endpoints...)
 	if err != nil {
 		return nil, fmt.Errorf("--endpoints: %w", err)
@@ -50,7 +53,7 @@ func (c *clusterFlags) client(cmd *cobra.Command) (*admin.Client, error) {
 	if c.timeout <= 0 {
 		return nil, fmt.Errorf("--command-timeout %v: want more than 0", c.timeout)
 	}
-	if !cmd.Flags().Changed("dial-timeout") {
+	if !c.hasDialTimeout {
 		c.connection.dialTimeout = c.timeout
 	}
 	if err := c.connection.resolve(cmd); err != nil {

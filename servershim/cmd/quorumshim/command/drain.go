@@ -36,7 +36,8 @@ Drain refuses if the other members would not form a quorum; see 'quorumshim stat
 move only if the member has a shim, whose --allow-drain says who may drain. With authentication
 enabled, transferring the leadership needs the role root.
 
-Connection flags fall back to etcdctl's variables, such as ETCDCTL_ENDPOINTS.
+Connection flags fall back to etcdctl's variables, such as ETCDCTL_ENDPOINTS. Drain refuses if that
+variable leads to one cluster and 127.0.0.1:2379 to another: choose with --endpoints.
 
 Exit code: that of COMMAND; otherwise 1 if the drain was refused or the member is not back within a
 minute, 2 if no endpoint answers, 3 for bad input.`,
@@ -69,6 +70,9 @@ func (o *drainOptions) run(cmd *cobra.Command, args []string) error {
 	}
 	client, err := o.cluster.client(cmd)
 	if err != nil {
+		return err
+	}
+	if err := requireLocalCluster(cmd, client); err != nil {
 		return err
 	}
 	drain, err := client.Drain(cmd.Context(), args[0], o.drainTime, cmd.ErrOrStderr())

@@ -9,8 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-
-	"github.com/quorumwise/quorumwise/membership/endpoint"
 )
 
 // environment is the prefix of a set of variables that stand for flags.
@@ -24,12 +22,6 @@ const (
 // sourceAnnotation marks a flag with the variable that has set it.
 const sourceAnnotation = "variable"
 
-// The flags that mean the same in etcdctl.
-var (
-	etcdctlFlags    = []string{"endpoints", "user", "password", "dial-timeout", "command-timeout"}
-	etcdctlTLSFlags = []string{"cacert", "cert", "key"}
-)
-
 // applyEnvironment sets the flags that the command line has not set. Servers do not read
 // etcdctl's variables, which often hold the credentials of root.
 func applyEnvironment(cmd *cobra.Command, _ []string) error {
@@ -39,35 +31,6 @@ func applyEnvironment(cmd *cobra.Command, _ []string) error {
 		names = withoutPasswords(names)
 	}
 	return ownEnvironment.apply(flags, names)
-}
-
-// applyOperatorEnvironment is for the commands that an operator runs beside etcdctl. They take a
-// flag from the command line, else from QUORUMSHIM_*, else from ETCDCTL_*.
-func applyOperatorEnvironment(cmd *cobra.Command, _ []string) error {
-	flags := cmd.Flags()
-	if err := ownEnvironment.applyForUser(flags, flagNames(flags)); err != nil {
-		return err
-	}
-	if downgradesEtcdctl(flags) {
-		return nil
-	}
-	if err := etcdctlEnvironment.applyForUser(flags, etcdctlFlags); err != nil {
-		return err
-	}
-	warnOfUnsupportedVariables(cmd)
-	if hasPlainEndpoint(flags) {
-		return nil // etcdctl, too, ignores its certificates for http URLs.
-	}
-	return etcdctlEnvironment.apply(flags, etcdctlTLSFlags)
-}
-
-// downgradesEtcdctl reports whether the user has named a plain-text endpoint while etcdctl is set up
-// for TLS. Its variables are then for another cluster, and its password must not be sent in clear.
-func downgradesEtcdctl(flags *pflag.FlagSet) bool {
-	endpoints, _ := endpoint.ParseList(etcdctlEnvironment.value("endpoints"))
-	hasTLSFiles := slices.ContainsFunc(etcdctlTLSFlags, func(flag string) bool { return etcdctlEnvironment.value(flag) != "" })
-	usesTLS := hasTLSFiles || slices.ContainsFunc(endpoints, func(e endpoint.Endpoint) bool { return e.UsesTLS(false) })
-	return usesTLS && flags.Changed("endpoints") && hasPlainEndpoint(flags)
 }
 
 // applyForUser is like apply, but skips a password that is not needed or is another user's.
@@ -100,6 +63,16 @@ func (e environment) apply(flags *pflag.FlagSet, names []string) error {
 		errs = append(errs, flags.SetAnnotation(name, sourceAnnotation, []string{e.variable(name)}))
 	}
 	return errors.Join(errs...)
+}
+
+// hasAny reports whether the variable of one of the named flags has a value.
+func (e environment) hasAny(names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return e.value(name) != "" })
+}
+
+// hasSet reports whether the flag has its value from this environment.
+func (e environment) hasSet(flag *pflag.Flag) bool {
+	return slices.Contains(flag.Annotations[sourceAnnotation], e.variable(flag.Name))
 }
 
 func (e environment) variable(flag string) string {
@@ -140,25 +113,6 @@ func hasPasswordFlag(flags *pflag.FlagSet) bool {
 
 func withoutPasswords(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "password" || name == "password-file" })
-}
-
-func hasPlainEndpoint(flags *pflag.FlagSet) bool {
-	// An invalid list is reported when the command runs.
-	endpoints, _ := endpoint.ParseList(flags.Lookup("endpoints").Value.(pflag.SliceValue).GetSlice()...)
-	return slices.ContainsFunc(endpoints, func(e endpoint.Endpoint) bool { return !e.UsesTLS(true) })
-}
-
-// warnOfUnsupportedVariables explains why etcdctl may reach a cluster that we do not.
-func warnOfUnsupportedVariables(cmd *cobra.Command) {
-	for _, setting := range []struct{ flag, defaultValue, remedy string }{
-		{"discovery-srv", "", "list the members with --endpoints"},
-		{"insecure-skip-tls-verify", "false", "certificates are always verified, so give --cacert"},
-		{"insecure-transport", "true", "write https in the endpoints"},
-	} {
-		if value := etcdctlEnvironment.value(setting.flag); value != "" && value != setting.defaultValue {
-			warn(cmd, etcdctlEnvironment.variable(setting.flag)+" is ignored: "+setting.remedy)
-		}
-	}
 }
 
 // variablesInUse returns the names of the variables that have set a flag.

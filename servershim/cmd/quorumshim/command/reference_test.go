@@ -106,7 +106,7 @@ func TestReferenceListsWarningCauses(t *testing.T) {
 
 func TestReferenceListsEtcdctlVariables(t *testing.T) {
 	section := referenceSection(t, "Environment variables")
-	for _, flag := range slices.Concat(etcdctlFlags, etcdctlTLSFlags) {
+	for _, flag := range slices.Concat(etcdctlFlags, etcdctlTLSFlags, etcdctlLoginFlags) {
 		if variable := etcdctlEnvironment.variable(flag); !strings.Contains(section, "`"+variable+"`") {
 			t.Errorf("docs/reference.md does not list %s", variable)
 		}

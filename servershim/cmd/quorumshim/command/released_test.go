@@ -164,6 +164,8 @@ type stubMember struct {
 	header      *pb.ResponseHeader
 	roster      []*pb.Member
 	partitioned atomic.Bool
+
+	forcedNewCluster atomic.Bool // It leads a cluster of its own, with the same IDs.
 }
 
 func startStubMembers(t *testing.T, count int) (members []*stubMember) {
@@ -195,10 +197,16 @@ func (m *stubMember) Range(ctx context.Context, req *pb.RangeRequest) (*pb.Range
 }
 
 func (m *stubMember) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+	if m.forcedNewCluster.Load() {
+		return &pb.StatusResponse{Header: m.header, Version: "3.7.4", Leader: m.header.MemberId, RaftTerm: 3}, nil
+	}
 	return &pb.StatusResponse{Header: m.header, Version: "3.7.4", Leader: 1, RaftTerm: 2}, nil
 }
 
 func (m *stubMember) MemberList(context.Context, *pb.MemberListRequest) (*pb.MemberListResponse, error) {
+	if m.forcedNewCluster.Load() {
+		return &pb.MemberListResponse{Header: m.header, Members: []*pb.Member{m.roster[m.header.MemberId-1]}}, nil
+	}
 	return &pb.MemberListResponse{Header: m.header, Members: m.roster}, nil
 }
 

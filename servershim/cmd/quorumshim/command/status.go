@@ -39,7 +39,8 @@ func newStatusCommand() *cobra.Command {
 
   healthy    the member has quorum and accepts writes
   suspect    it has only just lost quorum, as in an election
-  unhealthy  it is unreachable, has had no quorum for 2.5 election timeouts, or has an alarm
+  unhealthy  it is unreachable, has had no quorum for 2.5 election timeouts, has an alarm,
+             or has split off from the cluster, as after --force-new-cluster
   draining   its shim tells clients to move away
 
 FOR is the time in that state. AGE is the time since the last successful quorum check, and ROUND TRIP
@@ -120,6 +121,9 @@ func (o *statusOptions) runWithout(ctx context.Context, cmd *cobra.Command, clie
 	members, err := client.SurveyCluster(ctx)
 	if err != nil {
 		return err
+	}
+	if err := requireLocalCluster(cmd, client); err != nil {
+		warn(cmd, err.Error())
 	}
 	m, err := admin.Find(members, o.without)
 	if err != nil {

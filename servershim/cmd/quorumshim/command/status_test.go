@@ -26,9 +26,11 @@ type loginMember struct {
 	pb.UnimplementedAuthServer
 	shim                   *healthsvc.Server
 	etcdTokens, shimTokens atomic.Int64 // Calls that carried a token.
+	logins                 atomic.Int64
 }
 
-func (*loginMember) Authenticate(_ context.Context, req *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
+func (m *loginMember) Authenticate(_ context.Context, req *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
+	m.logins.Add(1)
 	if req.GetPassword() != "secret" {
 		return nil, rpctypes.ErrGRPCAuthFailed
 	}
@@ -125,9 +127,11 @@ func TestTokenIsNotSentToTheShim(t *testing.T) {
 }
 
 func TestWrongPasswordIsBadInput(t *testing.T) {
+	address := startLoginMember(t, 1).address
+	t.Setenv("ETCDCTL_ENDPOINTS", address)
 	t.Setenv("ETCDCTL_USER", "root:not-secret")
 	t.Setenv("ETCDCTL_PASSWORD", "other-secret")
-	expectExit(t, 3, `ETCDCTL_USER\n.*--user root:\.\.\.: wrong user or password`, "status", "--endpoints", startLoginMember(t, 1).address, "--shim-port", free(t))
+	expectExit(t, 3, `ETCDCTL_USER\n.*--user root:\.\.\.: wrong user or password`, "status", "--endpoints", address, "--shim-port", free(t))
 }
 
 func TestEndpointListsAsPeopleTypeThem(t *testing.T) {
@@ -156,4 +160,14 @@ func TestStatusNamesMissingProtection(t *testing.T) {
 	expectExit(t, 0, "warning: m2, m3: no shim is reachable on port "+port+".*\n remedy: run 'quorumshim serve", status...)
 	expectExit(t, 0, "warning: m1: late writes are not dropped.*\n remedy: ", status...)
 	expectExit(t, 0, `"cause": "no_shim"`, append(status, "-w", "json\r")...)
+}
+
+func TestStatusUsesAdvertisedURLsOnlyOnRequest(t *testing.T) {
+	advertised := startLoginMember(t, 1)
+	given := startLoginMember(t, 1, advertised.roster...)
+	status := []string{"status", "--endpoints", given.address, "--user", "root:secret", "--shim-port", free(t)}
+	if expectExit(t, 0, " healthy ", status...); advertised.logins.Load()+advertised.etcdTokens.Load() != 0 {
+		t.Error("an advertised URL was sent credentials")
+	}
+	expectExit(t, 0, advertised.address, append(status, "--cluster")...)
 }
