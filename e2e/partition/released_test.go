@@ -4,8 +4,15 @@ package main
 // be added, but never changed or removed.
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/quorumwise/quorumwise/e2e/judge"
+	"github.com/quorumwise/quorumwise/e2e/load"
+	"github.com/quorumwise/quorumwise/e2e/report"
+	"github.com/quorumwise/quorumwise/e2e/scenario"
 )
 
 func TestReleasedFlags(t *testing.T) {
@@ -49,6 +56,27 @@ func TestReleasedFlags(t *testing.T) {
 					t.Errorf("the default is %q, want %q", got, f.byDefault)
 				}
 			})
+		}
+	}
+}
+
+func TestReleasedResultsJSON(t *testing.T) {
+	summary := judge.Summary{Longest: map[string]judge.Interruption{"put": {}}}
+	try := scenario.Try{Status: scenario.Failed, Why: []string{"late"}, Sums: map[string]judge.Summary{load.Ours: summary}}
+	results := []scenario.Result{{Scenario: scenario.Scenario{Name: "cut"}, Status: try.Status, Tries: []scenario.Try{try}}}
+	dir := t.TempDir()
+	if _, err := report.WriteRun(dir, report.Run{Command: "partition run", Versions: "1"}, results); err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(filepath.Join(dir, "results.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for field := range strings.FieldsSeq(`summary run date command versions scenarios name about status plays why clients
+		longestWait longest failed unknown leasesLost cut overwritten eventsLost eventsDoubled
+		kind worker from nanoseconds leaderlessNanoseconds`) {
+		if !strings.Contains(string(text), `"`+field+`":`) {
+			t.Errorf("results.json has no field %s", field)
 		}
 	}
 }
