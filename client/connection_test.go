@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"slices"
 	"strings"
 	"testing"
@@ -124,4 +125,17 @@ func TestSocketPathThatIsNotUTF8IsEjected(t *testing.T) {
 			t.Errorf("%+v, want it unhealthy", m)
 		}
 	})
+}
+
+func TestChangedTLSConfigurationHasAnotherIdentity(t *testing.T) {
+	cfg := clientv3.Config{TLS: &tls.Config{}}
+	for _, change := range []func(){
+		func() { cfg.TLS.ServerName = "other" },
+		func() { cfg.TLS.Certificates = []tls.Certificate{{Certificate: [][]byte{{1}}}} },
+	} {
+		first, second := tlsIdentity(cfg), tlsIdentity(cfg)
+		if change(); first != second || second == tlsIdentity(cfg) {
+			t.Errorf("identities %s and %s before a change, and %s after it", first, second, tlsIdentity(cfg))
+		}
+	}
 }

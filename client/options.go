@@ -2,10 +2,11 @@ package client
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"log/slog"
 	"net"
-	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -59,17 +60,30 @@ func WithStallTolerance(tolerance time.Duration) Option {
 	return func(s *settings) { s.StallTolerance = tolerance }
 }
 
-// withCredentials passes on what dial options cannot see. Clients with the same TLS configuration
-// get the same identity, so that they share their checks.
+// withCredentials passes on what dial options cannot see.
 func withCredentials(cfg clientv3.Config) Option {
-	return func(s *settings) {
-		s.token = cfg.Token
-		if cfg.TLS != nil {
-			s.Identity = fmt.Sprintf("%p", cfg.TLS)
-		} else if usesSystemRoots(cfg) {
-			s.Identity = "system roots"
+	return func(s *settings) { s.token, s.Identity = cfg.Token, tlsIdentity(cfg) }
+}
+
+// tlsIdentity is equal for clients whose TLS settings certainly are, so that they share their checks.
+func tlsIdentity(cfg clientv3.Config) string {
+	c := cfg.TLS
+	if c == nil {
+		if usesSystemRoots(cfg) {
+			return "system roots"
 		}
+		return ""
 	}
+	// gRPC copies the configuration, so an application can change it from one client to the next.
+	sum := sha256.New()
+	fmt.Fprintf(sum, "%p %p %q %t", c, c.RootCAs, c.ServerName, c.InsecureSkipVerify)
+	for _, chain := range c.Certificates {
+		fmt.Fprintf(sum, " %x", chain.Certificate)
+	}
+	for _, option := range cfg.DialOptions {
+		fmt.Fprintf(sum, " %p", option) // Any of them could bring other credentials.
+	}
+	return hex.EncodeToString(sum.Sum(nil))
 }
 
 // usesSystemRoots reports whether a client without a TLS configuration certainly uses the default
@@ -82,14 +96,8 @@ func usesSystemRoots(cfg clientv3.Config) bool {
 	return err == nil && first.UsesTLS(false)
 }
 
-// dialers tells clients with dialers of their own apart: they share nothing.
-var dialers atomic.Int64
-
 // WithDialer replaces the dialer of all connections. The default connects directly or through HTTPS_PROXY.
 // While a call of dial has not returned, another one starts every two seconds.
 func WithDialer(dial func(ctx context.Context, address string) (net.Conn, error)) Option {
-	return func(s *settings) {
-		s.dial = dial
-		s.Identity = fmt.Sprintf("dialer %d", dialers.Add(1))
-	}
+	return func(s *settings) { s.dial = dial }
 }

@@ -20,7 +20,7 @@ type Config struct {
 	serviceconfig.LoadBalancingConfig `json:"-"`
 
 	Shims          map[string]string `json:"shims,omitempty"`          // shim addresses by endpoint, see [prober.Endpoint]
-	Identity       string            `json:"identity,omitempty"`       // see [prober.Config]
+	Identity       string            `json:"identity,omitempty"`       // equal for equal TLS settings, see [prober.Config]
 	Nearest        bool              `json:"nearest,omitempty"`        // serializable reads and watches go to the nearest members
 	Discovery      discovery.Mode    `json:"discovery,omitempty"`      // when members other than the endpoints are used
 	StallTolerance time.Duration     `json:"stallTolerance,omitempty"` // see [prober.Config]
@@ -38,7 +38,8 @@ type channelConfig struct {
 	targeted bool
 
 	firstUse sync.Once
-	login    channelLogin // set by firstUse
+	path     pathID       // set by firstUse
+	login    channelLogin // set by firstUse, and replaced with the endpoints
 }
 
 // ParseConfig implements balancer.ConfigParser.

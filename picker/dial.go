@@ -2,10 +2,8 @@ package picker
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"reflect"
-	"sync/atomic"
 
 	"github.com/quorumwise/quorumwise/picker/internal/dial"
 )
@@ -21,20 +19,15 @@ func Dialer(connect func(context.Context, string) (net.Conn, error)) func(contex
 	return dial.Func(connect).Redialing
 }
 
-// foreignDialers counts the policies whose dialer the application gave directly to gRPC.
-var foreignDialers atomic.Int64
-
-// probeDialer returns the dialer for a policy's checks, given that of its gRPC connection, and a
-// suffix for [Config.Identity]. The identity does not account for a dialer that was given directly
-// to gRPC. Such a dialer may lead anywhere, so its policy must not share checks.
-func probeDialer(configured dial.Func) (dialer dial.Func, identitySuffix string) {
+// probeDialer returns the dialer for a policy's checks, given that of its gRPC connection.
+func probeDialer(configured dial.Func) dial.Func {
 	switch {
 	case configured == nil:
-		return Dial, ""
+		return Dial
 	case sameCode(configured, Dial) || sameCode(configured, Dialer(Dial)):
-		return configured, ""
+		return configured // It makes parallel attempts already.
 	}
-	return configured.Redialing, fmt.Sprintf(" gRPC dialer %d", foreignDialers.Add(1))
+	return configured.Redialing
 }
 
 func sameCode(a, b dial.Func) bool {

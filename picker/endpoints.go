@@ -3,7 +3,6 @@ package picker
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/grpc/balancer/endpointsharding"
 	"google.golang.org/grpc/resolver"
 
+	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
@@ -24,7 +24,6 @@ type memberKey struct{}
 // members that discovery finds behind them. It has the members probed.
 type endpointSet struct {
 	opts        balancer.BuildOptions
-	dialerID    string                     // tells apart clients whose dialers may lead to different places
 	connect     func(resolver.State) error // tells gRPC which connections to keep
 	changed     func()                     // tells the policy to call current again
 	report      *clientReport
@@ -40,13 +39,13 @@ type endpointSet struct {
 	adoption   adoption
 	slots      []*slot
 	probed     []prober.Endpoint
+	probedAs   *membership.Login
 	probes     *prober.Handle   // nil with fewer than two members
 	snapshot   *prober.Snapshot // the one that current last saw
 }
 
 func newEndpointSet(opts balancer.BuildOptions, connect func(resolver.State) error, changed func()) *endpointSet {
 	e := &endpointSet{opts: opts, connect: connect, changed: changed, report: protection.add(), config: &channelConfig{}}
-	e.opts.Dialer, e.dialerID = probeDialer(opts.Dialer)
 	if opts.CredsBundle != nil {
 		e.opts.DialCreds = opts.CredsBundle.TransportCredentials()
 	}
@@ -72,8 +71,9 @@ func (e *endpointSet) update(s balancer.ClientConnState) error {
 	}
 	slices.SortFunc(e.given, func(a, b prober.Endpoint) int { return cmp.Compare(a.Address, b.Address) })
 	e.config.firstUse.Do(e.startChannel)
+	e.config.login = e.config.login.at(e.given)
 	if e.finder != nil {
-		e.finder.SetEndpoints(e.given)
+		e.finder.Retarget(e.given, e.config.login.shared)
 	}
 	found, _ := e.discover(new(newSchedule(time.Now())))
 	e.use(found)
@@ -81,12 +81,12 @@ func (e *endpointSet) update(s balancer.ClientConnState) error {
 }
 
 func (e *endpointSet) startChannel() {
-	if !e.config.targeted {
-		e.config.login = findLogin(time.Now(), e.opts.Target.String(), fmt.Sprint(e.given, e.identity()), e.config.token)
+	c := e.config
+	c.path = newPathID(e.opts.Dialer, e.opts.DialCreds, c.Identity)
+	if !c.targeted {
+		c.login = findLogin(time.Now(), e.opts.Target.String(), loginKey{path: c.path, token: c.token}.at(e.given))
 	}
 }
-
-func (e *endpointSet) identity() string { return e.config.Identity + e.dialerID }
 
 // current brings the connections up to date with discovery and returns them with their health. Only
 // the policy's loop calls it.
@@ -121,8 +121,8 @@ func (e *endpointSet) discover(wake *schedule) (*discovery.Result, <-chan struct
 		return &discovery.Result{}, c.login.pending
 	default:
 		e.finder = discovery.Open(discovery.Config{
-			Endpoints: e.given, Mode: c.Discovery, Credentials: e.opts.DialCreds, Dial: e.opts.Dialer,
-			Identity: e.identity(), Login: c.login.shared, Logger: c.logger,
+			Endpoints: e.given, Mode: c.Discovery, Credentials: e.opts.DialCreds, Dial: probeDialer(e.opts.Dialer),
+			Identity: string(c.path), Login: c.login.shared, Logger: c.logger,
 		})
 	}
 	return e.finder.Result()
@@ -234,10 +234,10 @@ func (e *endpointSet) pin(now time.Time, snapshot *prober.Snapshot, wake *schedu
 
 // probe opens, changes or closes the prober.
 func (e *endpointSet) probe(endpoints []prober.Endpoint) {
-	if slices.Equal(endpoints, e.probed) {
+	if slices.Equal(endpoints, e.probed) && e.probedAs == e.config.login.shared {
 		return
 	}
-	e.probed, endpoints = endpoints, slices.Clone(endpoints)
+	e.probed, e.probedAs, endpoints = endpoints, e.config.login.shared, slices.Clone(endpoints)
 	for i := range endpoints {
 		endpoints[i].Shim = e.config.Shims[endpoints[i].Address]
 	}
@@ -246,11 +246,11 @@ func (e *endpointSet) probe(endpoints []prober.Endpoint) {
 		e.closeProber()
 	case e.probes == nil:
 		e.probes = prober.Open(prober.Config{
-			Endpoints: endpoints, Credentials: e.opts.DialCreds, Dial: e.opts.Dialer, Identity: e.identity(),
+			Endpoints: endpoints, Credentials: e.opts.DialCreds, Dial: probeDialer(e.opts.Dialer), Identity: string(c.path),
 			Login: c.login.shared, Logger: c.logger, StallTolerance: c.StallTolerance,
 		})
 	default:
-		e.probes.SetEndpoints(endpoints)
+		e.probes.Retarget(endpoints, c.login.shared)
 	}
 }
 

@@ -2,6 +2,7 @@ package picker
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober"
 )
 
 // firstLoginWait is how long discovery waits for the client's token, which it needs for the member
@@ -19,8 +21,23 @@ const firstLoginWait = time.Second
 
 // loginKey is equal for the clients that can share one login, and with it one prober.
 type loginKey struct {
-	cluster               string // the endpoints and the way to them
+	path                  pathID
+	endpoints             string
 	user, password, token string
+}
+
+func (k loginKey) at(endpoints []prober.Endpoint) loginKey {
+	k.endpoints = fmt.Sprint(endpoints)
+	return k
+}
+
+// share returns the login of the clients with this key.
+func (k loginKey) share() channelLogin {
+	shared := sharedLogins.loadOrStore(k, membership.NewLogin(k.user, k.password))
+	if k.token != "" {
+		shared.Adopt("", "", k.token)
+	}
+	return channelLogin{key: k, shared: shared}
 }
 
 var (
@@ -92,27 +109,34 @@ func offerLogin(cc *grpc.ClientConn, request *pb.AuthenticateRequest, reply any,
 
 // channelLogin is the client's own login, for the prober and for discovery.
 type channelLogin struct {
+	key     loginKey
 	shared  *membership.Login // nil if the client has no credentials
 	pending <-chan struct{}   // closed when the client's first login has ended; may be nil
 	started time.Time
 }
 
 // findLogin returns the login of a channel that is being used for the first time.
-func findLogin(now time.Time, target, cluster, token string) channelLogin {
-	if token != "" {
-		shared := sharedLogins.loadOrStore(loginKey{cluster: cluster, token: token}, membership.NewLogin("", ""))
-		shared.Adopt("", "", token)
-		return channelLogin{shared: shared}
+func findLogin(now time.Time, target string, key loginKey) channelLogin {
+	if key.token != "" {
+		return key.share()
 	}
 	found, ok := loginCalls.Load(target)
 	if !ok {
 		return channelLogin{}
 	}
 	c := found.(*loginCall)
-	key := loginKey{cluster: cluster, user: c.request.GetName(), password: c.request.GetPassword()}
+	key.user, key.password = c.request.GetName(), c.request.GetPassword()
 	shared := sharedLogins.loadOrStore(key, membership.NewLogin("", ""))
 	c.adopter.Store(shared)
-	return channelLogin{shared: shared, pending: c.done, started: now}
+	return channelLogin{key: key, shared: shared, pending: c.done, started: now}
+}
+
+// at returns the login for other endpoints. They may be another cluster's, so the token stays behind.
+func (l channelLogin) at(endpoints []prober.Endpoint) channelLogin {
+	if key := l.key.at(endpoints); l.shared != nil && key != l.key {
+		return key.share()
+	}
+	return l
 }
 
 // isPending reports whether a token is about to arrive.

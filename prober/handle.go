@@ -68,7 +68,13 @@ func (h *Handle) Snapshot() (*Snapshot, <-chan struct{}) { return h.prober().Sna
 // SetEndpoints replaces the endpoints, without affecting other users. Members that remain keep their state. Call
 // [Handle.Snapshot] again afterwards, because the channel of an earlier call may belong to another prober.
 func (h *Handle) SetEndpoints(endpoints []Endpoint) {
-	if unused := h.switchTo(sortedEndpoints(endpoints)); unused != nil {
+	h.Retarget(endpoints, h.prober().config.Login)
+}
+
+// Retarget is like [Handle.SetEndpoints], and also replaces the login. Use it if others share that login, because a
+// token is valid in one cluster only.
+func (h *Handle) Retarget(endpoints []Endpoint, login *membership.Login) {
+	if unused := h.switchTo(sortedEndpoints(endpoints), login); unused != nil {
 		unused.close()
 	}
 }
@@ -86,17 +92,17 @@ func (h *Handle) prober() *Prober {
 	return h.shared.prober
 }
 
-// switchTo changes a sole user's prober in place. Any other user joins the prober of the new endpoints, or starts it from
-// a copy of the old one's state. It returns the old prober if that has no users left.
-func (h *Handle) switchTo(endpoints []Endpoint) (unused *Prober) {
+// switchTo changes a sole user's prober in place if the login stays. Otherwise it joins the prober of the new endpoints, or
+// starts it from a copy of the old one's state. It returns the old prober if that has no users left.
+func (h *Handle) switchTo(endpoints []Endpoint, login *membership.Login) (unused *Prober) {
 	registry.Lock()
 	defer registry.Unlock()
 	if h.closed {
 		return nil
 	}
-	h.config.Endpoints = endpoints
+	h.config.Endpoints, h.config.Login = endpoints, login
 	old, key := h.shared, h.key()
-	if old.users == 1 && registry.probers[key] == nil {
+	if old.users == 1 && old.key.login == login && registry.probers[key] == nil {
 		delete(registry.probers, old.key)
 		old.key, registry.probers[key] = key, old
 		old.prober.setEndpoints(endpoints)

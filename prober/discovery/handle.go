@@ -31,14 +31,19 @@ func Open(c Config) *Handle {
 // SetEndpoints replaces the given endpoints. Call Result again afterwards: an earlier channel may
 // never be closed.
 func (h *Handle) SetEndpoints(endpoints []prober.Endpoint) {
+	h.Retarget(endpoints, h.current().config.Login)
+}
+
+// Retarget is like [Handle.SetEndpoints], and also replaces the login. See [prober.Handle.Retarget].
+func (h *Handle) Retarget(endpoints []prober.Endpoint, login *membership.Login) {
 	endpoints = sortedEndpoints(endpoints)
 	h.mu.Lock()
-	if h.closed || slices.Equal(endpoints, h.config.Endpoints) {
+	if h.closed || (slices.Equal(endpoints, h.config.Endpoints) && login == h.config.Login) {
 		h.mu.Unlock()
 		return
 	}
 	old := h.loop
-	h.config.Endpoints = endpoints
+	h.config.Endpoints, h.config.Login = endpoints, login
 	h.loop = acquire(h.config, old.published.Load().plan.inheritedBy(h.config, old.config.Endpoints))
 	h.mu.Unlock()
 	release(old)
