@@ -48,10 +48,7 @@ const (
 
 // judge returns the verdict on c. No call leaves a member unless a better one is known to work.
 func judge(c candidate, all []candidate) verdict {
-	better := func(o candidate) bool {
-		hasQuorum := o.health.State == prober.Healthy || o.health.Draining
-		return hasQuorum && o.connected() && o.rank() < c.rank()
-	}
+	better := func(o candidate) bool { return o.hasQuorum() && o.rank() < c.rank() }
 	switch {
 	case !slices.ContainsFunc(all, better):
 		return keep

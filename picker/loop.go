@@ -56,6 +56,10 @@ func (l *loop) step(now time.Time, t topology) time.Time {
 	all := l.updateLinks(now, t)
 	l.leadership = l.leadership.observe(now, t.snapshot)
 	l.spreading = l.spreading.observe(now, all)
+	running := runningSince(all)
+	for m := range l.members {
+		m.runningSince.Store(running)
+	}
 	r, next := planRoutes(now, t.snapshot, all, t.nearest)
 	l.publish(balancer.State{
 		ConnectivityState: t.overall.ConnectivityState,
@@ -97,6 +101,9 @@ func (r *memberRecord) update(now time.Time, s balancer.State, conn *dataConn) {
 	case s.ConnectivityState == connectivity.Ready:
 		if !r.connected() && conn != nil {
 			r.distance = now.Sub(conn.dialed)
+		}
+		if r.picker != s.Picker {
+			r.upSince = now // Each connection has its own picker.
 		}
 		r.picker, r.downSince, r.attempted = s.Picker, time.Time{}, true
 	case r.connected():

@@ -34,11 +34,17 @@ type candidate struct {
 type link struct {
 	picker    balancer.Picker // nil while there is no connection
 	downSince time.Time       // zero while there is one
+	upSince   time.Time       // when the newest connection was made
 	attempted bool            // the first attempt to connect has ended
 	distance  time.Duration   // how long the newest handshake took
 }
 
 func (l link) connected() bool { return l.picker != nil }
+
+// hasQuorum reports whether the member is connected and known to work.
+func (c candidate) hasQuorum() bool {
+	return c.connected() && (c.health.State == prober.Healthy || c.health.Draining)
+}
 
 // rank orders members from best to worst. New calls go to the best rank that has a connection.
 type rank int

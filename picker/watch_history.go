@@ -20,6 +20,8 @@ const (
 	historyCheckTimeout = 10 * time.Second
 	// historyCheckLifetime is how long a check stays valid. No cluster is restored in less time.
 	historyCheckLifetime = time.Second
+	// staleTokenAfter is how long a read waits before its token is taken for the cause.
+	staleTokenAfter = 2 * time.Second
 	// keyReadConcurrency limits the reads in flight that bridge a compaction.
 	keyReadConcurrency = 16
 )
@@ -86,7 +88,7 @@ func (s *watchStream) observe(ctx context.Context, request *pb.RangeRequest) err
 	if request == nil {
 		return errResumeInClient
 	}
-	r, err := pb.NewKVClient(s.conn).Range(ctx, request, grpc.WaitForReady(true))
+	r, err := s.readWithValidToken(ctx, request)
 	switch rpctypes.Error(err) {
 	case rpctypes.ErrCompacted:
 		return rpctypes.ErrCompacted
@@ -102,6 +104,20 @@ func (s *watchStream) observe(ctx context.Context, request *pb.RangeRequest) err
 	return err
 }
 
+// readWithValidToken logs in if a read gets no answer, as clientv3 does before it reopens a stream.
+// A restored member does not refuse an old token, but waits for the raft index in it.
+func (s *watchStream) readWithValidToken(ctx context.Context, request *pb.RangeRequest) (*pb.RangeResponse, error) {
+	kv := pb.NewKVClient(s.conn)
+	first, cancel := context.WithTimeout(ctx, staleTokenAfter)
+	defer cancel()
+	r, err := kv.Range(first, request, grpc.WaitForReady(true))
+	if !endsLikeAContext(err) || ctx.Err() != nil {
+		return r, err
+	}
+	_ = logIn(ctx, s.conn) // The old token may be valid although the password no longer is.
+	return kv.Range(ctx, request, grpc.WaitForReady(true))
+}
+
 // readKeys advances the watches of unchanged keys. A failed read leaves its watch as it is.
 func (s *watchStream) readKeys(ctx context.Context) {
 	var reads []resume.KeyRead
@@ -115,10 +131,32 @@ func (s *watchStream) readKeys(ctx context.Context) {
 		group.Go(func() error {
 			r, err := pb.NewKVClient(s.conn).Range(ctx, read.Request)
 			if err == nil {
-				s.withSession(func(session *resume.Session) { session.OnKeyRead(read, r) })
+				s.withSession(func(session *resume.Session) { session.OnKeyRead(read, r, s.current.clusterKeptRunning()) })
 			}
 			return err
 		})
 	}
 	_ = group.Wait()
+}
+
+// runningSince returns since when the cluster has certainly not been restored, or nil. A restore
+// restarts every member that takes part in it, so a healthy member's connection cannot outlast one.
+func runningSince(all []candidate) *time.Time {
+	var since *time.Time
+	for _, c := range filter(all, candidate.hasQuorum) {
+		if since == nil || c.upSince.Before(*since) {
+			since = &c.upSince
+		}
+	}
+	return since
+}
+
+// clusterKeptRunning reports whether a restore since the start of the stream is ruled out.
+func (a *watchAttempt) clusterKeptRunning() bool {
+	m, _ := a.stream.call.latestSend()
+	if m == nil {
+		return false
+	}
+	since := m.runningSince.Load()
+	return since != nil && since.Sub(a.opened) < historyCheckLifetime
 }

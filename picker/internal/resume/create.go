@@ -16,7 +16,7 @@ func (s *Session) createNext() {
 	}
 	w := s.stream.queue[0]
 	w.dropBelow, w.requestsBefore = w.next, s.stream.progress.requests
-	s.send(w.createRequest(s.history.revision))
+	s.send(w.createRequest())
 }
 
 // RetryCreate sends the current create request again. It is for a caller that has kept the
@@ -31,7 +31,6 @@ func (s *Session) onCreated(r *pb.WatchResponse) Verdict {
 	w := s.stream.queue[0]
 	s.stream.queue[0], s.stream.queue = nil, s.stream.queue[1:]
 	s.createNext()
-	s.sendClientProgressRequests()
 
 	refused := r.GetCanceled() || r.GetWatchId() == noWatch
 	switch {
@@ -51,6 +50,7 @@ func (s *Session) onCreated(r *pb.WatchResponse) Verdict {
 		r.WatchId = w.clientID
 		return Deliver
 	}
+	s.stream.progress.replayed = true
 	if w.ended {
 		s.cancel(w.clientID)
 	}
@@ -62,10 +62,8 @@ func (s *Session) announce(w *watch) {
 	w.clientID = s.nextID
 	s.nextID++
 	s.watches[w.clientID] = w
-	w.start, w.next = w.request.GetStartRevision(), w.request.GetStartRevision()
-	// A watch without a revision begins after its creation. grpc-proxy may not say when that was.
-	if w.start == 0 && w.createdAt > 0 {
-		w.skipThrough(w.createdAt)
+	if w.next = w.request.GetStartRevision(); w.next == 0 {
+		w.completeThrough(w.createdAt) // A watch without a revision begins after its creation.
 	}
 }
 

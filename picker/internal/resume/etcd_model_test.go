@@ -53,6 +53,7 @@ type server struct {
 	applied  int64 // A member may lag behind the cluster.
 	old      bool  // Progress replies are sent at once, as before etcd 3.5.13.
 	watchers []*serverWatcher
+	resumed  func(*serverWatcher) bool // Whether the session chose its start revision.
 
 	inbox                  []*pb.WatchRequest
 	control, watched, wire []*pb.WatchResponse
@@ -141,6 +142,8 @@ func (s *server) sync() {
 		case w.next < s.store.compacted:
 			w.compacted = true
 			s.watched = append(s.watched, &pb.WatchResponse{Header: header(0), WatchId: int64(id), Canceled: true, CompactRevision: s.store.compacted})
+		case w.next == s.store.compacted && s.resumed(w):
+			w.next++ // The compaction has discarded the deletes and previous values of its own revision.
 		default:
 			s.emit(id, min(w.next+3, s.applied))
 			w.synced = w.next > s.applied

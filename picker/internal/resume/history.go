@@ -48,7 +48,7 @@ func (s *Session) Observe(h *pb.ResponseHeader) bool {
 func (s *Session) oldest() *watch {
 	var oldest *watch
 	for _, w := range s.watches {
-		if !w.ended && (oldest == nil || w.start < oldest.start) {
+		if !w.ended && (oldest == nil || w.next < oldest.next) {
 			oldest = w
 		}
 	}
@@ -58,7 +58,7 @@ func (s *Session) oldest() *watch {
 // Replay returns how many revisions a member would have to scan to resume the watches.
 func (s *Session) Replay() int64 {
 	if w := s.oldest(); w != nil {
-		return max(0, s.history.revision-w.start)
+		return max(0, s.history.revision-w.start())
 	}
 	return 0
 }
@@ -70,7 +70,7 @@ func (s *Session) CompactionCheck() *pb.RangeRequest {
 		return nil
 	}
 	w := s.oldest()
-	return &pb.RangeRequest{Key: w.key(), Revision: min(w.start, s.history.revision), CountOnly: true, Serializable: true}
+	return &pb.RangeRequest{Key: w.key(), Revision: min(w.start(), s.history.revision), CountOnly: true, Serializable: true}
 }
 
 // KeyRead is a read that may show that the key of a watch has not changed.
@@ -93,16 +93,19 @@ func (s *Session) KeyReads() []KeyRead {
 	return reads
 }
 
-// OnKeyRead advances a watch whose key exists and was last changed before its resume revision.
-func (s *Session) OnKeyRead(read KeyRead, r *pb.RangeResponse) {
+// OnKeyRead advances a watch whose key exists and was last changed before its resume revision. A
+// restore can bring back an older value that meets this too. So the change must be the watch's own last
+// event, unless the caller knows that the cluster has kept running.
+func (s *Session) OnKeyRead(read KeyRead, r *pb.RangeResponse, keptRunning bool) {
 	if !read.after.leadsTo(r.GetHeader()) || len(r.GetKvs()) != 1 {
 		return
 	}
 	s.history.advance(r.GetHeader())
 	w, modified, revision := read.watch, r.GetKvs()[0].GetModRevision(), r.GetHeader().GetRevision()
 	restored := modified < w.lastEvent || revision-w.next > maxKeyGap
-	if modified < w.next && !restored {
-		w.skipThrough(revision)
+	unchanged := modified == w.lastEvent || (keptRunning && modified < w.next)
+	if unchanged && !restored {
+		w.completeThrough(revision)
 	}
 }
 

@@ -27,9 +27,12 @@ type progress struct {
 
 	interval time.Duration
 
+	catchingUp bool // The stream was reopened, and a reply could still overtake the events that it missed.
+	replayed   bool // A watch was recreated, or has had such events, since the last tick.
+
 	clientsTurn   bool
 	clientWaits   bool      // The client has had no reply since its last request.
-	clientUnsent  int       // Its requests that wait until all watches are recreated.
+	clientUnsent  int       // Its requests that wait while the stream is catching up.
 	clientReplied bool      // It has had a reply since the last tick.
 	clientActive  time.Time // When it last asked or had a reply.
 }
@@ -37,17 +40,29 @@ type progress struct {
 // successor returns the state for the next stream, which repeats an unanswered request of the client.
 func (p progress) successor() progress {
 	if !p.clientWaits {
-		return progress{}
+		return progress{catchingUp: true}
 	}
-	return progress{clientsTurn: true, clientWaits: true, clientUnsent: 1, clientActive: p.clientActive}
+	return progress{catchingUp: true, clientsTurn: true, clientWaits: true, clientUnsent: 1, clientActive: p.clientActive}
 }
 
 // Tick requests progress if possible, and returns when to call it again.
 func (s *Session) Tick(now time.Time) time.Duration {
 	s.RequestProgress(now)
 	p := &s.stream.progress
+	if p.catchingUp {
+		s.awaitEndOfReplay()
+		return MinInterval
+	}
 	p.interval = min(p.interval+MinInterval, maxInterval)
 	return p.interval
+}
+
+// awaitEndOfReplay is for members whose replies are not trusted. They do not say when a watch has caught
+// up, but send its history every 100 ms, so a whole tick without any is taken for the end.
+func (s *Session) awaitEndOfReplay() {
+	p := &s.stream.progress
+	p.catchingUp, p.replayed = p.replayed || s.Recreating(), false
+	s.sendClientProgressRequests()
 }
 
 // RequestProgress asks the member up to which revision the watches are complete, unless its reply
@@ -74,10 +89,10 @@ func (s *Session) onClientProgressRequest(now time.Time) {
 	s.sendClientProgressRequests()
 }
 
-// sendClientProgressRequests waits until all watches are recreated, because clientv3 applies a
+// sendClientProgressRequests waits until all watches have caught up, because clientv3 applies a
 // reply to every watch that it knows.
 func (s *Session) sendClientProgressRequests() {
-	if s.Recreating() {
+	if s.stream.progress.catchingUp {
 		return
 	}
 	for p := &s.stream.progress; p.clientUnsent > 0; p.clientUnsent-- {
@@ -99,14 +114,11 @@ func (s *Session) onProgressReply(revision int64) Verdict {
 		}
 		return Hide
 	}
-	if !p.clientsTurn {
-		for _, w := range s.stream.active {
-			w.skipThrough(revision)
-		}
-		return Hide
-	}
 	for _, w := range s.stream.active {
-		w.notified(revision)
+		w.completeThrough(revision)
+	}
+	if !p.clientsTurn {
+		return Hide
 	}
 	p.clientWaits, p.clientReplied = false, true
 	return Deliver
@@ -123,11 +135,4 @@ func (s *Session) coversAllWatches(revision int64) bool {
 		}
 	}
 	return true
-}
-
-// notified records a progress notification for the client, which believes it with any etcd version.
-func (w *watch) notified(revision int64) {
-	if revision > 0 && revision+1 >= w.next {
-		w.deliveredThrough(revision)
-	}
 }

@@ -21,12 +21,16 @@ type world struct {
 	server  server
 	session *Session
 	client  client
+	sent    map[*pb.WatchCreateRequest]bool // The client's own requests.
 }
 
 func newWorld() *world {
-	w := &world{now: time.Unix(1, 0), store: store{revision: 1}, session: NewSession()}
-	w.server = server{store: &w.store, applied: 1}
-	w.client = client{byID: map[int64]*clientWatch{}, send: func(r *pb.WatchRequest) { w.session.OnRequest(w.now, r) }}
+	w := &world{now: time.Unix(1, 0), store: store{revision: 1}, session: NewSession(), sent: map[*pb.WatchCreateRequest]bool{}}
+	w.server = server{store: &w.store, applied: 1, resumed: func(s *serverWatcher) bool { return !w.sent[s.request] }}
+	w.client = client{byID: map[int64]*clientWatch{}, send: func(r *pb.WatchRequest) {
+		w.sent[r.GetCreateRequest()] = true
+		w.session.OnRequest(w.now, r)
+	}}
 	return w
 }
 
@@ -58,15 +62,15 @@ func (w *world) settle() {
 
 func (w *world) tick() { w.now = w.now.Add(w.session.Tick(w.now)) }
 
-func (w *world) readKeys() {
+func (w *world) readKeys(keptRunning bool) {
 	for _, read := range w.session.KeyReads() {
-		w.session.OnKeyRead(read, w.store.get(read.Request.Key))
+		w.session.OnKeyRead(read, w.store.get(read.Request.Key), keptRunning)
 	}
 }
 
 // failOver loses every message in flight, and continues on a member that lags by some revisions.
 func (w *world) failOver(lag int64) {
-	w.server = server{store: &w.store, applied: max(1, w.store.compacted, w.store.revision-lag), old: w.server.old}
+	w.server = server{store: &w.store, applied: max(1, w.store.compacted, w.store.revision-lag), old: w.server.old, resumed: w.server.resumed}
 	if w.session.Resumable() {
 		w.session.Reopen()
 		return
@@ -132,7 +136,7 @@ func (w *world) randomAction(r *rand.Rand, asksForProgress bool) {
 	case n < 27:
 		w.server.notify()
 	case n < 28:
-		w.readKeys()
+		w.readKeys(r.IntN(2) == 0)
 	case n < 31:
 		w.settle()
 	default:

@@ -48,7 +48,7 @@ func NewSession() *Session {
 // Resumable reports whether there are watches to resume, and each has a known revision.
 func (s *Session) Resumable() bool {
 	oldest := s.oldest()
-	return oldest != nil && oldest.start > 0 && s.history.cluster != 0
+	return oldest != nil && oldest.next > 0 && s.history.cluster != 0
 }
 
 // Reopen starts to recreate the watches on a new stream. The session must be [Session.Resumable].
@@ -121,13 +121,16 @@ func (s *Session) OnResponse(r *pb.WatchResponse) Verdict {
 	case len(r.GetEvents()) > 0:
 		return s.onEvents(w, r)
 	default:
-		w.notified(r.GetHeader().GetRevision())
+		w.completeThrough(r.GetHeader().GetRevision())
 	}
 	return Deliver
 }
 
 // onEvents joins fragments, so that a broken stream never leaves the client with a part of a response.
 func (s *Session) onEvents(w *watch, r *pb.WatchResponse) Verdict {
+	if r.GetEvents()[0].GetKv().GetModRevision() <= w.createdAt {
+		s.stream.progress.replayed = true
+	}
 	if r.GetFragment() {
 		s.stream.fragments = append(s.stream.fragments, r.GetEvents()...)
 		return Hide

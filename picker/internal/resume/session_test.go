@@ -119,10 +119,41 @@ func TestClientGetsAReplyAfterResumingAtTheHead(t *testing.T) {
 	w, watch := quietWorld()
 	w.put("k")
 	w.failOver(0)
+	w.session.OnReliableVersion()
 	w.settle()
 	w.client.requestProgress()
 	if w.settle(); len(watch.progress) != 1 || len(watch.events) != 1 {
 		t.Errorf("got the replies %v and the events %v, want one of each", watch.progress, watch.events)
+	}
+}
+
+func TestWatchIsNotResumedAtTheCompactionRevision(t *testing.T) {
+	w, watch := quietWorld()
+	w.put("k")
+	w.store.write(mvccpb.Event_DELETE, "k")
+	w.store.compacted = w.store.revision
+	w.session.Observe(header(w.store.revision))
+	w.failOver(0)
+	if w.settle(); !watch.compacted {
+		t.Errorf("the watch continues after the events %v", watch.events)
+	}
+}
+
+func TestProgressOfAnOldMemberWaitsForTheReplay(t *testing.T) {
+	w, watch := quietWorld()
+	w.server.old = true
+	for range 20 {
+		w.store.write(mvccpb.Event_PUT, "k")
+	}
+	w.client.requestProgress()
+	w.failOver(0)
+	for i := 0; len(watch.progress) == 0 && i < 20; i++ {
+		for _, step := range append(w.steps(), w.receive, w.tick) {
+			step()
+		}
+	}
+	if len(watch.progress) != 1 || len(watch.events) != 20 {
+		t.Errorf("got the replies %v after %d events, want one after 20", watch.progress, len(watch.events))
 	}
 }
 
@@ -189,10 +220,26 @@ func TestKeyReadBridgesACompaction(t *testing.T) {
 		tt.change(&w.store)
 		w.store.revision += 5
 		w.store.compacted = w.store.revision
-		w.readKeys()
+		w.readKeys(true)
 		w.failOver(0)
 		if w.settle(); watch.compacted == tt.survives {
 			t.Errorf("%s: compacted is %t", name, watch.compacted)
+		}
+	}
+}
+
+func TestKeyReadAfterARestartMustShowTheLastEvent(t *testing.T) {
+	for _, hadEvent := range []bool{false, true} {
+		w, watch := quietWorld()
+		if hadEvent {
+			w.put("k")
+		}
+		w.store.revision += 10_000
+		w.store.compacted = w.store.revision
+		w.readKeys(false)
+		w.failOver(0)
+		if w.settle(); watch.compacted == hadEvent {
+			t.Errorf("had an event: %t, but compacted: %t", hadEvent, watch.compacted)
 		}
 	}
 }

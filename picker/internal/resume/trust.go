@@ -41,7 +41,12 @@ func (s *Session) Probing() bool {
 func (s *Session) onProxyProbe(r *pb.WatchResponse) {
 	p := &s.stream.progress
 	p.trusted = r.GetCanceled() && r.GetHeader().GetMemberId() != 0
-	if p.trusted && !p.clientsTurn {
+	if !p.trusted {
+		return
+	}
+	p.catchingUp = false // The probe was queued behind the recreated watches.
+	s.sendClientProgressRequests()
+	if !p.clientsTurn {
 		s.sendProgressRequest()
 	}
 }

@@ -17,9 +17,7 @@ type watch struct {
 
 	// next is the invariant of this package: the client has every event of this watch below that
 	// revision. Zero means unknown.
-	next int64
-	// start is the revision to recreate the watch from: next, or one less. See [watch.skipThrough].
-	start     int64
+	next      int64
 	lastEvent int64
 
 	// These describe the watch on the current stream.
@@ -32,29 +30,25 @@ type watch struct {
 // announced reports whether the client knows that the watch exists.
 func (w *watch) announced() bool { return w.clientID != noWatch }
 
-// deliveredThrough records a response that moves clientv3's own resume revision as well.
-func (w *watch) deliveredThrough(revision int64) {
-	w.start, w.next = revision+1, revision+1
-}
+// start is the revision to recreate the watch from: the last complete one, whose events are dropped.
+// etcd accepts a watch that starts at the compaction revision, although it has discarded the previous
+// values of that revision, and in older releases its deletes. It also ignores progress requests while a
+// watch starts in the future. Revision 1 has no events.
+func (w *watch) start() int64 { return max(w.next-1, 1) }
 
-// skipThrough records that the watch is complete through a revision that clientv3 has not seen. The
-// watch restarts at that revision and not after it, because etcd ignores progress requests, also
-// the application's, while a watch starts in the future.
-func (w *watch) skipThrough(revision int64) {
-	if revision >= w.next {
-		w.start, w.next = revision, revision+1
+// completeThrough records that the client has every event of the watch up to a revision.
+func (w *watch) completeThrough(revision int64) {
+	if revision > 0 { // grpc-proxy makes up headers without one.
+		w.next = max(w.next, revision+1)
 	}
 }
 
-// createRequest returns the request that creates or recreates the watch, given the newest known revision.
-func (w *watch) createRequest(head int64) *pb.WatchRequest {
+// createRequest returns the request that creates or recreates the watch.
+func (w *watch) createRequest() *pb.WatchRequest {
 	request := w.request
 	if w.announced() {
 		request = proto.CloneOf(request)
-		request.StartRevision = w.start
-		if w.start == head+1 {
-			request.StartRevision = head // As in skipThrough, it must not start in the future.
-		}
+		request.StartRevision = w.start()
 	}
 	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: request}}
 }
@@ -67,7 +61,7 @@ func (w *watch) accept(events []*mvccpb.Event) []*mvccpb.Event {
 	if len(events) > 0 {
 		// The header's revision proves nothing: etcd sends history in batches under its current one.
 		w.lastEvent = events[len(events)-1].GetKv().GetModRevision()
-		w.deliveredThrough(w.lastEvent)
+		w.next = w.lastEvent + 1 // This also takes back an old member's premature progress reply.
 	}
 	return events
 }
