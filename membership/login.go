@@ -25,6 +25,7 @@ type Login struct {
 	mu             sync.Mutex
 	user, password string
 	token          string
+	waitingSince   time.Time // When the token was first sent after the latest answer to it.
 	adopted        bool
 	tokenWanted    bool          // etcd has refused a call for lack of a valid token since the latest attempt.
 	inFlight       chan struct{} // Closed when the current attempt ends; nil if there is none.
@@ -46,7 +47,7 @@ func (l *Login) Adopt(user, password, token string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.user, l.password, l.token, l.err = user, password, token, nil
-	l.adopted = true
+	l.adopted, l.waitingSince = true, time.Time{}
 }
 
 // HasCredentials reports whether there is a token, or a user for which to get one.
@@ -144,7 +145,7 @@ func (l *Login) endAttempt(now time.Time, token string, err error) {
 	defer l.mu.Unlock()
 	l.inFlight, l.err, l.tokenWanted = nil, err, false
 	if err == nil {
-		l.token = token
+		l.token, l.waitingSince = token, time.Time{}
 	}
 	if now.Sub(l.nextAttempt) > loginResetAfter {
 		l.intervals = backoff.NewExponentialBackOff(backoff.WithInitialInterval(minLoginInterval), backoff.WithMultiplier(2),

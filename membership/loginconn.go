@@ -39,7 +39,8 @@ func (c loginConn) Invoke(ctx context.Context, method string, args, reply any, o
 		// A client certificate may be enough for this call, but the quorum checks need a token and cannot get one.
 		token, _ = c.login.obtainToken(ctx, c.conn)
 	}
-	err := c.conn.Invoke(withToken(ctx, token), method, args, reply, opts...)
+	invoke := func(token string) error { return c.conn.Invoke(withToken(ctx, token), method, args, reply, opts...) }
+	err := c.login.callWith(token, invoke)
 	if !needsLogin(err, token) {
 		return err
 	}
@@ -54,7 +55,7 @@ func (c loginConn) Invoke(ctx context.Context, method string, args, reply any, o
 	case token == "":
 		return err
 	}
-	return c.conn.Invoke(withToken(ctx, token), method, args, reply, opts...)
+	return invoke(token)
 }
 
 // NewStream implements [grpc.ClientConnInterface].
