@@ -42,8 +42,9 @@ func WithShims(addresses map[string]string) Option {
 func WithNearest() Option { return func(s *settings) { s.Nearest = true } }
 
 // WithDiscovery uses every member of the cluster, even if the endpoints name only some, and follows
-// members that are added, removed or replaced. By default this happens only for an endpoint that
-// several members share, such as a DNS name with several addresses or a load balancer.
+// members that are added, removed or replaced. It allows connections to the client URLs that members
+// advertise and to the shims there, past any load balancer. By default the client connects only to its
+// endpoints, and to the addresses that their names resolve to.
 func WithDiscovery() Option { return func(s *settings) { s.Discovery = discovery.Always } }
 
 // WithoutDiscovery connects only to the given endpoints, and treats each as one member.

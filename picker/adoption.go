@@ -28,8 +28,7 @@ func (a adoption) next(now time.Time, offered membership.ID, slots []*slot, wake
 	if offered != a.offered {
 		a = adoption{offered: offered, since: now}
 	}
-	moved := slices.ContainsFunc(slots, func(s *slot) bool { return s.wasMovedFrom(offered) })
-	if offered == 0 || (a.accepted && !moved) {
+	if offered == 0 || (a.accepted && !wasMovedFrom(offered, slots)) {
 		return a
 	}
 	undecided := false
@@ -51,10 +50,15 @@ func (a adoption) next(now time.Time, offered membership.ID, slots []*slot, wake
 }
 
 // wasMovedFrom reports whether a shared endpoint has ended the connection to a cluster and now leads
-// to another, where the official client would follow. Our own failover never changes the cluster.
-func (s *slot) wasMovedFrom(cluster membership.ID) bool {
-	who, _ := s.identity.result()
-	return s.origin == originFallback && !s.ejected && who.Cluster != 0 && who.Cluster != cluster
+// to another, where the official client would follow. Our own failover changes the cluster only if no
+// connection to it is left.
+func wasMovedFrom(cluster membership.ID, slots []*slot) bool {
+	connected := slices.ContainsFunc(slots, func(s *slot) bool { return s.isReady() && s.isVerified(cluster) })
+	return slices.ContainsFunc(slots, func(s *slot) bool {
+		who, _ := s.identity.result()
+		leadsElsewhere := s.origin == originFallback && who.Cluster != 0 && who.Cluster != cluster
+		return leadsElsewhere && !(s.ejected && connected)
+	})
 }
 
 func (a adoption) warning() prober.Warning {

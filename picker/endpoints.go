@@ -122,7 +122,7 @@ func (e *endpointSet) discover(wake *schedule) (*discovery.Result, <-chan struct
 	default:
 		e.finder = discovery.Open(discovery.Config{
 			Endpoints: e.given, Mode: c.Discovery, Credentials: e.opts.DialCreds, Dial: probeDialer(e.opts.Dialer),
-			Identity: string(c.path), Login: c.login.shared, Logger: c.logger,
+			Identity: string(c.path), Login: c.login.shared, Logger: c.logger, Shims: c.Shims,
 		})
 	}
 	return e.finder.Result()
@@ -142,6 +142,9 @@ func (e *endpointSet) observe(child balancer.State, identify bool) {
 		if identify && s.isReady() && s.identity == nil {
 			ctx, cancel := context.WithCancel(context.Background())
 			identity := &identification{cancel: cancel}
+			if s.origin == originDiscovered && e.config.Discovery == discovery.Auto {
+				identity.record = s.endpoint
+			}
 			s.identity = identity
 			e.identifying.Go(func() { identity.run(ctx, state.Picker, e.changed) })
 		}
@@ -195,7 +198,7 @@ func (e *endpointSet) use(found *discovery.Result) bool {
 
 // slotFor returns the existing slot for an endpoint, or a new one, with its origin set.
 func (e *endpointSet) slotFor(endpoint prober.Endpoint, o origin) *slot {
-	endpoint.Cluster = 0 // The connection stays when Sync turns a discovered address into a given one.
+	endpoint.Cluster, endpoint.Shim = 0, "" // The connection stays when Sync turns a discovered address into a given one.
 	for _, s := range e.slots {
 		if s.endpoint == endpoint {
 			s.origin = o
@@ -239,7 +242,7 @@ func (e *endpointSet) probe(endpoints []prober.Endpoint) {
 	}
 	e.probed, e.probedAs, endpoints = endpoints, e.config.login.shared, slices.Clone(endpoints)
 	for i := range endpoints {
-		endpoints[i].Shim = e.config.Shims[endpoints[i].Address]
+		endpoints[i].Shim = cmp.Or(endpoints[i].Shim, e.config.Shims[endpoints[i].Address])
 	}
 	switch c := e.config; {
 	case len(endpoints) < 2:

@@ -148,7 +148,11 @@ func writesHeldUntil(s *prober.Snapshot, all []candidate) time.Time {
 		leaders = connected
 	}
 	for _, c := range leaders {
-		until = later(until, inDoubtSince(c).Add(leaderWait))
+		wait := leaderWait
+		if !c.attempted && c.rank() == rankUsable {
+			wait = startupWait // The first connection through a load balancer can take many attempts.
+		}
+		until = later(until, inDoubtSince(c).Add(wait))
 	}
 	return until
 }

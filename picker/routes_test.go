@@ -135,3 +135,11 @@ func TestStreamsWaitForTheFirstConnections(t *testing.T) {
 		t.Errorf("streams still wait after %v", startupWait)
 	}
 }
+
+func TestWritesWaitOnlyBrieflyForTheFirstConnectionToTheLeader(t *testing.T) {
+	s, all := clusterOf("*h F", startupWait)
+	all[0].attempted = false
+	if r, _ := planRoutes(stepTime, s, all, false); indexes(r.writes) != "1" {
+		t.Errorf("writes go to %q, want the shared endpoint", indexes(r.writes))
+	}
+}

@@ -21,8 +21,8 @@ type Endpoint struct {
 	Address    string // The address as gRPC dials it.
 	ServerName string // The name that the certificate must have.
 	Shim       string // The address of its shim. The default is port 2378 of the same host, and then Address.
-	// Member is set if Address is a load balancer. The prober then redials until this member answers, and looks for
-	// no shim by default. Several endpoints can have the same Address with different Members.
+	// Member is set if Address is a load balancer. The prober then redials until this member answers, and by default
+	// looks only for a shim inside it. Several endpoints can have the same Address with different Members.
 	Member membership.ID
 	// Cluster is set if Address was discovered, and could pass to another cluster as pod addresses do. A connection
 	// then carries no credentials until it has answered with this ID.

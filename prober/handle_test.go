@@ -225,3 +225,13 @@ func TestDiscoveredAddressOfAnotherClusterIsOnlyIdentified(t *testing.T) {
 		}
 	})
 }
+
+func TestShimInsideAMemberIsHeardThroughALoadBalancer(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		n.AddShims()
+		h := n.open(t, Config{Endpoints: []Endpoint{{Address: "lb:2379", Member: 1}, {Address: "lb:2379", Member: 2}}})
+		n.Set(func() { n.Members[1].Heartbeat = func(r *membership.Report) { r.Draining = true } })
+		time.Sleep(2 * time.Second)
+		expectStates(t, h, Healthy, Excluded)
+	})
+}

@@ -127,7 +127,7 @@ func (p *Prober) updatePeers(ctx context.Context, peers map[serial]*peer, endpoi
 		peer := newPeer(ctx, p.config, e)
 		peers[id] = peer
 		p.running.Go(func() { peer.conn.maintain(peer.ctx) })
-		p.running.Go(func() { followShim(peer.ctx, p.config, e, func(ev event) { p.deliver(id, ev) }) })
+		p.running.Go(func() { followShim(peer.ctx, peer.conn, func(ev event) { p.deliver(id, ev) }) })
 	}
 }
 

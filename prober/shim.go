@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cenkalti/backoff/v4"
+	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
@@ -28,7 +29,7 @@ func shimAddresses(e Endpoint) []string {
 	case e.Shim != "":
 		return []string{e.Shim}
 	case e.Member != 0:
-		return nil // A load balancer would lead to the shim of any member.
+		return []string{e.Address} // A shim beside the member is off the path, and could be that of a twin cluster.
 	}
 	if parsed, err := endpoint.Parse(e.Address); err == nil && !parsed.IsSocket() {
 		return []string{parsed.WithPort(endpoint.ShimPort).Address(), e.Address}
@@ -37,10 +38,10 @@ func shimAddresses(e Endpoint) []string {
 }
 
 // followShim delivers the heartbeats of a member's shim until ctx ends.
-func followShim(ctx context.Context, c Config, e Endpoint, deliver func(event)) {
-	listen := func(address string) bool { return listenToShim(ctx, c, address, e.ServerName, deliver) }
-	addresses, retry := shimAddresses(e), shimBackoff(minShimSearch)
-	for ok := len(addresses) > 0; ok; ok = sleep(ctx, retry.NextBackOff()) {
+func followShim(ctx context.Context, member *memberConn, deliver func(event)) {
+	listen := func(address string) bool { return listenToShim(ctx, member, address, deliver) }
+	addresses, retry := shimAddresses(member.endpoint), shimBackoff(minShimSearch)
+	for ok := true; ok; ok = sleep(ctx, retry.NextBackOff()) {
 		if slices.ContainsFunc(addresses, listen) {
 			deliver(shimClosed{})
 			retry = shimBackoff(minShimReconnect)
@@ -54,17 +55,21 @@ func shimBackoff(initial time.Duration) backoff.BackOff {
 }
 
 // listenToShim follows the shim at one address until its stream ends or falls silent. It reports whether there was one.
-func listenToShim(ctx context.Context, c Config, address, serverName string, deliver func(event)) (heard bool) {
-	l, err := c.connect(address, serverName)
-	if err != nil {
-		return false
+func listenToShim(ctx context.Context, member *memberConn, address string, deliver func(event)) (heard bool) {
+	var conn grpc.ClientConnInterface = member // Through a load balancer, only this connection reaches the member.
+	if e := member.endpoint; e.Member == 0 || e.Shim != "" {
+		l, err := member.config.connect(address, e.ServerName)
+		if err != nil {
+			return false
+		}
+		defer l.close()
+		conn = l.conn
 	}
-	defer l.close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	silence := time.AfterFunc(firstHeartbeatTimeout, cancel)
 	defer silence.Stop()
-	_ = healthsvc.Follow(ctx, l.conn, func(report membership.Report, interval time.Duration) {
+	_ = healthsvc.Follow(ctx, conn, func(report membership.Report, interval time.Duration) {
 		heard = true
 		silence.Reset(shimAbsentAfter)
 		deliver(heartbeat{shim: address, report: report, interval: interval})

@@ -171,7 +171,10 @@ func TestGatewayFailsOverBehindOneEndpoint(t *testing.T) {
 				must(t, follower.Ready(harnessContext(t, setupTimeout)))
 				endpoints, flags := c.Endpoints(), []string(nil)
 				if !cfg.Topology.Shared() {
-					endpoints, flags = []string{follower.Endpoint()}, []string{"--cluster"}
+					endpoints = []string{follower.Endpoint()}
+				}
+				if cfg.Topology != cluster.DNS {
+					flags = []string{"--cluster"}
 				}
 				g := gatewayStart(t, c, endpoints, flags...)
 				g.awaitHealthy()

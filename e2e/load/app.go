@@ -26,6 +26,7 @@ type Config struct {
 	Gateway   string            // if not "": the client knows only this address, where a gateway relays to the endpoints
 	Endpoints []string          //
 	Shims     map[string]string // the address of an endpoint's shim
+	NameShims bool              // the client is given Shims even with a Shared endpoint
 	Prefix    string            // of all its keys
 	Writers   int               // 0: a bit of everything; else only so many writers, each with a key of its own
 	Compare   bool              // these write by a Txn that compares the key's mod revision

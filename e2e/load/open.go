@@ -22,9 +22,12 @@ func (a *app) open() (*clientv3.Client, error) {
 		cfg.Username, cfg.Password = cluster.AppUser, cluster.AppPassword
 		cfg.DialTimeout = 2 * callTimeout // bounds the first login
 	}
-	opts := []client.Option{client.WithShims(a.Shims)}
+	var opts []client.Option
+	if a.Shared == "" || a.NameShims {
+		opts = append(opts, client.WithShims(a.Shims))
+	}
 	if a.Shared != "" {
-		cfg.Endpoints, opts = []string{a.Shared}, nil
+		cfg.Endpoints = []string{a.Shared}
 	}
 	if a.Gateway != "" {
 		cfg.Endpoints = []string{a.Gateway}

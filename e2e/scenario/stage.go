@@ -109,9 +109,14 @@ func (s *Stage) StartGateway(ctx context.Context, host, log string, flags ...str
 	if err != nil {
 		return nil, "", err
 	}
+	if s.options.hasBalancer() {
+		flags = append(flags, "--cluster") // A relay reaches the members only at their advertised URLs.
+	}
 	p, address, err := cluster.Gateway(ctx, s.Network, host, "shim", endpoints, log, slices.Concat(s.Cluster.ClientFlags(), flags)...)
 	return p, s.Cluster.URL(address), err
 }
+
+func (o Options) hasBalancer() bool { return o.Topology.Shared() && o.Topology != cluster.DNS }
 
 // endpoints returns the URLs that a client at the host is given.
 func (s *Stage) endpoints(host string) ([]string, error) {

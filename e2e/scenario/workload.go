@@ -107,6 +107,7 @@ func (r *run) startApp(ctx context.Context, client string) (err error) {
 	}
 	if r.options.Topology.Shared() {
 		cfg.Shared = withoutScheme(r.Cluster.Endpoints()[0])
+		cfg.NameShims = r.options.hasBalancer() && sc.Drained // Behind a load balancer, only named shims announce a drain.
 	}
 	if sc.Gateway != nil {
 		cfg.Client = cmp.Or(sc.Client, load.Official)

@@ -40,16 +40,8 @@ func (f *findings) admit(url endpoint.Endpoint, members roster) error {
 		return errors.New("several members advertise it")
 	case local && !f.givenIsLocal():
 		return errors.New("it is local to the member's host")
-	case !local && f.loginStaysLocal():
-		return errors.New("the login would leave this host without TLS")
 	}
 	return nil
-}
-
-// loginStaysLocal reports whether the user sends a login in plain text to this host only. A local
-// tunnel may encrypt it, so it goes nowhere else unless the user asked for all members.
-func (f *findings) loginStaysLocal() bool {
-	return f.config.Mode == Auto && f.config.Login != nil && !f.config.usesTLS() && f.givenIsLocal()
 }
 
 // givenIsLocal reports whether a given endpoint leads to this host.
@@ -57,8 +49,12 @@ func (f *findings) givenIsLocal() bool {
 	return f.resolvesLocally || slices.ContainsFunc(f.config.Endpoints, func(e prober.Endpoint) bool { return isLocal(e.Address) })
 }
 
-// advertised returns the admitted addresses of a member.
+// advertised returns the admitted addresses of a member, if the user has asked for them. Equal IDs do
+// not show that they lead where the given endpoints do: two installations of one manifest have the same.
 func (f *findings) advertised(id membership.ID) []prober.Endpoint {
+	if f.config.Mode != Always {
+		return nil
+	}
 	members := f.roster()
 	var targets []prober.Endpoint
 	for _, text := range members[id] {
@@ -67,6 +63,16 @@ func (f *findings) advertised(id membership.ID) []prober.Endpoint {
 		}
 	}
 	return targets
+}
+
+// shimOf returns the shim that the user has named for one of a member's client URLs, if any.
+func (f *findings) shimOf(id membership.ID) string {
+	for _, url := range f.roster()[id] {
+		if shim := f.config.Shims[endpoint.DialAddress(url)]; shim != "" {
+			return shim
+		}
+	}
+	return ""
 }
 
 // isLocal reports whether an address means the host on which it is dialed.

@@ -106,6 +106,16 @@ func TestClientFailsOverBehindALoadBalancer(t *testing.T) {
 	}
 }
 
+func TestNamedShimsAreUsedBehindALoadBalancer(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		n.connect(t, clientv3.Config{}, client.WithShims(map[string]string{"http://m2:2379": "shim2:2378"}))
+		time.Sleep(5 * time.Second)
+		if named, other := n.count("dial shim2:2378"), n.count("dial m1:2378"); named == 0 || other > 0 {
+			t.Errorf("%d connections to the named shim and %d to another, want only the former", named, other)
+		}
+	})
+}
+
 func TestClientPinsPastAFrozenMember(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		hideMembers(n)
@@ -126,7 +136,7 @@ func TestBadURLsFailNoCall(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		n.nodes[0].urls = []string{"http://localhost:2379", "://"}
 		n.backends["m2:2379"], n.backends["m3:2379"] = nil, []*node{n.add(foreign)}
-		cli := n.connect(t, clientv3.Config{})
+		cli := n.connect(t, clientv3.Config{}, client.WithDiscovery())
 		for range 15 {
 			expectAnswers(t, cli, put)
 		}
@@ -245,7 +255,7 @@ func TestClientFollowsItsEndpointToAnotherCluster(t *testing.T) {
 func TestEjectionNeverChangesTheCluster(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		n.backends[service] = n.nodes[1:]
-		cli := n.connect(t, clientv3.Config{})
+		cli := n.connect(t, clientv3.Config{}, client.WithDiscovery())
 		time.Sleep(time.Minute)
 		// The connection that replaces the ejected one reaches the other cluster.
 		n.set(func() { n.nodes[1].cutOff, n.nodes[2].cutOff, n.detour = true, true, n.add(foreign) })
@@ -257,7 +267,7 @@ func TestEjectionNeverChangesTheCluster(t *testing.T) {
 
 func TestAddressThatPassesToAnotherClusterGetsNoCall(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		cli := n.connect(t, clientv3.Config{})
+		cli := n.connect(t, clientv3.Config{}, client.WithDiscovery())
 		time.Sleep(time.Minute)
 		n.set(func() { n.backends["m3:2379"], n.backends[service] = []*node{n.add(foreign)}, n.nodes[:2] })
 		n.nodes[2].server.Stop()
@@ -275,7 +285,7 @@ func TestAddressThatPassesToAnotherClusterGetsNoCall(t *testing.T) {
 func TestAddressThatPassesToAnotherClusterGetsNoCheckWithCredentials(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		n.auth = true
-		n.connect(t, clientv3.Config{Username: "app", Password: password})
+		n.connect(t, clientv3.Config{Username: "app", Password: password}, client.WithDiscovery())
 		time.Sleep(5 * time.Second)
 		n.set(func() { n.backends["m3:2379"], n.backends[service] = []*node{n.add(foreign)}, n.nodes[:2] })
 		n.nodes[2].server.Stop()
@@ -289,7 +299,7 @@ func TestAddressThatPassesToAnotherClusterGetsNoCheckWithCredentials(t *testing.
 
 func TestGivenEndpointServesWhenMembersBecomeUnreachable(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		cli := n.connect(t, clientv3.Config{})
+		cli := n.connect(t, clientv3.Config{}, client.WithDiscovery())
 		time.Sleep(time.Second)
 		old := n.nodes
 		n.set(func() {

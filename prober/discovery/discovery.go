@@ -22,16 +22,17 @@ type Mode int
 
 const (
 	// Auto uses them only if a given endpoint is shown to be shared: several members of one cluster
-	// answer there, or advertise it. The address of one member keeps meaning that member.
+	// answer there, or advertise it. The address of one member keeps meaning that member. Connections
+	// go only to the given endpoints, and to the addresses that their names resolve to.
 	Auto Mode = iota
-	// Always uses every member of the cluster.
+	// Always uses every member of the cluster, also at the client URLs that it advertises.
 	Always
 	// Off uses only the given endpoints, and opens no connection.
 	Off
 )
 
 // Config says where to start and how to connect. Users with equal Endpoints, Mode, Identity, Login,
-// Logger and NoPinning share one discovery.
+// Logger, NoPinning and Shims share one discovery.
 type Config struct {
 	Endpoints []prober.Endpoint
 	Mode      Mode
@@ -51,6 +52,9 @@ type Config struct {
 	// NoPinning is for users that cannot tell which member a connection leads to. They get a
 	// warning instead of endpoints whose Member is set.
 	NoPinning bool
+	// Shims holds the addresses of shims by the address that their member advertises. They become the
+	// Shim of that member's endpoint, however it is reached.
+	Shims map[string]string
 }
 
 // Result is what is known at one moment. It is immutable.

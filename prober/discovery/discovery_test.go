@@ -78,6 +78,7 @@ type topologyCase struct {
 	setup  func(*network)
 	config discovery.Config
 	login  bool
+	always bool // advertised URLs are allowed
 	want   string
 	logs   string // appears in the log exactly once
 	never  string // a count that stays zero
@@ -89,6 +90,9 @@ func runTopologies(t *testing.T, cases []topologyCase) {
 			inNetwork(t, func(t *testing.T, n *network) {
 				if c.setup != nil {
 					c.setup(n)
+				}
+				if c.always {
+					c.config.Mode = discovery.Always
 				}
 				if c.login {
 					n.auth, c.config.Login = true, membership.NewLogin("app", password)
@@ -112,12 +116,12 @@ func runTopologies(t *testing.T, cases []topologyCase) {
 
 func TestSharedEndpointIsReplacedByItsMembers(t *testing.T) {
 	runTopologies(t, []topologyCase{
-		{name: "load balancer", want: direct, logs: "discovered etcd members"},
-		{name: "load balancer with login", login: true, want: direct},
+		{name: "load balancer", always: true, want: direct, logs: "discovered etcd members"},
+		{name: "load balancer with login", always: true, login: true, want: direct},
 		{name: "load balancer without the required login", setup: func(n *network) { n.auth = true }, want: pinned},
-		{name: "load balancer as the only way", setup: hideMembers, want: pinned, logs: "hidden2:2379: nothing listens there"},
+		{name: "load balancer as the only way", always: true, setup: hideMembers, want: pinned, logs: "hidden2:2379: nothing listens there"},
 		{name: "only the load balancer is advertised", setup: func(n *network) { n.advertise("http://etcd:2379") }, want: pinned},
-		{name: "advertised load balancer with session affinity", want: direct, setup: func(n *network) {
+		{name: "advertised load balancer with session affinity", always: true, want: direct, setup: func(n *network) {
 			n.advertise("http://etcd:2379 http://m#:2379")
 			n.backends[service] = n.nodes[:1]
 		}},
@@ -125,18 +129,59 @@ func TestSharedEndpointIsReplacedByItsMembers(t *testing.T) {
 			name: "list after Sync", setup: func(n *network) { n.advertise("http://m#:2379 http://etcd:2379") },
 			config: discovery.Config{Endpoints: endpoints("m1", "etcd", "m2", "etcd", "m3", "etcd")}, want: direct,
 		},
-		{name: "records", setup: func(n *network) { n.headless(n.nodes...) }, want: direct},
+		{name: "records", always: true, setup: func(n *network) { n.headless(n.nodes...) }, want: direct},
 		{name: "records as the only way", setup: func(n *network) { hideMembers(n); n.headless(n.nodes...) }, want: byRecord},
 		{name: "records that are load balancers", want: "192.0.2.1=etcd#1 192.0.2.1=etcd#2 192.0.2.1=etcd#3 (etcd)", setup: func(n *network) {
 			hideMembers(n)
 			n.headless(n.nodes[:2]...)
 			n.backends["192.0.2.1:2379"], n.backends["192.0.2.2:2379"] = n.nodes, n.nodes
 		}},
-		{name: "second load balancer that all advertise", want: direct, never: "dial other:2379", setup: func(n *network) {
+		{name: "second load balancer that all advertise", always: true, want: direct, never: "dial other:2379", setup: func(n *network) {
 			n.advertise("http://other:2379 http://m#:2379")
 			n.backends["other:2379"] = n.nodes
 		}},
-		{name: "learner", setup: func(n *network) { n.add(ours).learner = true }, want: direct, never: "dial m4:2379"},
+		{name: "learner", always: true, setup: func(n *network) { n.add(ours).learner = true }, want: direct, never: "dial m4:2379"},
+	})
+}
+
+func TestAdvertisedURLsAreNotDialedByDefault(t *testing.T) {
+	const advertised = "dial m1:2379"
+	runTopologies(t, []topologyCase{
+		{name: "load balancer", want: pinned, never: advertised},
+		{name: "load balancer with login", login: true, want: pinned, never: advertised},
+		{name: "frozen member", setup: func(n *network) { n.nodes[2].frozen = true }, want: "etcd#1 etcd#2 (etcd)", never: advertised},
+		{name: "records", setup: func(n *network) { n.headless(n.nodes...) }, want: byRecord, never: advertised},
+		{name: "relay", config: discovery.Config{NoPinning: true}, want: "etcd !members_unreachable", logs: "--cluster", never: advertised},
+		{name: "session affinity", want: "etcd !members_unreachable", logs: "WithDiscovery", never: advertised, setup: func(n *network) {
+			n.advertise("http://etcd:2379 http://m#:2379")
+			n.backends[service] = n.nodes[:1]
+		}},
+	})
+}
+
+func TestAddressIsUsedOnlyWhileItsNameResolvesToIt(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		n.headless(n.nodes...)
+		h := n.open(t, discovery.Config{})
+		expect(t, h, time.Minute, byRecord)
+		n.set(func() { clear(n.records) }) // The lookup fails.
+		expect(t, h, time.Minute, byRecord)
+		n.set(func() { n.headless(n.nodes[:2]...) })
+		expect(t, h, 31*time.Second, "192.0.2.1=etcd 192.0.2.2=etcd (etcd)")
+	})
+}
+
+// Every client sees an election at the same moment.
+func TestFailureStartsNoSurveyOfAListOfMembers(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		h := n.open(t, discovery.Config{Endpoints: endpoints("m1", "m2", "m3")})
+		time.Sleep(time.Second)
+		before := n.count("dial")
+		h.Refresh()
+		time.Sleep(time.Minute)
+		if dials := n.count("dial") - before; dials > 0 {
+			t.Errorf("%d connections after a failure, want none", dials)
+		}
 	})
 }
 
@@ -162,9 +207,9 @@ func TestOtherEndpointsKeepTheirMeaning(t *testing.T) {
 func TestTransportSecurityIsNeverWeaker(t *testing.T) {
 	https := func(n *network) { n.advertise("https://m#:2379") }
 	runTopologies(t, []topologyCase{
-		{name: "certificates for both names", setup: https, config: discovery.Config{Credentials: tlsFor("etcd", "m")}, want: direct},
-		{name: "certificates for the service only", setup: https, config: discovery.Config{Credentials: tlsFor("etcd")}, want: "m1=etcd m2=etcd m3=etcd (etcd)"},
-		{name: "members without TLS", config: discovery.Config{Credentials: tlsFor("etcd", "m")}, want: pinned, logs: "m1:2379: it has no TLS", never: "dial m1:2379"},
+		{name: "certificates for both names", always: true, setup: https, config: discovery.Config{Credentials: tlsFor("etcd", "m")}, want: direct},
+		{name: "certificates for the service only", always: true, setup: https, config: discovery.Config{Credentials: tlsFor("etcd")}, want: "m1=etcd m2=etcd m3=etcd (etcd)"},
+		{name: "members without TLS", always: true, config: discovery.Config{Credentials: tlsFor("etcd", "m")}, want: pinned, logs: "m1:2379: it has no TLS", never: "dial m1:2379"},
 		{
 			name: "login through a local tunnel", login: true, setup: func(n *network) { n.backends["localhost:2379"] = n.nodes },
 			config: discovery.Config{Endpoints: endpoints("localhost")}, want: "localhost#1 localhost#2 localhost#3 (localhost)", never: "dial m1:2379",
@@ -175,24 +220,24 @@ func TestTransportSecurityIsNeverWeaker(t *testing.T) {
 func TestBadAnswersCauseBoundedWork(t *testing.T) {
 	runTopologies(t, []topologyCase{
 		{name: "nothing listens", setup: func(n *network) { delete(n.backends, service) }, want: "etcd !discovery_failed", logs: "nothing listens there"},
-		{name: "loopback URLs", setup: func(n *network) { n.advertise("http://127.0.0.#:2379") }, want: pinned, logs: "127.0.0.1:2379: it is local", never: "dial 127.0.0.1:2379"},
-		{name: "invalid URLs", setup: func(n *network) { n.advertise("ftp://m#") }, want: pinned, logs: "member 1 advertises an invalid URL"},
-		{name: "URL that drops packets", setup: func(n *network) { n.backends["m3:2379"] = nil }, want: "etcd#3 m1 m2 (etcd)", logs: "no answer in time"},
-		{name: "URL of another member", setup: func(n *network) { n.backends["m3:2379"] = n.nodes[:1] }, want: "etcd#3 m1 m2 (etcd)", logs: "another member answers"},
-		{name: "URL of a foreign cluster", login: true, want: "etcd#3 m1 m2 (etcd)", logs: "another cluster, c2,", never: "token 4",
+		{name: "loopback URLs", always: true, setup: func(n *network) { n.advertise("http://127.0.0.#:2379") }, want: pinned, logs: "127.0.0.1:2379: it is local", never: "dial 127.0.0.1:2379"},
+		{name: "invalid URLs", always: true, setup: func(n *network) { n.advertise("ftp://m#") }, want: pinned, logs: "member 1 advertises an invalid URL"},
+		{name: "URL that drops packets", always: true, setup: func(n *network) { n.backends["m3:2379"] = nil }, want: "etcd#3 m1 m2 (etcd)", logs: "no answer in time"},
+		{name: "URL of another member", always: true, setup: func(n *network) { n.backends["m3:2379"] = n.nodes[:1] }, want: "etcd#3 m1 m2 (etcd)", logs: "another member answers"},
+		{name: "URL of a foreign cluster", always: true, login: true, want: "etcd#3 m1 m2 (etcd)", logs: "another cluster, c2,", never: "token 4",
 			setup: func(n *network) { n.backends["m3:2379"] = []*node{n.add(foreign)} }},
-		{name: "foreign member with the same ID", want: "etcd#3 m1 m2 (etcd)", setup: func(n *network) {
+		{name: "foreign member with the same ID", always: true, want: "etcd#3 m1 m2 (etcd)", setup: func(n *network) {
 			twin := n.add(foreign)
 			twin.id, n.backends["m3:2379"] = 3, []*node{twin}
 		}},
 		{name: "name of two clusters", setup: func(n *network) { n.add(foreign); n.headless(n.nodes...) }, want: "etcd !mixed_clusters", logs: "[c1 c2]"},
-		{name: "frozen member", setup: func(n *network) { n.nodes[2].frozen = true }, want: "m1 m2 (etcd)"},
-		{name: "no pinning", setup: hideMembers, config: discovery.Config{NoPinning: true}, want: "etcd !members_unreachable"},
+		{name: "frozen member", always: true, setup: func(n *network) { n.nodes[2].frozen = true }, want: "m1 m2 (etcd)"},
+		{name: "no pinning", always: true, setup: hideMembers, config: discovery.Config{NoPinning: true}, want: "etcd !members_unreachable"},
 		{name: "session affinity and hidden members", want: "etcd !members_unreachable", logs: "session affinity", setup: func(n *network) {
 			n.advertise("http://etcd:2379")
 			n.backends[service] = n.nodes[:1]
 		}},
-		{name: "hundreds of addresses", want: direct, logs: "has 503 addresses", setup: func(n *network) {
+		{name: "hundreds of addresses", want: byRecord, logs: "has 503 addresses", setup: func(n *network) {
 			n.headless(n.nodes...)
 			for i := range 500 {
 				n.records["etcd"] = append(n.records["etcd"], fmt.Sprintf("2001:db8::%x", i))
@@ -235,7 +280,7 @@ func TestReplacementsAreFollowedWithoutTheGivenMember(t *testing.T) {
 
 func TestMembersOutlastAnOutageButNotTheirCluster(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		h := n.open(t, discovery.Config{})
+		h := n.open(t, discovery.Config{Mode: discovery.Always})
 		expect(t, h, time.Second, direct)
 		n.set(func() { clear(n.backends) })
 		expect(t, h, 5*time.Minute, direct)
@@ -247,7 +292,7 @@ func TestMembersOutlastAnOutageButNotTheirCluster(t *testing.T) {
 func TestSilentMemberKeepsItsAddressUntilAnotherAnswersThere(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		n.auth = true
-		h := n.open(t, discovery.Config{Login: membership.NewLogin("app", password)})
+		h := n.open(t, discovery.Config{Mode: discovery.Always, Login: membership.NewLogin("app", password)})
 		expect(t, h, time.Second, direct)
 		n.set(func() { n.backends["m3:2379"], n.backends[service] = nil, n.nodes[:2] })
 		h.Refresh()
@@ -263,9 +308,10 @@ func TestSilentMemberKeepsItsAddressUntilAnotherAnswersThere(t *testing.T) {
 func TestSyncKeepsTheMembers(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		h := n.open(t, discovery.Config{})
-		expect(t, h, time.Second, direct)
+		expect(t, h, time.Second, pinned)
 		h.SetEndpoints(endpoints("m1", "etcd", "m2", "etcd"))
-		expect(t, h, 0, direct)
+		expect(t, h, 0, "etcd#1 etcd#2 etcd#3 m1 m2 (etcd)")
+		expect(t, h, time.Second, "etcd#3 m1 m2 (etcd)")
 		h.SetEndpoints(endpoints("m1", "m2"))
 		expect(t, h, 0, "m1 m2")
 	})
@@ -286,13 +332,13 @@ func TestSlowDNSOnlyDelaysDiscovery(t *testing.T) {
 				return n.dial(ctx, address)
 			}})
 		defer h.Close()
-		expect(t, h, 30*time.Second, direct)
+		expect(t, h, 30*time.Second, pinned)
 	})
 }
 
 func TestFrequentFailuresCauseFewSurveys(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		h := n.open(t, discovery.Config{})
+		h := n.open(t, discovery.Config{Mode: discovery.Always})
 		for range 25 {
 			expect(t, h, 2*time.Second, direct)
 			h.Refresh()
@@ -311,7 +357,7 @@ func TestSteadyStateIsSharedAndCheap(t *testing.T) {
 			last = n.open(t, discovery.Config{})
 		}
 		first.Close()
-		expect(t, last, 10*time.Minute, direct)
+		expect(t, last, 10*time.Minute, pinned)
 		if dials := n.count("dial"); dials > 80 {
 			t.Errorf("%d connections in ten minutes, want at most 80", dials)
 		}

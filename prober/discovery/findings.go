@@ -70,11 +70,16 @@ type findings struct {
 	records  map[string][]string // the sorted addresses of each given name that has several
 	ignored  map[string]int      // how many more addresses such a name has
 
+	resolved map[string][]string // all addresses of each given name that has any, by its server name
+
 	resolvesLocally bool // a given name has a loopback address
 }
 
 func newFindings(c Config, previous plan) *findings {
-	return &findings{config: c, previous: previous, sites: map[string]site{}, records: map[string][]string{}, ignored: map[string]int{}}
+	return &findings{
+		config: c, previous: previous, sites: map[string]site{},
+		records: map[string][]string{}, ignored: map[string]int{}, resolved: map[string][]string{},
+	}
 }
 
 func (f *findings) record(address string, s site) {
@@ -84,7 +89,11 @@ func (f *findings) record(address string, s site) {
 	f.sites[address] = s
 }
 
-func (f *findings) setRecords(name string, addresses []string) {
+func (f *findings) setRecords(given prober.Endpoint, addresses []string) {
+	name := given.Address
+	if len(addresses) > 0 {
+		f.resolved[cmp.Or(given.ServerName, name)] = addresses
+	}
 	if len(addresses) > maxRecords {
 		f.ignored[name] = len(addresses) - maxRecords
 		addresses = addresses[:maxRecords]
@@ -93,6 +102,17 @@ func (f *findings) setRecords(name string, addresses []string) {
 	if len(addresses) > 1 {
 		f.records[name] = slices.Sorted(slices.Values(addresses))
 	}
+}
+
+// isOnPath reports whether a route that was found earlier may still be used. An address that has left
+// its name may not, but a failed lookup says nothing.
+func (f *findings) isOnPath(route prober.Endpoint) bool {
+	addresses, resolved := f.resolved[route.ServerName]
+	isGiven := slices.ContainsFunc(f.config.Endpoints, func(e prober.Endpoint) bool { return e.Address == route.Address })
+	if f.config.Mode == Always || isGiven {
+		return true
+	}
+	return !resolved || slices.Contains(addresses, route.Address)
 }
 
 // needsSurvey reports whether a survey could change anything. A Unix socket is taken to be one member's.

@@ -110,7 +110,7 @@ type shareKey struct {
 // shareKey returns false if c cannot be compared with other configurations.
 func (c Config) shareKey() (shareKey, bool) {
 	key := shareKey{
-		endpoints: fmt.Sprint(c.Endpoints), mode: c.Mode, noPinning: c.NoPinning,
+		endpoints: fmt.Sprint(c.Endpoints, c.Shims), mode: c.Mode, noPinning: c.NoPinning,
 		tls: c.usesTLS(), identity: c.Identity, login: c.Login, logger: c.Logger,
 	}
 	if c.Identity == "" && c.Credentials != nil {

@@ -22,7 +22,6 @@ const (
 // pace decides when the next survey starts, and whether it may end early.
 type pace struct {
 	active, idle, listed backoff.BackOff
-	isList               bool // the given endpoints are members, and are used as they are
 	surveys              int
 	restarted            time.Time
 	settled              *findings // the latest survey, unless it has to be repeated in full
@@ -39,7 +38,7 @@ func newPace() *pace {
 // onSurvey returns the time until the next survey.
 func (p *pace) onSurvey(f *findings) time.Duration {
 	p.surveys++
-	p.settled, p.isList = nil, false
+	p.settled = nil
 	if f.isComplete() && p.surveys%fullSurveyEvery != 0 {
 		p.settled = f
 	}
@@ -47,17 +46,16 @@ func (p *pace) onSurvey(f *findings) time.Duration {
 	case f.plan().inUse() || len(f.answersAt(f.config.Endpoints...)) == 0:
 		return p.active.NextBackOff()
 	case f.isComplete() && len(f.warnings()) == 0:
-		p.isList = true
 		return p.listed.NextBackOff() // A list of members is protected as it is.
 	}
 	return p.idle.NextBackOff()
 }
 
 // onFailure makes the next survey a full one. It may also return a new time until that survey, which
-// leaves room for the failover. A list of members needs none, and all its clients see the same election.
+// leaves room for the failover.
 func (p *pace) onFailure(now time.Time) (time.Duration, bool) {
 	p.settled = nil
-	if p.isList || now.Sub(p.restarted) < restartEvery {
+	if now.Sub(p.restarted) < restartEvery {
 		return 0, false
 	}
 	p.restarted = now

@@ -1,6 +1,7 @@
 package discovery
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -36,6 +37,13 @@ func (p plan) directRoutes() []prober.Endpoint {
 	return direct
 }
 
+// restrictedTo returns the plan with only some of its routes.
+func (p plan) restrictedTo(keep func(prober.Endpoint) bool) plan {
+	p.routes = maps.Clone(p.routes)
+	maps.DeleteFunc(p.routes, func(_ membership.ID, r route) bool { return !keep(r.Endpoint) })
+	return p
+}
+
 // result applies the plan. No given endpoint is ever dropped.
 func (p plan) result(given []prober.Endpoint) *Result {
 	r := &Result{Cluster: p.cluster}
@@ -62,8 +70,11 @@ func (p plan) inheritedBy(c Config, old []prober.Endpoint) plan {
 	}
 	overlaps := slices.ContainsFunc(p.result(old).Endpoints, func(e prober.Endpoint) bool { return isGiven(e.Address) })
 	p.shared = filter(p.shared, isGiven)
-	if len(p.shared) > 0 || (c.Mode == Always && overlaps) {
+	switch {
+	case c.Mode == Always && (overlaps || len(p.shared) > 0):
 		return p
+	case len(p.shared) > 0:
+		return p.restrictedTo(func(e prober.Endpoint) bool { return isGiven(e.Address) || isGiven(e.ServerName) })
 	}
 	return plan{}
 }
@@ -74,7 +85,7 @@ func (f *findings) plan() plan {
 		return plan{}
 	}
 	if len(f.ownAnswers()) == 0 {
-		return f.previous // An outage says nothing about the members.
+		return f.previous.ifUseful(f.config.Endpoints) // An outage says nothing about the members.
 	}
 	p := plan{cluster: f.cluster(), routes: make(map[membership.ID]route)}
 	for _, e := range f.shared() {
@@ -82,11 +93,17 @@ func (f *findings) plan() plan {
 	}
 	for _, id := range f.members() {
 		if r, ok := f.routeTo(id); ok {
+			r.Shim = cmp.Or(f.shimOf(id), r.Shim)
 			p.routes[id] = r
 		}
 	}
-	if len(p.result(f.config.Endpoints).Endpoints) < 2 {
-		return plan{} // There is nothing to fail over to.
+	return p.ifUseful(f.config.Endpoints)
+}
+
+// ifUseful returns the zero plan if there is nothing to fail over to.
+func (p plan) ifUseful(given []prober.Endpoint) plan {
+	if len(p.result(given).Endpoints) < 2 {
+		return plan{}
 	}
 	return p
 }
@@ -127,7 +144,8 @@ func (f *findings) routeTo(id membership.ID) (route, bool) {
 func (f *findings) directRoute(id membership.ID) (prober.Endpoint, bool) {
 	shared := f.shared()
 	confirmed := filter(f.recordsOf(shared...), func(e prober.Endpoint) bool {
-		return len(f.sites[e.Address].answers) >= sharingSamples
+		ownURL := slices.Equal(f.roster().advertisers(e.Address), []membership.ID{id})
+		return ownURL || len(f.sites[e.Address].answers) >= sharingSamples
 	})
 	for _, e := range slices.Concat(f.config.Endpoints, f.previous.directRoutes(), f.advertised(id), confirmed) {
 		isShared := slices.ContainsFunc(shared, func(s prober.Endpoint) bool { return s.Address == e.Address })

@@ -49,7 +49,8 @@ func survey(ctx context.Context, c Config, previous plan, earlier *findings) *fi
 	if earlier != nil && f.agreesWith(earlier) {
 		return earlier
 	}
-	s.contact(ctx, append(f.recordsOf(c.Endpoints...), previous.directRoutes()...))
+	f.previous = previous.restrictedTo(f.isOnPath)
+	s.contact(ctx, append(f.recordsOf(c.Endpoints...), f.previous.directRoutes()...))
 	s.collect(ctx, f.possiblyMoved(), sharingSamples)
 	if f.clusterWasReplaced() {
 		return survey(ctx, c, plan{}, nil)
@@ -133,7 +134,7 @@ func (s surveyor) resolve(ctx context.Context) {
 		return addresses
 	})
 	for i, addresses := range results {
-		s.found.setRecords(given[i].Address, addresses)
+		s.found.setRecords(given[i], addresses)
 	}
 }
 

@@ -69,6 +69,10 @@ func (f *findings) warnings() []prober.Warning {
 	case len(members) == 0:
 		return warn(CauseDiscoveryFailed, "etcd at "+name+" lists its members only after a login",
 			"give a valid user and password (clientv3.Config, or --user for the gateway), or list every member as an endpoint")
+	case f.config.Mode != Always:
+		return warn(CauseMembersUnreachable,
+			fmt.Sprintf("the members cannot be reached individually through %s, %s", name, f.whyNotPinned()),
+			"if the members' advertised URLs lead to the same cluster from here, allow them (client.WithDiscovery, or --cluster for the gateway)")
 	}
 	remedy := "make each member's --advertise-client-urls reachable from here, or use a load balancer without session affinity"
 	if f.config.NoPinning {
@@ -76,6 +80,13 @@ func (f *findings) warnings() []prober.Warning {
 	}
 	return warn(CauseMembersUnreachable,
 		fmt.Sprintf("the members behind %s cannot be reached individually: %s", name, strings.Join(f.skippedURLs(), "; ")), remedy)
+}
+
+func (f *findings) whyNotPinned() string {
+	if f.config.NoPinning {
+		return "because a TCP relay cannot choose among those behind a load balancer"
+	}
+	return "which has session affinity or only one working member"
 }
 
 // mixesClusters reports whether a foreign cluster is in the way. In a list of members it is not,
@@ -96,7 +107,7 @@ func (f *findings) notes() []string {
 			notes = append(notes, fmt.Sprintf("%s has %d addresses, of which only %d are tried", e.Address, maxRecords+n, maxRecords))
 		}
 	}
-	if f.plan().inUse() {
+	if f.config.Mode == Always && f.plan().inUse() {
 		notes = append(notes, f.skippedURLs()...)
 	}
 	return notes
