@@ -175,9 +175,14 @@ func (g *gateway) serve(ctx context.Context, client net.Conn) {
 		return
 	}
 	defer context.AfterFunc(ctx, r.close)()
-	r.run()
+	turnedAway := r.run()
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	// Such an endpoint has the fewest connections, and would get every new one. A healthy member turns
+	// only bad clients away.
+	if turnedAway && g.view.isUnjudged(r.endpoint) {
+		g.order.failed[r.endpoint] = time.Now()
+	}
 	g.unregister(r)
 }
 

@@ -319,3 +319,15 @@ func TestUnknownLeaderIsAWarningOnlyIfPreferred(t *testing.T) {
 		})
 	}
 }
+
+func TestEndpointThatHangsUpComesLastWhileNoMemberIsJudged(t *testing.T) {
+	play(t, Config{Endpoints: three[:2]}, "", func(s *story) {
+		s.Set(func() { s.Members[0].Lost, s.Members[1].Lost = true, true })
+		time.Sleep(10 * time.Second)
+		s.Set(func() { s.Members[0].Wrap = func(conn net.Conn) net.Conn { conn.Close(); return conn } })
+		s.connects()
+		s.after(time.Second, "the first client is turned away", "")
+		s.connects()
+		s.after(time.Second, "it tries again", "b")
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,16 +19,25 @@ func (r *relay) link() link {
 	return link{endpoint: r.endpoint, remote: r.member.RemoteAddr().String(), progress: r.download.lastProgress()}
 }
 
-// run copies bytes in both directions until either connection ends.
-func (r *relay) run() {
+// run copies bytes in both directions until either connection ends. It reports whether the member hung up
+// without a byte, as a port forwarder does whose member is down.
+func (r *relay) run() (turnedAway bool) {
+	var clientLeft atomic.Bool
+	answered := false
 	var upstream sync.WaitGroup
 	upstream.Go(func() {
 		pump(r.member, r.client, r.download.sent)
+		clientLeft.Store(true)
 		r.close()
 	})
-	pump(r.client, r.member, r.download.received)
+	pump(r.client, r.member, func(bytes int) {
+		answered = true
+		r.download.received(bytes)
+	})
+	turnedAway = !answered && !clientLeft.Load()
 	r.close()
 	upstream.Wait()
+	return turnedAway
 }
 
 func (r *relay) close() {

@@ -17,12 +17,13 @@ type view struct {
 	members  []prober.Member
 	shared   []string // Given endpoints that lead to any member. They are the last resort.
 	warnings []prober.Warning
+	quorum   bool // Some member passes its checks.
 
 	stallTolerance time.Duration
 }
 
 func newView(snapshot *prober.Snapshot, found *discovery.Result, c Config) view {
-	v := view{members: snapshot.Members, shared: addressesOf(found.Fallback), stallTolerance: c.StallTolerance}
+	v := view{members: snapshot.Members, shared: addressesOf(found.Fallback), quorum: snapshot.Lost.IsZero(), stallTolerance: c.StallTolerance}
 	for _, w := range slices.Concat(found.Warnings, snapshot.Warnings) {
 		if c.Prefer == Leader || !concernsLeaderRouting(w.Cause) {
 			v.warnings = append(v.warnings, w)
@@ -47,8 +48,16 @@ func (v view) settled(prefer Prefer) bool {
 	return prefer != Leader || slices.ContainsFunc(v.members, func(m prober.Member) bool { return m.Leads && m.State == prober.Healthy })
 }
 
+// hasHealthyMember also holds while the prober sees a quorum but judges nobody, because the evidence conflicts.
 func (v view) hasHealthyMember() bool {
-	return slices.ContainsFunc(v.members, func(m prober.Member) bool { return m.State == prober.Healthy })
+	return slices.ContainsFunc(v.members, func(m prober.Member) bool {
+		return m.State == prober.Healthy || (v.quorum && m.State == prober.Unknown)
+	})
+}
+
+func (v view) isUnjudged(endpoint string) bool {
+	i := indexOf(v.members, endpoint)
+	return i >= 0 && v.members[i].State == prober.Unknown
 }
 
 // accepts reports whether a new connection may go to an endpoint.
