@@ -113,7 +113,7 @@ func (p *picker) chooseForWrite(now time.Time) (*candidate, error) {
 		return nil, balancer.ErrNoSubConnAvailable
 	}
 	if !p.needsBarrier {
-		return inTurn(p.writes, rand.Uint32()), nil
+		return inTurn(p.writes, p.turns.writes.Add(1)), nil
 	}
 	for i := range p.writes {
 		if passed := p.writes[i].member.barrierPassed.Load(); passed != nil && now.Sub(*passed) < barrierLifetime {

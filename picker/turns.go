@@ -17,7 +17,7 @@ const (
 // turns holds a policy's round-robin positions. Costly requests have their own, so that no
 // pattern of cheap calls in between can keep them on one member.
 type turns struct {
-	ranged, logins, reads, rest atomic.Uint32
+	ranged, logins, reads, writes, rest atomic.Uint32
 
 	batched    atomic.Uint32 // reads in the current batch
 	batchBegan atomic.Int64  // in Unix nanoseconds
@@ -29,6 +29,7 @@ func newTurns() *turns {
 	t.ranged.Store(rand.Uint32())
 	t.logins.Store(rand.Uint32())
 	t.reads.Store(rand.Uint32())
+	t.writes.Store(rand.Uint32())
 	t.rest.Store(rand.Uint32())
 	return t
 }

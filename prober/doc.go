@@ -16,6 +16,8 @@
 //	evidence.go  what heartbeats and earlier checks say about a member
 //	health.go    suspicion, ejection and readmission
 //	leader.go    who leads
+//	claim.go     when two members contradict each other
+//	conflict.go  whom to follow then
 //	roster.go    which members are excluded
 //	lookup.go    when Status, MemberList and pings are needed
 //	snapshot.go  what users see, with the reasons

@@ -14,10 +14,11 @@ type serial int
 type rpc string
 
 const (
-	rpcCheck  rpc = "check"  // A quorum check, answered by a checkResult.
-	rpcStatus rpc = "status" // Answered by a statusResult.
-	rpcList   rpc = "list"   // MemberList, answered by a listResult.
-	rpcPing   rpc = "ping"   // A call that needs neither disk nor quorum, answered by a pingResult.
+	rpcCheck    rpc = "check"    // A quorum check, answered by a checkResult.
+	rpcStatus   rpc = "status"   // Answered by a statusResult.
+	rpcList     rpc = "list"     // MemberList, answered by a listResult.
+	rpcPing     rpc = "ping"     // A call that needs neither disk nor quorum, answered by a pingResult.
+	rpcIdentify rpc = "identify" // A call that needs neither quorum nor login, answered by an identityResult.
 )
 
 // request is an RPC for the I/O loop to start. Each is answered by exactly one event.
@@ -65,6 +66,10 @@ type listResult struct {
 	roster membership.Roster // Empty if the call failed.
 }
 
+type identityResult struct {
+	report membership.Report // Empty if the call failed.
+}
+
 type pingResult struct{ answered bool }
 
 type heartbeat struct {
@@ -76,9 +81,10 @@ type heartbeat struct {
 // shimClosed says that a stream of heartbeats has ended.
 type shimClosed struct{}
 
-func (checkResult) isEvent()  {}
-func (statusResult) isEvent() {}
-func (listResult) isEvent()   {}
-func (pingResult) isEvent()   {}
-func (heartbeat) isEvent()    {}
-func (shimClosed) isEvent()   {}
+func (checkResult) isEvent()    {}
+func (statusResult) isEvent()   {}
+func (listResult) isEvent()     {}
+func (pingResult) isEvent()     {}
+func (identityResult) isEvent() {}
+func (heartbeat) isEvent()      {}
+func (shimClosed) isEvent()     {}

@@ -56,16 +56,19 @@ func (l *leaderTracker) excusesDelay(roundStart time.Time, id membership.ID) boo
 }
 
 func (m *machine) leads(mem *member) bool {
-	return mem.facts.id != 0 && mem.facts.id == m.leader.current.ID
+	return mem.facts.id != 0 && mem.facts.id == m.leader.current.ID && mem.exclusion.cause != excludedForeign
 }
 
 // onLeaderReport takes in whom a member names as the leader, in a good heartbeat or a Status response.
 func (m *machine) onLeaderReport(now time.Time, mem *member, leader membership.ID, term uint64) {
+	current := m.leader.isCurrent(mem.facts.cluster, term)
+	// The endpoints can come to lead to a cluster with the same ID and term, where nobody names our leader.
+	supplanted := current && leader != m.leader.current.ID && m.find(m.namesLeader) == nil
 	switch {
 	case leader == 0 || !m.speaksForCluster(mem):
-	case m.leader.isCurrent(mem.facts.cluster, term):
+	case current && !supplanted:
 		m.onPassedCheck(now, mem, term)
-	case m.leader.yieldsTo(now, mem, term):
+	case supplanted || m.leader.yieldsTo(now, mem, term):
 		m.leader.replace(now, Leader{Cluster: mem.facts.cluster, ID: leader, Term: term})
 		m.stale = true
 		if !m.quorum.holds {

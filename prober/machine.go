@@ -16,6 +16,7 @@ type machine struct {
 	ejections ejectionPolicy
 	leader    leaderTracker
 	roster    roster
+	abstains  bool                     // The evidence conflicts, and there is no majority to follow.
 	warnings  map[Cause]pendingWarning // Never changed in place.
 
 	pending output    // What has come up since the last call of advance.
@@ -69,6 +70,7 @@ func (m *machine) handle(now time.Time, from serial, e event) {
 	if mem == nil {
 		return
 	}
+	before := mem.facts.id
 	switch e := e.(type) {
 	case checkResult:
 		m.onCheckResult(now, mem, e)
@@ -79,9 +81,14 @@ func (m *machine) handle(now time.Time, from serial, e event) {
 	case statusResult:
 		m.onStatus(now, mem, e)
 	case listResult:
-		m.roster.update(e.roster, m.clusterID())
+		m.roster.update(e.roster, mem.facts.cluster)
+	case identityResult:
+		m.onIdentity(now, mem, e)
 	case pingResult:
 		mem.ping.unanswered, m.stale = !e.answered, true
+	}
+	if differ(before, mem.facts.id) {
+		mem.idChanges.add(now)
 	}
 }
 
@@ -96,6 +103,7 @@ func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) 
 	mem.rtt.record(now, answer{
 		sent: result.sent, inTime: inTime, hasShim: mem.shim.present(now), peerPassed: m.quorum.countedSince(result.sent),
 	})
+	mem.claim.renew(now, result.sent, result.report.Term, 0)
 	m.onPassedCheck(now, mem, result.report.Term)
 	m.lookUpStatus(now, mem, result.report.Term)
 }
@@ -112,6 +120,11 @@ func (m *machine) onHeartbeat(now time.Time, mem *member, beat heartbeat) {
 		m.schedule.hurry()
 	}
 	if beat.report.Quorum {
+		term := beat.report.Term
+		if beat.report.Leader == 0 {
+			term = 0 // A shim that cannot read the status repeats the last term that it knew.
+		}
+		mem.claim.renew(now, now.Add(-heartbeatLag), term, beat.report.Leader)
 		m.onLeaderReport(now, mem, beat.report.Leader, beat.report.Term)
 		m.lookUpStatus(now, mem, 0)
 	}
@@ -120,7 +133,12 @@ func (m *machine) onHeartbeat(now time.Time, mem *member, beat heartbeat) {
 func (m *machine) onStatus(now time.Time, mem *member, result statusResult) {
 	mem.status.record(now, result)
 	mem.facts.onStatus(result)
+	mem.claim.record(now, mem.claim.passed, result.report.Term, result.report.Leader)
 	m.onLeaderReport(now, mem, result.report.Leader, result.report.Term)
+	if m.hasRivals() { // No write may go to the wrong cluster until the next round.
+		m.resolveConflicts(now)
+		m.updateExclusions(now)
+	}
 	m.stale = true
 }
 

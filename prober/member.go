@@ -14,6 +14,9 @@ type member struct {
 	serial   serial
 
 	facts     facts
+	claim     claim
+	idChanges idChanges
+	identity  identityState
 	health    health
 	exclusion exclusion
 	rtt       rttEstimator

@@ -50,7 +50,7 @@ type roster struct {
 	lastRequest time.Time
 }
 
-// update ignores a list that is not our cluster's. That includes the list of proxies with which etcd's grpc-proxy answers.
+// update ignores a list that is not that of its member's cluster, such as the list of proxies from etcd's grpc-proxy.
 func (r *roster) update(list membership.Roster, cluster membership.ID) {
 	if list.Cluster == cluster && cluster != 0 {
 		r.members, r.asOf = list.Members, r.lastRequest
@@ -83,31 +83,9 @@ func (mem *member) matches(listed membership.Member) bool {
 	return mem.facts.id == listed.ID || slices.ContainsFunc(listed.ClientURLs, isAddress)
 }
 
-// clusterID is the cluster that most endpoints belong to. In a tie it is that of the first.
-func (m *machine) clusterID() membership.ID {
-	counts := make(map[membership.ID]int)
-	for _, mem := range m.members {
-		counts[mem.facts.cluster]++
-	}
-	delete(counts, 0)
-	var ours membership.ID
-	for _, mem := range m.members {
-		if counts[mem.facts.cluster] > counts[ours] {
-			ours = mem.facts.cluster
-		}
-	}
-	return ours
-}
-
-// speaksForCluster reports whether we believe what a member says about the leader. A learner passes no quorum check, so
-// its view may be stale.
-func (m *machine) speaksForCluster(mem *member) bool {
-	return mem.facts.cluster == m.clusterID() && !mem.facts.learner
-}
-
-func (m *machine) exclusionCause(mem *member, cluster membership.ID) exclusionCause {
+func (m *machine) exclusionCause(mem *member) exclusionCause {
 	switch {
-	case mem.facts.cluster != 0 && mem.facts.cluster != cluster:
+	case m.isForeign(mem):
 		return excludedForeign
 	case mem.facts.learner:
 		return excludedLearner
@@ -123,9 +101,8 @@ func (m *machine) exclusionCause(mem *member, cluster membership.ID) exclusionCa
 
 // updateExclusions lets a member return without a history: a restart during a drain is no relapse.
 func (m *machine) updateExclusions(now time.Time) {
-	cluster := m.clusterID()
 	for _, mem := range m.members {
-		cause := m.exclusionCause(mem, cluster)
+		cause := m.exclusionCause(mem)
 		if cause == mem.exclusion.cause {
 			continue
 		}

@@ -128,6 +128,9 @@ func (m *machine) finishRound(now time.Time) {
 			mem.checks.expire()
 		}
 	}
+	m.updateClaims(now)
+	m.resolveConflicts(now)
+	m.shareLeader()
 	m.updateExclusions(now)
 
 	// A round counts only if a member passed it at this very moment. Credit, or a heartbeat that came during the round,
@@ -137,12 +140,15 @@ func (m *machine) finishRound(now time.Time) {
 		return r.passed[mem.serial] || m.hasCredit(r.started, mem) || mem.shim.vouches(now)
 	}
 	m.updateQuorum(r, counts, passes)
-	m.updateHealth(now, counts, passes)
+	if !m.abstains {
+		m.updateHealth(now, counts, passes)
+	}
 	m.forgetHealthAfterOutage(now)
 	m.expireLeader(now)
 
 	m.lookUpLearners(now)
 	m.lookUpMembers(now)
+	m.lookUpIdentities(now, passes)
 	m.pingEjectedLeader(now)
 	m.updateWarnings(now)
 	m.schedule.interval = m.nextInterval(now)

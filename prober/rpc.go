@@ -38,6 +38,9 @@ func (p *peer) call(req request) event {
 	case rpcList:
 		roster, _ := membership.List(ctx, p.login.Conn(p.conn)) // The machine asks again later.
 		return listResult{roster: roster}
+	case rpcIdentify:
+		report, _ := membership.Identify(ctx, p.conn) // The machine asks again later.
+		return identityResult{report: report}
 	case rpcPing:
 		return pingResult{answered: ping(ctx, p.conn)}
 	default:

@@ -29,6 +29,8 @@ const (
 	removed     trait = "removed"      // The member list lacks it.
 	foreign     trait = "foreign"      // It leads another cluster.
 	stale       trait = "stale"        // It reports that it leads term 1.
+	forced      trait = "forced"       // It leads term 3 of a cluster of its own, with the same ID.
+	balancing   trait = "balancing"    // Each call reaches the next member.
 	proxied     trait = "proxied"      // MemberList returns the list of a grpc-proxy.
 	denied      trait = "denied"       // Checks pass without a header.
 	refusing    trait = "refusing"     // Status is refused.
@@ -44,7 +46,7 @@ const (
 
 var traits = []trait{
 	cut, frozen, down, resetting, slowStatus, learner, corrupt, removed, foreign, stale, proxied, denied, refusing, loggingIn, unknownUser,
-	hasShim, shimSilent, shimWrong, shimOld, shimNoLogin, draining,
+	hasShim, shimSilent, shimWrong, shimOld, shimNoLogin, draining, forced, balancing,
 }
 
 type simMember struct {
@@ -99,6 +101,8 @@ func (s *simulation) change(words []string) {
 		s.machine, s.inFlight = s.machine.fork(), nil
 	case "elect":
 		s.leader, s.term = s.members[words[1]].id, s.term+1
+	case "twin":
+		s.leader = s.members[words[1]].id
 	case "restore":
 		s.leader, s.term = s.members[words[1]].id, 1
 	case "rebuild":
@@ -200,11 +204,19 @@ func (m *simMember) hangs(kind rpc) bool {
 }
 
 func (s *simulation) answer(member *simMember, req request, err error) event {
+	if member.is[balancing] {
+		member.id = 0xa + (member.id-0xa+1)%3
+	}
 	full := s.report(member)
 	header := membership.Report{Cluster: full.Cluster, Member: full.Member, Term: full.Term}
 	switch req.rpc {
 	case rpcPing:
 		return pingResult{answered: err == nil}
+	case rpcIdentify:
+		if err != nil {
+			return identityResult{}
+		}
+		return identityResult{report: header}
 	case rpcList:
 		if err != nil {
 			return listResult{}
@@ -247,6 +259,9 @@ func (s *simulation) report(member *simMember) membership.Report {
 	}
 	if member.is[foreign] {
 		r.Cluster, r.Leader, r.Term = 99, member.id, 100
+	}
+	if member.is[forced] {
+		r.Leader, r.Term = member.id, 3
 	}
 	if member.is[stale] {
 		r.Leader, r.Term = member.id, 1

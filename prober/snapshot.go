@@ -85,7 +85,9 @@ func (m *machine) snapshot(now time.Time) *Snapshot {
 func (m *machine) reason(now time.Time, mem *member) string {
 	switch {
 	case mem.isExcluded():
-		return exclusionReason(mem)
+		return m.exclusionReason(mem)
+	case m.abstains:
+		return "the endpoints contradict each other, so none is preferred"
 	case mem.health.state == Healthy || mem.checks.lastSent.IsZero():
 		return ""
 	case mem.health.inHoldDown():
@@ -98,9 +100,12 @@ func (m *machine) reason(now time.Time, mem *member) string {
 	return reason
 }
 
-func exclusionReason(mem *member) string {
+func (m *machine) exclusionReason(mem *member) string {
 	switch mem.exclusion.cause {
 	case excludedForeign:
+		if m.anyVoter(func(other *member) bool { return other.facts.cluster == mem.facts.cluster }) {
+			return "has a quorum under another leader than the majority of the endpoints"
+		}
 		return "belongs to another cluster, " + mem.facts.cluster.String()
 	case excludedLearner:
 		return "is a learner"

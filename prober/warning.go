@@ -42,7 +42,7 @@ type pendingWarning struct {
 
 func (m *machine) updateWarnings(now time.Time) {
 	current := make(map[Cause]pendingWarning)
-	for _, w := range []*Warning{m.checksFail(now), m.sameMember(), m.leaderUnknown(), m.leaderNotListed(), m.unknownUser(now)} {
+	for _, w := range []*Warning{m.checksFail(now), m.sameMember(), m.leaderUnknown(), m.leaderNotListed(), m.unknownUser(now), m.mixedClusters(), m.proxied(now)} {
 		if w == nil {
 			continue
 		}
@@ -90,7 +90,7 @@ func (m *machine) sameMember() *Warning {
 
 func (m *machine) leaderUnknown() *Warning {
 	refusal := m.statusRefusal()
-	if m.leader.current.ID != 0 || refusal == "" {
+	if m.leader.current.ID != 0 || m.abstains || refusal == "" {
 		return nil
 	}
 	return &Warning{
@@ -102,7 +102,7 @@ func (m *machine) leaderUnknown() *Warning {
 
 // leaderNotListed leaves a single endpoint to the caller, who knows whether that is intended.
 func (m *machine) leaderNotListed() *Warning {
-	mayLead := func(mem *member) bool { return m.leads(mem) || mem.facts.id == 0 && mem.isUsable() }
+	mayLead := func(mem *member) bool { return mem.facts.id == m.leader.current.ID || mem.facts.id == 0 && mem.isUsable() }
 	if len(m.members) < 2 || m.leader.current.ID == 0 || m.find(mayLead) != nil {
 		return nil
 	}

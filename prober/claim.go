@@ -1,0 +1,129 @@
+package prober
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/quorumwise/quorumwise/membership"
+)
+
+const (
+	// heartbeatLag is how old the term in a good heartbeat can normally be. A shim reads it after a check has passed.
+	heartbeatLag = 400 * time.Millisecond
+	// termOverlap is how long two members of one cluster can seem to have different leaders. A shim vouches for a slow
+	// member for that much longer, and etcd's Status names a new leader before its term.
+	termOverlap = time.Second
+)
+
+// claim is what a member has said while it had a quorum. It ends when the member fails, because the member can come back
+// as part of another cluster.
+type claim struct {
+	passed   time.Time     // When the member last showed a quorum. Zero if there is no claim.
+	term     uint64        // Zero if it is not known.
+	leader   membership.ID // Likewise.
+	since    time.Time     // When we learned of them.
+	seen     time.Time     // The latest time at which they certainly were the member's.
+	standing standing
+}
+
+// standing is how a claim has compared with those of the other members.
+type standing int
+
+const (
+	newcomer standing = iota
+	admitted          // It has agreed with them, so a higher term is news of an election.
+	outvoted          // A majority has contradicted it.
+)
+
+func (c claim) isLive() bool { return !c.passed.IsZero() }
+
+// record takes in the answer to a question that was asked at the given time.
+func (c *claim) record(now, asked time.Time, term uint64, leader membership.ID) {
+	if !c.isLive() || term == 0 || asked.Before(c.seen) {
+		return
+	}
+	if term != c.term || differ(leader, c.leader) {
+		c.term, c.leader, c.since = term, 0, now
+	}
+	c.leader, c.seen = cmp.Or(leader, c.leader), asked
+}
+
+// renew takes in a passed check or a good heartbeat.
+func (c *claim) renew(now, asked time.Time, term uint64, leader membership.ID) {
+	c.passed = now
+	c.record(now, asked, term, leader)
+}
+
+// differ reports whether two values are both known, and unequal.
+func differ[T ~uint64](a, b T) bool { return a != 0 && b != 0 && a != b }
+
+// disagrees reports whether two members with a quorum name different clusters, terms or leaders.
+func (mem *member) disagrees(other *member) bool {
+	a, b := mem.claim, other.claim
+	if !a.isLive() || !b.isLive() {
+		return false
+	}
+	return differ(mem.facts.cluster, other.facts.cluster) || a.disputes(b) || b.disputes(a)
+}
+
+// disputes gives an outvoted claim no benefit of the doubt, because the others can reach its term by an election.
+func (c claim) disputes(other claim) bool {
+	unconfirmed := c.standing == outvoted && c.leader != 0 && other.leader == 0
+	return differ(c.term, other.term) || differ(c.leader, other.leader) || unconfirmed
+}
+
+// contradicts reports whether two members disagree in a way that no election explains. One cluster has one leader per
+// term, and a quorum in one term at a time. For a newcomer one round shows that, as avoiding it costs nothing.
+func (mem *member) contradicts(other *member) bool {
+	a, b := mem.claim, other.claim
+	overlap := min(a.seen.Sub(b.since), b.seen.Sub(a.since), a.seen.Sub(a.since), b.seen.Sub(b.since))
+	switch {
+	case !mem.disagrees(other):
+		return false
+	case differ(mem.facts.cluster, other.facts.cluster), a.standing == outvoted, b.standing == outvoted:
+		return true
+	case a.standing == admitted && b.standing == admitted:
+		return overlap >= termOverlap
+	}
+	return overlap > -roundInterval
+}
+
+// updateClaims ends the claims of members that have failed, and admits those that agree with another member.
+func (m *machine) updateClaims(now time.Time) {
+	for _, mem := range m.members {
+		c := &mem.claim
+		ejected := mem.health.state == Unhealthy && c.passed.Before(mem.health.ejected)
+		switch {
+		case !c.isLive():
+		case ejected || now.Sub(c.passed) > maxElectionTime:
+			*c = claim{}
+			mem.status.lastResult = time.Time{} // Only Status can show another leader in the same term.
+		case m.isForeign(mem):
+			c.standing = outvoted
+		case m.isSeconded(mem):
+			c.standing = admitted
+		}
+	}
+}
+
+// isSeconded reports whether a member has said all that it will, and another one says the same.
+func (m *machine) isSeconded(mem *member) bool {
+	c := mem.claim
+	complete := c.term != 0 && (c.leader != 0 || mem.status.refusal != "")
+	agrees := func(other *member) bool { return other != mem && other.claim.term == c.term && !mem.disagrees(other) }
+	return complete && m.find(agrees) != nil && !m.majorityDisagrees(mem)
+}
+
+// namesLeader reports whether a member's claim supports the leader that we follow.
+func (m *machine) namesLeader(mem *member) bool {
+	return m.leader.isCurrent(mem.facts.cluster, mem.claim.term) && mem.claim.leader == m.leader.current.ID
+}
+
+// shareLeader completes the claims of the members that are in the leader's term, as only one of them is asked for it.
+func (m *machine) shareLeader() {
+	for _, mem := range m.members {
+		if c := &mem.claim; c.standing == admitted && m.leader.isCurrent(mem.facts.cluster, c.term) {
+			c.leader = cmp.Or(c.leader, m.leader.current.ID)
+		}
+	}
+}
