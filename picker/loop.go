@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -37,8 +38,9 @@ type loop struct {
 // memberRecord is what the loop remembers about a member between steps.
 type memberRecord struct {
 	link
-	removed time.Time // when it ceased to be an endpoint
-	left    bool      // it has been disconnected since it was last usable
+	id      membership.ID // of the etcd member, as last known
+	removed time.Time     // when it ceased to be an endpoint
+	left    bool          // it has been disconnected since it was last usable
 }
 
 func newLoop(publish func(balancer.State)) *loop {
@@ -75,7 +77,7 @@ func (l *loop) step(now time.Time, t topology) time.Time {
 	}
 	for m := range l.members {
 		if !slices.Contains(t.members, m) {
-			next = earlier(next, l.retire(now, m, len(r.calls) > 0))
+			next = earlier(next, l.retire(now, m, all))
 		}
 	}
 	return next
@@ -91,6 +93,7 @@ func (l *loop) updateLinks(now time.Time, t topology) []candidate {
 			l.members[m] = record
 		}
 		record.update(now, t.connections[m], m.conn.Load())
+		record.id = t.health(m).ID
 		all[i] = candidate{member: m, health: t.health(m), link: record.link}
 	}
 	return all
@@ -138,7 +141,8 @@ func (l *loop) eject(now time.Time, c candidate, v verdict, t traffic) time.Time
 }
 
 // retire vacates a removed endpoint once another one is connected. gRPC would leave it its streams.
-func (l *loop) retire(now time.Time, m *member, replaced bool) time.Time {
+// It has no grace if its member fails at another endpoint, as when Sync has replaced a load balancer.
+func (l *loop) retire(now time.Time, m *member, all []candidate) time.Time {
 	record := l.members[m]
 	if record.removed.IsZero() {
 		record.removed = now
@@ -146,7 +150,9 @@ func (l *loop) retire(now time.Time, m *member, replaced bool) time.Time {
 	wake, t := newSchedule(now), m.traffic()
 	releaseBarriers(t.calls)
 	v := keep
-	if !wake.waitUntil(record.removed.Add(abandonAfter)) && (replaced || len(t.calls) == 0) {
+	fails := slices.ContainsFunc(all, func(c candidate) bool { return c.health.ID == record.id && judge(c, all) == eject })
+	replaced := slices.ContainsFunc(all, candidate.connected) || len(t.calls) == 0
+	if fails || (!wake.waitUntil(record.removed.Add(abandonAfter)) && replaced) {
 		v = retire
 	}
 	plan := planEjection(now, v, prober.Member{Since: record.removed}, t, l.leadership)

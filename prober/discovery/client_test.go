@@ -106,6 +106,27 @@ func TestClientFailsOverBehindALoadBalancer(t *testing.T) {
 	}
 }
 
+func TestStreamFailsOverJustAfterSyncHasReplacedTheLoadBalancer(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		cli := n.connect(t, clientv3.Config{})
+		time.Sleep(5 * time.Second)
+		ended := make(chan error, 3)
+		for range 3 { // one at each member
+			stream, err := pb.NewWatchClient(cli.ActiveConnection()).Watch(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			go func() { ended <- stream.RecvMsg(&pb.WatchResponse{}) }()
+		}
+		cli.SetEndpoints("m1:2379", "m2:2379", "m3:2379")
+		time.Sleep(200 * time.Millisecond)
+		n.set(func() { n.nodes[1].cutOff = true })
+		if time.Sleep(time.Second); len(ended) != 1 {
+			t.Errorf("%d streams have ended, want that of the partitioned member", len(ended))
+		}
+	})
+}
+
 func TestNamedShimsAreUsedBehindALoadBalancer(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		n.connect(t, clientv3.Config{}, client.WithShims(map[string]string{"http://m2:2379": "shim2:2378"}))
