@@ -57,8 +57,7 @@ func TestALossWhileShimsAreGone(t *testing.T) {
 	})
 }
 
-// One shim may be the first to say that the quorum is lost, and the last that it is back. With many listeners, or members
-// far apart, there are 0.2 s between them.
+// One shim may be the first to say that the quorum is lost, and the last that it is back.
 func TestFollowerThatIsFirstAndLastInAnElection(t *testing.T) {
 	left := 0
 	for range 20 {
@@ -67,6 +66,7 @@ func TestFollowerThatIsFirstAndLastInAnElection(t *testing.T) {
 			lose := func(i int, lost bool, term uint64) {
 				c.Set(func() { c.Members[i].Lost, s.state[i].Quorum, s.state[i].Term = lost, !lost, term })
 			}
+			time.Sleep(time.Millisecond) // A heartbeat is due at this instant, and would race with the change.
 			lose(2, true, 2)
 			time.Sleep(160 * time.Millisecond)
 			lose(0, true, 2)

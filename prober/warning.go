@@ -102,7 +102,9 @@ func (m *machine) leaderUnknown() *Warning {
 
 // leaderNotListed leaves a single endpoint to the caller, who knows whether that is intended.
 func (m *machine) leaderNotListed() *Warning {
-	mayLead := func(mem *member) bool { return mem.facts.id == m.leader.current.ID || mem.facts.id == 0 && mem.isUsable() }
+	mayLead := func(mem *member) bool {
+		return mem.facts.id == m.leader.current.ID || mem.facts.id == 0 && mem.isUsable()
+	}
 	if len(m.members) < 2 || m.leader.current.ID == 0 || m.find(mayLead) != nil {
 		return nil
 	}

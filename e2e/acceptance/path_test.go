@@ -156,6 +156,12 @@ func TestPathOfOneClientDoesNotMoveAnother(t *testing.T) {
 	advanceRaftIndex(t, other)
 	stays, moves := newClient(t, home.ClientConfig()), newClient(t, home.ClientConfig())
 	discoveryAwait(t, stays, home.Members())
+	// The login of an earlier test with the same addresses can have been tried first.
+	refusals := func(m *cluster.Member) int { return strings.Count(m.Etcd().Output(), "invalid auth token") }
+	before := make(map[*cluster.Member]int)
+	for _, m := range home.Members() {
+		before[m] = refusals(m)
+	}
 	moves.SetEndpoints(other.Endpoints()...)
 	discoveryAwait(t, moves, other.Members())
 	must(t, pathPut(t, moves, "key", setupTimeout))
@@ -167,7 +173,7 @@ func TestPathOfOneClientDoesNotMoveAnother(t *testing.T) {
 	})
 	// The other cluster's log shows nothing, because clientv3 itself tries its old token there.
 	for _, m := range home.Members() {
-		if n := strings.Count(m.Etcd().Output(), "invalid auth token"); n > 0 {
+		if n := refusals(m) - before[m]; n > 0 {
 			t.Errorf("%s got %d calls with a token that its cluster has not issued", m.Name, n)
 		}
 	}
