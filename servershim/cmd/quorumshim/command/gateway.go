@@ -32,8 +32,8 @@ func newGatewayCommand() *cobra.Command {
 
 The gateway replaces 'etcd gateway start', with the same flags and defaults. It relays TCP, so TLS
 runs from the client to the member. When a member is unhealthy and another is healthy, the gateway
-closes the connections to it, and clients reconnect. If one DNS name or load balancer stands for the
-cluster, the gateway finds the members behind it.
+closes the connections to it, and clients reconnect. If one DNS name stands for the cluster, the
+gateway finds the members behind it. Behind a load balancer it needs --cluster to fail over.
 
 The certificate and the user are for the gateway's own checks. If etcd requires a client certificate,
 there is no failover without one. If etcd has authentication enabled, give --user to find members and
