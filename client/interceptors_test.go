@@ -166,6 +166,21 @@ func TestInterceptorsLeaveTheCallersDeadlineAsItIs(t *testing.T) {
 	})
 }
 
+func TestReplyMessageCanBeUsedForAnotherWrite(t *testing.T) {
+	withEachInterceptor(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
+		stallAll(c, 50*time.Millisecond)
+		reply := &pb.PutResponse{}
+		for _, timeout := range []time.Duration{10 * time.Millisecond, time.Second} {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			err := cli.ActiveConnection().Invoke(ctx, pb.KV_Put_FullMethodName, &pb.PutRequest{}, reply)
+			if (err == nil) != (timeout == time.Second) {
+				t.Errorf("with a timeout of %v: %v", timeout, err)
+			}
+		}
+	})
+}
+
 func TestInterceptorsKeepTheProtection(t *testing.T) {
 	withEachInterceptor(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
 		if health, warnings := Health(cli), Warnings(cli); len(health) != 3 || !health[0].Leads || len(warnings) > 0 {

@@ -57,24 +57,24 @@ type bindingOption struct {
 	binding *binding
 }
 
-// claimOption marks a call that one of our interceptors on a channel has taken on.
-type claimOption struct {
+// interceptedOption marks a call that one of our interceptors on a channel has taken on.
+type interceptedOption struct {
 	grpc.EmptyCallOption
 	channel *grpc.ClientConn
 }
 
-// claim lets only the first of our interceptors in a chain act. It returns the options to call on with.
-func claim(cc *grpc.ClientConn, opts []grpc.CallOption) (next []grpc.CallOption, first bool) {
+// interceptOnce lets only the first of our interceptors in a chain act. It returns the options to call on with.
+func interceptOnce(cc *grpc.ClientConn, opts []grpc.CallOption) (next []grpc.CallOption, first bool) {
 	bound := 0
 	for _, o := range opts {
 		if _, ok := o.(bindingOption); ok {
 			bound++
-		} else if o == (claimOption{channel: cc}) {
+		} else if o == (interceptedOption{channel: cc}) {
 			return opts, false
 		}
 	}
 	if bound > 1 {
-		opts = append(slices.Clip(opts), claimOption{channel: cc})
+		opts = append(slices.Clip(opts), interceptedOption{channel: cc})
 	}
 	return opts, true
 }

@@ -28,7 +28,7 @@ const (
 // Unary is the interceptor for unary calls. It tells the policy what kind of request each call is.
 // It repeats reads and logins, and writes only if they are certainly in no raft log.
 func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-	opts, first := claim(cc, opts)
+	opts, first := interceptOnce(cc, opts)
 	if !first {
 		return invoke(ctx, method, req, reply, cc, opts...)
 	}
@@ -37,14 +37,16 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 		return nil
 	}
 	r := classify(method, req)
-	message, isProto := reply.(proto.Message)
-	guarded := isProto && r.mutates()
-	if guarded && !unsettledWrites.begin(message) {
+	var id writeID
+	id.request, _ = req.(proto.Message)
+	id.reply, _ = reply.(proto.Message)
+	guarded := id.isValid() && r.mutates()
+	if guarded && !unsettledWrites.begin(id) {
 		return unanswered{errGivenUp}
 	}
 	sent, err := sendAttempts(ctx, r, method, req, reply, cc, invoke, opts)
 	if guarded {
-		unsettledWrites.end(message, sent && endsLikeAContext(err))
+		unsettledWrites.end(id, sent && endsLikeAContext(err))
 	}
 	return err
 }

@@ -13,7 +13,7 @@ import (
 func Stream() grpc.StreamClientInterceptor {
 	watches := newWatches()
 	return func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-		opts, first := claim(cc, opts)
+		opts, first := interceptOnce(cc, opts)
 		if !first {
 			return open(ctx, desc, cc, method, opts...)
 		}

@@ -50,7 +50,7 @@ func (s *Session) onCreated(r *pb.WatchResponse) Verdict {
 		r.WatchId = w.clientID
 		return Deliver
 	}
-	s.stream.progress.replayed = true
+	w.recreatedAt, s.stream.progress.replayed = w.createdAt, true
 	if w.ended {
 		s.cancel(w.clientID)
 	}

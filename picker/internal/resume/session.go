@@ -128,7 +128,7 @@ func (s *Session) OnResponse(r *pb.WatchResponse) Verdict {
 
 // onEvents joins fragments, so that a broken stream never leaves the client with a part of a response.
 func (s *Session) onEvents(w *watch, r *pb.WatchResponse) Verdict {
-	if r.GetEvents()[0].GetKv().GetModRevision() <= w.createdAt {
+	if r.GetEvents()[0].GetKv().GetModRevision() <= w.recreatedAt {
 		s.stream.progress.replayed = true
 	}
 	if r.GetFragment() {

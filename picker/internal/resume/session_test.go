@@ -157,6 +157,21 @@ func TestProgressOfAnOldMemberWaitsForTheReplay(t *testing.T) {
 	}
 }
 
+func TestNewWatchesDoNotProlongTheReplay(t *testing.T) {
+	w, watch := quietWorld()
+	w.server.old = true
+	w.failOver(0)
+	w.client.requestProgress()
+	for range 4 {
+		w.client.watch(keyWatch(2))
+		w.settle()
+		w.tick()
+	}
+	if len(watch.progress) != 1 {
+		t.Errorf("got the replies %v, want one", watch.progress)
+	}
+}
+
 func TestProxyGetsNoProgressRequest(t *testing.T) {
 	w, _ := quietWorld()
 	w.failOver(0)

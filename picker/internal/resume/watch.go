@@ -23,6 +23,7 @@ type watch struct {
 	// These describe the watch on the current stream.
 	serverID       int64 // It is noWatch until the member has confirmed the creation.
 	createdAt      int64 // The member's revision in that confirmation.
+	recreatedAt    int64 // The same if it was on an earlier stream, and otherwise zero.
 	dropBelow      int64 // The client must not get events below this revision.
 	requestsBefore int   // How many progress requests were sent before the create request.
 }
