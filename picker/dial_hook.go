@@ -46,7 +46,8 @@ type handshakeHook struct {
 
 func (h handshakeHook) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	dial.Protect(conn)
-	if m, ok := credentials.ClientHandshakeInfoFromContext(ctx).Attributes.Value(memberKey{}).(*member); ok {
+	attributes := credentials.ClientHandshakeInfoFromContext(ctx).Attributes
+	if m, ok := attributes.Value(memberKey{}).(*member); ok && attributes.Value(generationKey{}) == m.generation.Load() {
 		conn = m.dialed(conn)
 	}
 	return h.TransportCredentials.ClientHandshake(ctx, authority, conn)

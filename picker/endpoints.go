@@ -20,6 +20,9 @@ import (
 // memberKey is the address attribute that holds the *member which a connection is for.
 type memberKey struct{}
 
+// generationKey is the address attribute that tells its connections through a load balancer apart.
+type generationKey struct{}
+
 // endpointSet decides which connections a policy has: those to the client's endpoints, and to the
 // members that discovery finds behind them. It has the members probed.
 type endpointSet struct {
@@ -38,6 +41,7 @@ type endpointSet struct {
 	finder     *discovery.Handle                 // nil before the first login, and on a targeted channel
 	adoption   adoption
 	slots      []*slot
+	unpinned   *slot // one whose healthy member the load balancer withholds, or nil
 	probed     []prober.Endpoint
 	probedAs   *membership.Login
 	probes     *prober.Handle   // nil with fewer than two members
@@ -102,6 +106,7 @@ func (e *endpointSet) current(now time.Time, child balancer.State) topology {
 	if redialed := e.pin(now, snapshot, wake); redialed || slotsChanged {
 		_ = e.connectSlots() // It fails only without endpoints, which update has reported.
 	}
+	e.noteUnpinned(snapshot)
 	t := newTopology(e.slots, e.adoption.offered, e.withWarnings(*snapshot, found), child)
 	e.noteEjections(t)
 	t.nearest, t.outdated, t.discovered, t.expires = e.config.Nearest, outdated, discovered, wake.next
@@ -132,7 +137,7 @@ func (e *endpointSet) discover(wake *schedule) (*discovery.Result, <-chan struct
 func (e *endpointSet) observe(child balancer.State, identify bool) {
 	children := endpointsharding.ChildStatesFromPicker(child.Picker)
 	for _, s := range e.slots {
-		state, address := stillConnecting, s.address().Addr
+		state, address := stillConnecting, s.address(s.search.generation).Addr
 		for _, c := range children {
 			if a := c.Endpoint.Addresses[0]; a.Addr == address && a.Attributes.Value(memberKey{}) == s.member {
 				state = c.State
@@ -211,28 +216,42 @@ func (e *endpointSet) slotFor(endpoint prober.Endpoint, o origin) *slot {
 func (e *endpointSet) connectSlots() error {
 	var state resolver.State
 	for _, s := range e.slots {
-		a := s.address()
-		a.Attributes = e.attributes[s.endpoint.Address].WithValue(memberKey{}, s.member)
-		state.Endpoints = append(state.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{a}})
+		s.member.generation.Store(s.search.generation)
+		for _, generation := range append(slices.Clip(s.search.held), s.search.generation) {
+			a := s.address(generation)
+			a.Attributes = e.attributes[s.endpoint.Address].WithValue(memberKey{}, s.member).WithValue(generationKey{}, generation)
+			state.Endpoints = append(state.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{a}})
+		}
 	}
 	return e.connect(state)
 }
 
-// pin replaces the pinned connections that have not reached their member, and reports whether there
-// were any. They carry no calls. The search for a failing member is left to the shared prober.
-func (e *endpointSet) pin(now time.Time, snapshot *prober.Snapshot, wake *schedule) bool {
-	redialed := false
+// pin replaces the pinned connections that have not reached their member, and reports whether any are
+// to be opened or closed. They carry no calls. The search for a failing member is left to the shared prober.
+func (e *endpointSet) pin(now time.Time, snapshot *prober.Snapshot, wake *schedule) (changed bool) {
 	for _, s := range e.slots {
+		held := len(s.search.held)
 		if s.endpoint.Member == 0 || s.isVerified(e.adoption.offered) || isFailing(s.health(snapshot)) {
 			s.search.stop()
-			continue
-		}
-		if _, answered := s.identity.result(); s.search.advance(now, answered, wake) {
+		} else if _, answered := s.identity.result(); s.search.advance(now, answered, wake) {
 			s.observe(stillConnecting)
-			redialed = true
+			changed = true
 		}
+		changed = changed || len(s.search.held) != held
 	}
-	return redialed
+	return changed
+}
+
+func (e *endpointSet) noteUnpinned(snapshot *prober.Snapshot) {
+	i := slices.IndexFunc(e.slots, func(s *slot) bool { return s.search.overdue && s.health(snapshot).State == prober.Healthy })
+	if i < 0 || !snapshot.Lost.IsZero() {
+		e.unpinned = nil
+		return
+	}
+	if e.unpinned == nil {
+		logWarning(e.config.logger, e.slots[i].pinWarning())
+	}
+	e.unpinned = e.slots[i]
 }
 
 // probe opens, changes or closes the prober.
@@ -275,6 +294,9 @@ func (e *endpointSet) withWarnings(s prober.Snapshot, found *discovery.Result) *
 	all := slices.Concat(found.Warnings, s.Warnings)
 	if e.adoption.foreign != 0 {
 		all = slices.Insert(all, 0, e.adoption.warning())
+	}
+	if e.unpinned != nil {
+		all = append(all, e.unpinned.pinWarning())
 	}
 	slices.SortStableFunc(all, func(a, b prober.Warning) int { return cmp.Compare(a.Cause, b.Cause) })
 	s.Warnings = slices.CompactFunc(all, func(a, b prober.Warning) bool { return a.Cause == b.Cause })

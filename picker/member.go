@@ -17,6 +17,7 @@ type member struct {
 	writeLatency  atomic.Int64              // of the last write that it took as the leader, in nanoseconds
 	slowUntil     atomic.Pointer[time.Time] // see observeWrite
 	barrierPassed atomic.Pointer[time.Time] // when it last answered a barrier read
+	generation    atomic.Int64              // of the connection that may carry calls, see pinSearch
 	runningSince  atomic.Pointer[time.Time] // of its cluster, see runningSince
 	conn          atomic.Pointer[dataConn]  // the newest; nil after disconnect
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
 const (
@@ -23,6 +24,9 @@ const (
 	// limit doubles each time, for slow networks.
 	minPinTimeout = 500 * time.Millisecond
 	maxPinTimeout = 20 * time.Second
+	// For the first pinPatience of a search, wrong connections stay open, so that a least-connections
+	// balancer moves on. After that the client warns.
+	pinPatience = 3 * time.Second
 )
 
 // origin says why a policy keeps a connection.
@@ -47,10 +51,10 @@ type slot struct {
 
 // address returns what the child balancer is given. It merges equal addresses, so a pinned
 // connection gets a suffix, which [addressRestorer] removes. A new suffix makes a new connection.
-func (s *slot) address() resolver.Address {
+func (s *slot) address(generation int64) resolver.Address {
 	a := resolver.Address{Addr: s.endpoint.Address, ServerName: s.endpoint.ServerName}
 	if s.endpoint.Member != 0 {
-		a.Addr = fmt.Sprintf("%s#%v#%d", a.Addr, s.endpoint.Member, s.search.generation)
+		a.Addr = fmt.Sprintf("%s#%v#%d", a.Addr, s.endpoint.Member, generation)
 	}
 	return a
 }
@@ -83,7 +87,10 @@ func (s *slot) isVerified(cluster membership.ID) bool {
 
 // pinSearch paces the connections that a slot makes through a load balancer to reach its member.
 type pinSearch struct {
-	generation int
+	generation int64
+	held       []int64 // the earlier generations that stay connected
+	began      time.Time
+	overdue    bool
 	dialed     time.Time // zero while no search is in progress
 	delay      time.Duration
 	timeout    time.Duration
@@ -95,9 +102,12 @@ func (p *pinSearch) stop() { *p = pinSearch{generation: p.generation} }
 // advance reports whether the connection is to be replaced now, and then starts the next generation.
 func (p *pinSearch) advance(now time.Time, wrongMember bool, wake *schedule) bool {
 	if p.dialed.IsZero() {
-		p.dialed, p.timeout = now, minPinTimeout
+		p.began, p.dialed, p.timeout = now, now, minPinTimeout
 		p.delays = backoff.NewExponentialBackOff(backoff.WithInitialInterval(firstRedialDelay), backoff.WithMultiplier(redialGrowth),
 			backoff.WithMaxInterval(maxRedialDelay), backoff.WithMaxElapsedTime(0))
+	}
+	if p.overdue = !wake.waitUntil(p.began.Add(pinPatience)); p.overdue {
+		p.held = nil
 	}
 	if wake.waitUntil(p.dialed.Add(p.delay)) {
 		return false
@@ -107,10 +117,21 @@ func (p *pinSearch) advance(now time.Time, wrongMember bool, wake *schedule) boo
 			return false
 		}
 		p.timeout = min(2*p.timeout, maxPinTimeout)
+	} else if !p.overdue {
+		p.held = append(p.held, p.generation)
 	}
 	p.generation++
 	p.dialed, p.delay = now, p.delays.NextBackOff()
 	return true
+}
+
+// pinWarning is for a member that passes the checks of a shared prober, but that this client does not reach.
+func (s *slot) pinWarning() prober.Warning {
+	return prober.Warning{
+		Cause:  discovery.CauseMembersUnreachable,
+		Detail: fmt.Sprintf("the load balancer %s gives this client no connection to member %v", s.endpoint.Address, s.endpoint.Member),
+		Remedy: "let it balance round robin or at random, or allow the members' advertised URLs (client.WithDiscovery)",
+	}
 }
 
 // addressRestorer removes the suffix that [slot.address] adds.

@@ -76,6 +76,8 @@ func (c claim) disputes(other claim) bool {
 // term, and a quorum in one term at a time. For a newcomer one round shows that, as avoiding it costs nothing.
 func (mem *member) contradicts(other *member) bool {
 	a, b := mem.claim, other.claim
+	// The overlap lasts from when the later claim began until the earlier of their latest confirmations. It is slightly
+	// negative for the answers of a single round, which arrive after they were asked for.
 	overlap := min(a.seen.Sub(b.since), b.seen.Sub(a.since), a.seen.Sub(a.since), b.seen.Sub(b.since))
 	switch {
 	case !mem.disagrees(other):
@@ -106,7 +108,7 @@ func (m *machine) updateClaims(now time.Time) {
 	}
 }
 
-// isSeconded reports whether a member has said all that it will, and another one says the same.
+// isSeconded reports whether a member has named its term and, unless etcd refuses that, its leader, and another one agrees.
 func (m *machine) isSeconded(mem *member) bool {
 	c := mem.claim
 	complete := c.term != 0 && (c.leader != 0 || mem.status.refusal != "")

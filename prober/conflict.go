@@ -8,6 +8,9 @@ import (
 
 // When the evidence conflicts, the prober follows a live majority of the endpoints. If there is none it abstains: it
 // names no leader and judges no member, so that calls go round robin as with the official client.
+//
+// Two members with a quorum "disagree" during every leader change. They "contradict" each other if no leader change
+// explains that. A "rival" contradicts a member, or is alive without a quorum in another cluster.
 
 // These have the values that package discovery exports.
 const (
@@ -88,7 +91,7 @@ func (m *machine) hasRivals() bool {
 	return m.find(func(mem *member) bool { return m.find(mem.hasRival) != nil }) != nil
 }
 
-// findProxy leaves a single endpoint to the caller.
+// findProxy returns an endpoint that balances single calls, or nil. If it is the only one, discovery reports it.
 func (m *machine) findProxy(now time.Time) *member {
 	return m.find(func(mem *member) bool { return len(m.members) > 1 && mem.idChanges.showProxy(now) })
 }

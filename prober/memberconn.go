@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,8 @@ const (
 	maxRedialInterval = 2 * time.Second
 	// identifyTimeout starts when TCP has connected. It ends an attempt that has reached a frozen member.
 	identifyTimeout = 2 * time.Second
+	// hedgeAfter is when the next attempt starts beside such a one.
+	hedgeAfter = minCheckDeadline
 )
 
 var (
@@ -85,14 +88,15 @@ func (c *memberConn) maintain(ctx context.Context) {
 		}
 		return
 	}
-	retry := backoff.NewExponentialBackOff(backoff.WithInitialInterval(minRedialInterval), backoff.WithMultiplier(redialMultiplier),
-		backoff.WithMaxInterval(maxRedialInterval), backoff.WithMaxElapsedTime(0))
-	for ok := true; ok; ok = sleep(ctx, retry.NextBackOff()) {
-		if err := c.tryVerifiedLink(ctx); err != nil {
-			c.failure.Store(&err)
-		} else {
-			retry.Reset()
-		}
+	for l := c.search(ctx); l != nil; l = c.search(ctx) {
+		c.failure.Store(nil)
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			l.conn.WaitForStateChange(ctx, connectivity.Ready)
+		}()
+		c.offer(l, ended)
+		l.close()
 	}
 }
 
@@ -106,36 +110,57 @@ func (c *memberConn) offer(l *link, until <-chan struct{}) {
 	}
 }
 
-// tryVerifiedLink dials once. If the right member answers, it offers the link for as long as that connection lasts.
-func (c *memberConn) tryVerifiedLink(ctx context.Context) error {
-	dialCtx, cancel := context.WithTimeout(ctx, Reconnect.MinConnectTimeout)
-	defer cancel()
-	raw, err := c.config.dial(dialCtx, c.endpoint.Address)
-	if err != nil {
-		return err
+// search dials until the right member answers. It returns nil only when ctx has ended.
+func (c *memberConn) search(ctx context.Context) *link {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	var found atomic.Pointer[link]
+	var attempts sync.WaitGroup
+	retry := backoff.NewExponentialBackOff(backoff.WithInitialInterval(minRedialInterval), backoff.WithMultiplier(redialMultiplier),
+		backoff.WithMaxInterval(maxRedialInterval), backoff.WithMaxElapsedTime(0))
+	for ok := ctx.Err() == nil; ok; ok = sleep(ctx, retry.NextBackOff()) {
+		l, err := c.dialLink(ctx)
+		if err != nil {
+			c.failure.Store(&err)
+			continue
+		}
+		pending, answered := context.WithCancel(ctx)
+		attempts.Go(func() {
+			attempt, cancel := context.WithTimeout(ctx, identifyTimeout)
+			defer cancel()
+			if err := c.verify(attempt, l.conn); err != nil {
+				c.failure.Store(&err)
+			} else if found.CompareAndSwap(nil, l) {
+				stop()
+				return
+			}
+			answered()
+			<-attempt.Done() // While a wrong connection stays open, a least-connections balancer moves on.
+			l.close()
+		})
+		sleep(pending, hedgeAfter)
+		answered()
 	}
-	defer raw.Close()
+	attempts.Wait()
+	return found.Load()
+}
+
+// dialLink returns a link that lasts for one connection.
+func (c *memberConn) dialLink(ctx context.Context) (*link, error) {
+	ctx, cancel := context.WithTimeout(ctx, Reconnect.MinConnectTimeout)
+	defer cancel()
+	raw, err := c.config.dial(ctx, c.endpoint.Address)
+	if err != nil {
+		return nil, err
+	}
 	single := c.config
 	single.Dial = dialOnce(raw)
 	l, err := single.connect(c.endpoint.Address, c.endpoint.ServerName)
 	if err != nil {
-		return err
+		raw.Close()
+		return nil, err
 	}
-	defer l.close()
-
-	limited, cancel := context.WithTimeout(ctx, identifyTimeout)
-	defer cancel()
-	if err := c.verify(limited, l.conn); err != nil {
-		return err
-	}
-	c.failure.Store(nil)
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		l.conn.WaitForStateChange(ctx, connectivity.Ready)
-	}()
-	c.offer(l, ended)
-	return nil
+	return l, l.keep(raw)
 }
 
 func (c *memberConn) verify(ctx context.Context, conn grpc.ClientConnInterface) error {

@@ -103,6 +103,9 @@ func (m *machine) leaderUnknown() *Warning {
 // leaderNotListed leaves a single endpoint to the caller, who knows whether that is intended.
 func (m *machine) leaderNotListed() *Warning {
 	mayLead := func(mem *member) bool {
+		if mem.endpoint.Member != 0 && mem.ping.unanswered {
+			return false // The load balancer does not lead to it.
+		}
 		return mem.facts.id == m.leader.current.ID || mem.facts.id == 0 && mem.isUsable()
 	}
 	if len(m.members) < 2 || m.leader.current.ID == 0 || m.find(mayLead) != nil {

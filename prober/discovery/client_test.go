@@ -127,6 +127,32 @@ func TestStreamFailsOverJustAfterSyncHasReplacedTheLoadBalancer(t *testing.T) {
 	})
 }
 
+func TestClientBehindALeastConnectionsBalancerIsProtectedOrWarns(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		n.leastConnections, n.nodes[0].open = true, 8
+		cfg := clientv3.Config{DialOptions: client.DialOptions(n.options()...)}
+		first := n.connect(t, cfg)
+		expectAnswers(t, first, put)
+		time.Sleep(10 * time.Second)
+		expectAnswers(t, first, put, 1)
+		expectWarnings(t, first)
+
+		n.set(func() { n.nodes[0].open = 1000 })
+		second := n.connect(t, cfg)
+		expectAnswers(t, second, put)
+		time.Sleep(4 * time.Second)
+		expectWarnings(t, second, discovery.CauseMembersUnreachable)
+
+		n.set(func() {
+			for _, conn := range n.balanced {
+				conn.Close()
+			}
+		})
+		time.Sleep(10 * time.Second)
+		expectWarnings(t, first, prober.CauseLeaderNotListed)
+	})
+}
+
 func TestNamedShimsAreUsedBehindALoadBalancer(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		n.connect(t, clientv3.Config{}, client.WithShims(map[string]string{"http://m2:2379": "shim2:2378"}))

@@ -168,6 +168,12 @@ func TestAddressIsUsedOnlyWhileItsNameResolvesToIt(t *testing.T) {
 		expect(t, h, time.Minute, byRecord)
 		n.set(func() { n.headless(n.nodes[:2]...) })
 		expect(t, h, 31*time.Second, "192.0.2.1=etcd 192.0.2.2=etcd (etcd)")
+		for range 3 {
+			n.set(func() { n.headless(n.nodes[0]) })
+			expect(t, h, 20*time.Minute, "etcd !single_endpoint")
+			n.set(func() { n.headless(n.nodes...) })
+			expect(t, h, 31*time.Second, byRecord)
+		}
 	})
 }
 

@@ -41,21 +41,23 @@ const (
 type network struct {
 	logger *slog.Logger
 
-	mu       sync.Mutex // guards the fields below and those of the nodes
-	nodes    []*node
-	backends map[string][]*node // an address with an empty list drops packets
-	records  map[string][]string
-	detour   *node      // gets the next connection to the service
-	balanced []net.Conn // the connections to the service
-	auth     bool
-	random   *rand.Rand
-	counts   map[string]int // of "dial", "dial ADDRESS", "METHOD", "METHOD ID" and "token ID"
-	log      strings.Builder
+	mu               sync.Mutex // guards the fields below and those of the nodes
+	nodes            []*node
+	backends         map[string][]*node // an address with an empty list drops packets
+	records          map[string][]string
+	detour           *node      // gets the next connection to the service
+	balanced         []net.Conn // the connections to the service
+	leastConnections bool       // the service chooses by node.open instead of at random
+	auth             bool
+	random           *rand.Rand
+	counts           map[string]int // of "dial", "dial ADDRESS", "METHOD", "METHOD ID" and "token ID"
+	log              strings.Builder
 }
 
 type node struct {
 	cluster, id uint64
 	urls        []string
+	open        int // connections through a least-connections service
 	unlisted    bool
 	learner     bool
 	cutOff      bool    // answers nothing that needs a quorum
@@ -144,12 +146,18 @@ func (n *network) lookup(_ context.Context, host string) (addresses []string, _ 
 func (n *network) dial(ctx context.Context, address string) (net.Conn, error) {
 	var target node
 	var known bool
+	var counted *node
 	n.set(func() {
 		n.counts["dial"]++
 		n.counts["dial "+address]++
 		var backends []*node
 		if backends, known = n.backends[address]; len(backends) > 0 {
 			target = *backends[n.random.IntN(len(backends))]
+		}
+		if address == service && n.leastConnections {
+			counted = slices.MinFunc(backends, func(a, b *node) int { return a.open - b.open })
+			counted.open++
+			target = *counted
 		}
 		if address == service && n.detour != nil {
 			target, n.detour = *n.detour, nil
@@ -169,7 +177,20 @@ func (n *network) dial(ctx context.Context, address string) (net.Conn, error) {
 	if err == nil && address == service {
 		n.set(func() { n.balanced = append(n.balanced, conn) })
 	}
+	if err == nil && counted != nil {
+		conn = countedConn{conn, sync.OnceFunc(func() { n.set(func() { counted.open-- }) })}
+	}
 	return conn, err
+}
+
+type countedConn struct {
+	net.Conn
+	release func()
+}
+
+func (c countedConn) Close() error {
+	c.release()
+	return c.Conn.Close()
 }
 
 func (n *network) serve(m *node, stream grpc.ServerStream) error {

@@ -22,6 +22,7 @@ const (
 // pace decides when the next survey starts, and whether it may end early.
 type pace struct {
 	active, idle, listed backoff.BackOff
+	hadMembers           bool // members were in use once, so a name that has lost them may get them back
 	surveys              int
 	restarted            time.Time
 	settled              *findings // the latest survey, unless it has to be repeated in full
@@ -42,8 +43,9 @@ func (p *pace) onSurvey(f *findings) time.Duration {
 	if f.isComplete() && p.surveys%fullSurveyEvery != 0 {
 		p.settled = f
 	}
+	p.hadMembers = p.hadMembers || f.plan().inUse()
 	switch {
-	case f.plan().inUse() || len(f.answersAt(f.config.Endpoints...)) == 0:
+	case p.hadMembers || len(f.answersAt(f.config.Endpoints...)) == 0:
 		return p.active.NextBackOff()
 	case f.isComplete() && len(f.warnings()) == 0:
 		return p.listed.NextBackOff() // A list of members is protected as it is.
