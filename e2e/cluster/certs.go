@@ -1,19 +1,14 @@
 package cluster
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
-	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/testcert"
 )
 
 // Certs names the PEM files of one party to mutual TLS.
@@ -68,51 +63,29 @@ func (c *Cluster) setUpTLS() (err error) {
 // authority is the certificate authority of one cluster. Its key is never written to disk.
 type authority struct {
 	file string
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
+	pair *testcert.Pair
 }
 
 func newAuthority(dir string) (*authority, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	pair, err := testcert.Issue(testcert.Request{CommonName: "quorumwise test CA"})
 	if err != nil {
 		return nil, err
 	}
-	template := certTemplate("quorumwise test CA")
-	template.IsCA, template.KeyUsage = true, x509.KeyUsageCertSign
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		return nil, err
-	}
-	a := &authority{file: filepath.Join(dir, "ca.pem"), key: key}
-	if a.cert, err = x509.ParseCertificate(der); err != nil {
-		return nil, err
-	}
-	return a, writePEM(a.file, "CERTIFICATE", der)
+	a := &authority{file: filepath.Join(dir, "ca.pem"), pair: pair}
+	return a, os.WriteFile(a.file, pair.CertPEM, 0o600)
 }
 
 // issue writes a certificate for clients and servers. Hosts are DNS names or IP addresses.
 func (a *authority) issue(commonName string, hosts []string) (Certs, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return Certs{}, err
-	}
-	template := certTemplate(commonName)
-	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}
-	for _, host := range hosts {
-		if ip := net.ParseIP(host); ip != nil {
-			template.IPAddresses = append(template.IPAddresses, ip)
-		} else {
-			template.DNSNames = append(template.DNSNames, host)
-		}
-	}
-	certDER, err := x509.CreateCertificate(rand.Reader, template, a.cert, key.Public(), a.key)
-	if err != nil {
-		return Certs{}, err
-	}
-	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
+	return a.write(testcert.Request{CommonName: commonName, Hosts: hosts})
+}
+
+func (a *authority) write(r testcert.Request) (Certs, error) {
+	r.Issuer, r.Usages = a.pair, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}
+	pair, err := testcert.Issue(r)
 	if err != nil {
 		return Certs{}, err
 	}
@@ -121,19 +94,5 @@ func (a *authority) issue(commonName string, hosts []string) (Certs, error) {
 		return Certs{}, err
 	}
 	files := Certs{CA: a.file, Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
-	return files, errors.Join(writePEM(files.Cert, "CERTIFICATE", certDER), writePEM(files.Key, "PRIVATE KEY", keyDER))
-}
-
-func certTemplate(commonName string) *x509.Certificate {
-	return &x509.Certificate{
-		Subject:               pkix.Name{CommonName: commonName},
-		NotBefore:             time.Now().Add(-time.Hour),
-		NotAfter:              time.Now().AddDate(0, 1, 0),
-		KeyUsage:              x509.KeyUsageDigitalSignature,
-		BasicConstraintsValid: true,
-	}
-}
-
-func writePEM(file, kind string, der []byte) error {
-	return os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600)
+	return files, pair.Write(files.Cert, files.Key)
 }

@@ -1,37 +1,24 @@
 package connect
 
 import (
-	"crypto/ed25519"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/testcert"
 )
 
 // selfSigned returns a certificate for the host "etcd" and its key, as PEM.
 func selfSigned(t *testing.T) (certificate, key string) {
-	public, private, err := ed25519.GenerateKey(nil)
+	pair, err := testcert.Issue(testcert.Request{Hosts: []string{"etcd"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	template := &x509.Certificate{DNSNames: []string{"etcd"}, NotAfter: time.Now().Add(time.Hour)}
-	certificateDER, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	keyDER, err := x509.MarshalPKCS8PrivateKey(private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificateDER})),
-		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}))
+	return string(pair.CertPEM), string(pair.KeyPEM)
 }
 
 func save(t *testing.T, text string) string {

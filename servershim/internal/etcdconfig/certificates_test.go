@@ -1,30 +1,22 @@
 package etcdconfig
 
 import (
-	"crypto/ed25519"
-	"crypto/rand"
 	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/testcert"
 	"github.com/quorumwise/quorumwise/servershim/internal/connect"
 )
 
 // selfSigned writes a certificate for a host name to the file of that name.
 func selfSigned(t *testing.T, name string, usages ...x509.ExtKeyUsage) string {
-	public, private, err := ed25519.GenerateKey(nil)
+	pair, err := testcert.Issue(testcert.Request{Hosts: []string{name}, Usages: usages})
 	if err != nil {
 		t.Fatal(err)
 	}
-	template := &x509.Certificate{DNSNames: []string{name}, ExtKeyUsage: usages, NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return writeFile(t, name, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
+	return writeFile(t, name, string(pair.CertPEM))
 }
 
 func enterDirWith(t *testing.T, files ...string) {

@@ -30,11 +30,10 @@ func enterPKI(t *testing.T) {
 	authority := newCA(t, ".", "ca")
 	authority.issue("server", "127.0.0.1", time.Hour)
 	authority.issue("good", "127.0.0.2", time.Hour)
-	bad, _ := authority.issue("bad", "127.0.0.3", time.Hour)
-	authority.cert.KeyUsage = x509.KeyUsageCRLSign
+	bad := authority.issue("bad", "127.0.0.3", time.Hour).Cert
 	revoke := func(entries ...x509.RevocationListEntry) []byte {
 		list := &x509.RevocationList{Number: big.NewInt(1), RevokedCertificateEntries: entries}
-		der, err := x509.CreateRevocationList(rand.Reader, list, authority.cert, authority.key)
+		der, err := x509.CreateRevocationList(rand.Reader, list, authority.Cert, authority.Key)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -3,14 +3,8 @@ package command
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -25,54 +19,33 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/quorumwise/quorumwise/e2e/testcert"
 )
 
 // ca writes certificates into a directory.
 type ca struct {
-	t    *testing.T
-	dir  string
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
+	t   *testing.T
+	dir string
+	*testcert.Pair
 }
 
 func newCA(t *testing.T, dir, name string) *ca {
 	c := &ca{t: t, dir: dir}
-	c.cert, c.key = c.issue(name, "", time.Hour)
+	c.Pair = c.issue(name, "", time.Hour)
 	return c
 }
 
 // issue writes NAME.pem and NAME.key, for that address.
-func (c *ca) issue(name, address string, lasts time.Duration) (*x509.Certificate, *ecdsa.PrivateKey) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+func (c *ca) issue(name, address string, lasts time.Duration) *testcert.Pair {
+	pair, err := testcert.Issue(testcert.Request{Issuer: c.Pair, CommonName: name, Hosts: strings.Fields(address), Lifetime: lasts})
+	if err == nil {
+		err = pair.Write(filepath.Join(c.dir, name+".pem"), filepath.Join(c.dir, name+".key"))
+	}
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	cert := &x509.Certificate{
-		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: name},
-		NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: time.Now().Add(lasts),
-		BasicConstraintsValid: true, IsCA: address == "",
-	}
-	if address != "" {
-		cert.IPAddresses = []net.IP{net.ParseIP(address)}
-	}
-	parent, signer := c.cert, c.key
-	if parent == nil {
-		parent, signer = cert, key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, cert, parent, &key.PublicKey, signer)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	private, _ := x509.MarshalPKCS8PrivateKey(key)
-	for file, block := range map[string]*pem.Block{"pem": {Type: "CERTIFICATE", Bytes: der}, "key": {Type: "PRIVATE KEY", Bytes: private}} {
-		if err := os.WriteFile(filepath.Join(c.dir, name+"."+file), pem.EncodeToMemory(block), 0o600); err != nil {
-			c.t.Fatal(err)
-		}
-	}
-	if cert, err = x509.ParseCertificate(der); err != nil {
-		c.t.Fatal(err)
-	}
-	return cert, key
+	return pair
 }
 
 // fakeEtcd passes every quorum check. It tells its status to users only, who all have a wrong password.
@@ -213,7 +186,7 @@ func TestFaultsTowardsEtcdAreNamedInLogAndStatus(t *testing.T) {
 		{"wrong password", "https", "server", append(client("server"), "--user", "a:b"), "wrong user or password"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			address, port := listen(t, dir, tt.server, ours.cert), free(t)
+			address, port := listen(t, dir, tt.server, ours.Cert), free(t)
 			log, stop := start(t, append([]string{"serve", "--etcd-endpoint", tt.scheme + "://" + address, "--listen", "127.0.0.1:" + port,
 				"--cert-file", file("server.pem"), "--key-file", file("server.key"), "--drain-time", "0"}, tt.flags...)...)
 			await(t, "yes .*"+tt.why, append(client("server"), "--endpoints", "https://"+address, "--shim-port", port)...)
@@ -243,7 +216,7 @@ func TestRenewedCertificatesAreUsed(t *testing.T) {
 	ours.issue("client", "127.0.0.1", time.Hour)
 	ours.issue("server", "127.0.0.1", -time.Hour)
 	newCA(t, dir, "roots")
-	address, port := listen(t, dir, "client", ours.cert), free(t)
+	address, port := listen(t, dir, "client", ours.Cert), free(t)
 	file := func(name string) string { return filepath.Join(dir, name) }
 	start(t, "serve", "--etcd-endpoint", "https://"+address, "--cacert", file("roots.pem"), "--cert", file("server.pem"), "--key", file("server.key"),
 		"--listen", "127.0.0.1:"+port, "--cert-file", file("server.pem"), "--key-file", file("server.key"), "--drain-time", "0")

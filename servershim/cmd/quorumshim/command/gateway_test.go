@@ -68,7 +68,7 @@ func TestGatewayWithARefusedCertificate(t *testing.T) {
 	ours := newCA(t, dir, "ca")
 	ours.issue("server", "127.0.0.1", time.Hour)
 	ours.issue("client", "127.0.0.1", -time.Hour)
-	address := listen(t, dir, "server", ours.cert)
+	address := listen(t, dir, "server", ours.Cert)
 	for _, tt := range []struct{ name, flags, why string }{
 		{"none", "", "wants a client certificate: give one"},
 		{"expired", " --cert " + file("client.pem") + " --key " + file("client.key"), "refuses our client certificate: it has expired"},

@@ -144,7 +144,7 @@ func TestEndpointListsAsPeopleTypeThem(t *testing.T) {
 
 func TestUnusableCertificateFileIsBadInput(t *testing.T) {
 	member := "127.0.0.1:" + free(t)
-	for contents, want := range map[string]string{"": "ca.crt is empty", string(newCA(t, t.TempDir(), "ca").cert.Raw): "ca.crt is in DER format"} {
+	for contents, want := range map[string]string{"": "ca.crt is empty", string(newCA(t, t.TempDir(), "ca").Cert.Raw): "ca.crt is in DER format"} {
 		file := tempFile(t, "ca.crt", contents)
 		expectExit(t, 3, want, "status", "--endpoints", member, "--shim-port", free(t), "--cacert", file)
 		expectExit(t, 3, want, "drain", "m1", "--endpoints", member, "--cacert", file)
