@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/fakemember"
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
@@ -65,7 +66,7 @@ func (n *network) open(t *testing.T, c discovery.Config) *discovery.Handle {
 	if c.Endpoints == nil {
 		c.Endpoints = endpoints("etcd")
 	}
-	c.Dial, c.LookupHost, c.Logger = n.dial, n.lookup, n.logger
+	c.Dial, c.LookupHost, c.Logger = n.Dial, n.lookup, n.logger
 	h := discovery.Open(c)
 	t.Cleanup(h.Close)
 	return h
@@ -74,14 +75,15 @@ func (n *network) open(t *testing.T, c discovery.Config) *discovery.Handle {
 func hideMembers(n *network) { n.advertise("http://hidden#:2379") }
 
 type topologyCase struct {
-	name   string
-	setup  func(*network)
-	config discovery.Config
-	login  bool
-	always bool // advertised URLs are allowed
-	want   string
-	logs   string // appears in the log exactly once
-	never  string // a count that stays zero
+	name    string
+	setup   func(*network)
+	config  discovery.Config
+	login   bool
+	always  bool // advertised URLs are allowed
+	want    string
+	logs    string // appears in the log exactly once
+	never   string // an address that is not dialed
+	offline bool   // nothing is dialed
 }
 
 func runTopologies(t *testing.T, cases []topologyCase) {
@@ -95,7 +97,7 @@ func runTopologies(t *testing.T, cases []topologyCase) {
 					c.config.Mode = discovery.Always
 				}
 				if c.login {
-					n.auth, c.config.Login = true, membership.NewLogin("app", password)
+					n.Token, c.config.Login = token, membership.NewLogin("app", password)
 				}
 				h := n.open(t, c.config)
 				expect(t, h, 10*time.Second, c.want)
@@ -103,10 +105,15 @@ func runTopologies(t *testing.T, cases []topologyCase) {
 				if c.logs != "" && n.logged(c.logs) != 1 {
 					t.Errorf("%q was logged %d times, want once", c.logs, n.logged(c.logs))
 				}
-				if n.count(c.never) > 0 {
-					t.Errorf("%q happened %d times, want never", c.never, n.count(c.never))
+				if dials := n.Dials(c.never); dials > 0 && (c.never != "" || c.offline) {
+					t.Errorf("%d connections to %q, want none", dials, c.never)
 				}
-				if dials, logins := n.count("dial"), n.count("Authenticate"); dials > 150 || logins > 1 {
+				for _, m := range n.Members {
+					if m.ClusterID == foreign && m.Requests("token") > 0 {
+						t.Error("a foreign member was sent the token")
+					}
+				}
+				if dials, logins := n.Dials(""), n.logins(); dials > 150 || logins > 1 {
 					t.Errorf("%d connections and %d logins, want at most 150 and 1", dials, logins)
 				}
 			})
@@ -118,60 +125,60 @@ func TestSharedEndpointIsReplacedByItsMembers(t *testing.T) {
 	runTopologies(t, []topologyCase{
 		{name: "load balancer", always: true, want: direct, logs: "discovered etcd members"},
 		{name: "load balancer with login", always: true, login: true, want: direct},
-		{name: "load balancer without the required login", setup: func(n *network) { n.auth = true }, want: pinned},
+		{name: "load balancer without the required login", setup: func(n *network) { n.Token = token }, want: pinned},
 		{name: "load balancer as the only way", always: true, setup: hideMembers, want: pinned, logs: "hidden2:2379: nothing listens there"},
 		{name: "only the load balancer is advertised", setup: func(n *network) { n.advertise("http://etcd:2379") }, want: pinned},
 		{name: "advertised load balancer with session affinity", always: true, want: direct, setup: func(n *network) {
 			n.advertise("http://etcd:2379 http://m#:2379")
-			n.backends[service] = n.nodes[:1]
+			n.Routes[service] = n.Members[:1]
 		}},
 		{
 			name: "list after Sync", setup: func(n *network) { n.advertise("http://m#:2379 http://etcd:2379") },
 			config: discovery.Config{Endpoints: endpoints("m1", "etcd", "m2", "etcd", "m3", "etcd")}, want: direct,
 		},
-		{name: "records", always: true, setup: func(n *network) { n.headless(n.nodes...) }, want: direct},
-		{name: "records as the only way", setup: func(n *network) { hideMembers(n); n.headless(n.nodes...) }, want: byRecord},
+		{name: "records", always: true, setup: func(n *network) { n.headless(n.Members...) }, want: direct},
+		{name: "records as the only way", setup: func(n *network) { hideMembers(n); n.headless(n.Members...) }, want: byRecord},
 		{name: "records that are load balancers", want: "192.0.2.1=etcd#1 192.0.2.1=etcd#2 192.0.2.1=etcd#3 (etcd)", setup: func(n *network) {
 			hideMembers(n)
-			n.headless(n.nodes[:2]...)
-			n.backends["192.0.2.1:2379"], n.backends["192.0.2.2:2379"] = n.nodes, n.nodes
+			n.headless(n.Members[:2]...)
+			n.Routes["192.0.2.1:2379"], n.Routes["192.0.2.2:2379"] = n.Members, n.Members
 		}},
-		{name: "second load balancer that all advertise", always: true, want: direct, never: "dial other:2379", setup: func(n *network) {
+		{name: "second load balancer that all advertise", always: true, want: direct, never: "other:2379", setup: func(n *network) {
 			n.advertise("http://other:2379 http://m#:2379")
-			n.backends["other:2379"] = n.nodes
+			n.Routes["other:2379"] = n.Members
 		}},
-		{name: "learner", always: true, setup: func(n *network) { n.add(ours).learner = true }, want: direct, never: "dial m4:2379"},
+		{name: "learner", always: true, setup: func(n *network) { n.add(ours).Learner = true }, want: direct, never: "m4:2379"},
 	})
 }
 
 func TestAdvertisedURLsAreNotDialedByDefault(t *testing.T) {
-	const advertised = "dial m1:2379"
+	const advertised = "m1:2379"
 	runTopologies(t, []topologyCase{
 		{name: "load balancer", want: pinned, never: advertised},
 		{name: "load balancer with login", login: true, want: pinned, never: advertised},
-		{name: "frozen member", setup: func(n *network) { n.nodes[2].frozen = true }, want: "etcd#1 etcd#2 (etcd)", never: advertised},
-		{name: "records", setup: func(n *network) { n.headless(n.nodes...) }, want: byRecord, never: advertised},
+		{name: "frozen member", setup: func(n *network) { n.Members[2].Frozen = true }, want: "etcd#1 etcd#2 (etcd)", never: advertised},
+		{name: "records", setup: func(n *network) { n.headless(n.Members...) }, want: byRecord, never: advertised},
 		{name: "relay", config: discovery.Config{NoPinning: true}, want: "etcd !members_unreachable", logs: "--cluster", never: advertised},
 		{name: "session affinity", want: "etcd !members_unreachable", logs: "WithDiscovery", never: advertised, setup: func(n *network) {
 			n.advertise("http://etcd:2379 http://m#:2379")
-			n.backends[service] = n.nodes[:1]
+			n.Routes[service] = n.Members[:1]
 		}},
 	})
 }
 
 func TestAddressIsUsedOnlyWhileItsNameResolvesToIt(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		n.headless(n.nodes...)
+		n.headless(n.Members...)
 		h := n.open(t, discovery.Config{})
 		expect(t, h, time.Minute, byRecord)
-		n.set(func() { clear(n.records) }) // The lookup fails.
+		n.Set(func() { clear(n.records) }) // The lookup fails.
 		expect(t, h, time.Minute, byRecord)
-		n.set(func() { n.headless(n.nodes[:2]...) })
+		n.Set(func() { n.headless(n.Members[:2]...) })
 		expect(t, h, 31*time.Second, "192.0.2.1=etcd 192.0.2.2=etcd (etcd)")
 		for range 3 {
-			n.set(func() { n.headless(n.nodes[0]) })
+			n.Set(func() { n.headless(n.Members[0]) })
 			expect(t, h, 20*time.Minute, "etcd !single_endpoint")
-			n.set(func() { n.headless(n.nodes...) })
+			n.Set(func() { n.headless(n.Members...) })
 			expect(t, h, 31*time.Second, byRecord)
 		}
 	})
@@ -182,10 +189,10 @@ func TestFailureStartsNoSurveyOfAListOfMembers(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		h := n.open(t, discovery.Config{Endpoints: endpoints("m1", "m2", "m3")})
 		time.Sleep(time.Second)
-		before := n.count("dial")
+		before := n.Dials("")
 		h.Refresh()
 		time.Sleep(time.Minute)
-		if dials := n.count("dial") - before; dials > 0 {
+		if dials := n.Dials("") - before; dials > 0 {
 			t.Errorf("%d connections after a failure, want none", dials)
 		}
 	})
@@ -193,19 +200,19 @@ func TestFailureStartsNoSurveyOfAListOfMembers(t *testing.T) {
 
 func TestOtherEndpointsKeepTheirMeaning(t *testing.T) {
 	runTopologies(t, []topologyCase{
-		{name: "one member", config: discovery.Config{Endpoints: endpoints("m2")}, want: "m2 !single_endpoint", logs: "WithDiscovery", never: "dial m1:2379"},
+		{name: "one member", config: discovery.Config{Endpoints: endpoints("m2")}, want: "m2 !single_endpoint", logs: "WithDiscovery", never: "m1:2379"},
 		{name: "one member, always", config: discovery.Config{Endpoints: endpoints("m2"), Mode: discovery.Always}, want: "m1 m2 m3"},
-		{name: "two members", config: discovery.Config{Endpoints: endpoints("m1", "m2")}, want: "m1 m2", never: "dial m3:2379"},
-		{name: "off", config: discovery.Config{Mode: discovery.Off}, want: "etcd !single_endpoint", never: "dial"},
-		{name: "socket", config: discovery.Config{Endpoints: endpoints("unix:s")}, want: "unix:s !single_endpoint", never: "dial"},
-		{name: "cluster of one", setup: func(n *network) { n.backends[service] = []*node{n.add(foreign)} }, want: "etcd !single_member"},
+		{name: "two members", config: discovery.Config{Endpoints: endpoints("m1", "m2")}, want: "m1 m2", never: "m3:2379"},
+		{name: "off", config: discovery.Config{Mode: discovery.Off}, want: "etcd !single_endpoint", offline: true},
+		{name: "socket", config: discovery.Config{Endpoints: endpoints("unix:s")}, want: "unix:s !single_endpoint", offline: true},
+		{name: "cluster of one", setup: func(n *network) { n.Routes[service] = []*fakemember.Member{n.add(foreign)} }, want: "etcd !single_member"},
 		{name: "localhost, which all advertise", config: discovery.Config{Endpoints: endpoints("localhost")}, want: "localhost !single_endpoint", setup: func(n *network) {
 			n.advertise("http://m#:2379 http://localhost:2379")
-			n.backends["localhost:2379"] = n.nodes[:1]
+			n.Routes["localhost:2379"] = n.Members[:1]
 		}},
-		{name: "proxy that balances calls", want: "etcd !grpc_proxy", never: "dial m1:2379", setup: func(n *network) {
+		{name: "proxy that balances calls", want: "etcd !grpc_proxy", never: "m1:2379", setup: func(n *network) {
 			proxy := n.add(foreign)
-			proxy.proxyFor, n.backends[service] = n.nodes[:3], []*node{proxy}
+			proxy.ProxyFor, n.Routes[service] = n.Members[:3], []*fakemember.Member{proxy}
 		}},
 	})
 }
@@ -215,36 +222,36 @@ func TestTransportSecurityIsNeverWeaker(t *testing.T) {
 	runTopologies(t, []topologyCase{
 		{name: "certificates for both names", always: true, setup: https, config: discovery.Config{Credentials: tlsFor("etcd", "m")}, want: direct},
 		{name: "certificates for the service only", always: true, setup: https, config: discovery.Config{Credentials: tlsFor("etcd")}, want: "m1=etcd m2=etcd m3=etcd (etcd)"},
-		{name: "members without TLS", always: true, config: discovery.Config{Credentials: tlsFor("etcd", "m")}, want: pinned, logs: "m1:2379: it has no TLS", never: "dial m1:2379"},
+		{name: "members without TLS", always: true, config: discovery.Config{Credentials: tlsFor("etcd", "m")}, want: pinned, logs: "m1:2379: it has no TLS", never: "m1:2379"},
 		{
-			name: "login through a local tunnel", login: true, setup: func(n *network) { n.backends["localhost:2379"] = n.nodes },
-			config: discovery.Config{Endpoints: endpoints("localhost")}, want: "localhost#1 localhost#2 localhost#3 (localhost)", never: "dial m1:2379",
+			name: "login through a local tunnel", login: true, setup: func(n *network) { n.Routes["localhost:2379"] = n.Members },
+			config: discovery.Config{Endpoints: endpoints("localhost")}, want: "localhost#1 localhost#2 localhost#3 (localhost)", never: "m1:2379",
 		},
 	})
 }
 
 func TestBadAnswersCauseBoundedWork(t *testing.T) {
 	runTopologies(t, []topologyCase{
-		{name: "nothing listens", setup: func(n *network) { delete(n.backends, service) }, want: "etcd !discovery_failed", logs: "nothing listens there"},
-		{name: "loopback URLs", always: true, setup: func(n *network) { n.advertise("http://127.0.0.#:2379") }, want: pinned, logs: "127.0.0.1:2379: it is local", never: "dial 127.0.0.1:2379"},
+		{name: "nothing listens", setup: func(n *network) { delete(n.Routes, service) }, want: "etcd !discovery_failed", logs: "nothing listens there"},
+		{name: "loopback URLs", always: true, setup: func(n *network) { n.advertise("http://127.0.0.#:2379") }, want: pinned, logs: "127.0.0.1:2379: it is local", never: "127.0.0.1:2379"},
 		{name: "invalid URLs", always: true, setup: func(n *network) { n.advertise("ftp://m#") }, want: pinned, logs: "member 1 advertises an invalid URL"},
-		{name: "URL that drops packets", always: true, setup: func(n *network) { n.backends["m3:2379"] = nil }, want: "etcd#3 m1 m2 (etcd)", logs: "no answer in time"},
-		{name: "URL of another member", always: true, setup: func(n *network) { n.backends["m3:2379"] = n.nodes[:1] }, want: "etcd#3 m1 m2 (etcd)", logs: "another member answers"},
-		{name: "URL of a foreign cluster", always: true, login: true, want: "etcd#3 m1 m2 (etcd)", logs: "another cluster, c2,", never: "token 4",
-			setup: func(n *network) { n.backends["m3:2379"] = []*node{n.add(foreign)} }},
+		{name: "URL that drops packets", always: true, setup: func(n *network) { n.Routes["m3:2379"] = nil }, want: "etcd#3 m1 m2 (etcd)", logs: "no answer in time"},
+		{name: "URL of another member", always: true, setup: func(n *network) { n.Routes["m3:2379"] = n.Members[:1] }, want: "etcd#3 m1 m2 (etcd)", logs: "another member answers"},
+		{name: "URL of a foreign cluster", always: true, login: true, want: "etcd#3 m1 m2 (etcd)", logs: "another cluster, c2,",
+			setup: func(n *network) { n.Routes["m3:2379"] = []*fakemember.Member{n.add(foreign)} }},
 		{name: "foreign member with the same ID", always: true, want: "etcd#3 m1 m2 (etcd)", setup: func(n *network) {
 			twin := n.add(foreign)
-			twin.id, n.backends["m3:2379"] = 3, []*node{twin}
+			twin.ID, n.Routes["m3:2379"] = 3, []*fakemember.Member{twin}
 		}},
-		{name: "name of two clusters", setup: func(n *network) { n.add(foreign); n.headless(n.nodes...) }, want: "etcd !mixed_clusters", logs: "[c1 c2]"},
-		{name: "frozen member", always: true, setup: func(n *network) { n.nodes[2].frozen = true }, want: "m1 m2 (etcd)"},
+		{name: "name of two clusters", setup: func(n *network) { n.add(foreign); n.headless(n.Members...) }, want: "etcd !mixed_clusters", logs: "[c1 c2]"},
+		{name: "frozen member", always: true, setup: func(n *network) { n.Members[2].Frozen = true }, want: "m1 m2 (etcd)"},
 		{name: "no pinning", always: true, setup: hideMembers, config: discovery.Config{NoPinning: true}, want: "etcd !members_unreachable"},
 		{name: "session affinity and hidden members", want: "etcd !members_unreachable", logs: "session affinity", setup: func(n *network) {
 			n.advertise("http://etcd:2379")
-			n.backends[service] = n.nodes[:1]
+			n.Routes[service] = n.Members[:1]
 		}},
 		{name: "hundreds of addresses", want: byRecord, logs: "has 503 addresses", setup: func(n *network) {
-			n.headless(n.nodes...)
+			n.headless(n.Members...)
 			for i := range 500 {
 				n.records["etcd"] = append(n.records["etcd"], fmt.Sprintf("2001:db8::%x", i))
 			}
@@ -252,21 +259,21 @@ func TestBadAnswersCauseBoundedWork(t *testing.T) {
 	})
 }
 
-func (n *network) remove(m *node) {
-	m.unlisted = true
-	delete(n.backends, fmt.Sprintf("m%d:2379", m.id))
-	delete(n.backends, fmt.Sprintf("192.0.2.%d:2379", m.id))
+func (n *network) remove(m *fakemember.Member) {
+	m.Removed = true
+	delete(n.Routes, fmt.Sprintf("m%d:2379", m.ID))
+	delete(n.Routes, fmt.Sprintf("192.0.2.%d:2379", m.ID))
 }
 
 func TestChangedRecordsAreFollowed(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		hideMembers(n)
-		n.headless(n.nodes...)
+		n.headless(n.Members...)
 		h := n.open(t, discovery.Config{})
 		expect(t, h, time.Minute, byRecord)
-		n.set(func() {
-			delete(n.backends, "192.0.2.3:2379")
-			n.records["etcd"][2], n.backends["192.0.2.9:2379"] = "192.0.2.9", n.nodes[2:]
+		n.Set(func() {
+			delete(n.Routes, "192.0.2.3:2379")
+			n.records["etcd"][2], n.Routes["192.0.2.9:2379"] = "192.0.2.9", n.Members[2:]
 		})
 		expect(t, h, 31*time.Second, "192.0.2.1=etcd 192.0.2.2=etcd 192.0.2.9=etcd (etcd)")
 	})
@@ -276,9 +283,9 @@ func TestReplacementsAreFollowedWithoutTheGivenMember(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		h := n.open(t, discovery.Config{Endpoints: endpoints("m1"), Mode: discovery.Always})
 		expect(t, h, time.Minute, "m1 m2 m3")
-		n.set(func() { n.remove(n.nodes[0]); n.add(ours) })
+		n.Set(func() { n.remove(n.Members[0]); n.add(ours) })
 		expect(t, h, 31*time.Second, "m1 m2 m3 m4")
-		n.set(func() { n.remove(n.nodes[1]); n.add(ours) })
+		n.Set(func() { n.remove(n.Members[1]); n.add(ours) })
 		h.Refresh()
 		expect(t, h, 1600*time.Millisecond, "m1 m3 m4 m5")
 	})
@@ -288,24 +295,24 @@ func TestMembersOutlastAnOutageButNotTheirCluster(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		h := n.open(t, discovery.Config{Mode: discovery.Always})
 		expect(t, h, time.Second, direct)
-		n.set(func() { clear(n.backends) })
+		n.Set(func() { clear(n.Routes) })
 		expect(t, h, 5*time.Minute, direct)
-		n.set(func() { n.backends[service] = []*node{n.add(foreign), n.add(foreign), n.add(foreign)} })
+		n.Set(func() { n.Routes[service] = []*fakemember.Member{n.add(foreign), n.add(foreign), n.add(foreign)} })
 		expect(t, h, 31*time.Second, "m4 m5 m6 (etcd)")
 	})
 }
 
 func TestSilentMemberKeepsItsAddressUntilAnotherAnswersThere(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		n.auth = true
+		n.Token = token
 		h := n.open(t, discovery.Config{Mode: discovery.Always, Login: membership.NewLogin("app", password)})
 		expect(t, h, time.Second, direct)
-		n.set(func() { n.backends["m3:2379"], n.backends[service] = nil, n.nodes[:2] })
+		n.Set(func() { n.Routes["m3:2379"], n.Routes[service] = nil, n.Members[:2] })
 		h.Refresh()
 		expect(t, h, 15*time.Second, direct)
-		n.set(func() { n.backends["m3:2379"] = []*node{n.add(foreign)} })
+		n.Set(func() { n.Routes["m3:2379"] = []*fakemember.Member{n.add(foreign)} })
 		expect(t, h, 40*time.Second, "m1 m2 (etcd)")
-		if n.count("token 4") > 0 {
+		if n.Members[3].Requests("token") > 0 {
 			t.Error("the foreign member was sent the token")
 		}
 	})
@@ -335,7 +342,7 @@ func TestSlowDNSOnlyDelaysDiscovery(t *testing.T) {
 					return nil, ctx.Err()
 				}
 				trace.DNSDone(httptrace.DNSDoneInfo{})
-				return n.dial(ctx, address)
+				return n.Dial(ctx, address)
 			}})
 		defer h.Close()
 		expect(t, h, 30*time.Second, pinned)
@@ -349,7 +356,7 @@ func TestFrequentFailuresCauseFewSurveys(t *testing.T) {
 			expect(t, h, 2*time.Second, direct)
 			h.Refresh()
 		}
-		if surveys := n.count("dial m1:2379"); surveys > 10 {
+		if surveys := n.Dials("m1:2379"); surveys > 10 {
 			t.Errorf("%d full surveys, want at most 10", surveys)
 		}
 	})
@@ -364,7 +371,7 @@ func TestSteadyStateIsSharedAndCheap(t *testing.T) {
 		}
 		first.Close()
 		expect(t, last, 10*time.Minute, pinned)
-		if dials := n.count("dial"); dials > 80 {
+		if dials := n.Dials(""); dials > 80 {
 			t.Errorf("%d connections in ten minutes, want at most 80", dials)
 		}
 	})

@@ -1,4 +1,4 @@
-package discovery_test
+package client_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/client"
+	"github.com/quorumwise/quorumwise/e2e/fakemember"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
@@ -94,10 +95,10 @@ func TestClientFailsOverBehindALoadBalancer(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				expectAnswers(t, cli, put, 1)
 				expectAnswers(t, cli, localGet, 1, 2, 3)
-				n.set(func() { n.nodes[1].cutOff = true })
+				n.Set(func() { n.Members[1].CutOff = true })
 				time.Sleep(time.Second)
 				expectAnswers(t, cli, localGet, 1, 3)
-				n.set(func() { n.nodes[1].cutOff = false })
+				n.Set(func() { n.Members[1].CutOff = false })
 				time.Sleep(10 * time.Second)
 				expectAnswers(t, cli, localGet, 1, 2, 3)
 				expectWarnings(t, cli)
@@ -120,7 +121,7 @@ func TestStreamFailsOverJustAfterSyncHasReplacedTheLoadBalancer(t *testing.T) {
 		}
 		cli.SetEndpoints("m1:2379", "m2:2379", "m3:2379")
 		time.Sleep(200 * time.Millisecond)
-		n.set(func() { n.nodes[1].cutOff = true })
+		n.Set(func() { n.Members[1].CutOff = true })
 		if time.Sleep(time.Second); len(ended) != 1 {
 			t.Errorf("%d streams have ended, want that of the partitioned member", len(ended))
 		}
@@ -129,7 +130,8 @@ func TestStreamFailsOverJustAfterSyncHasReplacedTheLoadBalancer(t *testing.T) {
 
 func TestClientBehindALeastConnectionsBalancerIsProtectedOrWarns(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		n.leastConnections, n.nodes[0].open = true, 8
+		open := n.balanceByLeastConnections()
+		open[1].Add(8)
 		cfg := clientv3.Config{DialOptions: client.DialOptions(n.options()...)}
 		first := n.connect(t, cfg)
 		expectAnswers(t, first, put)
@@ -137,13 +139,13 @@ func TestClientBehindALeastConnectionsBalancerIsProtectedOrWarns(t *testing.T) {
 		expectAnswers(t, first, put, 1)
 		expectWarnings(t, first)
 
-		n.set(func() { n.nodes[0].open = 1000 })
+		open[1].Add(1000)
 		second := n.connect(t, cfg)
 		expectAnswers(t, second, put)
 		time.Sleep(4 * time.Second)
 		expectWarnings(t, second, discovery.CauseMembersUnreachable)
 
-		n.set(func() {
+		n.Set(func() {
 			for _, conn := range n.balanced {
 				conn.Close()
 			}
@@ -157,7 +159,7 @@ func TestNamedShimsAreUsedBehindALoadBalancer(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		n.connect(t, clientv3.Config{}, client.WithShims(map[string]string{"http://m2:2379": "shim2:2378"}))
 		time.Sleep(5 * time.Second)
-		if named, other := n.count("dial shim2:2378"), n.count("dial m1:2378"); named == 0 || other > 0 {
+		if named, other := n.Dials("shim2:2378"), n.Dials("m1:2378"); named == 0 || other > 0 {
 			t.Errorf("%d connections to the named shim and %d to another, want only the former", named, other)
 		}
 	})
@@ -165,15 +167,15 @@ func TestNamedShimsAreUsedBehindALoadBalancer(t *testing.T) {
 
 func TestClientPinsPastAFrozenMember(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		hideMembers(n)
+		n.advertise("http://hidden#:2379")
 		cfg := clientv3.Config{DialOptions: client.DialOptions(n.options()...)}
 		expectAnswers(t, n.connect(t, cfg), put)
 		time.Sleep(10 * time.Second)
-		n.set(func() { n.nodes[2].frozen, n.backends[service] = true, n.nodes[2:] })
+		n.Set(func() { n.Members[2].Frozen, n.Routes[service] = true, n.Members[2:] })
 		cli := n.connect(t, cfg)
 		cli.ActiveConnection().Connect()
 		time.Sleep(1200 * time.Millisecond)
-		n.set(func() { n.backends[service] = n.nodes[:2] })
+		n.Set(func() { n.Routes[service] = n.Members[:2] })
 		time.Sleep(time.Second)
 		expectAnswers(t, cli, put, 1)
 	})
@@ -181,15 +183,15 @@ func TestClientPinsPastAFrozenMember(t *testing.T) {
 
 func TestBadURLsFailNoCall(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		n.nodes[0].urls = []string{"http://localhost:2379", "://"}
-		n.backends["m2:2379"], n.backends["m3:2379"] = nil, []*node{n.add(foreign)}
+		n.Members[0].URLs = []string{"http://localhost:2379", "://"}
+		n.Routes["m2:2379"], n.Routes["m3:2379"] = nil, []*fakemember.Member{n.add(foreign)}
 		cli := n.connect(t, clientv3.Config{}, client.WithDiscovery())
 		for range 15 {
 			expectAnswers(t, cli, put)
 		}
 		expectAnswers(t, cli, put, 1)
 		expectAnswers(t, cli, localGet, 1, 2, 3)
-		if got := n.count("Put 4"); got > 0 {
+		if got := n.Members[3].Requests("Put"); got > 0 {
 			t.Errorf("%d writes reached the foreign cluster", got)
 		}
 	})
@@ -198,12 +200,12 @@ func TestBadURLsFailNoCall(t *testing.T) {
 // The client's first connection leads to a partitioned member, and its first call hangs there.
 func TestCallsFromBeforeDiscoveryFailOver(t *testing.T) {
 	setUp := func(n *network) {
-		n.nodes[1].cutOff, n.backends[service] = true, n.nodes[1:2]
-		time.AfterFunc(time.Millisecond, func() { n.set(func() { n.backends[service] = n.nodes }) })
+		n.Members[1].CutOff, n.Routes[service] = true, n.Members[1:2]
+		time.AfterFunc(time.Millisecond, func() { n.Set(func() { n.Routes[service] = n.Members }) })
 	}
 	inNetwork(t, func(t *testing.T, n *network) {
 		setUp(n)
-		n.auth = true
+		n.Token = token
 		cli := n.connect(t, clientv3.Config{Username: "app", Password: password})
 		time.Sleep(5 * time.Second)
 		expectAnswers(t, cli, put, 1)
@@ -247,7 +249,7 @@ func TestClientsStayWithTheirOwnCluster(t *testing.T) {
 		cfg := clientv3.Config{DialOptions: client.DialOptions(n.options()...)}
 		first := n.connect(t, cfg)
 		expectAnswers(t, first, put)
-		n.set(func() { n.backends[service] = []*node{n.add(foreign), n.add(foreign)} })
+		n.Set(func() { n.Routes[service] = []*fakemember.Member{n.add(foreign), n.add(foreign)} })
 		second := n.connect(t, cfg)
 		expectCluster(t, second, foreign)
 		time.Sleep(10 * time.Second)
@@ -273,8 +275,8 @@ func TestClientFollowsItsEndpointToAnotherCluster(t *testing.T) {
 	for name, fault := range map[string]func(*network){
 		"migration": func(*network) {},
 		"restore with a survivor": func(n *network) {
-			for _, m := range n.nodes {
-				m.cutOff = true
+			for _, m := range n.Members {
+				m.CutOff = true
 			}
 		},
 	} {
@@ -282,10 +284,10 @@ func TestClientFollowsItsEndpointToAnotherCluster(t *testing.T) {
 			inNetwork(t, func(t *testing.T, n *network) {
 				cli := n.connect(t, clientv3.Config{})
 				time.Sleep(5 * time.Second)
-				n.set(func() { fault(n) })
+				n.Set(func() { fault(n) })
 				time.Sleep(30 * time.Second)
-				n.set(func() {
-					n.backends[service] = []*node{n.add(foreign), n.add(foreign)}
+				n.Set(func() {
+					n.Routes[service] = []*fakemember.Member{n.add(foreign), n.add(foreign)}
 					for _, conn := range n.balanced {
 						conn.Close()
 					}
@@ -301,11 +303,14 @@ func TestClientFollowsItsEndpointToAnotherCluster(t *testing.T) {
 
 func TestEjectionNeverChangesTheCluster(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		n.backends[service] = n.nodes[1:]
+		n.Routes[service] = n.Members[1:]
 		cli := n.connect(t, clientv3.Config{}, client.WithDiscovery())
 		time.Sleep(time.Minute)
 		// The connection that replaces the ejected one reaches the other cluster.
-		n.set(func() { n.nodes[1].cutOff, n.nodes[2].cutOff, n.detour = true, true, n.add(foreign) })
+		n.Set(func() {
+			n.Members[1].CutOff, n.Members[2].CutOff = true, true
+			n.detour(n.add(foreign))
+		})
 		for range 20 {
 			expectCluster(t, cli, ours)
 		}
@@ -316,11 +321,11 @@ func TestAddressThatPassesToAnotherClusterGetsNoCall(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		cli := n.connect(t, clientv3.Config{}, client.WithDiscovery())
 		time.Sleep(time.Minute)
-		n.set(func() { n.backends["m3:2379"], n.backends[service] = []*node{n.add(foreign)}, n.nodes[:2] })
-		n.nodes[2].server.Stop()
+		n.Set(func() { n.Routes["m3:2379"], n.Routes[service] = []*fakemember.Member{n.add(foreign)}, n.Members[:2] })
+		n.Members[2].Stop()
 		expectAnswers(t, cli, localGet, 1, 2)
-		n.nodes[0].server.Stop()
-		n.nodes[1].server.Stop()
+		n.Members[0].Stop()
+		n.Members[1].Stop()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if resp, err := cli.Do(ctx, localGet); err == nil {
@@ -331,14 +336,14 @@ func TestAddressThatPassesToAnotherClusterGetsNoCall(t *testing.T) {
 
 func TestAddressThatPassesToAnotherClusterGetsNoCheckWithCredentials(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		n.auth = true
+		n.Token = token
 		n.connect(t, clientv3.Config{Username: "app", Password: password}, client.WithDiscovery())
 		time.Sleep(5 * time.Second)
-		n.set(func() { n.backends["m3:2379"], n.backends[service] = []*node{n.add(foreign)}, n.nodes[:2] })
-		n.nodes[2].server.Stop()
+		n.Set(func() { n.Routes["m3:2379"], n.Routes[service] = []*fakemember.Member{n.add(foreign)}, n.Members[:2] })
+		n.Members[2].Stop()
 		time.Sleep(10 * time.Second)
 		// clientv3 adds its token to the identification of the data connection, before and after the ejection.
-		if logins, tokens := n.count("Authenticate 4"), n.count("token 4"); logins > 0 || tokens > 2 {
+		if logins, tokens := n.Members[3].Requests("Authenticate"), n.Members[3].Requests("token"); logins > 0 || tokens > 2 {
 			t.Errorf("the foreign member got %d logins and %d tokens", logins, tokens)
 		}
 	})
@@ -348,14 +353,14 @@ func TestGivenEndpointServesWhenMembersBecomeUnreachable(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		cli := n.connect(t, clientv3.Config{}, client.WithDiscovery())
 		time.Sleep(time.Second)
-		old := n.nodes
-		n.set(func() {
-			clear(n.backends)
-			n.nodes = nil
-			n.backends = map[string][]*node{service: {n.add(ours), n.add(ours), n.add(ours)}}
+		old := n.Members
+		n.Set(func() {
+			clear(n.Routes)
+			n.Members = nil
+			n.Routes = map[string][]*fakemember.Member{service: {n.add(ours), n.add(ours), n.add(ours)}}
 		})
 		for _, m := range old {
-			m.server.Stop()
+			m.Stop()
 		}
 		expectAnswers(t, cli, localGet)
 		expectAnswers(t, cli, put)
@@ -387,7 +392,7 @@ func TestChecksUseTheClientsOwnLogin(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inNetwork(t, func(t *testing.T, n *network) {
-				n.auth = true
+				n.Token = token
 				if c.dialOptions {
 					c.cfg.DialOptions = append(c.earlier, client.DialOptions(n.options()...)...)
 				}
@@ -395,7 +400,7 @@ func TestChecksUseTheClientsOwnLogin(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				expectAnswers(t, cli, put, 1)
 				expectWarnings(t, cli)
-				if got := n.count("Authenticate"); got != c.logins {
+				if got := n.logins(); got != c.logins {
 					t.Errorf("%d logins, want %d", got, c.logins)
 				}
 			})
@@ -405,13 +410,13 @@ func TestChecksUseTheClientsOwnLogin(t *testing.T) {
 
 func TestLoginOfAnotherUserIsNotAdopted(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		n.auth = true
+		n.Token = token
 		cli := n.connect(t, clientv3.Config{DialOptions: client.DialOptions(n.options()...)})
 		if _, err := cli.Authenticate(t.Context(), "visitor", password); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)
-		if got := n.count("token 1"); got > 0 {
+		if got := n.Members[0].Requests("token"); got > 0 {
 			t.Errorf("%d calls carried the visitor's token", got)
 		}
 		expectWarnings(t, cli, prober.CauseLeaderUnknown)
@@ -464,7 +469,7 @@ func TestStallToleranceDelaysTheEjection(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		n.connect(t, clientv3.Config{Endpoints: []string{"m1:2379", "m2:2379"}}, client.WithStallTolerance(3*time.Second))
 		time.Sleep(time.Second)
-		n.set(func() { n.nodes[1].cutOff = true })
+		n.Set(func() { n.Members[1].CutOff = true })
 		for _, state := range []string{"suspect", "unhealthy"} {
 			time.Sleep(2 * time.Second)
 			if got, want := gauges(t, "quorumwise_client_member_state"), "m1:2379,1,healthy=1 m2:2379,2,"+state+"=1"; got != want {
