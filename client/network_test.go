@@ -39,6 +39,9 @@ func inNetwork(t *testing.T, test func(*testing.T, *network)) {
 		n.logger = slog.New(slog.NewTextHandler(n, nil))
 		n.Members[0].ClusterID, n.Routes = ours, map[string][]*fakemember.Member{"m1:2379": n.Members}
 		n.Routes[service] = []*fakemember.Member{n.Members[0], n.add(ours), n.add(ours)}
+		for _, m := range n.Members {
+			m.Name = "started"
+		}
 		t.Cleanup(func() {
 			time.Sleep(time.Second) // A closed client releases its connections within a second.
 			if n.Close(); n.logged("secret") > 0 {

@@ -43,6 +43,7 @@ type Cluster struct {
 type Member struct {
 	Address       string
 	ID, ClusterID uint64
+	Name          string                   // in the list of members; Sync skips those without one
 	URLs          []string                 // what it advertises; the default is its Address
 	Learner       bool                     // in the list of members
 	ProxyFor      []*Member                // it answers each call with the IDs of one of these

@@ -163,7 +163,7 @@ func (m *Member) MemberList(context.Context, *pb.MemberListRequest) (*pb.MemberL
 			if urls == nil {
 				urls = []string{"http://" + o.Address}
 			}
-			resp.Members = append(resp.Members, &pb.Member{ID: o.ID, Name: o.Address, ClientURLs: urls, IsLearner: o.Learner})
+			resp.Members = append(resp.Members, &pb.Member{ID: o.ID, Name: o.Name, ClientURLs: urls, IsLearner: o.Learner})
 		}
 	}
 	return resp, nil
