@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/pagestyle"
 	"github.com/quorumwise/quorumwise/e2e/scenario"
 )
 
@@ -17,7 +18,8 @@ var templateFiles embed.FS
 
 // templates escape every value, so that names, errors and commands stay text in both HTML and SVG.
 var templates = template.Must(template.New("").Funcs(template.FuncMap{
-	"add": func(a, b int) int { return a + b },
+	"style": pagestyle.CSS,
+	"add":   func(a, b int) int { return a + b },
 }).ParseFS(templateFiles, "*.html"))
 
 // section is one result on the page.
@@ -57,9 +59,9 @@ func renderPage(run Run, results []scenario.Result) ([]byte, error) {
 	err := templates.ExecuteTemplate(&out, "page.html", struct {
 		Run
 		Tally    string
-		Summary  []summaryRow
+		Groups   []group
 		Sections []section
-	}{run, tally(results), summaryRows(results), sections(results)})
+	}{run, tally(results), groups(results), sections(results)})
 	return out.Bytes(), err
 }
 

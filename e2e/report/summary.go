@@ -34,13 +34,48 @@ func totalOf(results []scenario.Result, client string) (t total) {
 
 type summaryRow struct{ Label, Ours, Official string }
 
-func summaryRows(results []scenario.Result) []summaryRow {
+// group sums up the scenarios of the library or those of the gateway, whose guarantees differ.
+type group struct {
+	Title    string
+	Ours     string // the heading of our column
+	Tally    string
+	Rows     []summaryRow
+	Excepted []exceptedLoss
+}
+
+func groups(results []scenario.Result) (all []group) {
+	var library, gateway []scenario.Result
+	for _, r := range results {
+		if r.Scenario.Gateway != nil {
+			gateway = append(gateway, r)
+		} else {
+			library = append(library, r)
+		}
+	}
+	if len(library) > 0 {
+		all = append(all, newGroup("Library", load.Ours, library))
+	}
+	if len(gateway) > 0 {
+		all = append(all, newGroup("Gateway", "gateway", gateway))
+	}
+	return all
+}
+
+func newGroup(title, ours string, results []scenario.Result) group {
+	var excepted []exceptedLoss
+	for _, r := range results {
+		excepted = append(excepted, exceptedLosses(r)...)
+	}
+	return group{title, ours, tally(results), summaryRows(results, excepted), excepted}
+}
+
+func summaryRows(results []scenario.Result, excepted []exceptedLoss) []summaryRow {
 	ours, official := totalOf(results, load.Ours), totalOf(results, load.Official)
 	return []summaryRow{
 		{"Longest wait", ours.longestWait.String(), official.longestWait.String()},
-		{"Failed calls", fmt.Sprint(ours.failedCalls), fmt.Sprint(official.failedCalls)},
-		{"Leases lost", fmt.Sprint(ours.leasesLost), fmt.Sprint(official.leasesLost)},
-		{"Quiet watches lost", fmt.Sprint(ours.quietWatchesLost), fmt.Sprint(official.quietWatchesLost)},
+		{"Failed calls", markExcepted(ours.failedCalls, excepted, judge.FailedReads, judge.FailedWrites, judge.FailedLocks), fmt.Sprint(official.failedCalls)},
+		{"Leases lost", markExcepted(ours.leasesLost, excepted, judge.LostLeases), fmt.Sprint(official.leasesLost)},
+		{"Quiet watches lost", markExcepted(ours.quietWatchesLost, excepted, judge.LostQuietWatches), fmt.Sprint(official.quietWatchesLost)},
 		{"Events lost", fmt.Sprint(ours.eventsLost), fmt.Sprint(official.eventsLost)},
 		{"Keys hit by late writes", fmt.Sprint(ours.overwritten), fmt.Sprint(official.overwritten)},
 	}
@@ -58,23 +93,31 @@ func tally(results []scenario.Result) string {
 	return strings.Join(parts, ", ")
 }
 
-// Summary compares the two clients over all scenarios, as a table for a terminal.
+// Summary compares the library and the gateway with the official client, as one table each for a terminal.
 func Summary(results []scenario.Result) string {
 	var text strings.Builder
-	table := tabwriter.NewWriter(&text, 0, 0, 3, ' ', 0)
-	fmt.Fprintf(table, "\t%s\t%s\n", load.Ours, load.Official)
-	for _, row := range summaryRows(results) {
-		fmt.Fprintf(table, "%s\t%s\t%s\n", row.Label, row.Ours, row.Official)
+	for _, g := range groups(results) {
+		table := tabwriter.NewWriter(&text, 0, 0, 3, ' ', 0)
+		fmt.Fprintf(table, "%s: %s\t%s\t%s\n", g.Title, g.Tally, g.Ours, load.Official)
+		for _, row := range g.Rows {
+			fmt.Fprintf(table, "%s\t%s\t%s\n", row.Label, row.Ours, row.Official)
+		}
+		table.Flush()
+		for _, e := range g.Excepted {
+			fmt.Fprintln(&text, e)
+		}
+		fmt.Fprintln(&text)
 	}
-	table.Flush()
-	return fmt.Sprintf("%s\nScenarios: %s.", &text, tally(results))
+	return fmt.Sprintf("%sScenarios: %s.", &text, tally(results))
 }
 
-// Headline is the content of [Summary] on one line.
+// Headline gives the figures of [Summary] on one line.
 func Headline(results []scenario.Result) string {
 	var text strings.Builder
-	for _, row := range summaryRows(results) {
-		fmt.Fprintf(&text, "%s: %s %s, %s %s. ", row.Label, load.Ours, row.Ours, load.Official, row.Official)
+	for _, g := range groups(results) {
+		for _, row := range g.Rows {
+			fmt.Fprintf(&text, "%s: %s %s, %s %s. ", row.Label, g.Ours, row.Ours, load.Official, row.Official)
+		}
 	}
 	return fmt.Sprintf("%sScenarios: %s.", &text, tally(results))
 }
