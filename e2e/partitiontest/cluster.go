@@ -6,11 +6,13 @@
 //	// Check that app keeps working.
 //	c.Heal()
 //
-// It needs no root, no etcd binary and no TestMain. The members are copies of the test binary, which this
-// package turns into etcd while it is initialized. Import it only from tests.
+// To cut one client off instead of a member, see [Cluster.NewHost].
+//
+// The package needs no root, no etcd binary and no TestMain. The members are copies of the test binary, which
+// it turns into etcd while it is initialized. Import it only from tests.
 //
 // Errors end the test with t.Fatal, so call the methods from the goroutine that runs the test. Parallel tests
-// each start their own cluster. The file election_test.go is a complete example.
+// each start their own cluster. The files stepdown_test.go and election_test.go are complete examples.
 package partitiontest
 
 import (
@@ -68,6 +70,7 @@ type Cluster struct {
 	t       testing.TB
 	cluster *cluster.Cluster
 	members []*Member
+	hosts   []*Host
 }
 
 // NewCluster starts a cluster and waits until it has a leader. The cluster is removed when the test ends.
@@ -146,11 +149,14 @@ func (c *Cluster) Follower() *Member {
 	return nil
 }
 
-// Heal ends all faults and waits until every member serves again.
+// Heal ends the faults of all members and hosts, and waits until every member serves again.
 func (c *Cluster) Heal() {
 	c.t.Helper()
 	for _, m := range c.members {
 		m.endFaults()
+	}
+	for _, h := range c.hosts {
+		h.Heal()
 	}
 	c.awaitServing()
 }
