@@ -66,6 +66,7 @@ func TestExec(t *testing.T) {
 		{"gateway protects", "follower-cut --gateway --for 4s --after 1ms --check true", app, 0, `check +passes.*fault .*healed.*downtime: 0.0 s.*passed: .*still running`},
 		{"unused cluster", "follower-cut --start-timeout 1s", idle, 0, `inconclusive: the application used no member`},
 		{"unused gateway", "follower-cut --gateway --start-timeout 2s --strict", idle, 3, `inconclusive`},
+		{"bad report directory", "follower-cut --report /dev/null/there", idle, 2, `--report /dev/null/there: want a writable directory`},
 		{"check never passes", "follower-cut --check false --start-timeout 500ms", idle, 2, `--check did not pass`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -78,11 +79,51 @@ func TestExec(t *testing.T) {
 			}
 		})
 	}
+	for _, c := range []execVerdict{
+		{"not recovered", "--max-downtime 1m --check", `echo 2 primaries; false`, `still down at the end.*failed: the application did not recover`},
+		{"check hangs at the end", "--strict --check-timeout 4s --check", `sleep 60`, `timed out.*failed: the application did not recover`},
+		{"invariant fails briefly", "--invariant", `for n in 2 3; do mkdir $n && echo $n primaries && exit 1; done; echo well`,
+			`fails: exit status 1: 2 primaries.*fails: exit status 1: 3 primaries.*passes: well.*failed: the invariant failed: exit status 1: 2 primaries`},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			c.run(t, partition, app)
+		})
+	}
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
 		t.Run("cleans up when "+sig.String(), func(t *testing.T) {
 			t.Parallel()
 			execInterrupt(t, partition, app, sig)
 		})
+	}
+}
+
+// execVerdict is a run that must fail because of its check, although the command keeps running.
+type execVerdict struct {
+	name   string
+	flags  string // the last one takes the check
+	check  string // what the check does from the fault on
+	output string
+}
+
+func (c execVerdict) run(t *testing.T, partition string, app []string) {
+	dir := t.TempDir()
+	output, err := os.Create(filepath.Join(dir, "output"))
+	must(t, err)
+	defer output.Close()
+	args := strings.Fields("exec follower-cut --warm-up 0 --for 200ms --after 2s --report report " + c.flags)
+	args = append(args, "grep -q 'fault follower-cut' output || exit 0; "+c.check, "--")
+	cmd := exec.Command(partition, append(args, app...)...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, output, output
+	cmd.Run()
+	if cmd.ProcessState.ExitCode() != 1 {
+		t.Errorf("%s, want status 1", cmd.ProcessState)
+	}
+	for file, want := range map[string]string{"output": c.output, "report/index.html": `status failed.*<rect class="failed".*>connected<`} {
+		text, err := os.ReadFile(filepath.Join(dir, file))
+		if !regexp.MustCompile("(?s)" + want).Match(text) {
+			t.Errorf("want %q in %s (error: %v):\n%s", want, file, err, text)
+		}
 	}
 }
 

@@ -27,8 +27,7 @@ type execFlags struct {
 	clusterFlags
 	app          apprun.Config
 	lasts, after time.Duration
-	logs         string
-	strict       bool
+	logs, report string
 }
 
 func execCommand() *cobra.Command {
@@ -46,22 +45,27 @@ appear on one timeline. If the fault cannot hit a member that the command uses, 
   partition exec follower-cut -- etcdctl watch --prefix /
   partition exec leader-cut --gateway --check 'curl -fsS localhost:8080/ready' -- ./server
 
-Exit status: 0 if the command succeeded or was still running at the end, 1 if it failed, 2 if it could
-not start or was interrupted. With --strict, 3 if the run was inconclusive.`,
+--check measures downtime. --invariant is for what must never happen, such as two primaries.
+
+Exit status: 0 if the command succeeded or was still running at the end. 1 if the command or --invariant
+failed, if --max-downtime was exceeded, or if, with that limit or --strict, --check still failed at the
+end. 2 if the run could not start or was interrupted. With --strict, 3 if the run was inconclusive.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return s.run(cmd, args) },
 	}
 	f := cmd.Flags()
 	s.register(f)
 	f.BoolVar(&s.app.Gateway, "gateway", false, "put the gateway between the command and the cluster")
 	f.StringVar(&s.app.Check, "check", "", "shell `command` that is polled to measure downtime; it exits with 0 while the application works")
-	f.DurationVar(&s.app.CheckTimeout, "check-timeout", time.Second, "a check that takes longer fails")
-	f.DurationVar(&s.app.MaxDowntime, "max-downtime", 0, "fail if --check measures more downtime than this (default: no limit)")
-	f.DurationVar(&s.app.StartTimeout, "start-timeout", 30*time.Second, "how long to wait until the command uses etcd, and until --check passes")
+	f.StringVar(&s.app.Invariant, "invariant", "", "shell `command` that is polled like --check, but must never fail once it has passed")
+	f.DurationVar(&s.app.CheckTimeout, "check-timeout", time.Second, "a check or invariant that takes longer fails")
+	f.DurationVar(&s.app.MaxDowntime, "max-downtime", 0, "fail if --check measures more downtime than this, or still fails at the end (default: no limit)")
+	f.DurationVar(&s.app.StartTimeout, "start-timeout", 30*time.Second, "how long to wait until the command uses etcd, and until --check and --invariant pass")
 	f.DurationVar(&s.app.WarmUp, "warm-up", time.Second, "how long the command uses etcd before the member is chosen")
 	f.DurationVar(&s.lasts, "for", 0, "how long the fault lasts (default: as the scenario says)")
 	f.DurationVar(&s.after, "after", 0, "how long the command keeps running after the fault is healed (default: 3s, or as the scenario says)")
 	f.StringVar(&s.logs, "logs", "", "keep the members' logs and data under this `directory`")
-	f.BoolVar(&s.strict, "strict", false, "exit with 3 if the run is inconclusive")
+	f.StringVar(&s.report, "report", "", "write index.html, with the verdict and the timeline, into this `directory`")
+	f.BoolVar(&s.app.Strict, "strict", false, "fail if --check still fails at the end, and exit with 3 if the run is inconclusive")
 	return cmd
 }
 
@@ -82,6 +86,15 @@ func (s execFlags) run(cmd *cobra.Command, args []string) error {
 	} else {
 		defer fmt.Fprintln(cfg.Out, "logs:", cfg.Options.Dir)
 	}
+	if s.report != "" {
+		page, err := s.createPage()
+		if err != nil {
+			return fmt.Errorf("--report %s: want a writable directory: %w", s.report, err)
+		}
+		defer page.Close()
+		defer fmt.Fprintln(cfg.Out, "report:", page.Name())
+		cfg.Page, cfg.Description = page, describeRun(cfg.Options)
+	}
 	killOrphans := apprun.AdoptOrphans()
 	defer killOrphans()
 	switch status, err := apprun.Run(cmd.Context(), cfg); {
@@ -89,7 +102,7 @@ func (s execFlags) run(cmd *cobra.Command, args []string) error {
 		return errors.New("interrupted")
 	case status == scenario.Failed:
 		return errFailed
-	case status == scenario.Inconclusive && s.strict:
+	case status == scenario.Inconclusive && cfg.Strict:
 		return errInconclusive
 	default:
 		return err
@@ -137,6 +150,14 @@ func (s execFlags) checkDurations() error {
 		return errors.New("--max-downtime needs --check, which measures the downtime")
 	}
 	return nil
+}
+
+// createPage runs before the cluster starts, so that a bad path fails at once and no earlier verdict remains.
+func (s execFlags) createPage() (*os.File, error) {
+	if err := os.MkdirAll(s.report, 0o755); err != nil {
+		return nil, err
+	}
+	return os.Create(filepath.Join(s.report, "index.html"))
 }
 
 // makeDir returns a new directory with an absolute path, so that the command finds certificates from anywhere.

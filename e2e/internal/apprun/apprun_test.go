@@ -27,23 +27,66 @@ func TestVerdict(t *testing.T) {
 		"failed before the fault":  {outcome{exited: true, exitErr: crash}, scenario.Failed},
 		"ended before the fault":   {outcome{exited: true}, scenario.Inconclusive},
 		"another member was hit":   {outcome{faultAt: second(0), missed: "m2"}, scenario.Inconclusive},
+		"the invariant failed":     {outcome{faultAt: second(0), missed: "m2", violation: &checkResult{}}, scenario.Failed},
 		"downtime at the limit":    {outcome{faultAt: second(0), downtime: down(time.Second)}, scenario.Passed},
 		"downtime above the limit": {outcome{faultAt: second(0), downtime: down(time.Second + 1)}, scenario.Failed},
 	} {
-		if got, reason := c.outcome.verdict(time.Second); got != c.want {
+		if got, reason := c.outcome.verdict(time.Second, false); got != c.want {
 			t.Errorf("%s: %s (%s), want %s", name, got, reason, c.want)
+		}
+	}
+}
+
+func TestLimitOrStrictRequiresRecovery(t *testing.T) {
+	for _, c := range []struct {
+		limit  time.Duration
+		strict bool
+		want   scenario.Status
+	}{{0, false, scenario.Passed}, {time.Hour, false, scenario.Failed}, {0, true, scenario.Failed}} {
+		for _, exited := range []bool{false, true} {
+			o := outcome{faultAt: second(0), exited: exited, downtime: downtime{downAtEnd: true}}
+			if got, reason := o.verdict(c.limit, c.strict); got != c.want {
+				t.Errorf("%+v, exited %t: %s (%s)", c, exited, got, reason)
+			}
+		}
+	}
+}
+
+func TestInvariantCountsFromItsFirstPass(t *testing.T) {
+	results := []checkResult{{}, {}, {passed: true}, {message: "2 primaries"}, {passed: true}}
+	if got := firstViolation(results[:3]); got != nil {
+		t.Errorf("start-up counts as a violation: %v", got)
+	}
+	if got := firstViolation(results); got != &results[3] {
+		t.Errorf("got %v, want %v", got, results[3])
+	}
+}
+
+func TestPageShowsTheEndOfTheOutputAsText(t *testing.T) {
+	const markup = "<script>"
+	r := &run{timeline: newTimeline(io.Discard), outcome: outcome{faultAt: second(0)}}
+	r.checkers = []*checker{{results: []checkResult{{message: markup}}}}
+	r.timeline.eventf("an early event")
+	io.WriteString(r.timeline.writer(fromStdout), strings.Repeat("line\n", maxKeptLines+1)+markup+"\n")
+	var page strings.Builder
+	if err := r.writePage(&page, scenario.Failed, markup); err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]int{markup: 0, "&lt;script&gt;": 3, "an early event": 1, "The first 2 lines": 1} {
+		if got := strings.Count(page.String(), text); got != want {
+			t.Errorf("the page has %q %d times, want %d", text, got, want)
 		}
 	}
 }
 
 func TestDowntimeCountsOutagesFromTheFaultOn(t *testing.T) {
 	got := measureDowntime([]checkResult{
-		{second(-5), second(-4), false}, // The application is starting.
-		{second(-2), second(-1), true},
-		{second(0), second(1), false},
-		{second(1), second(2), false},
-		{second(2), second(3), true},
-		{second(8), second(9), false},
+		{second(-5), second(-4), false, ""}, // The application is starting.
+		{second(-2), second(-1), true, ""},
+		{second(0), second(1), false, ""},
+		{second(1), second(2), false, ""},
+		{second(2), second(3), true, ""},
+		{second(8), second(9), false, ""},
 	}, second(0), second(10), [][2]time.Time{{second(-1), second(2)}, {second(5), second(6)}})
 	want := "downtime: 5.0 s (2.0 s leaderless), longest outage 3.0 s, still down at the end\nchecks: 3 of 4 failed, slowest pass 1.0 s"
 	if got.String() != want {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/report"
 	"github.com/quorumwise/quorumwise/e2e/scenario"
 )
 
@@ -22,11 +23,15 @@ type Config struct {
 	Command      []string
 	Gateway      bool
 	Check        string // a shell command; empty for none
+	Invariant    string // a shell command that must never fail; empty for none
+	Strict       bool   // the check must pass at the end, even without MaxDowntime
 	CheckTimeout time.Duration
 	MaxDowntime  time.Duration // 0 for no limit
 	StartTimeout time.Duration // until the application uses etcd and the check passes
 	WarmUp       time.Duration // between that and choosing the member
 	Out          io.Writer
+	Page         io.Writer  // receives the HTML report; nil for none
+	Description  report.Run // heads the report
 }
 
 const (
@@ -42,43 +47,71 @@ type run struct {
 	stage    *scenario.Stage
 	launcher launcher
 	timeline *timeline
-	checker  *checker // nil without a check
+	checkers []*checker
 	outcome  outcome
 }
 
 // Run prints the timeline and the verdict, and returns Passed, Failed or Inconclusive. An error means that the
 // run could not start or was interrupted. No process of the run is left when it returns.
 func Run(ctx context.Context, cfg Config) (scenario.Status, error) {
+	r := &run{Config: cfg, timeline: newTimeline(cfg.Out)}
+	err := r.runOnCluster(ctx)
+	status, reason := scenario.Broken, ""
+	switch {
+	case err == nil:
+		status, reason = r.conclude()
+	case ctx.Err() != nil:
+		reason = "interrupted"
+	default:
+		reason = err.Error()
+	}
+	if cfg.Page != nil {
+		if pageErr := r.writePage(cfg.Page, status, reason); pageErr != nil {
+			return scenario.Broken, errors.Join(err, fmt.Errorf("write the report: %w", pageErr))
+		}
+	}
+	return status, err
+}
+
+// runOnCluster starts the cluster and the gateway, and runs the application on them.
+func (r *run) runOnCluster(ctx context.Context) (err error) {
 	setup, cancel := context.WithTimeout(ctx, setupTimeout)
 	defer cancel()
-	cfg.Options.StandardPorts = true // Faults must also affect an application that discovers the members.
-	stage, err := scenario.Setup(setup, cfg.Scenario, cfg.Options)
-	if err != nil {
-		return scenario.Broken, err
+	r.Options.StandardPorts = true // Faults must also affect an application that discovers the members.
+	if r.stage, err = scenario.Setup(setup, r.Scenario, r.Options); err != nil {
+		return err
 	}
-	defer stage.Close()
-	endpoints := stage.Cluster.Endpoints()
-	if cfg.Gateway {
-		gateway, url, err := stage.StartGateway(setup, cluster.ClientHost, filepath.Join(cfg.Options.Dir, "gateway.log"), "--prefer", "first")
+	defer r.stage.Close()
+	endpoints := r.stage.Cluster.Endpoints()
+	if r.Gateway {
+		gateway, url, err := r.stage.StartGateway(setup, cluster.ClientHost, filepath.Join(r.Options.Dir, "gateway.log"), "--prefer", "first")
 		if err != nil {
-			return scenario.Broken, err
+			return err
 		}
 		defer gateway.Kill()
 		endpoints = []string{url}
 	}
-	r := &run{Config: cfg, stage: stage, launcher: newLauncher(stage.Cluster, endpoints, cfg.Options.Hosts), timeline: newTimeline(cfg.Out)}
+	r.launcher = newLauncher(r.stage.Cluster, endpoints, r.Options.Hosts)
+	r.timeline.start = time.Now() // The cluster's start-up is not part of the timeline.
 	r.timeline.eventf("starting the command with %s", r.launcher.endpointsVariable)
-	if err := r.runApplication(ctx); err != nil {
-		return scenario.Broken, err
+	return r.runApplication(ctx)
+}
+
+// conclude evaluates the checks and prints the verdict.
+func (r *run) conclude() (status scenario.Status, reason string) {
+	fmt.Fprintln(r.Out)
+	o := &r.outcome
+	for _, c := range r.checkers {
+		if c.source == fromInvariant {
+			o.violation = firstViolation(c.results)
+		} else if !o.faultAt.IsZero() {
+			o.downtime = measureDowntime(c.results, o.faultAt, o.endAt, o.leaderless)
+			fmt.Fprintln(r.Out, o.downtime)
+		}
 	}
-	fmt.Fprintln(cfg.Out)
-	if r.checker != nil && !r.outcome.faultAt.IsZero() {
-		r.outcome.downtime = measureDowntime(r.checker.results, r.outcome.faultAt, r.outcome.endAt, r.outcome.leaderless)
-		fmt.Fprintln(cfg.Out, r.outcome.downtime)
-	}
-	status, reason := r.outcome.verdict(cfg.MaxDowntime)
-	fmt.Fprintf(cfg.Out, "%s: %s\n", status, reason)
-	return status, nil
+	status, reason = o.verdict(r.MaxDowntime, r.Strict)
+	fmt.Fprintf(r.Out, "%s: %s\n", status, reason)
+	return status, reason
 }
 
 // runApplication runs the application until it exits or the scenario ends.
@@ -87,7 +120,7 @@ func (r *run) runApplication(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	stdout, stderr := r.timeline.writer("out"), r.timeline.writer("err")
+	stdout, stderr := r.timeline.writer(fromStdout), r.timeline.writer(fromStderr)
 	defer stdout.flush()
 	defer stderr.flush()
 	app, err := r.launcher.start(r.Command, stdout, stderr)
@@ -99,9 +132,11 @@ func (r *run) runApplication(ctx context.Context) error {
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(app.alive, cancel)()
-	if r.Check != "" {
-		r.checker = startChecker(running, r.launcher, r.Check, r.CheckTimeout, r.timeline)
-		defer r.checker.stop()
+	r.addChecker(fromCheck, r.Check)
+	r.addChecker(fromInvariant, r.Invariant)
+	for _, c := range r.checkers {
+		c.start(running)
+		defer c.stop()
 	}
 
 	err = r.runScenario(running, meter)
@@ -120,6 +155,12 @@ func (r *run) runApplication(ctx context.Context) error {
 	return err
 }
 
+func (r *run) addChecker(from source, command string) {
+	if command != "" {
+		r.checkers = append(r.checkers, &checker{source: from, launcher: r.launcher, command: command, timeout: r.CheckTimeout, timeline: r.timeline})
+	}
+}
+
 func (r *run) runScenario(ctx context.Context, meter *meter) error {
 	target, err := r.aim(ctx, meter)
 	if err != nil {
@@ -136,15 +177,19 @@ func (r *run) runScenario(ctx context.Context, meter *meter) error {
 	if err := r.injectAndHeal(ctx, target); err != nil {
 		return err
 	}
+	r.outcome.healedAt = time.Now()
 	r.timeline.eventf("the fault is healed")
 	clock.Sleep(ctx, r.Scenario.After)
+	for _, c := range r.checkers {
+		c.finish()
+	}
 	return nil
 }
 
 // aim finds the member that the application depends on most, and gives it the role that the scenario hits.
 func (r *run) aim(ctx context.Context, meter *meter) (*cluster.Member, error) {
-	if r.checker != nil {
-		if err := r.checker.awaitPass(ctx, r.StartTimeout); err != nil {
+	for _, c := range r.checkers {
+		if err := c.awaitPass(ctx, r.StartTimeout); err != nil {
 			return nil, err
 		}
 	}

@@ -2,28 +2,95 @@ package apprun
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"log"
+	"slices"
+	"sync"
 	"time"
 )
 
-// timeline prints the application's output and the scenario's events as they happen, with the time since the start.
+// source says where a line of the timeline comes from.
+type source string
+
+const (
+	fromHarness   source = "====="
+	fromStdout    source = "out"
+	fromStderr    source = "err"
+	fromCheck     source = "check"
+	fromInvariant source = "invariant"
+)
+
+// entry is one line of the timeline.
+type entry struct {
+	At     time.Duration
+	Source source
+	Text   string
+}
+
+// IsOutput reports whether the application wrote the line.
+func (e entry) IsOutput() bool { return e.Source == fromStdout || e.Source == fromStderr }
+
+// The report keeps only the end of the application's output, so that a browser can still open it.
+const (
+	maxKeptLines = 10_000
+	maxKeptBytes = 4 << 20
+)
+
+// timeline prints the application's output and the scenario's events as they happen, with the time since the
+// start, and keeps them for the report.
 type timeline struct {
 	start time.Time
 	out   *log.Logger // keeps concurrent lines apart
+
+	mu             sync.Mutex // guards the fields below
+	events, output []entry
+	outputBytes    int
+	omitted        int // lines dropped from the beginning of output
 }
 
-func newTimeline(out io.Writer) *timeline { return &timeline{time.Now(), log.New(out, "", 0)} }
-
-func (t *timeline) print(source, text string) {
-	t.out.Printf("%6.2f s  %-5s  %s", time.Since(t.start).Seconds(), source, text)
+func newTimeline(out io.Writer) *timeline {
+	return &timeline{start: time.Now(), out: log.New(out, "", 0)}
 }
 
-func (t *timeline) eventf(format string, args ...any) { t.print("=====", fmt.Sprintf(format, args...)) }
+func (t *timeline) print(from source, text string) {
+	e := entry{time.Since(t.start), from, text}
+	t.out.Printf("%6.2f s  %-5s  %s", e.At.Seconds(), from, text)
+	t.keep(e)
+}
 
-func (t *timeline) writer(source string) *lineWriter {
-	return &lineWriter{emit: func(line string) { t.print(source, line) }}
+func (t *timeline) keep(e entry) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !e.IsOutput() {
+		t.events = append(t.events, e)
+		return
+	}
+	t.output = append(t.output, e)
+	t.outputBytes += len(e.Text)
+	for len(t.output) > maxKeptLines || t.outputBytes > maxKeptBytes {
+		t.outputBytes -= len(t.output[0].Text)
+		t.output = t.output[1:]
+		t.omitted++
+	}
+}
+
+// entries returns the kept lines in order, and the number of the others.
+func (t *timeline) entries() (all []entry, omitted int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all = slices.Concat(t.events, t.output)
+	slices.SortStableFunc(all, func(a, b entry) int { return cmp.Compare(a.At, b.At) })
+	return all, t.omitted
+}
+
+func (t *timeline) eventf(format string, args ...any) {
+	t.print(fromHarness, fmt.Sprintf(format, args...))
+}
+
+func (t *timeline) writer(from source) *lineWriter {
+	return &lineWriter{emit: func(line string) { t.print(from, line) }}
 }
 
 // maxLine bounds the memory for output without line breaks. Longer lines are split.
