@@ -17,6 +17,8 @@ import (
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/picker"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
@@ -91,8 +93,20 @@ func discoveryCutWatch(t *testing.T, c *cluster.Cluster, cli *clientv3.Client) {
 		if victim != nil {
 			must(t, c.Transfer(ctx, followersOf(t, c)[0]))
 		}
-		time.Sleep(time.Second) // The client learns the leader, and AutoSync runs.
-		_, watcher := discoveryRoundTrip(ctx, t, cli, events)
+		leader := membership.ID(leaderOf(t, c).ID())
+		eventually(t, setupTimeout, "writes go to the leader, and its election no longer excuses a member", func() bool {
+			writer, _ := discoveryRoundTrip(ctx, t, cli, events)
+			known := picker.Snapshot(ctx, cli.ActiveConnection()).Leader
+			return membership.ID(writer) == leader && known.ID == leader && time.Since(known.Since) > time.Second
+		})
+		var watcher uint64
+		var since time.Time
+		eventually(t, setupTimeout, "the watch has come to rest after discovery", func() bool {
+			if _, at := discoveryRoundTrip(ctx, t, cli, events); at != watcher {
+				watcher, since = at, time.Now()
+			}
+			return time.Since(since) > 500*time.Millisecond
+		})
 		victim = discoveryMember(c.Members(), watcher)
 	}
 	leader, duration := leaderOf(t, c), 8*time.Second
@@ -127,7 +141,9 @@ func TestDiscoveryProtectsOneEndpoint(t *testing.T) {
 			if topology == cluster.AdvertisedBalancer {
 				cfg.AutoSyncInterval = 500 * time.Millisecond
 			}
-			discoveryCutWatch(t, c, newClient(t, cfg))
+			cli := newClient(t, cfg)
+			eventually(t, setupTimeout, "AutoSync has run", func() bool { return cfg.AutoSyncInterval == 0 || len(cli.Endpoints()) > 1 })
+			discoveryCutWatch(t, c, cli)
 		})
 	}
 	t.Run("one-member", func(t *testing.T) {

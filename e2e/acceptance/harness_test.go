@@ -3,7 +3,6 @@
 package acceptance
 
 import (
-	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -16,12 +15,6 @@ import (
 )
 
 // These tests check the harness itself: a fault or setting without effect would let other tests pass.
-
-func harnessContext(t *testing.T, timeout time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	t.Cleanup(cancel)
-	return ctx
-}
 
 func TestHarnessEnforcesTLSAndAuth(t *testing.T) {
 	t.Parallel()

@@ -102,6 +102,18 @@ func newOfficialClient(t testing.TB, cfg clientv3.Config) *clientv3.Client {
 	return cli
 }
 
+func harnessContext(t *testing.T, timeout time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func skipIfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes too long for -short")
+	}
+}
+
 // eventually polls the condition, and ends the test if it does not hold within the timeout.
 func eventually(t testing.TB, timeout time.Duration, what string, condition func() bool) {
 	t.Helper()

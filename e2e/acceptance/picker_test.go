@@ -21,19 +21,8 @@ import (
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/picker"
 )
-
-func pickerContext(t *testing.T, timeout time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-func pickerSkipIfShort(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes too long for -short")
-	}
-}
 
 // pickerClient returns a client that has found all members healthy.
 func pickerClient(t *testing.T, c *cluster.Cluster) *clientv3.Client {
@@ -70,7 +59,7 @@ func pickerAllSucceed(t *testing.T, n int, interval time.Duration, call func() e
 
 func pickerPut(t *testing.T, cli *clientv3.Client) func() error {
 	return func() error {
-		_, err := cli.Put(pickerContext(t, 15*time.Second), "key", "value")
+		_, err := cli.Put(harnessContext(t, 15*time.Second), "key", "value")
 		return err
 	}
 }
@@ -214,7 +203,7 @@ func TestPickerLargeTransfersCompleteOnASlowLink(t *testing.T) {
 		transfers.Go(func() {
 			time.Sleep(time.Second) // The prober learns the RTT of the idle links.
 			began := time.Now()
-			if err := transfer(pickerContext(t, 30*time.Second), cli); err != nil {
+			if err := transfer(harnessContext(t, 30*time.Second), cli); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 			t.Logf("%s took %v", name, time.Since(began))
@@ -223,7 +212,7 @@ func TestPickerLargeTransfersCompleteOnASlowLink(t *testing.T) {
 }
 
 func TestPickerLeaderTransferCostsNoLease(t *testing.T) {
-	pickerSkipIfShort(t)
+	skipIfShort(t)
 	const clients = 100
 	c := start(t, cluster.Config{Shims: 3, Auth: true})
 	var lost atomic.Int32
@@ -273,7 +262,7 @@ func TestPickerRoutesByRequest(t *testing.T) {
 		var mu sync.Mutex
 		served := map[uint64]int{}
 		pickerAllSucceed(t, 30, 0, func() error {
-			resp, err := cli.Get(pickerContext(t, setupTimeout), "large/", clientv3.WithPrefix())
+			resp, err := cli.Get(harnessContext(t, setupTimeout), "large/", clientv3.WithPrefix())
 			if err == nil {
 				mu.Lock()
 				defer mu.Unlock()
@@ -312,7 +301,7 @@ func TestPickerRoutesByRequest(t *testing.T) {
 			must(t, c.SetPeerFault(m, cluster.Fault{Drop: true}))
 		}
 		pickerAllSucceed(t, 10, 150*time.Millisecond, func() error {
-			_, err := cli.Txn(pickerContext(t, time.Second)).Then(clientv3.OpGet("key", clientv3.WithSerializable())).Commit()
+			_, err := cli.Txn(harnessContext(t, time.Second)).Then(clientv3.OpGet("key", clientv3.WithSerializable())).Commit()
 			return err
 		})
 	})
@@ -344,12 +333,13 @@ func TestPickerLoginsSpreadAndOutlastAnElection(t *testing.T) {
 }
 
 func TestPickerWritesWaitForALongElection(t *testing.T) {
-	pickerSkipIfShort(t)
+	skipIfShort(t)
 	t.Parallel()
 	c := start(t, cluster.Config{Shims: 3, ElectionTimeout: 5 * time.Second})
 	cli := pickerClient(t, c)
 	must(t, c.SetPeerFault(leaderOf(t, c), cluster.Fault{Drop: true}))
-	time.Sleep(time.Second) // Writes that are sent before the loss is detected cannot be saved.
+	// Writes that are sent before the loss is detected cannot be saved.
+	eventually(t, time.Second, "the loss is detected", func() bool { return !picker.Snapshot(t.Context(), cli.ActiveConnection()).Lost.IsZero() })
 	pickerAllSucceed(t, 160, 25*time.Millisecond, pickerPut(t, cli))
 }
 
@@ -374,27 +364,23 @@ func TestPickerCorruptMemberGetsNoReads(t *testing.T) {
 }
 
 func TestPickerWatchesSpreadAfterARollingRestart(t *testing.T) {
-	pickerSkipIfShort(t)
+	skipIfShort(t)
 	t.Parallel()
 	c := start(t, cluster.Config{Shims: 3})
 	var watches []clientv3.WatchChan
 	for range 30 {
-		watches = append(watches, newClient(t, c.ClientConfig()).Watch(pickerContext(t, 3*time.Minute), "key"))
+		watches = append(watches, newClient(t, c.ClientConfig()).Watch(harnessContext(t, 3*time.Minute), "key"))
 	}
 	for _, m := range c.Members() {
 		m.Etcd().Stop(2 * time.Second)
 		must(t, m.Start())
-		must(t, m.Ready(pickerContext(t, setupTimeout)))
+		must(t, m.Ready(harnessContext(t, setupTimeout)))
 		time.Sleep(3 * time.Second)
 	}
 	const metric = "etcd_debugging_mvcc_watcher_total"
 	t.Logf("watches by member after the restart: %v", pickerMetric(t, c, metric))
-	time.Sleep(50 * time.Second)
-	counts := pickerMetric(t, c, metric)
-	t.Logf("50 s later: %v", counts)
-	if slices.Min(counts) < 2 { // Uniform placement fails this in one run of 4,000.
-		t.Error("the watches have not spread")
-	}
+	// Uniform placement fails this in one run of 4,000.
+	eventually(t, 50*time.Second, "the watches have spread", func() bool { return slices.Min(pickerMetric(t, c, metric)) >= 2 })
 	must(t, pickerPut(t, c.Members()[0].Client())())
 	for _, watch := range watches {
 		if resp := <-watch; len(resp.Events) != 1 {

@@ -22,12 +22,6 @@ import (
 // shimTimeout bounds the wait for a state that a shim reports within seconds.
 const shimTimeout = 20 * time.Second
 
-func shimSkipIfShort(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes too long for -short")
-	}
-}
-
 func shimDial(t testing.TB, certs cluster.Certs, address string) *grpc.ClientConn {
 	conn, err := servershim.TLS(certs).Dial(address, "")
 	must(t, err)
@@ -144,7 +138,7 @@ func TestShimMakesNoFailingCallsToALearner(t *testing.T) {
 	for name, auth := range map[string]bool{"open": false, "auth": true} {
 		t.Run(name, func(t *testing.T) {
 			if auth {
-				shimSkipIfShort(t)
+				skipIfShort(t)
 			}
 			c := start(t, cluster.Config{Members: 1, Shims: 2, TLS: auth, Auth: auth})
 			ctx := harnessContext(t, setupTimeout)
@@ -172,7 +166,7 @@ func TestShimMakesNoFailingCallsToALearner(t *testing.T) {
 }
 
 func TestShimChecksDistantMembersLessOften(t *testing.T) {
-	shimSkipIfShort(t)
+	skipIfShort(t)
 	t.Parallel()
 	for _, tt := range []struct {
 		threshold string

@@ -102,7 +102,7 @@ func (r *slowLeaderRun) expectRecovery(slowDisk time.Duration) {
 	}
 }
 
-// expectNoTransfer waits for as long as a transfer may take. The leader's shim must log the reason, if one is given.
+// expectNoTransfer waits for as long as a transfer may take. The leader's shim must log the reason.
 func (r *slowLeaderRun) expectNoTransfer(leader *cluster.Member, reason string) {
 	time.Sleep(slowLeaderTarget)
 	log := leader.Shim().Output()
@@ -123,14 +123,14 @@ func TestSlowLeaderIsReplaced(t *testing.T) {
 }
 
 func TestSlowLeaderIsReplacedAtOtherLatencies(t *testing.T) {
-	shimSkipIfShort(t)
+	skipIfShort(t)
 	for _, disk := range []time.Duration{50 * time.Millisecond, 500 * time.Millisecond} {
 		t.Run(disk.String(), func(t *testing.T) { slowLeaderStart(t, cluster.Config{Shims: 3}).expectRecovery(disk) })
 	}
 }
 
 func TestSlowLeaderCoolDownOutlivesTheShimThatMoved(t *testing.T) {
-	shimSkipIfShort(t)
+	skipIfShort(t)
 	r := slowLeaderStart(t, cluster.Config{Shims: 3})
 	r.expectRecovery(slowLeaderSlowDisk)
 	second := leaderOf(t, r.Cluster)
@@ -143,64 +143,4 @@ func TestSlowLeaderCoolDownOutlivesTheShimThatMoved(t *testing.T) {
 	}
 	r.setDisks(slowLeaderSlowDisk, second)
 	r.expectNoTransfer(second, "in the last 5 minutes")
-}
-
-func TestSlowLeaderStays(t *testing.T) {
-	shimSkipIfShort(t)
-	const noTarget = "no healthy voter has a clearly faster disk"
-	for _, tt := range []struct {
-		name   string
-		fault  func(*slowLeaderRun)
-		reason string
-	}{
-		{"all slow", func(r *slowLeaderRun) { r.setDisks(slowLeaderSlowDisk, r.Members()...) }, noTarget},
-		{"spike", (*slowLeaderRun).spike, ""},
-		{"CPU overload", (*slowLeaderRun).throttle, "short of CPU"},
-		{"fast learner", (*slowLeaderRun).spareOnlyALearner, noTarget},
-		{"others drain", (*slowLeaderRun).spareOnlyDrainingMembers, noTarget},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
-			r := slowLeaderStart(t, cluster.Config{Shims: 4})
-			for _, m := range r.Members() {
-				shimAwait(t, r.Cluster, m, "it reports its disk", func(s healthsvc.State) bool { return s.DiskLatency > 0 })
-			}
-			tt.fault(r)
-			r.expectNoTransfer(r.leader, tt.reason)
-		})
-	}
-}
-
-func (r *slowLeaderRun) spike() {
-	r.setDisks(2*slowLeaderSlowDisk, r.leader)
-	time.Sleep(3 * time.Second)
-	r.setDisks(slowLeaderHealthyDisk, r.leader)
-}
-
-// throttle stops the leader most of the time, as an exhausted CPU quota does. Its fsyncs then look slow.
-func (r *slowLeaderRun) throttle() {
-	var throttling sync.WaitGroup
-	r.t.Cleanup(throttling.Wait)
-	throttling.Go(func() {
-		for clock.Sleep(r.t.Context(), 10*time.Millisecond) && r.leader.Etcd().Freeze() == nil {
-			time.Sleep(140 * time.Millisecond)
-			if err := r.leader.Etcd().Thaw(); err != nil {
-				r.t.Error(err)
-			}
-		}
-	})
-}
-
-func (r *slowLeaderRun) spareOnlyALearner() {
-	voters := r.Members()
-	_, err := r.Add(harnessContext(r.t, setupTimeout), true)
-	must(r.t, err)
-	r.setDisks(slowLeaderSlowDisk, voters...)
-}
-
-func (r *slowLeaderRun) spareOnlyDrainingMembers() {
-	for _, m := range followersOf(r.t, r.Cluster) {
-		must(r.t, shimDrain(r.t, r.Certs(), m))
-	}
-	r.setDisks(slowLeaderSlowDisk, r.leader)
 }

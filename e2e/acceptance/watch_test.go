@@ -148,7 +148,12 @@ func TestWatchOfOneKeySurvivesCompactionDuringACrash(t *testing.T) {
 	changed := w.app.Watch(t.Context(), "other")
 	must(t, w.follower.Etcd().Freeze())
 	w.compact(0)
-	time.Sleep(100 * time.Millisecond) // The other follower applies the compaction.
+	for _, m := range slices.DeleteFunc(w.cluster.Members(), func(m *cluster.Member) bool { return m == w.follower }) {
+		eventually(t, setupTimeout, m.Name+" has applied the compaction", func() bool {
+			_, err := m.Client().Get(t.Context(), "other", clientv3.WithRev(1), clientv3.WithSerializable())
+			return errors.Is(err, rpctypes.ErrCompacted)
+		})
+	}
 	w.follower.Etcd().Kill()
 	if r := w.next(changed); !errors.Is(r.Err(), rpctypes.ErrCompacted) {
 		t.Errorf("the watch that missed events got %v (%v), want ErrCompacted", r.Events, r.Err())

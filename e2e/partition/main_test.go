@@ -17,7 +17,26 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// The examples of --help work as written. One of them plays the quick scenarios.
+// quickExample is a line of --help, which TestExamples leaves to TestQuickScenarios.
+const quickExample = "partition run quick --parallel 2 --report report"
+
+func TestQuickScenarios(t *testing.T) {
+	t.Chdir(t.TempDir())
+	mustRun(t, quickExample)
+	if _, err := os.Stat(filepath.Join("report", "junit.xml")); err != nil {
+		t.Error(err)
+	}
+}
+
+func mustRun(t *testing.T, line string) {
+	args := strings.Fields(strings.ReplaceAll(line, "'", ""))
+	var out, errs bytes.Buffer
+	if status := run(t.Context(), args[1:], &out, &errs); status != 0 {
+		t.Errorf("exit status %d: %s\n%s", status, &errs, &out)
+	}
+}
+
+// The examples of --help work as written.
 func TestExamples(t *testing.T) {
 	t.Chdir(t.TempDir())
 	self, err := os.Executable()
@@ -31,8 +50,10 @@ func TestExamples(t *testing.T) {
 	}
 	for _, cmd := range command().Commands() {
 		for example := range strings.Lines(cmd.Example) {
+			if strings.TrimSpace(example) == quickExample {
+				continue
+			}
 			t.Run(strings.TrimSpace(example), func(t *testing.T) {
-				args := strings.Fields(strings.ReplaceAll(example, "'", ""))
 				if strings.Contains(example, "--network hosts") {
 					n, err := cluster.NewHosts()
 					if err != nil {
@@ -40,15 +61,9 @@ func TestExamples(t *testing.T) {
 					}
 					n.Close()
 				}
-				var out, errs bytes.Buffer
-				if status := run(t.Context(), args[1:], &out, &errs); status != 0 {
-					t.Errorf("exit status %d: %s\n%s", status, &errs, &out)
-				}
+				mustRun(t, example)
 			})
 		}
-	}
-	if _, err := os.Stat(filepath.Join("report", "junit.xml")); err != nil {
-		t.Error(err)
 	}
 }
 
