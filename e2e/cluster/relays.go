@@ -177,6 +177,19 @@ func (r *Relays) Set(from, to string, f Fault) error {
 	return nil
 }
 
+// RefuseClients makes all members refuse new connections from clients, for good. Open connections stay.
+func (r *Relays) RefuseClients() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var errs []error
+	for d, lis := range r.doors {
+		if d.to.port == ClientPort {
+			errs = append(errs, lis.Close())
+		}
+	}
+	return errors.Join(errs...)
+}
+
 // Close implements [Network].
 func (r *Relays) Close() error {
 	r.mu.Lock()

@@ -57,6 +57,14 @@ func lossOf(r load.Record) (Loss, bool) {
 // does ours in the same run. Quiet watches must survive even if those of the official client do not.
 // It returns a sentence for each kind of loss that breaks the rule and is not excepted.
 func NeverWorse(p load.Play, excepted ...Loss) (bad []string) {
+	worse := worseLosses(p, excepted)
+	for _, loss := range slices.Sorted(maps.Keys(worse)) {
+		bad = append(bad, worse[loss])
+	}
+	return bad
+}
+
+func worseLosses(p load.Play, excepted []Loss) map[Loss]string {
 	ours, official := Losses(p.Apps[load.Ours], p), Losses(p.Apps[load.Official], p)
 	officialFailedCalls := len(official[FailedReads])+len(official[FailedWrites])+len(official[FailedLocks]) > 0
 	tolerated := map[Loss]bool{
@@ -66,11 +74,12 @@ func NeverWorse(p load.Play, excepted ...Loss) (bad []string) {
 		LostWatches:  len(official[LostWatches]) > 0,
 		LostLeases:   len(official[LostLeases]) > 0,
 	}
-	for _, loss := range slices.Sorted(maps.Keys(ours)) {
+	worse := map[Loss]string{}
+	for loss := range ours {
 		if len(ours[loss]) == 0 || tolerated[loss] || slices.Contains(excepted, loss) {
 			continue
 		}
-		bad = append(bad, fmt.Sprintf("%s: %d, official client %d; the first: %s", loss, len(ours[loss]), len(official[loss]), ours[loss][0]))
+		worse[loss] = fmt.Sprintf("%s: %d, official client %d; the first: %s", loss, len(ours[loss]), len(official[loss]), ours[loss][0])
 	}
-	return bad
+	return worse
 }

@@ -17,9 +17,14 @@ import (
 // watches deliver every change once and in order, reads and writes are linearizable, no write
 // happens twice, nobody shares a lock, and no goroutine outlives its client. Leases are counted by [Sum],
 // as some faults take them from everybody.
-func Safety(app []load.Record, p load.Play) []string {
+func Safety(app []load.Record, p load.Play) []string { return safety(app, p, watches) }
+
+// check returns a sentence for each violation.
+type check func([]load.Record, load.Play) []string
+
+func safety(app []load.Record, p load.Play, events check) []string {
 	var all []string
-	for _, check := range []func([]load.Record, load.Play) []string{watches, quietEvents, writes, calls, locks, goroutines} {
+	for _, check := range []check{events, previousValues, quietEvents, writes, calls, locks, goroutines} {
 		all = append(all, shorten(check(app, p))...)
 	}
 	return all

@@ -35,6 +35,7 @@ type Config struct {
 	Certs       cluster.Certs // zero: no TLS
 	Auth        bool          // log in as [cluster.AppUser]
 	QuietRanges bool          // also watch a prefix of [QuietKey]
+	Profile     Profile
 }
 
 // App is an application that runs.

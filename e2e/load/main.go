@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 const (
 	callTimeout = 5 * time.Second // as most applications have it
 	pace        = 100 * time.Millisecond
+	stopGrace   = 2 * time.Second // for the calls in flight at the end
 )
 
 // app is the application in its own process.
@@ -34,6 +36,7 @@ func main() {
 	if err := json.Unmarshal([]byte(os.Args[1]), &a.Config); err != nil {
 		fatal(err)
 	}
+	a.Profile = cmp.Or(a.Profile, standardProfile)
 	stop, finish := context.WithCancel(context.Background())
 	a.stop = stop
 	go func() {
@@ -41,7 +44,7 @@ func main() {
 		finish()
 	}()
 	before := runtime.NumGoroutine()
-	cli, err := a.open()
+	cli, err := a.openAtTarget()
 	if err != nil {
 		fatal(err)
 	}
@@ -54,9 +57,14 @@ func main() {
 	} else {
 		a.everything(&workers)
 	}
+	closeClient := sync.OnceValue(cli.Close)
+	if a.Profile != standardProfile {
+		// A client that cannot reconnect never ends the calls that sessions and locks make without a deadline.
+		context.AfterFunc(stop, func() { time.AfterFunc(stopGrace, func() { closeClient() }) })
+	}
 	workers.Wait()
 	began := time.Now()
-	cli.Close()
+	closeClient()
 	a.out.add(Record{Worker: "client", What: Closed, Begin: began, Value: leftover(before)})
 }
 
@@ -74,7 +82,16 @@ func (a *app) everything(workers *sync.WaitGroup) {
 		pick()
 		time.Sleep(10 * time.Millisecond)
 	}
-	for _, streams := range []func(int, func()){a.lease, a.watch, a.quiet} {
+	if a.Profile.Watches > 0 {
+		ready := make(chan struct{})
+		workers.Go(func() { a.crowd(func() { close(ready) }) })
+		<-ready
+	}
+	kinds := []func(int, func()){a.lease, a.watch, a.quiet}
+	if !a.Profile.Leases {
+		kinds = kinds[1:]
+	}
+	for _, streams := range kinds {
 		for i := range n {
 			ready := make(chan struct{})
 			workers.Go(func() { streams(i, sync.OnceFunc(func() { close(ready) })) })
@@ -89,14 +106,17 @@ func (a *app) everything(workers *sync.WaitGroup) {
 		workers.Go(func() { a.put(i) })
 		workers.Go(func() { a.txn(i) })
 	}
+	if !a.Profile.Locks {
+		return
+	}
 	for i := range 2 {
 		workers.Go(func() { a.lock(i) })
 	}
 }
 
-// do makes a call with the usual timeout.
+// do makes a call with the profile's deadline.
 func (a *app) do(call func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), a.Profile.Deadline)
 	defer cancel()
 	return call(ctx)
 }

@@ -12,6 +12,8 @@ import (
 // open makes the client, as an application would.
 func (a *app) open() (*clientv3.Client, error) {
 	cfg := clientv3.Config{Endpoints: a.Endpoints, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{a.out.option()}}
+	cfg.DialOptions = append(cfg.DialOptions, a.Profile.interceptors()...)
+	cfg.MaxCallRecvMsgSize = a.Profile.MaxReceive
 	if a.Certs != (cluster.Certs{}) {
 		var err error
 		if cfg.TLS, err = a.Certs.Config(); err != nil {
@@ -33,6 +35,10 @@ func (a *app) open() (*clientv3.Client, error) {
 		cfg.Endpoints = []string{a.Gateway}
 	}
 	if a.Client == Official {
+		return clientv3.New(cfg)
+	}
+	if a.Profile.DialOptions {
+		cfg.DialOptions = append(cfg.DialOptions, client.DialOptions(opts...)...)
 		return clientv3.New(cfg)
 	}
 	return client.New(cfg, opts...)

@@ -38,6 +38,11 @@ type Record struct {
 	Delete bool      `json:"delete,omitempty"` // Event: the key was deleted
 	Err    string    `json:"err,omitempty"`    // what failed
 	Maybe  bool      `json:"maybe,omitempty"`  // the write failed, but may happen all the same
+
+	// Only events of [BusyKey] have these.
+	Member  uint64 `json:"member,omitempty"`  // the ID of the member that sent it
+	PrevKV  bool   `json:"prevKV,omitempty"`  // the watch asked for previous values
+	PrevRev int64  `json:"prevRev,omitempty"` // the revision of the previous value; 0 if none came
 }
 
 // Change is one change in the store's own history.

@@ -22,6 +22,9 @@ const (
 	BeatEnd    = BeatPrefix + "end"
 )
 
+// FinalValue is what the final write puts into [BeatEnd], [QuietKey] and [BusyKey].
+const FinalValue = "end"
+
 // LeaseTTL is how long a lease of the applications lives without being renewed.
 const LeaseTTL = 5 * time.Second
 
@@ -167,7 +170,7 @@ func (a *app) lease(i int, ready func()) {
 	for first := true; first || clock.Sleep(a.stop, pace); first = false {
 		var id clientv3.LeaseID
 		err := a.call(Record{Worker: worker, What: Granted, Key: key}, func(ctx context.Context, r *Record) error {
-			grant, err := l.Grant(ctx, int64(LeaseTTL/time.Second))
+			grant, err := l.Grant(ctx, int64(a.Profile.TTL/time.Second))
 			if err != nil {
 				return err
 			}
@@ -197,7 +200,7 @@ func (a *app) lease(i int, ready func()) {
 func (a *app) lock(i int) {
 	worker := fmt.Sprint("lock ", i)
 	for clock.Sleep(a.stop, pace) {
-		s, err := concurrency.NewSession(a.cli, concurrency.WithTTL(int(LeaseTTL/time.Second)))
+		s, err := concurrency.NewSession(a.cli, concurrency.WithTTL(int(a.Profile.TTL/time.Second)))
 		if err != nil {
 			continue
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"sync"
 	"time"
@@ -12,34 +13,48 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/scenario"
 )
 
-// play plays the scenarios, so many at the same time, and tells of each as it ends. Results are in
-// the order of the scenarios; an interrupt leaves out those that had not begun.
-func play(ctx context.Context, chosen []scenario.Scenario, o scenario.Options, parallel int, out io.Writer) []scenario.Result {
-	results := make([]scenario.Result, len(chosen))
-	p := progress{out: out, total: len(chosen), began: time.Now()}
-	places := make(chan struct{}, parallel)
+// job is a scenario to run.
+type job struct {
+	scenario.Scenario
+	advice string // follows the result, unless the first attempt passed
+}
+
+// play plays the jobs, so many at the same time, and tells of each as it ends. Results are in
+// the order of the jobs; an interrupt leaves out those that had not begun.
+func play(ctx context.Context, jobs iter.Seq[job], o scenario.Options, parallel int, p *progress) (results []scenario.Result) {
+	var begun []*scenario.Result
+	places := make(chan struct{}, parallel-1)
 	var playing sync.WaitGroup
-	for i, sc := range chosen {
-		places <- struct{}{}
+	for j := range jobs {
 		if ctx.Err() != nil {
-			results = results[:i]
 			break
 		}
+		result := new(scenario.Result)
+		begun = append(begun, result)
 		playing.Go(func() {
-			p.tell(sc.Name+": "+sc.About, "")
-			results[i] = scenario.Run(ctx, sc, o)
-			p.tell("", report.Line(results[i]))
+			p.tell(j.Name+": "+j.About, "")
+			*result = scenario.Run(ctx, j.Scenario, o)
+			line := report.Line(*result)
+			if result.Tries[0].Status != scenario.Passed {
+				line += j.advice
+			}
+			p.tell("", line)
 			<-places
 		})
+		// The next job is taken only when it can begin, because a search checks its budget then.
+		places <- struct{}{}
 	}
 	playing.Wait()
+	for _, result := range begun {
+		results = append(results, *result)
+	}
 	return results
 }
 
 // progress prints a line for each result. On a terminal, the newest scenario that was begun stands below.
 type progress struct {
 	out   io.Writer
-	total int
+	total int // 0 in a search
 	began time.Time
 
 	mu   sync.Mutex
@@ -56,6 +71,9 @@ func (p *progress) tell(begun, ended string) {
 	if ended != "" {
 		p.done++
 		fmt.Fprintln(p.out, ended)
+	}
+	if terminal && p.total == 0 && begun != "" {
+		fmt.Fprintf(p.out, "%d done, %s  %.60s", p.done, time.Since(p.began).Round(time.Second), begun)
 	}
 	if terminal && p.done < p.total {
 		fmt.Fprintf(p.out, "%d of %d, %s  %.90s", p.done, p.total, time.Since(p.began).Round(time.Second), begun)

@@ -17,6 +17,7 @@ import (
 
 type runFlags struct {
 	clusterFlags
+	seeded   searchFlags
 	dir      string
 	repeat   int
 	parallel int
@@ -26,7 +27,7 @@ type runFlags struct {
 func runCommand() *cobra.Command {
 	var s runFlags
 	cmd := &cobra.Command{
-		Use: "run [PATTERN...]", Short: "Run scenarios: 'all' (as without a pattern), 'quick', or those that match",
+		Use: "run [PATTERN...]", Short: "Run scenarios: 'all' (as without a pattern), 'quick', those that match, or random ones",
 		Example: `  partition run quick --parallel 2 --report report
   partition run 'follower-disk-*' --network hosts
   partition run follower-mute --etcd ./etcd --version-mix`,
@@ -34,6 +35,7 @@ func runCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	s.register(f)
+	s.seeded.register(f)
 	f.StringVar(&s.dir, "report", "", "`directory` for the report and the members' logs (default: a new one for temporary files)")
 	f.IntVar(&s.repeat, "repeat", 1, "how many times to run each scenario")
 	f.DurationVar(&s.lasts, "for", 0, "how long each fault lasts, such as 1h of machine-busy (default: as the scenario says)")
@@ -42,7 +44,10 @@ func runCommand() *cobra.Command {
 }
 
 func (s runFlags) run(cmd *cobra.Command, patterns []string) error {
-	chosen, err := choose(patterns)
+	if err := s.seeded.validate(cmd.Flags()); err != nil {
+		return err
+	}
+	chosen, err := s.jobs(patterns)
 	if err != nil {
 		return err
 	}
@@ -50,11 +55,12 @@ func (s runFlags) run(cmd *cobra.Command, patterns []string) error {
 	if err != nil {
 		return err
 	}
-	chosen = slices.Clone(chosen)
-	for i := range chosen {
-		chosen[i].For = cmp.Or(s.lasts, chosen[i].For)
+	jobs := slices.Values(slices.Repeat(chosen, s.repeat))
+	p := &progress{out: cmd.OutOrStdout(), total: len(chosen) * s.repeat, began: time.Now()}
+	if s.seeded.budget > 0 {
+		jobs, p.total = s.search(), 0
 	}
-	results := play(cmd.Context(), slices.Concat(slices.Repeat([][]scenario.Scenario{chosen}, s.repeat)...), o, s.parallel, cmd.OutOrStdout())
+	results := play(cmd.Context(), jobs, o, s.parallel, p)
 	page, err := report.WriteRun(o.Dir, describeRun(o), results)
 	if err != nil {
 		return err
@@ -67,6 +73,22 @@ func (s runFlags) run(cmd *cobra.Command, patterns []string) error {
 		return errFailed
 	}
 	return nil
+}
+
+// jobs returns the scenarios that the seeds or the patterns name.
+func (s runFlags) jobs(patterns []string) (jobs []job, err error) {
+	if s.seeded.enabled() {
+		for _, seed := range s.seeded.seeds {
+			jobs = append(jobs, s.seedJob(seed))
+		}
+		return jobs, nil
+	}
+	chosen, err := choose(patterns)
+	for _, sc := range chosen {
+		sc.For = cmp.Or(s.lasts, sc.For)
+		jobs = append(jobs, job{Scenario: sc})
+	}
+	return jobs, err
 }
 
 // options validates the flags before anything is started, and creates the report directory.

@@ -23,7 +23,11 @@ func (r *run) collect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := leader.Client().Txn(ctx).Then(clientv3.OpPut(load.BeatEnd, "end"), clientv3.OpPut(load.QuietKey, "end")).Commit(); err != nil {
+	var final []clientv3.Op
+	for _, key := range []string{load.BeatEnd, load.QuietKey, load.BusyKey} {
+		final = append(final, clientv3.OpPut(key, load.FinalValue))
+	}
+	if _, err := leader.Client().Txn(ctx).Then(final...).Commit(); err != nil {
 		return err
 	}
 	r.play.Ended = time.Now()
@@ -56,7 +60,8 @@ func deliveredFinalWrite(records []load.Record) bool {
 	for _, r := range records {
 		switch r.What {
 		case load.Event:
-			done[r.Worker] = done[r.Worker] || r.Key == load.BeatEnd
+			busyEnded := r.Key == load.BusyKey && (r.Value == load.FinalValue || r.Err != "")
+			done[r.Worker] = done[r.Worker] || r.Key == load.BeatEnd || busyEnded
 		case load.QuietOpened, load.QuietEvent, load.QuietEnded:
 			done[r.Worker+r.Key] = r.What != load.QuietOpened
 		}

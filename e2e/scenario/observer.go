@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ const (
 // that show when the cluster was available, compacts, and records the store's history.
 type observer struct {
 	client      *clientv3.Client
+	writing     context.Context // ended by stopWriters
 	stopWriters context.CancelFunc
 	writers     sync.WaitGroup
 	recording   sync.WaitGroup
@@ -56,11 +58,10 @@ func startObserver(ctx context.Context, c *cluster.Cluster) (*observer, error) {
 	}
 	o := &observer{client: client}
 	o.recording.Go(o.record)
-	ctx, o.stopWriters = context.WithCancel(ctx)
+	o.writing, o.stopWriters = context.WithCancel(ctx)
 	for _, m := range c.Members() {
-		o.writers.Go(func() { o.beatThrough(ctx, m) })
+		o.writers.Go(func() { o.beatThrough(o.writing, m) })
 	}
-	o.writers.Go(func() { o.compactPeriodically(ctx) })
 	// The history has to catch up before its revision says anything about the present.
 	if _, err := o.historyUntilNow(ctx, client); err != nil {
 		o.close()
@@ -116,6 +117,23 @@ func (o *observer) beat(ctx context.Context, m *cluster.Member, n int) {
 	o.latestTerm = max(o.latestTerm, resp.Header.RaftTerm)
 }
 
+// keepBusy starts to change [load.BusyKey] through the member, with values that are padded to the size.
+func (o *observer) keepBusy(m *cluster.Member, size int, deletes bool) {
+	o.writers.Go(func() {
+		for n := 0; clock.Sleep(o.writing, beatInterval); n++ {
+			op := clientv3.OpPut(load.BusyKey, fmt.Sprintf("%-*d", size, n))
+			if deletes && n%4 == 3 {
+				op = clientv3.OpDelete(load.BusyKey)
+			}
+			o.writers.Go(func() {
+				ctx, cancel := context.WithTimeout(o.writing, time.Second)
+				defer cancel()
+				_, _ = m.Client().Do(ctx, op) // It can fail during a fault. The history shows what happened.
+			})
+		}
+	})
+}
+
 func (o *observer) term() uint64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -123,7 +141,8 @@ func (o *observer) term() uint64 {
 }
 
 // compactPeriodically compacts only revisions that are already recorded, so the history stays complete.
-func (o *observer) compactPeriodically(ctx context.Context) {
+func (o *observer) compactPeriodically() {
+	ctx := o.writing
 	var revisions []int64
 	for clock.Sleep(ctx, compactionInterval) {
 		if revisions = append(revisions, o.revision()); len(revisions) <= retainedCompactions {
@@ -157,7 +176,8 @@ func (o *observer) recordWatch(changes clientv3.WatchChan) {
 		o.mu.Lock()
 		for _, ev := range resp.Events {
 			o.history = append(o.history, load.Change{
-				Rev: ev.Kv.ModRevision, Key: string(ev.Kv.Key), Value: string(ev.Kv.Value), Delete: ev.Type == clientv3.EventTypeDelete,
+				Rev: ev.Kv.ModRevision, Key: string(ev.Kv.Key), Value: string(bytes.TrimRight(ev.Kv.Value, " ")),
+				Delete: ev.Type == clientv3.EventTypeDelete,
 			})
 		}
 		o.historyErr = resp.Err()

@@ -35,32 +35,35 @@ const (
 	Healed
 )
 
-// run is one execution of a scenario with the standard workload.
+// run is one execution of a scenario.
 type run struct {
 	*Stage
 	scenario Scenario
 	observer *observer
 	gateway  *cluster.Process // nil unless the scenario has one
 	play     load.Play
+
+	certs       cluster.Certs // of the applications
+	certsExpire time.Time     // zero unless they expire before the fault
 }
 
 // play runs a scenario once: setup, fault and collection.
-func play(ctx context.Context, sc Scenario, o Options) (load.Play, error) {
+func play(ctx context.Context, sc Scenario, o Options) (*run, error) {
 	ctx, cancel := context.WithTimeout(ctx, sc.Before+sc.For+sc.After+2*time.Minute)
 	defer cancel()
 	stage, err := Setup(ctx, sc, o)
 	if err != nil {
-		return load.Play{}, err
+		return &run{}, err
 	}
 	defer stage.Close()
-	r := &run{Stage: stage, scenario: sc}
+	r := &run{Stage: stage, scenario: sc, certs: stage.Cluster.Certs()}
 	defer r.stopWorkload()
 	for _, step := range []func(context.Context) error{r.startWorkload, r.warmUp, r.applyFault, r.collect} {
 		if err := step(ctx); err != nil {
-			return r.play, err
+			return r, err
 		}
 	}
-	return r.play, nil
+	return r, nil
 }
 
 func (r *run) announce(m Moment) {
@@ -72,6 +75,9 @@ func (r *run) announce(m Moment) {
 // warmUp lets the workload run without a fault, and then compacts the revisions at which its watches began.
 func (r *run) warmUp(ctx context.Context) error {
 	r.announce(Calm)
+	if r.scenario.plan != nil {
+		return r.applyLatent(ctx)
+	}
 	const severalWrites = 3 * beatInterval
 	clock.Sleep(ctx, severalWrites)
 	revision := r.observer.revision()

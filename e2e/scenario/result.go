@@ -34,8 +34,9 @@ type Try struct {
 	Play   load.Play
 	Sums   map[string]judge.Summary // by client
 	Status Status
-	Why    []string // one sentence each
-	late   bool     // it failed only in what a machine that is too busy can cause
+	Why    []string     // one sentence each
+	late   bool         // it failed only in what a machine that is too busy can cause
+	rules  []judge.Rule // that a seed broke
 }
 
 // Late reports whether the try failed only on timing, which a busy machine can cause.
@@ -52,7 +53,7 @@ func Run(ctx context.Context, sc Scenario, o Options) Result {
 		return r
 	}
 	dir := o.Dir
-	for range 2 {
+	for final := false; !final; {
 		o.Dir, _ = os.MkdirTemp(dir, sc.Name+"-") // Once says what is wrong with the directory
 		t := Once(ctx, sc, o)
 		if t.Status == Passed {
@@ -60,19 +61,30 @@ func Run(ctx context.Context, sc Scenario, o Options) Result {
 		} else if text, err := json.Marshal(t.Play); err == nil {
 			os.WriteFile(filepath.Join(o.Dir, "play.json"), text, 0o644) // beside the logs
 		}
-		r.Tries, r.Status = append(r.Tries, t), t.Status
-		if t.Status != Inconclusive && !t.late || ctx.Err() != nil {
-			break
-		}
+		r.Tries = append(r.Tries, t)
+		r.Status, final = sc.status(r.Tries)
+		final = final || ctx.Err() != nil
 	}
 	return r
 }
 
+// status returns what the attempts so far amount to, and whether that is final.
+func (sc Scenario) status(tries []Try) (status Status, final bool) {
+	if sc.plan != nil {
+		return seedStatus(tries)
+	}
+	last := tries[len(tries)-1]
+	return last.Status, len(tries) == 2 || last.Status != Inconclusive && !last.late
+}
+
 // Once plays a scenario once and judges it.
 func Once(ctx context.Context, sc Scenario, o Options) Try {
-	p, err := play(ctx, sc, o)
+	r, err := play(ctx, sc, o)
 	if err != nil {
-		return Try{Play: p, Status: Broken, Why: []string{err.Error()}}
+		return Try{Play: r.play, Status: Broken, Why: []string{err.Error()}}
 	}
-	return sc.judge(p)
+	if sc.plan != nil {
+		return sc.judgeSeed(r.play, r.aimed.ID(), r.leaderFailed)
+	}
+	return sc.judge(r.play)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -46,6 +47,8 @@ type Scenario struct {
 	MaxWait    time.Duration // replaces Patience
 	SlowLeader SlowLeader    // what --move-slow-leader must do
 	Exceptions []Exception   // to the rule that we are never worse than the official client
+
+	plan *draw.Plan // nil unless it comes from FromSeed
 }
 
 // Need is what a scenario needs that not every network has.
@@ -78,6 +81,8 @@ func (sc Scenario) Supported(o Options) error {
 	switch {
 	case !sc.Needs.isMet(o):
 		return fmt.Errorf("needs %s", sc.Needs)
+	case sc.plan != nil && sc.plan.Topology == cluster.DNS && runtime.GOOS != "linux":
+		return errors.New("needs a loopback address for each member, so Linux")
 	case o.Topology == cluster.OnlyBalancer && (sc.Gateway != nil || sc.Drained || sc.SlowLeader != 0):
 		return errors.New("needs direct connections to the members, so another --topology")
 	case otherLanguage && (o.TLS || o.Auth || o.Topology.Shared()):

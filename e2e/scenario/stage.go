@@ -29,10 +29,13 @@ type Stage struct {
 	options  Options
 	aimed    *cluster.Member   // see Aim
 	affected []*cluster.Member // see Affected
+
+	leaderFailed bool // see failing
 }
 
 // Setup starts the network and the cluster for a scenario, without applications.
 func Setup(ctx context.Context, sc Scenario, o Options) (*Stage, error) {
+	o = sc.deployment(o)
 	// Shims compare their disks, and look for each other at the standard port.
 	o.StandardPorts = o.StandardPorts || sc.SlowLeader != 0
 	n, err := network(o.Hosts)
@@ -69,7 +72,7 @@ func (s *Stage) startCluster(ctx context.Context, sc Scenario) error {
 	s.Cluster, err = cluster.Start(ctx, cluster.Config{
 		Network: s.Network, Dir: o.Dir, Etcd: o.Etcd,
 		TLS: o.TLS, Auth: o.Auth, Topology: o.Topology, StandardPorts: o.StandardPorts,
-		Members: sc.Members, Shims: sc.Shims, ShimFlags: sc.shimFlags(o),
+		Members: sc.Members, Shims: sc.Shims, ShimFlags: sc.shimFlags(o), EtcdFlags: sc.etcdFlags(),
 		Disks: sc.Needs == Disks, SlowDisks: sc.Needs == SlowDisks,
 		ServerNames: func(names []string) []string { return append(names, gatewayIP) },
 	})

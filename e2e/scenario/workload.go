@@ -21,6 +21,10 @@ func (r *run) startWorkload(ctx context.Context) (err error) {
 		return err
 	}
 	r.play.Began = time.Now()
+	if r.scenario.plan != nil {
+		return r.startDrawnApps(ctx)
+	}
+	r.observer.writers.Go(r.observer.compactPeriodically)
 	if r.options.Topology.Shared() {
 		return r.startBehindOneEndpoint(ctx)
 	}
@@ -103,11 +107,16 @@ func (r *run) startApp(ctx context.Context, client string) (err error) {
 	sc, host := r.scenario, Hosts[client]
 	cfg := load.Config{
 		Client: client, Prefix: "/" + host + "/", Writers: sc.Writers, Compare: sc.Compare,
-		QuietRanges: sc.Before >= progressAge, Certs: r.Cluster.Certs(), Auth: r.options.Auth,
+		QuietRanges: sc.Before >= progressAge, Certs: r.certs, Auth: r.options.Auth,
 	}
 	if r.options.Topology.Shared() {
 		cfg.Shared = withoutScheme(r.Cluster.Endpoints()[0])
 		cfg.NameShims = r.options.hasBalancer() && sc.Drained // Behind a load balancer, only named shims announce a drain.
+	}
+	if sc.plan != nil {
+		cfg.Profile = sc.plan.App
+		cfg.Profile.Target = r.aimed.ID()
+		cfg.NameShims = r.options.hasBalancer() && sc.plan.Shims
 	}
 	if sc.Gateway != nil {
 		cfg.Client = cmp.Or(sc.Client, load.Official)
@@ -131,6 +140,9 @@ func (r *run) startGateway(ctx context.Context, host string) (address string, er
 	if r.scenario.Writers > 0 {
 		prefer = "leader"
 	}
+	if r.scenario.plan != nil {
+		prefer = "any" // The application reconnects until it is at the target.
+	}
 	var url string
 	r.gateway, url, err = r.StartGateway(ctx, host, filepath.Join(r.options.Dir, "gateway.log"), "--prefer", prefer)
 	return withoutScheme(url), err
@@ -143,14 +155,14 @@ func withoutScheme(url string) string {
 
 // awaitFirstCall waits for a success of the workers that start last, after all streams are open.
 func awaitFirstCall(ctx context.Context, app *load.App) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute) // Thousands of watches are slow to create on a busy machine.
 	defer cancel()
 	succeeded := func(r load.Record) bool {
 		return r.Err == "" && (strings.HasPrefix(r.Worker, "get") || strings.HasPrefix(r.Worker, "own"))
 	}
 	for !slices.ContainsFunc(app.Records(), succeeded) {
 		select {
-		case <-time.After(20 * time.Millisecond):
+		case <-time.After(100 * time.Millisecond):
 		case <-app.Done:
 			return fmt.Errorf("it exited: %s", app.Output())
 		case <-ctx.Done():

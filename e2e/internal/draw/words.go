@@ -1,0 +1,38 @@
+package draw
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// String describes the plan in four sentences.
+func (p Plan) String() string {
+	deployment := list(fmt.Sprint("cluster of ", p.Members), "topology "+string(p.Topology),
+		when(p.TLS, "TLS"), when(p.Auth, "passwords"), when(p.Shims, "shims"),
+		fmt.Sprintf("%d ms RTT", p.RTT.Milliseconds()), string(p.Entry))
+	application := list(fmt.Sprintf("%d watch%s on one stream", p.App.Watches, when(p.App.Watches > 1, "es")),
+		when(p.App.Prefixes, "prefixes"), when(p.Deletes, "deletes"), when(p.App.PrevKV, "PrevKv"),
+		when(p.ValueSize > 0, fmt.Sprintf("%d kB values with a %d kB receive limit", p.ValueSize/1000, p.App.MaxReceive/1000)),
+		fmt.Sprintf("%g s deadlines", p.App.Deadline.Seconds()),
+		when(p.App.Leases, "leases"), when(p.App.Locks, "locks"), when(p.App.Interceptors, "interceptors"))
+	latent := list(string(p.Obstacle), when(p.Compacted, "history is compacted"))
+	var faults []string
+	for _, f := range p.Faults {
+		faults = append(faults, string(f.Kind)+when(f.For > 0, fmt.Sprintf(" for %g s", f.For.Seconds())))
+	}
+	return fmt.Sprintf("Deployment: %s. Application: %s. Latent: %s. Faults, with %s as the target: %s.", deployment, application,
+		cmp.Or(latent, "nothing"), cmp.Or(when(p.TargetLeads, "the leader"), "a follower"), strings.Join(faults, ", then "))
+}
+
+func when(condition bool, text string) string {
+	if condition {
+		return text
+	}
+	return ""
+}
+
+func list(items ...string) string {
+	return strings.Join(slices.DeleteFunc(items, func(item string) bool { return item == "" }), ", ")
+}

@@ -1,0 +1,61 @@
+package judge
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// Rule identifies a requirement, so that the findings of two runs can be matched.
+type Rule string
+
+// Finding is a violation of a rule.
+type Finding struct {
+	Rule Rule
+	Text string
+}
+
+// SafetyRule is the only rule that neither chance nor a busy machine can break.
+const SafetyRule Rule = "safety"
+
+// Each kind of [Loss] is a rule too.
+const (
+	lateWriteRule Rule = "late writes"
+	waitRule      Rule = "longest wait"
+	catchUpRule   Rule = "catching up"
+)
+
+// waitMargin is how far our longest wait may exceed the official client's.
+const waitMargin = time.Second
+
+// Compare judges a run from which possibly no client can recover. It applies [Safety], [LateWrites]
+// and [NeverWorse], except that watches have to reach the final write only if those of the official
+// client do. In addition, our longest wait may be at most 1 s above the official client's.
+func Compare(p load.Play, excepted ...Loss) (findings []Finding) {
+	add := func(rule Rule, texts ...string) {
+		for _, text := range texts {
+			findings = append(findings, Finding{rule, text})
+		}
+	}
+	ours, official := p.Apps[load.Ours], p.Apps[load.Official]
+	add(SafetyRule, safety(ours, p, wrongEvents)...)
+	add(lateWriteRule, LateWrites(ours, p)...)
+	if len(lostQuietWatches(official, p)) > 0 {
+		excepted = append(slices.Clip(excepted), LostQuietWatches)
+	}
+	worse := worseLosses(p, excepted)
+	for _, loss := range slices.Sorted(maps.Keys(worse)) {
+		add(Rule(loss), worse[loss])
+	}
+	if behind := unfinishedWatches(ours, p); len(behind) > 0 && len(unfinishedWatches(official, p)) == 0 {
+		add(catchUpRule, behind[0])
+	}
+	ourWait, officialWait := LongestWait(Waits(ours, p), ""), LongestWait(Waits(official, p), "")
+	if ourWait.For > officialWait.For+waitMargin {
+		add(waitRule, fmt.Sprintf("%s waited %v, the official client %v", ourWait.Worker, ourWait, officialWait))
+	}
+	return findings
+}

@@ -1,0 +1,80 @@
+package load
+
+import (
+	"bytes"
+	"fmt"
+	"sync"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// BusyKey is what the busy watches of a [Profile] watch. Whoever starts the applications changes it
+// all the time, and at last together with [BeatEnd]. Trailing spaces in its values are not recorded.
+const BusyKey = busyPrefix + "key"
+
+const busyPrefix = "/busy/"
+
+// crowd opens the profile's watches on one stream. The first, the middle and the last one are busy,
+// and show when the stream delivers. The others are quiet. None is reopened.
+func (a *app) crowd(ready func()) {
+	var first clientv3.WatchChan
+	watcher, err := atMember(a.Profile.Target, func() (clientv3.Watcher, uint64, error) {
+		w := clientv3.NewWatcher(a.cli)
+		first = a.crowdWatch(w, 0, BusyKey, busyPrefix)
+		created := <-first // A refusal is retried: a member can refuse a token that another has only just issued.
+		if created.Err() != nil {
+			return w, 0, nil
+		}
+		return w, created.Header.GetMemberId(), nil
+	})
+	if err != nil {
+		fatal(err)
+	}
+	defer watcher.Close()
+	if a.Profile.OutsideWatch {
+		watcher.Watch(a.stop, "outside/", clientv3.WithPrefix())
+	}
+	var watches sync.WaitGroup
+	watches.Go(func() { a.recordBusy("watch c0", first) })
+	for i, n := 1, a.Profile.Watches; i < n; i++ {
+		if i == n/2 || i == n-1 {
+			responses := a.crowdWatch(watcher, i, BusyKey, busyPrefix)
+			watches.Go(func() { a.recordBusy(fmt.Sprint("watch c", i), responses) })
+		} else {
+			responses := a.crowdWatch(watcher, i, QuietKey, quietPrefix)
+			watches.Go(func() { a.recordQuiet(fmt.Sprint("quiet c", i), QuietKey, responses) })
+		}
+	}
+	ready()
+	watches.Wait()
+}
+
+func (a *app) crowdWatch(w clientv3.Watcher, i int, key, prefix string) clientv3.WatchChan {
+	opts := []clientv3.OpOption{clientv3.WithCreatedNotify()}
+	if a.Profile.PrevKV {
+		opts = append(opts, clientv3.WithPrevKV())
+	}
+	if a.Profile.Prefixes && i%2 == 0 {
+		key, opts = prefix, append(opts, clientv3.WithPrefix())
+	}
+	return w.Watch(a.stop, key, opts...)
+}
+
+func (a *app) recordBusy(worker string, responses clientv3.WatchChan) {
+	reason := "the channel was closed without an error"
+	for resp := range responses {
+		if err := resp.Err(); err != nil {
+			reason = err.Error()
+		}
+		for _, ev := range resp.Events {
+			a.out.add(Record{
+				Worker: worker, What: Event, Key: string(ev.Kv.Key), Value: string(bytes.TrimRight(ev.Kv.Value, " ")),
+				Rev: ev.Kv.ModRevision, Delete: ev.Type == clientv3.EventTypeDelete,
+				Member: resp.Header.MemberId, PrevKV: a.Profile.PrevKV, PrevRev: ev.PrevKv.GetModRevision(),
+			})
+		}
+	}
+	if a.stop.Err() == nil {
+		a.out.add(Record{Worker: worker, What: Event, Key: BusyKey, Err: reason})
+	}
+}

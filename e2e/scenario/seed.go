@@ -1,0 +1,64 @@
+package scenario
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+)
+
+// FromSeed returns the scenario that a seed draws, for [Run] and [Once]. It brings its own deployment,
+// which replaces TLS, Auth and Topology of the [Options]. See docs/search.md.
+func FromSeed(seed uint) Scenario {
+	plan := draw.From(seed)
+	sc := Scenario{
+		Name: fmt.Sprint("seed-", seed), About: plan.String(), plan: &plan,
+		Members: plan.Members, Needs: Delays, Hits: HitsFollower, Act: drawnFaults(plan), After: 3 * time.Second,
+		ShimFlags: []string{"--drain-time", "1h"}, // A drain lasts until it is healed.
+		Grey:      !canFailOver(plan), Calm: needsNoFailover(plan),
+	}
+	if plan.Shims {
+		sc.Shims = all
+	}
+	if plan.TargetLeads {
+		sc.Hits, sc.WritesWait = HitsLeader, plan.Faults[0].Kind == draw.Stall
+	}
+	if plan.Entry == draw.Gateway {
+		sc.Gateway = sc.firstMember()
+		if plan.Compacted {
+			sc.Exceptions = gatewayWatches
+		}
+	}
+	return sc
+}
+
+// canFailOver reports whether one member fails and nothing hinders a move to another.
+func canFailOver(p draw.Plan) bool {
+	kind := p.Faults[0].Kind
+	oneFails := p.Members > 1 && len(p.Faults) == 1 && (kind == draw.Stall || kind == draw.Partition)
+	// Behind the gateway, clientv3 itself resumes the watches, one per round trip.
+	slowResume := p.Entry == draw.Gateway && p.App.Watches > 10
+	return oneFails && !slowResume && p.Obstacle == draw.NoObstacle && !p.Compacted
+}
+
+func needsNoFailover(p draw.Plan) bool {
+	return !slices.ContainsFunc(p.Faults, func(f draw.Fault) bool { return f.Kind != draw.LeaderMove && f.Kind != draw.StallAll })
+}
+
+// deployment returns the options with what the scenario's seed has drawn, if it has one.
+func (sc Scenario) deployment(o Options) Options {
+	if p := sc.plan; p != nil {
+		o.TLS, o.Auth, o.Topology = p.TLS, p.Auth, p.Topology
+		o.StandardPorts = true // Otherwise the advertised URLs would bypass the faults.
+	}
+	return o
+}
+
+// etcdFlags make logins cheap for seeds, whose waits would otherwise measure bcrypt.
+func (sc Scenario) etcdFlags() []string {
+	if sc.plan == nil {
+		return nil
+	}
+	return []string{"--bcrypt-cost", "4"}
+}

@@ -1,0 +1,76 @@
+package scenario
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// startDrawnApps starts both applications, which find the target by themselves.
+func (r *run) startDrawnApps(ctx context.Context) (err error) {
+	plan, members := r.scenario.plan, r.aimedFirst(r.Cluster.Members())
+	if err := r.Cluster.SetTargets(members...); err != nil {
+		return err
+	}
+	r.observer.keepBusy(members[len(members)-1], plan.ValueSize, plan.Deletes)
+	if plan.Obstacle == draw.CertificateExpired {
+		const timeToConnect = 4 * time.Second
+		r.certsExpire = time.Now().Add(timeToConnect)
+		if r.certs, err = r.Cluster.ExpiringCerts(timeToConnect); err != nil {
+			return err
+		}
+	}
+	return r.startApps(ctx, load.Ours, load.Official)
+}
+
+// applyLatent is the warm-up of a seed. The RTT begins only here, because clientv3 creates one watch
+// per round trip.
+func (r *run) applyLatent(ctx context.Context) error {
+	plan := r.scenario.plan
+	if err := r.setRTT(ctx, plan.RTT); err != nil {
+		return err
+	}
+	clock.Sleep(ctx, time.Second)
+	revision := r.observer.revision()
+	if err := r.applyObstacle(ctx); err != nil {
+		return fmt.Errorf("arrange that %s: %w", plan.Obstacle, err)
+	}
+	clock.Sleep(ctx, time.Second) // Busy watches pass the revision.
+	if plan.Compacted {
+		if err := r.observer.compact(ctx, revision); err != nil {
+			return fmt.Errorf("compact before the fault: %w", err)
+		}
+	}
+	return nil
+}
+
+func (r *run) applyObstacle(ctx context.Context) error {
+	switch r.scenario.plan.Obstacle {
+	case draw.ConnectionsRefused:
+		relays, ok := r.Network.(*cluster.Relays)
+		if !ok {
+			return errors.New("needs --network relay")
+		}
+		return relays.RefuseClients()
+	case draw.CertificateExpired:
+		clock.Sleep(ctx, time.Until(r.certsExpire))
+	case draw.PermissionRevoked:
+		// The applications keep all keys that they use, except that of load.Profile.OutsideWatch.
+		const unbounded = "\x00"
+		root, readWrite := r.observer.client, clientv3.PermissionType(clientv3.PermReadWrite)
+		if _, err := root.RoleGrantPermission(ctx, cluster.AppUser, "/", clientv3.GetPrefixRangeEnd("/"), readWrite); err != nil {
+			return err
+		}
+		_, err := root.RoleRevokePermission(ctx, cluster.AppUser, unbounded, unbounded)
+		return err
+	}
+	return nil
+}

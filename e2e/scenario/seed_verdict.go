@@ -1,0 +1,117 @@
+package scenario
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/judge"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// The rules of the named scenarios, which apply besides those of [judge.Compare].
+const (
+	guaranteeRule judge.Rule = "guarantees"
+	timingRule    judge.Rule = "timing"
+)
+
+const (
+	// confirmations is how many attempts must break the same rule before a seed fails.
+	confirmations = 3
+	// maxUnjudged is how many attempts can be broken or inconclusive before a seed is given up.
+	maxUnjudged = 2
+)
+
+// judgeSeed decides how one attempt went. target is the ID of the member that the faults were aimed at.
+func (sc Scenario) judgeSeed(p load.Play, target uint64, leaderFailed bool) Try {
+	p = withoutLoginRaces(p)
+	if leaderFailed && p.Elections > 0 {
+		sc.Exceptions = slices.Concat(sc.Exceptions, writesAtLostLeader)
+	}
+	outlastsLease := func(f draw.Fault) bool { return f.Kind == draw.Stall && f.For > sc.plan.App.TTL }
+	if leaderFailed && slices.ContainsFunc(sc.plan.Faults, outlastsLease) {
+		sc.Revoked = revokes
+	}
+	ours, official := judge.Sum(p.Apps[load.Ours], p, p.Fault), judge.Sum(p.Apps[load.Official], p, p.Fault)
+	t := Try{Play: p, Status: Passed, Sums: map[string]judge.Summary{load.Ours: ours, load.Official: official}}
+	for _, f := range judge.Compare(p, sc.exceptedLosses()...) {
+		t.fail(f.Rule, f.Text)
+	}
+	t.fail(timingRule, sc.checkTiming(ours, official)...)
+	if canFailOver(*sc.plan) {
+		t.fail(guaranteeRule, sc.checkGuarantees(p, ours)...)
+	}
+	if why := unequalExposure(p, target); why != "" && !t.broke(judge.SafetyRule) {
+		t.Status, t.Why, t.rules = Inconclusive, append([]string{why}, t.Why...), nil
+	}
+	return t
+}
+
+// withoutLoginRaces removes the watches that were refused before the fault because a member did not
+// yet know a token that another had just issued. That happens to either client, and a loss of the
+// official client would excuse all of ours.
+func withoutLoginRaces(p load.Play) load.Play {
+	apps := map[string][]load.Record{}
+	for client, records := range p.Apps {
+		apps[client] = slices.DeleteFunc(slices.Clone(records), func(r load.Record) bool {
+			opensWatch := r.What == load.Event || r.What == load.QuietEnded || r.What == load.Locked
+			return opensWatch && r.End.Before(p.Fault) && strings.Contains(r.Err+r.Value, rpctypes.ErrInvalidAuthToken.Error())
+		})
+	}
+	p.Apps = apps
+	return p
+}
+
+func (t *Try) fail(rule judge.Rule, reasons ...string) {
+	for _, why := range reasons {
+		if !slices.Contains(t.Why, why) {
+			t.Status, t.Why, t.rules = Failed, append(t.Why, why), append(t.rules, rule)
+		}
+	}
+}
+
+func (t Try) broke(rule judge.Rule) bool { return slices.Contains(t.rules, rule) }
+
+// unequalExposure says why the applications cannot be compared, or nothing if they can.
+func unequalExposure(p load.Play, target uint64) string {
+	for _, client := range []string{load.Ours, load.Official} {
+		var member uint64
+		for _, r := range p.Apps[client] {
+			if r.Member != 0 && r.End.Before(p.Fault) {
+				member = r.Member
+			}
+		}
+		if member != target {
+			return fmt.Sprintf("the watches (%s) were not at the target when the fault began", client)
+		}
+	}
+	for _, r := range p.Apps[load.Official] {
+		if r.Err != "" && r.End.Before(p.Fault) {
+			return fmt.Sprintf("the official client's %s failed before the fault: %s", r.Worker, r.Err)
+		}
+	}
+	return ""
+}
+
+// seedStatus returns what the attempts so far amount to, and whether that is final.
+func seedStatus(tries []Try) (status Status, final bool) {
+	last := tries[len(tries)-1]
+	failed := slices.DeleteFunc(slices.Clone(tries), func(t Try) bool { return t.Status != Failed })
+	brokenEachTime := func(rule judge.Rule) bool {
+		return !slices.ContainsFunc(failed, func(t Try) bool { return !t.broke(rule) })
+	}
+	switch {
+	case last.Status == Passed || last.broke(judge.SafetyRule):
+		return last.Status, true
+	case last.Status != Failed:
+		return last.Status, len(tries)-len(failed) == maxUnjudged
+	case !slices.ContainsFunc(last.rules, brokenEachTime):
+		return Inconclusive, true
+	case len(failed) < confirmations:
+		return Inconclusive, false
+	}
+	return Failed, true
+}
