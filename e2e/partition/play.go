@@ -16,7 +16,7 @@ import (
 // job is a scenario to run.
 type job struct {
 	scenario.Scenario
-	advice string // follows the result, unless the first attempt passed
+	advice string // follows the result, unless the first attempt passed or was skipped
 }
 
 // play plays the jobs, so many at the same time, and tells of each as it ends. Results are in
@@ -35,7 +35,7 @@ func play(ctx context.Context, jobs iter.Seq[job], o scenario.Options, parallel 
 			p.tell(j.Name+": "+j.About, "")
 			*result = scenario.Run(ctx, j.Scenario, o)
 			line := report.Line(*result)
-			if result.Tries[0].Status != scenario.Passed {
+			if first := result.Tries[0].Status; first != scenario.Passed && first != scenario.Skipped {
 				line += j.advice
 			}
 			p.tell("", line)

@@ -39,8 +39,6 @@ func (s searchFlags) validate(f *pflag.FlagSet) error {
 		return fmt.Errorf("--seed %v: with --search, give only the first seed", s.seeds)
 	case s.budget > 0 && f.Changed("repeat"):
 		return errors.New("--repeat does not combine with --search: use it with --seed alone")
-	case f.Lookup("network").Value.String() == "hosts":
-		return errors.New("--network hosts cannot delay packets: seeds need --network relay")
 	}
 	for _, name := range []string{"tls", "auth", "topology", "for"} {
 		if f.Changed(name) {
@@ -67,6 +65,9 @@ func (s runFlags) seedJob(seed uint) job {
 	args := []string{"partition", "run", "--seed", fmt.Sprint(seed)}
 	if s.etcd != "" {
 		args = append(args, "--etcd", s.etcd)
+	}
+	if s.network == "hosts" {
+		args = append(args, "--network", s.network)
 	}
 	if s.mix {
 		args = append(args, "--version-mix")

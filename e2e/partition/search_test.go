@@ -38,13 +38,12 @@ func TestSeedThatDoesNotPassPrintsItsCommand(t *testing.T) {
 
 func TestSearchRejectsBadInput(t *testing.T) {
 	for args, want := range map[string]string{
-		"--search 0":               "--search 0s: want more than 0",
-		"--seed -1":                `invalid argument "-1"`,
-		"--seed 1 2":               "separate seeds by commas",
-		"--search 1s --seed 1,2":   "only the first seed",
-		"--search 1s --repeat 2":   "with --seed alone",
-		"--seed 1 --network hosts": "need --network relay",
-		"--seed 1 --tls":           "--tls is drawn by each seed",
+		"--search 0":             "--search 0s: want more than 0",
+		"--seed -1":              `invalid argument "-1"`,
+		"--seed 1 2":             "separate seeds by commas",
+		"--search 1s --seed 1,2": "only the first seed",
+		"--search 1s --repeat 2": "with --seed alone",
+		"--seed 1 --tls":         "--tls is drawn by each seed",
 	} {
 		var out bytes.Buffer
 		if status := run(t.Context(), strings.Fields("run "+args), &out, &out); status != 2 || !strings.Contains(out.String(), want) {

@@ -81,6 +81,8 @@ func (sc Scenario) Supported(o Options) error {
 	switch {
 	case !sc.Needs.isMet(o):
 		return fmt.Errorf("needs %s", sc.Needs)
+	case sc.plan != nil && sc.plan.Obstacle == draw.ConnectionsRefused && o.Hosts:
+		return errors.New("needs refused connections, so --network relay")
 	case sc.plan != nil && sc.plan.Topology == cluster.DNS && runtime.GOOS != "linux":
 		return errors.New("needs a loopback address for each member, so Linux")
 	case o.Topology == cluster.OnlyBalancer && (sc.Gateway != nil || sc.Drained || sc.SlowLeader != 0):

@@ -14,9 +14,12 @@ func FromSeed(seed uint) Scenario {
 	plan := draw.From(seed)
 	sc := Scenario{
 		Name: fmt.Sprint("seed-", seed), About: plan.String(), plan: &plan,
-		Members: plan.Members, Needs: Delays, Hits: HitsFollower, Act: drawnFaults(plan), After: 3 * time.Second,
+		Members: plan.Members, Hits: HitsFollower, Act: drawnFaults(plan), After: 3 * time.Second,
 		ShimFlags: []string{"--drain-time", "1h"}, // A drain lasts until it is healed.
 		Grey:      !canFailOver(plan), Calm: needsNoFailover(plan),
+	}
+	if plan.RTT > 0 {
+		sc.Needs = Delays
 	}
 	if plan.Shims {
 		sc.Shims = all
