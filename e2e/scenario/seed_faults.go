@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
@@ -40,7 +41,8 @@ func (s *Stage) actsOf(kind draw.Kind, rtt time.Duration) (acts []Act) {
 	case draw.Stall:
 		return []Act{freeze(failing(s.aimed))}
 	case draw.StallInTurn:
-		for _, m := range s.aimedFirst(s.Cluster.Members()) {
+		// The target comes last, so that a client that avoids the others depends on it.
+		for _, m := range slices.Backward(s.aimedFirst(s.Cluster.Members())) {
 			acts = append(acts, freeze(failing(m)))
 		}
 		return acts

@@ -106,6 +106,11 @@ func (p *Plan) drawLatent(seed uint) {
 func (p *Plan) drawFaults(seed uint) {
 	p.TargetLeads = p.Members == 1 || chance(seed, "target leads", 0.3)
 	kinds := weights[Kind]{Stall: 4, StallInTurn: 2, StallAll: 1, NetworkGone: 2, Drain: 1, LeaderMove: 1, Partition: 2, Restart: 2}
+	// A connection that was given up for good is missed only when the others are gone too.
+	cannotReconnect := p.Obstacle == ConnectionsRefused || p.Obstacle == CertificateExpired
+	if cannotReconnect {
+		kinds[StallInTurn] *= 4
+	}
 	if p.Members == 1 {
 		for _, needsPeers := range []Kind{StallInTurn, StallAll, LeaderMove, Partition} {
 			delete(kinds, needsPeers)
@@ -126,6 +131,9 @@ func (p *Plan) drawFaults(seed uint) {
 		if f.Kind == Restart {
 			return // The official client leaves the target, so another fault there could hit only ours.
 		}
+	}
+	if cannotReconnect && p.Members > 1 && chance(seed, "final restart", 0.5) {
+		p.Faults = append(p.Faults, Fault{Restart, time.Second})
 	}
 }
 
