@@ -62,17 +62,18 @@ func (s runFlags) search() iter.Seq[job] {
 }
 
 func (s runFlags) seedJob(seed uint) job {
+	sc := scenario.FromSeed(seed)
 	args := []string{"partition", "run", "--seed", fmt.Sprint(seed)}
 	if s.etcd != "" {
 		args = append(args, "--etcd", s.etcd)
 	}
 	if s.network == "hosts" {
 		args = append(args, "--network", s.network)
+		sc.About += " This network adds no RTT."
 	}
 	if s.mix {
 		args = append(args, "--version-mix")
 	}
-	sc := scenario.FromSeed(seed)
 	const indent = "\n    "
 	return job{sc, indent + strings.ReplaceAll(sc.About, ". ", "."+indent) + indent + "To repeat it: " + shellQuote(args)}
 }

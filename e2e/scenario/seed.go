@@ -18,9 +18,6 @@ func FromSeed(seed uint) Scenario {
 		ShimFlags: []string{"--drain-time", "1h"}, // A drain lasts until it is healed.
 		Grey:      !canFailOver(plan), Calm: needsNoFailover(plan),
 	}
-	if plan.RTT > 0 {
-		sc.Needs = Delays
-	}
 	if plan.Shims {
 		sc.Shims = all
 	}

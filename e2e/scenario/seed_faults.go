@@ -90,6 +90,9 @@ func networkGone(rtt time.Duration) Act {
 }
 
 func (s *Stage) setRTT(ctx context.Context, rtt time.Duration) error {
+	if !Delays.isMet(s.options) {
+		rtt = 0
+	}
 	_, err := clients(nil, cluster.Fault{Delay: rtt / 2})(ctx, s)
 	return err
 }
