@@ -9,10 +9,12 @@ import (
 	"google.golang.org/grpc/balancer/endpointsharding"
 	"google.golang.org/grpc/balancer/pickfirst"
 	"google.golang.org/grpc/resolver"
+
+	"github.com/quorumwise/quorumwise/picker/internal/route"
 )
 
 // Name is the policy's name in a service config.
-const Name = "quorumwise"
+const Name = route.Name
 
 func init() { balancer.Register(builder{}) }
 
@@ -100,11 +102,11 @@ func (p *policy) changed() {
 
 // run takes a step whenever a connection, the endpoints or the snapshot change, or a rule is due.
 func (p *policy) run() {
-	loop := newLoop(p.ClientConn.UpdateState)
-	defer loop.close()
-	timer := time.NewTimer(idleRefresh)
+	loop := route.NewLoop(p.ClientConn.UpdateState)
+	defer loop.Close()
+	timer := time.NewTimer(route.IdleRefresh)
 	defer timer.Stop()
-	var t topology
+	var t view
 	for {
 		select {
 		case <-p.done:
@@ -116,7 +118,7 @@ func (p *policy) run() {
 		}
 		if state := p.childState.Load(); state != nil {
 			t = p.endpoints.current(time.Now(), *state)
-			timer.Reset(time.Until(earlier(t.expires, loop.step(time.Now(), t))))
+			timer.Reset(min(time.Until(loop.Step(time.Now(), t.Topology)), time.Until(t.expires)))
 		}
 	}
 }

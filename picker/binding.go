@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -57,28 +58,6 @@ type bindingOption struct {
 	binding *binding
 }
 
-// interceptedOption marks a call that one of our interceptors on a channel has taken on.
-type interceptedOption struct {
-	grpc.EmptyCallOption
-	channel *grpc.ClientConn
-}
-
-// interceptOnce lets only the first of our interceptors in a chain act. It returns the options to call on with.
-func interceptOnce(cc *grpc.ClientConn, opts []grpc.CallOption) (next []grpc.CallOption, first bool) {
-	bound := 0
-	for _, o := range opts {
-		if _, ok := o.(bindingOption); ok {
-			bound++
-		} else if o == (interceptedOption{channel: cc}) {
-			return opts, false
-		}
-	}
-	if bound > 1 {
-		opts = append(slices.Clip(opts), interceptedOption{channel: cc})
-	}
-	return opts, true
-}
-
 // hasPolicy reports whether gRPC uses the service config of this binding, or of another one of the channel.
 func (b *binding) hasPolicy(opts []grpc.CallOption) bool {
 	return b.parsed.Load() || slices.ContainsFunc(opts, func(o grpc.CallOption) bool {
@@ -90,8 +69,7 @@ func (b *binding) hasPolicy(opts []grpc.CallOption) bool {
 func (b *binding) unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	if !b.hasPolicy(opts) && cc.GetState() != connectivity.Shutdown {
 		b.reportReplaced(cc)
-		if c, ok := ctx.Value(callKey{}).(*call); ok && method == snapshotMethod {
-			c.snapshot.Store(policyReplaced)
+		if route.AnswerSnapshot(ctx, policyReplaced) {
 			return nil
 		}
 	}

@@ -4,13 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"runtime"
-	"strings"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc/serviceconfig"
 
+	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
@@ -46,7 +45,7 @@ type channelConfig struct {
 func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfig, error) {
 	// Dial uses the target and the options of the client's main channel, possibly with the same
 	// endpoint, and either channel may connect first. Only the call stack tells them apart.
-	c := &channelConfig{targeted: calledByClientv3("(*Client).Dial")}
+	c := &channelConfig{targeted: compat.CalledBy("(*Client).Dial")}
 	if err := json.Unmarshal(js, &c.Config); err != nil {
 		return nil, fmt.Errorf("%s: %w", Name, err)
 	}
@@ -58,19 +57,4 @@ func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfi
 		c.logger, c.token = b.logger, b.token
 	}
 	return c, nil
-}
-
-// calledByClientv3 reports whether an exported function of clientv3 is on the call stack.
-func calledByClientv3(function string) bool {
-	const depth = 128 // This leaves room for the application's interceptors.
-	var callers [depth]uintptr
-	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
-	for more := true; more; {
-		var frame runtime.Frame
-		frame, more = frames.Next()
-		if strings.HasSuffix(frame.Function, "go.etcd.io/etcd/client/v3."+function) {
-			return true
-		}
-	}
-	return false
 }

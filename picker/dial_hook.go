@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/resolver"
 
 	"github.com/quorumwise/quorumwise/picker/internal/dial"
+	"github.com/quorumwise/quorumwise/picker/internal/route"
 )
 
 // NewSubConn implements balancer.ClientConn for the child. It hooks into the handshake, which sees
@@ -47,8 +48,8 @@ type handshakeHook struct {
 func (h handshakeHook) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	dial.Protect(conn)
 	attributes := credentials.ClientHandshakeInfoFromContext(ctx).Attributes
-	if m, ok := attributes.Value(memberKey{}).(*member); ok && attributes.Value(generationKey{}) == m.generation.Load() {
-		conn = m.dialed(conn)
+	if m, ok := attributes.Value(connKey{}).(*route.Conn); ok && attributes.Value(generationKey{}) == m.Generation.Load() {
+		conn = m.Dialed(conn)
 	}
 	return h.TransportCredentials.ClientHandshake(ctx, authority, conn)
 }

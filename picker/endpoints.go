@@ -13,12 +13,13 @@ import (
 	"google.golang.org/grpc/resolver"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
-// memberKey is the address attribute that holds the *member which a connection is for.
-type memberKey struct{}
+// connKey is the address attribute that holds the *member which a connection is for.
+type connKey struct{}
 
 // generationKey is the address attribute that tells its connections through a load balancer apart.
 type generationKey struct{}
@@ -79,7 +80,7 @@ func (e *endpointSet) update(s balancer.ClientConnState) error {
 	if e.finder != nil {
 		e.finder.Retarget(e.given, e.config.login.shared)
 	}
-	found, _ := e.discover(new(newSchedule(time.Now())))
+	found, _ := e.discover(new(route.NewSchedule(time.Now())))
 	e.use(found)
 	return e.connectSlots()
 }
@@ -94,10 +95,10 @@ func (e *endpointSet) startChannel() {
 
 // current brings the connections up to date with discovery and returns them with their health. Only
 // the policy's loop calls it.
-func (e *endpointSet) current(now time.Time, child balancer.State) topology {
+func (e *endpointSet) current(now time.Time, child balancer.State) view {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	wake := new(newSchedule(now))
+	wake := new(route.NewSchedule(now))
 	found, discovered := e.discover(wake)
 	e.observe(child, found.Cluster != 0)
 	e.adopt(e.adoption.next(now, found.Cluster, e.slots, wake))
@@ -107,17 +108,17 @@ func (e *endpointSet) current(now time.Time, child balancer.State) topology {
 		_ = e.connectSlots() // It fails only without endpoints, which update has reported.
 	}
 	e.noteUnpinned(snapshot)
-	t := newTopology(e.slots, e.adoption.offered, e.withWarnings(*snapshot, found), child)
-	e.noteEjections(t)
-	t.nearest, t.outdated, t.discovered, t.expires = e.config.Nearest, outdated, discovered, wake.next
+	t := view{Topology: newTopology(e.slots, e.adoption.offered, e.withWarnings(*snapshot, found), child)}
+	e.noteEjections(t.Topology)
+	t.Nearest, t.outdated, t.discovered, t.expires = e.config.Nearest, outdated, discovered, wake.Next
 	if !e.config.targeted {
-		e.report.Store(t.snapshot)
+		e.report.Store(t.Snapshot)
 	}
 	return t
 }
 
 // discover starts discovery once it can, and returns its result and a channel that announces the next.
-func (e *endpointSet) discover(wake *schedule) (*discovery.Result, <-chan struct{}) {
+func (e *endpointSet) discover(wake *route.Schedule) (*discovery.Result, <-chan struct{}) {
 	switch c := e.config; {
 	case e.finder != nil:
 	case c.targeted:
@@ -139,7 +140,7 @@ func (e *endpointSet) observe(child balancer.State, identify bool) {
 	for _, s := range e.slots {
 		state, address := stillConnecting, s.address(s.search.generation).Addr
 		for _, c := range children {
-			if a := c.Endpoint.Addresses[0]; a.Addr == address && a.Attributes.Value(memberKey{}) == s.member {
+			if a := c.Endpoint.Addresses[0]; a.Addr == address && a.Attributes.Value(connKey{}) == s.conn {
 				state = c.State
 			}
 		}
@@ -165,10 +166,10 @@ func (e *endpointSet) adopt(next adoption) {
 }
 
 // noteEjections records which connections the policy may reset because of their member.
-func (e *endpointSet) noteEjections(t topology) {
+func (e *endpointSet) noteEjections(t route.Topology) {
 	for _, s := range e.slots {
 		if who, _ := s.identity.result(); who.Cluster == e.adoption.offered {
-			s.ejected = isFailing(t.health(s.member))
+			s.ejected = isFailing(t.Healths[s.conn])
 		}
 	}
 }
@@ -210,16 +211,16 @@ func (e *endpointSet) slotFor(endpoint prober.Endpoint, o origin) *slot {
 			return s
 		}
 	}
-	return &slot{member: &member{address: endpoint.Address}, endpoint: endpoint, origin: o, state: stillConnecting}
+	return &slot{conn: &route.Conn{Address: endpoint.Address}, endpoint: endpoint, origin: o, state: stillConnecting}
 }
 
 func (e *endpointSet) connectSlots() error {
 	var state resolver.State
 	for _, s := range e.slots {
-		s.member.generation.Store(s.search.generation)
+		s.conn.Generation.Store(s.search.generation)
 		for _, generation := range append(slices.Clip(s.search.held), s.search.generation) {
 			a := s.address(generation)
-			a.Attributes = e.attributes[s.endpoint.Address].WithValue(memberKey{}, s.member).WithValue(generationKey{}, generation)
+			a.Attributes = e.attributes[s.endpoint.Address].WithValue(connKey{}, s.conn).WithValue(generationKey{}, generation)
 			state.Endpoints = append(state.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{a}})
 		}
 	}
@@ -228,7 +229,7 @@ func (e *endpointSet) connectSlots() error {
 
 // pin replaces the pinned connections that have not reached their member, and reports whether any are
 // to be opened or closed. They carry no calls. The search for a failing member is left to the shared prober.
-func (e *endpointSet) pin(now time.Time, snapshot *prober.Snapshot, wake *schedule) (changed bool) {
+func (e *endpointSet) pin(now time.Time, snapshot *prober.Snapshot, wake *route.Schedule) (changed bool) {
 	for _, s := range e.slots {
 		held := len(s.search.held)
 		if s.endpoint.Member == 0 || s.isVerified(e.adoption.offered) || isFailing(s.health(snapshot)) {

@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -65,7 +67,7 @@ var requestedLogins sync.Map
 // client's own, unless an earlier interceptor has called on from another goroutine. So before any
 // other login starts the policy, clientv3 is asked for one.
 func interceptLogin(ctx context.Context, cc *grpc.ClientConn, request *pb.AuthenticateRequest, reply any, invoke func() error) error {
-	if ctx.Value(ownLoginKey{}) != nil || calledByClientv3("New") {
+	if ctx.Value(ownLoginKey{}) != nil || compat.CalledBy("New") {
 		return offerLogin(cc, request, reply, invoke)
 	}
 	if cc.GetState() == connectivity.Idle {
@@ -83,7 +85,7 @@ func requestOwnLogin(ctx context.Context, cc *grpc.ClientConn) {
 	go func() {
 		defer cancel()
 		defer requestedLogins.Delete(cc)
-		_ = logIn(ctx, cc) // The login that waits for this one reports any error.
+		_ = compat.LogIn(ctx, cc) // The login that waits for this one reports any error.
 	}()
 	<-ctx.Done()
 }
@@ -140,11 +142,11 @@ func (l channelLogin) at(endpoints []prober.Endpoint) channelLogin {
 }
 
 // isPending reports whether a token is about to arrive.
-func (l channelLogin) isPending(wake *schedule) bool {
+func (l channelLogin) isPending(wake *route.Schedule) bool {
 	select {
 	case <-l.pending:
 		return false
 	default:
-		return l.pending != nil && !l.shared.HasCredentials() && wake.waitUntil(l.started.Add(firstLoginWait))
+		return l.pending != nil && !l.shared.HasCredentials() && wake.WaitUntil(l.started.Add(firstLoginWait))
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -78,7 +79,7 @@ func (p *protectionCollector) Collect(metrics chan<- prometheus.Metric) {
 			causes[w.Cause]++
 		}
 		for _, m := range s.Members {
-			labels := memberLabels{endpointLabel(m.Endpoint), m.ID.String()}
+			labels := memberLabels{route.EndpointLabel(m.Endpoint), m.ID.String()}
 			if members[labels] == nil {
 				members[labels] = make(map[prober.State]float64)
 			}
@@ -93,4 +94,9 @@ func (p *protectionCollector) Collect(metrics chan<- prometheus.Metric) {
 			metrics <- prometheus.MustNewConstMetric(memberStateDesc, prometheus.GaugeValue, seen[state], m.endpoint, m.id, string(state))
 		}
 	}
+}
+
+// Metrics are those of all policies in the process.
+func Metrics() []prometheus.Collector {
+	return []prometheus.Collector{route.Departures, route.RepeatedReads, protection}
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/resolver"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
@@ -40,7 +41,7 @@ const (
 
 // slot is one data connection of a policy, and what is known about who answers on it.
 type slot struct {
-	member   *member
+	conn     *route.Conn
 	endpoint prober.Endpoint
 	origin   origin
 	state    balancer.State  // as pickfirst reported it
@@ -100,20 +101,20 @@ type pinSearch struct {
 func (p *pinSearch) stop() { *p = pinSearch{generation: p.generation} }
 
 // advance reports whether the connection is to be replaced now, and then starts the next generation.
-func (p *pinSearch) advance(now time.Time, wrongMember bool, wake *schedule) bool {
+func (p *pinSearch) advance(now time.Time, wrongMember bool, wake *route.Schedule) bool {
 	if p.dialed.IsZero() {
 		p.began, p.dialed, p.timeout = now, now, minPinTimeout
 		p.delays = backoff.NewExponentialBackOff(backoff.WithInitialInterval(firstRedialDelay), backoff.WithMultiplier(redialGrowth),
 			backoff.WithMaxInterval(maxRedialDelay), backoff.WithMaxElapsedTime(0))
 	}
-	if p.overdue = !wake.waitUntil(p.began.Add(pinPatience)); p.overdue {
+	if p.overdue = !wake.WaitUntil(p.began.Add(pinPatience)); p.overdue {
 		p.held = nil
 	}
-	if wake.waitUntil(p.dialed.Add(p.delay)) {
+	if wake.WaitUntil(p.dialed.Add(p.delay)) {
 		return false
 	}
 	if !wrongMember {
-		if wake.waitUntil(p.dialed.Add(p.timeout)) {
+		if wake.WaitUntil(p.dialed.Add(p.timeout)) {
 			return false
 		}
 		p.timeout = min(2*p.timeout, maxPinTimeout)
@@ -140,8 +141,8 @@ type addressRestorer struct{ balancer.ClientConn }
 // NewSubConn implements balancer.ClientConn. pickfirst passes one address at a time.
 func (r addressRestorer) NewSubConn(addresses []resolver.Address, opts balancer.NewSubConnOptions) (balancer.SubConn, error) {
 	a := addresses[0]
-	if m, ok := a.Attributes.Value(memberKey{}).(*member); ok {
-		a.Addr = m.address
+	if m, ok := a.Attributes.Value(connKey{}).(*route.Conn); ok {
+		a.Addr = m.Address
 	}
 	//lint:ignore SA1019 Only SubConns with several addresses are deprecated.
 	return r.ClientConn.NewSubConn([]resolver.Address{a}, opts)

@@ -10,51 +10,43 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-// topology is the state of an endpointSet at one moment.
-type topology struct {
-	members     []*member
-	connections map[*member]balancer.State // one that is not verified shows as connecting
-	healths     map[*member]prober.Member
-	overall     balancer.State // for calls that find no member connected
-	nearest     bool
-	snapshot    *prober.Snapshot
-
-	// The topology has to be read again when one of these channels is closed, or at expires.
+// view is the state of an endpointSet at one moment.
+type view struct {
+	route.Topology
+	// The view has to be read again when one of these channels is closed, or at expires.
 	outdated, discovered <-chan struct{}
 	expires              time.Time
 }
 
 var stillConnecting = balancer.State{ConnectivityState: connectivity.Connecting, Picker: base.NewErrPicker(balancer.ErrNoSubConnAvailable)}
 
-func newTopology(slots []*slot, cluster membership.ID, snapshot *prober.Snapshot, child balancer.State) topology {
-	t := topology{
-		connections: make(map[*member]balancer.State), healths: make(map[*member]prober.Member),
-		overall: child, snapshot: snapshot,
+func newTopology(slots []*slot, cluster membership.ID, snapshot *prober.Snapshot, child balancer.State) route.Topology {
+	t := route.Topology{
+		States: make(map[*route.Conn]balancer.State), Healths: make(map[*route.Conn]prober.Member),
+		Overall: child, Snapshot: snapshot,
 	}
 	usable := false
 	for _, s := range slots {
-		t.members = append(t.members, s.member)
-		t.connections[s.member], t.healths[s.member] = s.state, s.health(snapshot)
+		t.Conns = append(t.Conns, s.conn)
+		t.States[s.conn], t.Healths[s.conn] = s.state, s.health(snapshot)
 		if s.origin == originFallback {
-			t.healths[s.member] = s.fallbackHealth(snapshot, slots)
+			t.Healths[s.conn] = s.fallbackHealth(snapshot, slots)
 		}
 		if s.isReady() && !s.isVerified(cluster) {
-			t.connections[s.member] = stillConnecting
+			t.States[s.conn] = stillConnecting
 		} else if s.isReady() {
 			usable = true
 		}
 	}
 	if !usable && child.ConnectivityState == connectivity.Ready {
-		t.overall = stillConnecting // The child's picker would use the unverified connections.
+		t.Overall = stillConnecting // The child's picker would use the unverified connections.
 	}
 	return t
 }
-
-// health returns what the snapshot says about m.
-func (t topology) health(m *member) prober.Member { return t.healths[m] }
 
 func (s *slot) health(snapshot *prober.Snapshot) prober.Member {
 	for _, m := range snapshot.Members {
@@ -77,7 +69,7 @@ func (s *slot) fallbackHealth(snapshot *prober.Snapshot, slots []*slot) prober.M
 			return health
 		}
 	}
-	return prober.Member{Endpoint: s.endpoint.Address, ID: who.Member, State: stateFallback}
+	return prober.Member{Endpoint: s.endpoint.Address, ID: who.Member, State: route.StateFallback}
 }
 
 func isFailing(m prober.Member) bool {

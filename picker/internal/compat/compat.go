@@ -1,0 +1,55 @@
+// Package compat holds what the picker assumes about the internals of clientv3, which offers no API for it.
+// Each assumption has a test that fails when a new release of clientv3 breaks it.
+package compat
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+)
+
+// CalledBy reports whether an exported function of clientv3 is on the call stack.
+func CalledBy(function string) bool {
+	const depth = 128 // This leaves room for the application's interceptors.
+	var callers [depth]uintptr
+	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
+	for more := true; more; {
+		var frame runtime.Frame
+		frame, more = frames.Next()
+		if strings.HasSuffix(frame.Function, "go.etcd.io/etcd/client/v3."+function) {
+			return true
+		}
+	}
+	return false
+}
+
+// IsWatcher reports whether a stream belongs to a clientv3.Watcher. Other callers expect to
+// see their stream break. A Watcher's context has no deadline, but returns the Unix epoch for it. If an
+// interceptor has added one, the description of the context still begins with the Watcher's type.
+func IsWatcher(ctx context.Context) bool {
+	if deadline, ok := ctx.Deadline(); !ok && deadline.Equal(time.Unix(0, 0)) {
+		return true
+	}
+	described, ok := ctx.(fmt.Stringer)
+	return ok && strings.HasPrefix(described.String(), "*clientv3.valCtx")
+}
+
+// LoginOnly marks a stream that is not to be opened. The stream interceptor returns ErrLoggedIn for it.
+var LoginOnly = &grpc.StreamDesc{StreamName: "Watch", ClientStreams: true, ServerStreams: true}
+
+// ErrLoggedIn ends a [LoginOnly] stream.
+var ErrLoggedIn = errors.New("quorumwise: the stream was opened only to renew the token")
+
+// LogIn has clientv3 fetch a new token, which it does before it opens any stream.
+func LogIn(ctx context.Context, conn grpc.ClientConnInterface) error {
+	if _, err := conn.NewStream(ctx, LoginOnly, pb.Watch_Watch_FullMethodName); !errors.Is(err, ErrLoggedIn) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,220 @@
+package route
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+const (
+	// firstSilence is how long a connection must be silent before a read leaves its suspect member.
+	// It is the shortest deadline of a check, so it has usually passed by then.
+	firstSilence = 100 * time.Millisecond
+	// repeatSilence is added for each repetition, so that a read which itself stalls its member
+	// completes in the end.
+	repeatSilence = time.Second
+	// writeGrace is how long a failed member may take to answer a write. It delays no failover
+	// from a lost leader, because an election takes as long.
+	writeGrace = time.Second
+	// A leader gets slowFactor times the latency of its last write on top, up to
+	// maxSlowness. A leader that steps down syncs its disk a few more times before it answers.
+	slowFactor, maxSlowness = 3, 4 * time.Second
+	// uploadPerByte is the time allowed for sending a write, which is 1 Mbit/s. A large write
+	// delays the prober's pings, so its member can look unreachable.
+	uploadPerByte = 8 * time.Microsecond
+	// abandonAfter is how long a call that cannot be repeated outlasts its member or its term.
+	// It is two of etcd's default election timeouts.
+	abandonAfter = 2 * time.Second
+	// leaderNewsDelay is how much later than this client a member may learn of a new leader.
+	leaderNewsDelay = 200 * time.Millisecond
+	// forwardTimeout is when a renewal or login counts as unanswered after a leader change.
+	forwardTimeout = 500 * time.Millisecond
+	// A member that is being left is looked at again after an eighth of the time since its state
+	// changed, within these bounds. Calls do not wake the loop when they end.
+	minPoll, maxPoll = 50 * time.Millisecond, time.Second
+)
+
+// verdict is what happens to the calls in flight on a member.
+type verdict int
+
+const (
+	keep      verdict = iota
+	moveReads         // the member is suspect
+	vacate            // it works, but should be left: what can move does, and the rest finishes
+	retire            // it is no longer an endpoint, so it is vacated and its state is unknown
+	eject             // it has failed
+)
+
+// judge returns the verdict on c. No call leaves a member unless a better one is known to work.
+func judge(c candidate, all []candidate) verdict {
+	better := func(o candidate) bool { return o.hasQuorum() && o.rank() < c.rank() }
+	switch {
+	case !slices.ContainsFunc(all, better):
+		return keep
+	case c.health.State == prober.Suspect:
+		return moveReads
+	case c.rank() < rankFailing:
+		return vacate
+	}
+	return eject
+}
+
+// traffic is what is in flight on one member.
+type traffic struct {
+	calls        []callState
+	lastReceived time.Time     // when the connection last received a byte
+	writeLatency time.Duration // see member
+}
+
+// ejection is what to do about one member's traffic.
+type ejection struct {
+	stuck      []*call // end these because of the member's state
+	orphaned   []*call // end these because they wait for a previous leader
+	disconnect bool    // no call needs the connection any more
+	next       time.Time
+}
+
+// planEjection ends a call only if ending it helps.
+func planEjection(now time.Time, v verdict, health prober.Member, t traffic, l leadership) ejection {
+	var e ejection
+	wake := NewSchedule(now)
+	due := func(deadline time.Time, applies bool) bool { return applies && !wake.WaitUntil(deadline) }
+	s := newSituation(v, health, t, l)
+	for _, c := range t.calls {
+		switch {
+		case due(s.stuckAt(c)):
+			e.stuck = append(e.stuck, c.call)
+		case due(s.orphanedAt(c)):
+			e.orphaned = append(e.orphaned, c.call)
+		}
+	}
+	if v >= vacate {
+		e.disconnect = len(e.stuck)+len(e.orphaned) == len(t.calls) && !s.mayGetWrites()
+		if !e.disconnect {
+			wake.WaitUntil(now.Add(min(max(now.Sub(health.Since)/8, minPoll), maxPoll)))
+		}
+	}
+	wake.WaitUntil(l.mayHaveChanged.Add(leaderNewsDelay)) // A renewal can still go astray until then.
+	e.next = wake.Next
+	return e
+}
+
+// situation is what all calls on a member have in common. Its rules return when to end a call,
+// or false for never. The zero time means at once.
+type situation struct {
+	verdict      verdict
+	health       prober.Member
+	leadership   leadership
+	lastReceived time.Time
+	writeLatency time.Duration // zero if unknown
+	downloading  bool          // a download accounts for the bytes that arrive
+	allowance    time.Duration // extra time for writes that are large or have been slow
+}
+
+func newSituation(v verdict, health prober.Member, t traffic, l leadership) situation {
+	s := situation{verdict: v, health: health, leadership: l, lastReceived: t.lastReceived, writeLatency: t.writeLatency}
+	// Until its successor is readmitted, a slow leader can get writes even after the change.
+	atSlowLeader := func(c callState) bool {
+		justChanged := c.started.After(l.changed) && c.started.Sub(l.changed) < abandonAfter
+		return c.kind == write && (c.atLeader || justChanged)
+	}
+	if slices.ContainsFunc(t.calls, atSlowLeader) {
+		s.allowance = min(slowFactor*t.writeLatency, maxSlowness)
+	}
+	for _, c := range t.calls {
+		s.downloading = s.downloading || c.downloading
+		s.allowance += time.Duration(c.size) * uploadPerByte
+	}
+	return s
+}
+
+func (s situation) stuckAt(c callState) (time.Time, bool) {
+	switch {
+	case s.verdict == keep:
+		return time.Time{}, false
+	case s.health.State == StateFallback:
+		// Nothing is wrong with a shared endpoint, so only what the application cannot notice moves.
+		return time.Time{}, c.resumable || c.kind == keepalive
+	case c.reopened():
+		return time.Time{}, s.verdict >= vacate
+	case c.repeatable():
+		return s.repeatAt(c)
+	case s.verdict == retire && c.kind == write:
+		return c.started.Add(abandonAfter + s.allowance), true
+	case s.verdict != eject, s.leaderIsOnlySlow():
+		return time.Time{}, false
+	case c.kind == job, c.downloading:
+		// They need no quorum and cannot be resumed. HTTP/2 keepalive ends them on a dead member.
+		return time.Time{}, false
+	case c.kind == write:
+		return s.abandonWriteAt(c), !s.steppedDownSlowly(c)
+	}
+	return later(c.started, s.health.Since).Add(abandonAfter), true
+}
+
+// repeatAt moves a read or login once its connection is silent, because a response that is still
+// arriving would have to start again elsewhere.
+func (s situation) repeatAt(c callState) (time.Time, bool) {
+	silentSince := later(c.started, s.lastReceived)
+	switch {
+	case s.verdict == vacate, s.verdict == retire:
+		return silentSince.Add(abandonAfter), true
+	case c.attempt > 0:
+		return silentSince.Add(time.Duration(c.attempt) * repeatSilence), s.verdict == eject
+	case s.verdict == moveReads && (c.kind == login || c.ranged):
+		// A burst of costly requests makes members suspect. Repeating it would overload the others.
+		return time.Time{}, false
+	case s.downloading:
+		return time.Time{}, true
+	}
+	return s.lastReceived.Add(firstSilence), true
+}
+
+// leaderIsOnlySlow reports whether the member will still answer. Another member passes quorum
+// checks in its term, which is impossible without it, and this client can reach it.
+func (s situation) leaderIsOnlySlow() bool { return s.health.Leads && !s.health.Unreachable }
+
+// mayGetWrites reports whether new writes can be routed to the member although it is ejected. A reset
+// of its idle connection would then fail the next one.
+func (s situation) mayGetWrites() bool {
+	return s.health.State == prober.Unhealthy && s.leaderIsOnlySlow()
+}
+
+// steppedDownSlowly reports whether the member handed its leadership over and is still answering.
+// An election that fits into one long round of checks looks like a handover too, but a leader whose
+// writes were fast would have answered by now.
+func (s situation) steppedDownSlowly(c callState) bool {
+	wasFast := s.writeLatency > 0 && s.writeLatency < slowWrite
+	return !wasFast && s.leadership.handedOverSince(c.routed)
+}
+
+func (s situation) abandonWriteAt(c callState) time.Time {
+	expected := c.started.Add(s.allowance)
+	if s.health.Unreachable {
+		return later(expected, s.lastReceived.Add(firstSilence))
+	}
+	return expected.Add(writeGrace)
+}
+
+// orphanedAt ends what was sent or forwarded to a previous leader. If that leader is lost, even a
+// healthy member never answers it.
+func (s situation) orphanedAt(c callState) (time.Time, bool) {
+	l := s.leadership
+	if c.kind == write {
+		return l.changed.Add(abandonAfter + s.allowance), c.routed.Before(l.changed)
+	}
+	if !c.routed.Before(l.mayHaveChanged) {
+		return time.Time{}, false
+	}
+	known := l.mayHaveChanged.Add(leaderNewsDelay)
+	switch c.kind {
+	case login:
+		return later(known, c.started.Add(forwardTimeout)), true
+	case keepalive:
+		// A new stream costs a login, so one whose renewals are answered stays.
+		unanswered := !c.waitingSince.IsZero() && c.waitingSince.Before(known)
+		return later(known, c.waitingSince.Add(forwardTimeout)), unanswered
+	}
+	return time.Time{}, false
+}

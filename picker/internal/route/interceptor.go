@@ -1,0 +1,159 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/cenkalti/backoff/v4"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+)
+
+const (
+	// proposalDropped is etcd's error for a request that raft refused, as it does during a leader
+	// transfer. Such a request is in no log.
+	proposalDropped = "raft proposal dropped"
+
+	// The pause between attempts starts at about the length of a leader transfer.
+	firstRetryPause, maxRetryPause = 20 * time.Millisecond, 100 * time.Millisecond
+	// retryLimit ends the retries of a call without a deadline. It is etcd's default request timeout.
+	retryLimit = 7 * time.Second
+)
+
+// Unary is the interceptor for unary calls. It tells the policy what kind of request each call is.
+// It repeats reads and logins, and writes only if they are certainly in no raft log.
+func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	if method == snapshotMethod {
+		_ = invoke(ctx, method, req, reply, cc, opts...) // Pick answers it.
+		return nil
+	}
+	r := classify(method, req)
+	var id writeID
+	id.request, _ = req.(proto.Message)
+	id.reply, _ = reply.(proto.Message)
+	guarded := id.isValid() && r.mutates()
+	if guarded && !unsettledWrites.begin(id) {
+		return unanswered{errGivenUp}
+	}
+	sent, err := sendAttempts(ctx, r, method, req, reply, cc, invoke, opts)
+	if guarded {
+		unsettledWrites.end(id, sent && EndsLikeAContext(err))
+	}
+	return err
+}
+
+// sendAttempts makes a call, and reports whether its last attempt was sent to a member.
+func sendAttempts(ctx context.Context, r request, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts []grpc.CallOption) (sent bool, _ error) {
+	var pauses backoff.BackOff
+	for attempt := 0; ; attempt++ {
+		c := newCall(ctx, r)
+		c.attempt = attempt
+		err := invoke(c, method, req, reply, cc, opts...)
+		if err == nil {
+			c.succeeded()
+			return true, nil
+		}
+		if errors.Is(err, errNeedsBarrier) {
+			c.end(nil)
+			if err := awaitQuorum(ctx, cc, invoke, opts); err != nil {
+				return false, err
+			}
+			continue
+		}
+		moved := r.repeatable() && c.Err() != nil
+		err = c.outcome(ctx, err)
+		switch {
+		case ctx.Err() != nil:
+			return c.wasSent(), err
+		case moved:
+			RepeatedReads.Inc()
+			continue
+		case !c.wasSent(), !shouldRetry(method, r, err):
+			return c.wasSent(), err
+		}
+		if pauses == nil {
+			pauses = newRetryPauses(ctx)
+		}
+		if !Pause(ctx, pauses) {
+			return true, err
+		}
+	}
+}
+
+// shouldRetry reports whether to resend a request that failed at a member. clientv3 retries most
+// reads itself, but treats every Txn and login as a write.
+func shouldRetry(method string, r request, err error) bool {
+	if rpctypes.ErrorDesc(err) == proposalDropped {
+		return r.kind == write || r.kind == login || method == pb.KV_Compact_FullMethodName
+	}
+	readOnlyTxn := r.kind == read && method == pb.KV_Txn_FullMethodName
+	return (readOnlyTxn || r.kind == login) && isTransient(err)
+}
+
+// isTransient reports whether another attempt may succeed. ErrNoLeader is left to the caller, who
+// asked for it with clientv3.WithRequireLeader.
+func isTransient(err error) bool {
+	return status.Code(err) == codes.Unavailable && !errors.Is(err, rpctypes.ErrGRPCNoLeader)
+}
+
+// awaitQuorum holds a write until a member answers a linearizable read, however slowly, or until
+// the prober sees a quorum again.
+func awaitQuorum(ctx context.Context, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts []grpc.CallOption) error {
+	pauses := newRetryPauses(ctx)
+	for attempt := 0; ; attempt++ {
+		c := newCall(ctx, request{kind: barrier})
+		c.attempt = attempt
+		probe := &pb.RangeRequest{Key: []byte(Name), CountOnly: true}
+		err := invoke(c, pb.KV_Range_FullMethodName, probe, &pb.RangeResponse{}, cc, opts...)
+		released := c.Err() != nil
+		c.end(nil)
+		switch m, _ := c.latestSend(); {
+		case ctx.Err() != nil:
+			return status.FromContextError(ctx.Err()).Err()
+		case released:
+			return nil
+		case m == nil:
+			return err
+		case passedBarrier(err):
+			m.barrierPassed.Store(new(time.Now()))
+			return nil
+		case !isTransient(err) || !Pause(ctx, pauses):
+			return err
+		}
+	}
+}
+
+// passedBarrier reports whether the member answered. etcd checks permissions after the read index,
+// and any other refusal is best reported for the write itself.
+func passedBarrier(err error) bool {
+	code := status.Code(err)
+	return code != codes.Unavailable && code != codes.DeadlineExceeded && code != codes.Canceled
+}
+
+func newRetryPauses(ctx context.Context) backoff.BackOff {
+	limit := retryLimit
+	if _, ok := ctx.Deadline(); ok {
+		limit = 0
+	}
+	return backoff.NewExponentialBackOff(
+		backoff.WithInitialInterval(firstRetryPause), backoff.WithMaxInterval(maxRetryPause), backoff.WithMaxElapsedTime(limit))
+}
+
+// Pause waits for the next attempt and reports whether there is one.
+func Pause(ctx context.Context, pauses backoff.BackOff) bool {
+	next := pauses.NextBackOff()
+	if next == backoff.Stop {
+		return false
+	}
+	select {
+	case <-time.After(next):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,44 @@
+package route
+
+import (
+	"errors"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+)
+
+// resendWindow is how long a write that was given up is remembered. clientv3 resends it after 25 ms by default.
+const resendWindow = 30 * time.Second
+
+var errGivenUp = errors.New("quorumwise: an interceptor gave up on the write, which is not sent again")
+
+// writeID is equal for all attempts of one call. Generated clients allocate a new reply for each call.
+type writeID struct{ request, reply proto.Message }
+
+func (id writeID) isValid() bool { return id.request != nil && id.reply != nil }
+
+// resendGuard keeps clientv3 from resending a write after the timeout of an interceptor before ours.
+// We cannot tell that timeout from the caller's own, which must keep its status code, so it is the
+// second attempt that is refused.
+type resendGuard struct{ writes sync.Map }
+
+var unsettledWrites resendGuard
+
+// begin reports false if an earlier attempt is in flight or was given up. A third attempt is let
+// through: after the refusal, clientv3 makes one only for calls that are safe to repeat, such as Grant.
+func (g *resendGuard) begin(id writeID) bool {
+	_, unsettled := g.writes.LoadOrStore(id, struct{}{})
+	if unsettled {
+		g.writes.Delete(id)
+	}
+	return !unsettled
+}
+
+func (g *resendGuard) end(id writeID, givenUp bool) {
+	if givenUp {
+		time.AfterFunc(resendWindow, func() { g.writes.Delete(id) })
+	} else {
+		g.writes.Delete(id)
+	}
+}

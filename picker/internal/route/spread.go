@@ -1,0 +1,48 @@
+package route
+
+import (
+	"time"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+const (
+	// Watches are spread again between spreadAfter and spreadAfter+spreadJitter after a member has
+	// returned. By then it has caught up, and the clients do not all log in at the same moment.
+	spreadAfter  = 15 * time.Second
+	spreadJitter = 30 * time.Second
+	// spreadRetry is the pause before a stream that could not move is considered again.
+	spreadRetry = 5 * time.Second
+)
+
+// spreading moves the watch streams that were placed while a member was missing. Each is placed
+// again among all members, which evens out the load without any coordination between clients.
+type spreading struct {
+	jitter  time.Duration // this client's share of spreadJitter
+	members int           // how many were available at the last step
+	due     time.Time
+}
+
+// observe restarts the wait whenever a member returns. A single missed check is no absence.
+func (s spreading) observe(now time.Time, all []candidate) spreading {
+	available := len(filter(all, func(c candidate) bool {
+		return c.connected() && (c.rank() == rankUsable || c.health.State == prober.Suspect)
+	}))
+	if available > s.members {
+		s.due = now.Add(spreadAfter + s.jitter)
+	}
+	s.members = available
+	return s
+}
+
+// plan returns the streams to move if that is harmless, given how many members take watches now.
+func (s spreading) plan(now time.Time, calls []callState, choices int) (move []*call, next time.Time) {
+	wake := NewSchedule(now)
+	for _, c := range calls {
+		if c.kind == watch && c.choices < choices && c.routed.Before(s.due) && !wake.WaitUntil(s.due) {
+			move = append(move, c.call)
+			wake.WaitUntil(now.Add(spreadRetry))
+		}
+	}
+	return move, wake.Next
+}

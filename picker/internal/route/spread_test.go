@@ -1,0 +1,41 @@
+package route
+
+import (
+	"testing"
+	"time"
+)
+
+func TestReturningMemberRestartsTheWait(t *testing.T) {
+	_, complete := clusterOf("H H H", 0)
+	for before, want := range map[string]bool{"H H h": true, "H H U": true, "H H D": true, "H H S": false, "H H H": false} {
+		_, all := clusterOf(before, 0)
+		s := spreading{jitter: time.Second}.observe(ago(time.Hour), all).observe(stepTime, complete)
+		if got := s.due.Sub(stepTime) == spreadAfter+time.Second; got != want {
+			t.Errorf("after %s: restarted is %v, want %v", before, got, want)
+		}
+	}
+}
+
+func TestWhichStreamsAreSpread(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		kind    kind
+		choices int
+		due     time.Duration
+		moves   bool
+		next    time.Duration
+	}{
+		{"placed while a member was missing", watch, 2, 0, true, spreadRetry},
+		{"the member has just returned", watch, 2, 20 * time.Second, false, 20 * time.Second},
+		{"placed among all members", watch, 3, 0, false, IdleRefresh},
+		{"placed later, while a member was suspect", watch, 2, -2 * time.Hour, false, IdleRefresh},
+		{"a keepalive stream", keepalive, 2, 0, false, IdleRefresh},
+	} {
+		c := flying(tt.kind)
+		c.choices = tt.choices
+		move, next := spreading{due: stepTime.Add(tt.due)}.plan(stepTime, []callState{c}, 3)
+		if (len(move) == 1) != tt.moves || next.Sub(stepTime) != tt.next {
+			t.Errorf("%s: %d streams move, next step in %v", tt.name, len(move), next.Sub(stepTime))
+		}
+	}
+}
