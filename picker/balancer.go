@@ -2,13 +2,9 @@ package picker
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/balancer"
-	"google.golang.org/grpc/balancer/endpointsharding"
-	"google.golang.org/grpc/balancer/pickfirst"
-	"google.golang.org/grpc/resolver"
 
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 )
@@ -25,24 +21,16 @@ func (builder) Name() string { return Name }
 
 // Build implements balancer.Builder.
 func (builder) Build(cc balancer.ClientConn, opts balancer.BuildOptions) balancer.Balancer {
-	p := &policy{ClientConn: cc, wake: make(chan struct{}, 1), done: make(chan struct{})}
-	p.child = endpointsharding.NewBalancer(addressRestorer{p}, opts, balancer.Get(pickfirst.Name).Build, endpointsharding.Options{})
-	p.endpoints = newEndpointSet(opts, p.connect, p.changed)
+	p := &policy{channel: cc, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	p.endpoints = newEndpointSet(opts, newConnector(cc, opts, p.changed), p.changed)
 	p.running.Go(p.run)
 	return p
 }
 
-// policy is the gRPC balancer. Its child keeps one connection per endpoint, and its loop combines
-// the state of those connections with the prober's snapshots.
+// policy is the gRPC balancer. Its loop combines the state of the connections with the prober's snapshots.
 type policy struct {
-	balancer.ClientConn
+	channel   balancer.ClientConn
 	endpoints *endpointSet
-
-	// childMu serializes the calls into child, as gRPC's balancer API requires. The child calls
-	// back only UpdateState, which takes no lock.
-	childMu    sync.Mutex
-	child      balancer.Balancer
-	childState atomic.Pointer[balancer.State]
 
 	wake    chan struct{} // asks the loop for another step
 	done    chan struct{} // closed by Close
@@ -54,43 +42,20 @@ func (p *policy) UpdateClientConnState(s balancer.ClientConnState) error {
 	return p.endpoints.update(s)
 }
 
-// connect has the child keep a connection to each endpoint. Any goroutine may call it until
-// endpointSet.close returns.
-func (p *policy) connect(s resolver.State) error {
-	p.childMu.Lock()
-	defer p.childMu.Unlock()
-	return p.child.UpdateClientConnState(balancer.ClientConnState{ResolverState: s})
-}
-
 // ResolverError implements balancer.Balancer.
-func (p *policy) ResolverError(err error) {
-	p.childMu.Lock()
-	defer p.childMu.Unlock()
-	p.child.ResolverError(err)
-}
+func (p *policy) ResolverError(err error) { p.endpoints.resolverFailed(err) }
 
-// ExitIdle implements balancer.Balancer.
-func (p *policy) ExitIdle() {
-	p.childMu.Lock()
-	defer p.childMu.Unlock()
-	p.child.ExitIdle()
-}
+// ExitIdle implements balancer.Balancer. The subchannels never stay idle.
+func (p *policy) ExitIdle() {}
 
-// UpdateSubConnState implements balancer.Balancer. The child uses state listeners instead.
+// UpdateSubConnState implements balancer.Balancer. The subchannels have state listeners instead.
 func (p *policy) UpdateSubConnState(balancer.SubConn, balancer.SubConnState) {}
-
-// UpdateState implements balancer.ClientConn for the child.
-func (p *policy) UpdateState(s balancer.State) {
-	p.childState.Store(&s)
-	p.changed()
-}
 
 // Close implements balancer.Balancer.
 func (p *policy) Close() {
 	close(p.done)
 	p.running.Wait()
 	p.endpoints.close()
-	p.child.Close()
 }
 
 func (p *policy) changed() {
@@ -102,7 +67,7 @@ func (p *policy) changed() {
 
 // run takes a step whenever a connection, the endpoints or the snapshot change, or a rule is due.
 func (p *policy) run() {
-	loop := route.NewLoop(p.ClientConn.UpdateState)
+	loop := route.NewLoop(p.channel.UpdateState)
 	defer loop.Close()
 	timer := time.NewTimer(route.IdleRefresh)
 	defer timer.Stop()
@@ -116,9 +81,7 @@ func (p *policy) run() {
 		case <-t.discovered:
 		case <-timer.C:
 		}
-		if state := p.childState.Load(); state != nil {
-			t = p.endpoints.current(time.Now(), *state)
-			timer.Reset(min(time.Until(loop.Step(time.Now(), t.Topology)), time.Until(t.expires)))
-		}
+		t = p.endpoints.current(time.Now())
+		timer.Reset(min(time.Until(loop.Step(time.Now(), t.Topology)), time.Until(t.expires)))
 	}
 }

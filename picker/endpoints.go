@@ -3,13 +3,14 @@ package picker
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc/attributes"
 	"google.golang.org/grpc/balancer"
-	"google.golang.org/grpc/balancer/endpointsharding"
 	"google.golang.org/grpc/resolver"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -18,27 +19,24 @@ import (
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
-// connKey is the address attribute that holds the *member which a connection is for.
-type connKey struct{}
-
-// generationKey is the address attribute that tells its connections through a load balancer apart.
-type generationKey struct{}
+var errNoAddresses = errors.New("quorumwise: the client has no endpoint: give it at least one")
 
 // endpointSet decides which connections a policy has: those to the client's endpoints, and to the
 // members that discovery finds behind them. It has the members probed.
 type endpointSet struct {
 	opts        balancer.BuildOptions
-	connect     func(resolver.State) error // tells gRPC which connections to keep
-	changed     func()                     // tells the policy to call current again
+	connector   connector
+	changed     func() // tells the policy to call current again
 	report      *clientReport
 	identifying sync.WaitGroup
 
-	// mu serializes update and current, including their calls of connect: when SetEndpoints
+	// mu serializes update and current, including their changes to subchannels: when SetEndpoints
 	// returns, gRPC must have dropped the old endpoints. Nothing that they call takes it again.
 	mu         sync.Mutex
 	config     *channelConfig
 	given      []prober.Endpoint
 	attributes map[string]*attributes.Attributes // the resolver's, by address
+	unresolved error                             // what calls get while there is no endpoint
 	finder     *discovery.Handle                 // nil before the first login, and on a targeted channel
 	adoption   adoption
 	slots      []*slot
@@ -49,8 +47,8 @@ type endpointSet struct {
 	snapshot   *prober.Snapshot // the one that current last saw
 }
 
-func newEndpointSet(opts balancer.BuildOptions, connect func(resolver.State) error, changed func()) *endpointSet {
-	e := &endpointSet{opts: opts, connect: connect, changed: changed, report: protection.add(), config: &channelConfig{}}
+func newEndpointSet(opts balancer.BuildOptions, connector connector, changed func()) *endpointSet {
+	e := &endpointSet{opts: opts, connector: connector, changed: changed, unresolved: errNoAddresses, report: protection.add(), config: &channelConfig{}}
 	if opts.CredsBundle != nil {
 		e.opts.DialCreds = opts.CredsBundle.TransportCredentials()
 	}
@@ -82,7 +80,17 @@ func (e *endpointSet) update(s balancer.ClientConnState) error {
 	}
 	found, _ := e.discover(new(route.NewSchedule(time.Now())))
 	e.use(found)
-	return e.connectSlots()
+	if len(e.given) == 0 {
+		return balancer.ErrBadResolverState
+	}
+	return nil
+}
+
+func (e *endpointSet) resolverFailed(err error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	defer e.changed()
+	e.unresolved = fmt.Errorf("name resolver error: %w", err)
 }
 
 func (e *endpointSet) startChannel() {
@@ -95,20 +103,18 @@ func (e *endpointSet) startChannel() {
 
 // current brings the connections up to date with discovery and returns them with their health. Only
 // the policy's loop calls it.
-func (e *endpointSet) current(now time.Time, child balancer.State) view {
+func (e *endpointSet) current(now time.Time) view {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	wake := new(route.NewSchedule(now))
 	found, discovered := e.discover(wake)
-	e.observe(child, found.Cluster != 0)
+	e.observe(found.Cluster != 0)
 	e.adopt(e.adoption.next(now, found.Cluster, e.slots, wake))
-	slotsChanged := e.use(found)
+	e.use(found)
 	snapshot, outdated := e.readProber()
-	if redialed := e.pin(now, snapshot, wake); redialed || slotsChanged {
-		_ = e.connectSlots() // It fails only without endpoints, which update has reported.
-	}
+	e.pin(now, snapshot, wake)
 	e.noteUnpinned(snapshot)
-	t := view{Topology: newTopology(e.slots, e.adoption.offered, e.withWarnings(*snapshot, found), child)}
+	t := view{Topology: newTopology(e.slots, e.adoption.offered, e.withWarnings(*snapshot, found), e.unresolved)}
 	e.noteEjections(t.Topology)
 	t.Nearest, t.outdated, t.discovered, t.expires = e.config.Nearest, outdated, discovered, wake.Next
 	if !e.config.targeted {
@@ -135,15 +141,9 @@ func (e *endpointSet) discover(wake *route.Schedule) (*discovery.Result, <-chan 
 }
 
 // observe records the state of the connections, and asks who answers on the new ones if that matters.
-func (e *endpointSet) observe(child balancer.State, identify bool) {
-	children := endpointsharding.ChildStatesFromPicker(child.Picker)
+func (e *endpointSet) observe(identify bool) {
 	for _, s := range e.slots {
-		state, address := stillConnecting, s.address(s.search.generation).Addr
-		for _, c := range children {
-			if a := c.Endpoint.Addresses[0]; a.Addr == address && a.Attributes.Value(connKey{}) == s.conn {
-				state = c.State
-			}
-		}
+		state := *s.sub.state.Load()
 		s.observe(state)
 		if identify && s.isReady() && s.identity == nil {
 			ctx, cancel := context.WithCancel(context.Background())
@@ -174,9 +174,8 @@ func (e *endpointSet) noteEjections(t route.Topology) {
 	}
 }
 
-// use keeps one slot for each endpoint of an adopted result, or else for each given endpoint. It
-// reports whether the slots have changed.
-func (e *endpointSet) use(found *discovery.Result) bool {
+// use keeps one slot for each endpoint of an adopted result, or else for each given endpoint.
+func (e *endpointSet) use(found *discovery.Result) {
 	if !e.adoption.accepted || found.Cluster != e.adoption.offered {
 		found = &discovery.Result{Endpoints: e.given}
 	}
@@ -193,13 +192,11 @@ func (e *endpointSet) use(found *discovery.Result) bool {
 	}
 	for _, s := range e.slots {
 		if !slices.Contains(slots, s) {
-			s.observe(stillConnecting)
+			s.close()
 		}
 	}
-	changed := !slices.Equal(slots, e.slots)
 	e.slots = slots
 	e.probe(found.Endpoints)
-	return changed
 }
 
 // slotFor returns the existing slot for an endpoint, or a new one, with its origin set.
@@ -211,36 +208,29 @@ func (e *endpointSet) slotFor(endpoint prober.Endpoint, o origin) *slot {
 			return s
 		}
 	}
-	return &slot{conn: &route.Conn{Address: endpoint.Address}, endpoint: endpoint, origin: o, state: stillConnecting}
+	s := &slot{conn: &route.Conn{Address: endpoint.Address}, endpoint: endpoint, origin: o}
+	e.connect(s)
+	return s
 }
 
-func (e *endpointSet) connectSlots() error {
-	var state resolver.State
-	for _, s := range e.slots {
-		s.conn.Generation.Store(s.search.generation)
-		for _, generation := range append(slices.Clip(s.search.held), s.search.generation) {
-			a := s.address(generation)
-			a.Attributes = e.attributes[s.endpoint.Address].WithValue(connKey{}, s.conn).WithValue(generationKey{}, generation)
-			state.Endpoints = append(state.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{a}})
-		}
-	}
-	return e.connect(state)
+// connect gives a slot a new subchannel.
+func (e *endpointSet) connect(s *slot) {
+	s.observe(stillConnecting)
+	address := resolver.Address{Addr: s.endpoint.Address, ServerName: s.endpoint.ServerName, Attributes: e.attributes[s.endpoint.Address]}
+	s.sub = e.connector.open(address, s.conn)
 }
 
-// pin replaces the pinned connections that have not reached their member, and reports whether any are
-// to be opened or closed. They carry no calls. The search for a failing member is left to the shared prober.
-func (e *endpointSet) pin(now time.Time, snapshot *prober.Snapshot, wake *route.Schedule) (changed bool) {
+// pin replaces the pinned connections that have not reached their member. They carry no calls. The
+// search for a failing member is left to the shared prober.
+func (e *endpointSet) pin(now time.Time, snapshot *prober.Snapshot, wake *route.Schedule) {
 	for _, s := range e.slots {
-		held := len(s.search.held)
 		if s.endpoint.Member == 0 || s.isVerified(e.adoption.offered) || isFailing(s.health(snapshot)) {
 			s.search.stop()
 		} else if _, answered := s.identity.result(); s.search.advance(now, answered, wake) {
-			s.observe(stillConnecting)
-			changed = true
+			s.search.discard(s.sub, answered)
+			e.connect(s)
 		}
-		changed = changed || len(s.search.held) != held
 	}
-	return changed
 }
 
 func (e *endpointSet) noteUnpinned(snapshot *prober.Snapshot) {
@@ -315,7 +305,7 @@ func (e *endpointSet) closeProber() {
 func (e *endpointSet) close() {
 	protection.remove(e.report)
 	for _, s := range e.slots {
-		s.observe(stillConnecting)
+		s.close()
 	}
 	e.identifying.Wait()
 	e.closeProber()

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc/balancer"
-	"google.golang.org/grpc/balancer/base"
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -22,14 +21,11 @@ type view struct {
 	expires              time.Time
 }
 
-var stillConnecting = balancer.State{ConnectivityState: connectivity.Connecting, Picker: base.NewErrPicker(balancer.ErrNoSubConnAvailable)}
-
-func newTopology(slots []*slot, cluster membership.ID, snapshot *prober.Snapshot, child balancer.State) route.Topology {
+func newTopology(slots []*slot, cluster membership.ID, snapshot *prober.Snapshot, unresolved error) route.Topology {
 	t := route.Topology{
 		States: make(map[*route.Conn]balancer.State), Healths: make(map[*route.Conn]prober.Member),
-		Overall: child, Snapshot: snapshot,
+		Overall: failedState(unresolved), Snapshot: snapshot,
 	}
-	usable := false
 	for _, s := range slots {
 		t.Conns = append(t.Conns, s.conn)
 		t.States[s.conn], t.Healths[s.conn] = s.state, s.health(snapshot)
@@ -38,14 +34,17 @@ func newTopology(slots []*slot, cluster membership.ID, snapshot *prober.Snapshot
 		}
 		if s.isReady() && !s.isVerified(cluster) {
 			t.States[s.conn] = stillConnecting
-		} else if s.isReady() {
-			usable = true
+		}
+		if state := t.States[s.conn]; progressOf(state) >= progressOf(t.Overall) {
+			t.Overall = state
 		}
 	}
-	if !usable && child.ConnectivityState == connectivity.Ready {
-		t.Overall = stillConnecting // The child's picker would use the unverified connections.
-	}
 	return t
+}
+
+// progressOf orders connectivity states. A channel is in the best state of its connections.
+func progressOf(s balancer.State) int {
+	return slices.Index([]connectivity.State{connectivity.TransientFailure, connectivity.Connecting, connectivity.Ready}, s.ConnectivityState)
 }
 
 func (s *slot) health(snapshot *prober.Snapshot) prober.Member {

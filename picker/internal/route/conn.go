@@ -20,7 +20,6 @@ type Conn struct {
 	writeLatency  atomic.Int64              // of the last write that it took as the leader, in nanoseconds
 	slowUntil     atomic.Pointer[time.Time] // see observeWrite
 	barrierPassed atomic.Pointer[time.Time] // when it last answered a barrier read
-	Generation    atomic.Int64              // of the connection that may carry calls, see pinSearch
 	runningSince  atomic.Pointer[time.Time] // of its cluster, see runningSince
 	socket        atomic.Pointer[socket]    // the newest; nil after disconnect
 

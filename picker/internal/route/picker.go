@@ -62,7 +62,6 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 	}
 	result, err := chosen.picker.Pick(info)
 	if err == nil && tracked {
-		// pickfirst sets no Done of its own.
 		result.Done = chosen.conn.track(c, placement{started: now, routed: p.created, choices: len(p.local), atLeader: chosen.health.Leads})
 	}
 	return result, err
