@@ -3,45 +3,27 @@ package prober
 import (
 	"cmp"
 	"fmt"
-	"log/slog"
-	"reflect"
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/credentials"
-
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober/internal/share"
 )
 
-// registry holds the probers of the process. Its lock also guards the fields of every Handle and sharedProber, and is
-// taken before that of a Prober.
-var registry = struct {
-	sync.Mutex
-	probers map[shareKey]*sharedProber
-}{probers: make(map[shareKey]*sharedProber)}
+// shareKey also holds the stall tolerance.
+type shareKey = share.Key[time.Duration]
 
-// shareKey is equal for configurations that can share a prober.
-type shareKey struct {
-	endpoints   string
-	identity    string
-	credentials credentials.TransportCredentials // Set if there is no identity.
-	owner       *Handle                          // Set if the credentials cannot be compared either.
-	login       *membership.Login
-	logger      *slog.Logger
-	tolerance   time.Duration
-}
-
-type sharedProber struct {
-	prober *Prober
-	key    shareKey
-	users  int
-}
+// probers holds those of the process. Its lock is taken after that of a Handle, and before that of a Prober.
+var probers share.Registry[shareKey, *Prober]
 
 // Handle is one user's reference to a prober. Users with equal configurations share one, so that the load on etcd does
 // not grow with the number of clients in a process. A Handle is safe for concurrent use.
 type Handle struct {
+	path share.Path
+
+	mu     sync.Mutex // Guards the following.
 	config Config
-	shared *sharedProber
+	shared *share.Entry[shareKey, *Prober]
 	closed bool
 }
 
@@ -49,14 +31,14 @@ type Handle struct {
 func Open(c Config) *Handle {
 	c.Endpoints = sortedEndpoints(c.Endpoints)
 	c.StallTolerance = cmp.Or(c.StallTolerance, DefaultStallTolerance)
-	h := &Handle{config: c}
-	registry.Lock()
-	defer registry.Unlock()
-	h.joinLocked(func() *machine { return newMachine(time.Now(), c.StallTolerance) })
+	h := &Handle{config: c, path: share.PathOf(c.Identity, c.Credentials)}
+	h.shared = probers.Join(h.key(), func() *Prober { return start(c, newMachine(time.Now(), c.StallTolerance)) })
 	return h
 }
 
 // Use returns the shared prober for c and a function that releases it. It is [Open] for endpoints that never change.
+//
+// Deprecated: Use [Open].
 func Use(c Config) (*Prober, func()) {
 	h := Open(c)
 	return h.prober(), h.Close
@@ -87,67 +69,46 @@ func (h *Handle) Close() {
 }
 
 func (h *Handle) prober() *Prober {
-	registry.Lock()
-	defer registry.Unlock()
-	return h.shared.prober
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.shared.Value
 }
 
 // switchTo changes a sole user's prober in place if the login stays. Otherwise it joins the prober of the new endpoints, or
 // starts it from a copy of the old one's state. It returns the old prober if that has no users left.
 func (h *Handle) switchTo(endpoints []Endpoint, login *membership.Login) (unused *Prober) {
-	registry.Lock()
-	defer registry.Unlock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	if h.closed {
 		return nil
 	}
+	old, sameLogin := h.shared, h.config.Login == login
 	h.config.Endpoints, h.config.Login = endpoints, login
-	old, key := h.shared, h.key()
-	if old.users == 1 && old.key.login == login && registry.probers[key] == nil {
-		delete(registry.probers, old.key)
-		old.key, registry.probers[key] = key, old
-		old.prober.setEndpoints(endpoints)
+	if sameLogin && probers.Rekey(old, h.key(), func() { old.Value.setEndpoints(endpoints) }) {
 		return nil
 	}
-	h.joinLocked(old.prober.forkMachine)
-	return old.leaveLocked()
+	h.shared = probers.Join(h.key(), func() *Prober { return start(h.config, old.Value.forkMachine()) })
+	return leave(old)
 }
 
 func (h *Handle) release() (unused *Prober) {
-	registry.Lock()
-	defer registry.Unlock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	if h.closed {
 		return nil
 	}
 	h.closed = true
-	return h.shared.leaveLocked()
+	return leave(h.shared)
 }
 
-func (h *Handle) joinLocked(initial func() *machine) {
-	key := h.key()
-	if registry.probers[key] == nil {
-		registry.probers[key] = &sharedProber{prober: start(h.config, initial()), key: key}
+func leave(e *share.Entry[shareKey, *Prober]) (unused *Prober) {
+	if probers.Leave(e) {
+		return e.Value
 	}
-	h.shared = registry.probers[key]
-	h.shared.users++
-}
-
-func (s *sharedProber) leaveLocked() (unused *Prober) {
-	if s.users--; s.users > 0 {
-		return nil
-	}
-	delete(registry.probers, s.key)
-	return s.prober
+	return nil
 }
 
 func (h *Handle) key() shareKey {
 	c := h.config
-	key := shareKey{endpoints: fmt.Sprint(c.Endpoints), identity: c.Identity, login: c.Login, logger: c.Logger, tolerance: c.StallTolerance}
-	switch {
-	case c.Identity != "":
-	case reflect.ValueOf(c.Credentials).Comparable():
-		key.credentials = c.Credentials
-	default:
-		key.owner = h
-	}
-	return key
+	return shareKey{Path: h.path, Endpoints: fmt.Sprint(c.Endpoints), Login: c.Login, Logger: c.Logger, Settings: c.StallTolerance}
 }

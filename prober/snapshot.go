@@ -31,6 +31,8 @@ type Member struct {
 }
 
 // Judged reports whether any member has been given a state yet.
+//
+// Deprecated: Look at the State of each member.
 func (s *Snapshot) Judged() bool {
 	return slices.ContainsFunc(s.Members, func(m Member) bool { return !m.Since.IsZero() })
 }

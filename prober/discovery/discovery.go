@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/internal/share"
 )
 
 // Mode says when members other than the given endpoints are used.
@@ -69,6 +70,4 @@ type Result struct {
 	Warnings []prober.Warning
 }
 
-func (c Config) usesTLS() bool {
-	return c.Credentials != nil && c.Credentials.Info().SecurityProtocol != "insecure"
-}
+func (c Config) usesTLS() bool { return share.UsesTLS(c.Credentials) }

@@ -3,29 +3,30 @@ package discovery
 import (
 	"cmp"
 	"fmt"
-	"log/slog"
-	"reflect"
 	"slices"
 	"sync"
 
-	"google.golang.org/grpc/credentials"
-
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/internal/share"
 )
 
 // Handle is one user's reference to a shared discovery. It is safe for concurrent use.
 type Handle struct {
-	mu     sync.Mutex
+	path share.Path
+
+	mu     sync.Mutex // Guards the following.
 	config Config
-	loop   *loop
+	shared *share.Entry[shareKey, *loop]
 	closed bool
 }
 
 // Open returns a handle on the shared discovery for c. It does not wait for the network.
 func Open(c Config) *Handle {
 	c.Endpoints = sortedEndpoints(c.Endpoints)
-	return &Handle{config: c, loop: acquire(c, plan{})}
+	h := &Handle{config: c, path: share.PathOf(c.Identity, c.Credentials)}
+	h.join(plan{})
+	return h
 }
 
 // SetEndpoints replaces the given endpoints. Call Result again afterwards: an earlier channel may
@@ -42,9 +43,9 @@ func (h *Handle) Retarget(endpoints []prober.Endpoint, login *membership.Login) 
 		h.mu.Unlock()
 		return
 	}
-	old := h.loop
+	old := h.shared
 	h.config.Endpoints, h.config.Login = endpoints, login
-	h.loop = acquire(h.config, old.published.Load().plan.inheritedBy(h.config, old.config.Endpoints))
+	h.join(old.Value.published.Load().plan.inheritedBy(h.config, old.Value.config.Endpoints))
 	h.mu.Unlock()
 	release(old)
 }
@@ -71,18 +72,18 @@ func (h *Handle) Refresh() {
 // Close releases the discovery. Its last user stops it and waits for that.
 func (h *Handle) Close() {
 	h.mu.Lock()
-	l, wasClosed := h.loop, h.closed
+	shared, wasClosed := h.shared, h.closed
 	h.closed = true
 	h.mu.Unlock()
 	if !wasClosed {
-		release(l)
+		release(shared)
 	}
 }
 
 func (h *Handle) current() *loop {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.loop
+	return h.shared.Value
 }
 
 // sortedEndpoints returns a sorted copy without duplicates. clientv3's Sync lists a Service once
@@ -95,63 +96,30 @@ func sortedEndpoints(endpoints []prober.Endpoint) []prober.Endpoint {
 	return slices.CompactFunc(sorted, func(a, b prober.Endpoint) bool { return compare(a, b) == 0 })
 }
 
-// shareKey is equal for the configurations that one loop can serve.
-type shareKey struct {
-	endpoints   string
-	mode        Mode
-	noPinning   bool
-	tls         bool
-	identity    string
-	credentials credentials.TransportCredentials // set only without an identity
-	login       *membership.Login
-	logger      *slog.Logger
+type shareKey = share.Key[settings]
+
+// settings are the parts of a Config that only discovery has.
+type settings struct {
+	mode      Mode
+	noPinning bool
+	shims     string
 }
 
-// shareKey returns false if c cannot be compared with other configurations.
-func (c Config) shareKey() (shareKey, bool) {
+var loops share.Registry[shareKey, *loop]
+
+// join joins the loop for the handle's configuration, or starts one from an initial plan.
+func (h *Handle) join(initial plan) {
+	c := h.config
 	key := shareKey{
-		endpoints: fmt.Sprint(c.Endpoints, c.Shims), mode: c.Mode, noPinning: c.NoPinning,
-		tls: c.usesTLS(), identity: c.Identity, login: c.Login, logger: c.Logger,
+		Path: h.path, Endpoints: fmt.Sprint(c.Endpoints), Login: c.Login, Logger: c.Logger,
+		Settings: settings{mode: c.Mode, noPinning: c.NoPinning, shims: fmt.Sprint(c.Shims)},
 	}
-	if c.Identity == "" && c.Credentials != nil {
-		key.credentials = c.Credentials
-		return key, reflect.ValueOf(c.Credentials).Comparable()
-	}
-	return key, true
+	h.shared = loops.Join(key, func() *loop { return startLoop(c, initial) })
 }
 
-var (
-	loopsMu sync.Mutex // guards loops, and the users field of every loop
-	loops   = make(map[shareKey]*loop)
-)
-
-// acquire joins the loop for c, or starts one from an initial plan.
-func acquire(c Config, initial plan) *loop {
-	key, shareable := c.shareKey()
-	loopsMu.Lock()
-	defer loopsMu.Unlock()
-	if shareable && loops[key] != nil {
-		loops[key].users++
-		return loops[key]
-	}
-	l := startLoop(c, initial)
-	if shareable {
-		loops[key] = l
-	}
-	return l
-}
-
-func release(l *loop) {
-	key, shareable := l.config.shareKey()
-	loopsMu.Lock()
-	l.users--
-	last := l.users == 0
-	if last && shareable {
-		delete(loops, key)
-	}
-	loopsMu.Unlock()
-	if last {
-		l.cancel()
-		l.running.Wait()
+func release(shared *share.Entry[shareKey, *loop]) {
+	if loops.Leave(shared) {
+		shared.Value.cancel()
+		shared.Value.running.Wait()
 	}
 }

@@ -15,7 +15,6 @@ import (
 // loop repeats the survey for all handles with one configuration.
 type loop struct {
 	config    Config
-	users     int // guarded by loopsMu
 	cancel    context.CancelFunc
 	running   sync.WaitGroup
 	refresh   chan struct{}
@@ -32,7 +31,7 @@ type publication struct {
 
 func startLoop(c Config, initial plan) *loop {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &loop{config: c, users: 1, cancel: cancel, refresh: make(chan struct{}, 1)}
+	l := &loop{config: c, cancel: cancel, refresh: make(chan struct{}, 1)}
 	l.published.Store(&publication{plan: initial, result: initial.result(c.Endpoints), outdated: make(chan struct{})})
 	l.running.Go(func() { l.run(ctx, initial) })
 	return l
