@@ -19,10 +19,10 @@ func addListeners(t *testing.T, p *Prober, address string, n int) (remove func()
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	for range n {
-		go healthsvc.Follow(ctx, l.conn, func(membership.Report, time.Duration) {})
+		go healthsvc.Follow(ctx, l, func(membership.Report, time.Duration) {})
 	}
 	time.Sleep(2 * time.Second)
-	return func() { cancel(); l.close() }
+	return func() { cancel(); l.Close() }
 }
 
 func oneShim(c *fakemember.Cluster) {

@@ -23,7 +23,7 @@
 //	snapshot.go  what users see, with the reasons
 //	warning.go   why protection is incomplete
 //
-// prober.go runs the machine. rpc.go, shim.go, memberconn.go and link.go do the I/O, and handle.go shares probers.
+// prober.go runs the machine. rpc.go, shim.go and memberconn.go do the I/O, and handle.go shares probers.
 //
 // # Changing a rule
 //

@@ -12,8 +12,11 @@ import (
 	"github.com/cenkalti/backoff/v4"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/keepalive"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
+	"github.com/quorumwise/quorumwise/prober/internal/link"
 )
 
 // A load balancer picks the right one of three members after a few attempts, so these follow each other quickly. They
@@ -33,16 +36,31 @@ var (
 	errOtherMember = errors.New("the load balancer leads to other members only")
 )
 
+// Reconnect is the reconnection backoff of the prober's connections. See [endpoint.ConnectParams].
+var Reconnect = endpoint.ConnectParams()
+
+// connect returns a connection of the prober's own, on which no large answer delays a check.
+func (c Config) connect(address, serverName string) (*link.Link, error) {
+	return link.New(link.Target{Address: address, ServerName: serverName, Credentials: c.Credentials, Dial: c.Dial},
+		grpc.WithConnectParams(Reconnect),
+		// On Linux this also ends a connection on which bytes are lost for a second. TCP would
+		// repeat them seconds after the network is whole again.
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: time.Second}),
+		grpc.WithInitialWindowSize(65535), // This turns off the pings that measure the bandwidth.
+		grpc.WithIdleTimeout(0),
+	)
+}
+
 // memberConn is the prober's connection to one member, directly or through a load balancer.
 type memberConn struct {
 	config   Config
 	endpoint Endpoint
-	links    chan *link            // maintain offers the current link here, while there is one.
+	links    chan *link.Link       // maintain offers the current link here, while there is one.
 	failure  atomic.Pointer[error] // Why there is none.
 }
 
 func newMemberConn(c Config, e Endpoint) *memberConn {
-	return &memberConn{config: c, endpoint: e, links: make(chan *link)}
+	return &memberConn{config: c, endpoint: e, links: make(chan *link.Link)}
 }
 
 // Invoke implements [grpc.ClientConnInterface].
@@ -51,7 +69,7 @@ func (c *memberConn) Invoke(ctx context.Context, method string, args, reply any,
 	if err != nil {
 		return err
 	}
-	return l.conn.Invoke(ctx, method, args, reply, opts...)
+	return l.Invoke(ctx, method, args, reply, opts...)
 }
 
 // NewStream implements [grpc.ClientConnInterface].
@@ -60,10 +78,10 @@ func (c *memberConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, metho
 	if err != nil {
 		return nil, err
 	}
-	return l.conn.NewStream(ctx, desc, method, opts...)
+	return l.NewStream(ctx, desc, method, opts...)
 }
 
-func (c *memberConn) awaitLink(ctx context.Context) (*link, error) {
+func (c *memberConn) awaitLink(ctx context.Context) (*link.Link, error) {
 	select {
 	case l, open := <-c.links:
 		if !open {
@@ -84,7 +102,7 @@ func (c *memberConn) maintain(ctx context.Context) {
 	if c.endpoint.Member == 0 && c.endpoint.Cluster == 0 {
 		if l, err := c.config.connect(c.endpoint.Address, c.endpoint.ServerName); err == nil {
 			c.offer(l, ctx.Done()) // gRPC reconnects by itself.
-			l.close()
+			l.Close()
 		}
 		return
 	}
@@ -93,14 +111,14 @@ func (c *memberConn) maintain(ctx context.Context) {
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
-			l.conn.WaitForStateChange(ctx, connectivity.Ready)
+			l.WaitForStateChange(ctx, connectivity.Ready)
 		}()
 		c.offer(l, ended)
-		l.close()
+		l.Close()
 	}
 }
 
-func (c *memberConn) offer(l *link, until <-chan struct{}) {
+func (c *memberConn) offer(l *link.Link, until <-chan struct{}) {
 	for {
 		select {
 		case c.links <- l:
@@ -111,10 +129,10 @@ func (c *memberConn) offer(l *link, until <-chan struct{}) {
 }
 
 // search dials until the right member answers. It returns nil only when ctx has ended.
-func (c *memberConn) search(ctx context.Context) *link {
+func (c *memberConn) search(ctx context.Context) *link.Link {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	var found atomic.Pointer[link]
+	var found atomic.Pointer[link.Link]
 	var attempts sync.WaitGroup
 	retry := backoff.NewExponentialBackOff(backoff.WithInitialInterval(minRedialInterval), backoff.WithMultiplier(redialMultiplier),
 		backoff.WithMaxInterval(maxRedialInterval), backoff.WithMaxElapsedTime(0))
@@ -128,7 +146,7 @@ func (c *memberConn) search(ctx context.Context) *link {
 		attempts.Go(func() {
 			attempt, cancel := context.WithTimeout(ctx, identifyTimeout)
 			defer cancel()
-			if err := c.verify(attempt, l.conn); err != nil {
+			if err := c.verify(attempt, l); err != nil {
 				c.failure.Store(&err)
 			} else if found.CompareAndSwap(nil, l) {
 				stop()
@@ -136,7 +154,7 @@ func (c *memberConn) search(ctx context.Context) *link {
 			}
 			answered()
 			<-attempt.Done() // While a wrong connection stays open, a least-connections balancer moves on.
-			l.close()
+			l.Close()
 		})
 		sleep(pending, hedgeAfter)
 		answered()
@@ -146,10 +164,10 @@ func (c *memberConn) search(ctx context.Context) *link {
 }
 
 // dialLink returns a link that lasts for one connection.
-func (c *memberConn) dialLink(ctx context.Context) (*link, error) {
+func (c *memberConn) dialLink(ctx context.Context) (*link.Link, error) {
 	ctx, cancel := context.WithTimeout(ctx, Reconnect.MinConnectTimeout)
 	defer cancel()
-	raw, err := c.config.dial(ctx, c.endpoint.Address)
+	raw, err := link.Dialer(c.config.Dial).Dial(ctx, c.endpoint.Address)
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +178,7 @@ func (c *memberConn) dialLink(ctx context.Context) (*link, error) {
 		raw.Close()
 		return nil, err
 	}
-	return l, l.keep(raw)
+	return l, l.Own(raw)
 }
 
 func (c *memberConn) verify(ctx context.Context, conn grpc.ClientConnInterface) error {

@@ -353,9 +353,9 @@ func TestManyClientsReadLess(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer conn.close()
+			defer conn.Close()
 			for range 300 {
-				go healthsvc.Follow(others, conn.conn, func(membership.Report, time.Duration) {})
+				go healthsvc.Follow(others, conn, func(membership.Report, time.Duration) {})
 			}
 		}
 		time.Sleep(2 * time.Second)
@@ -390,9 +390,9 @@ func TestSilentShimsAreNoLostQuorum(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer conn.close()
+			defer conn.Close()
 			for range clients {
-				go healthsvc.Follow(t.Context(), conn.conn, func(membership.Report, time.Duration) {})
+				go healthsvc.Follow(t.Context(), conn, func(membership.Report, time.Duration) {})
 			}
 			time.Sleep(2 * time.Second)
 			c.Set(func() { c.Members[0].Silent, c.Members[1].Silent, c.Members[2].Silent = true, true, true })

@@ -62,8 +62,8 @@ func listenToShim(ctx context.Context, member *memberConn, address string, deliv
 		if err != nil {
 			return false
 		}
-		defer l.close()
-		conn = l.conn
+		defer l.Close()
+		conn = l
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

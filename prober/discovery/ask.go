@@ -5,20 +5,16 @@ import (
 	"errors"
 	"net"
 	"net/http/httptrace"
-	"net/url"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/resolver"
-	"google.golang.org/grpc/resolver/manual"
 
 	"github.com/quorumwise/quorumwise/membership"
-	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/internal/link"
 )
 
 const (
@@ -90,7 +86,7 @@ func (a *asker) askOnce(ctx context.Context, target prober.Endpoint, ask questio
 	ctx, cancel := context.WithCancel(ctx)
 	timeout := time.AfterFunc(askTimeout, cancel)
 	defer timeout.Stop()
-	conn, err := a.connect(ctx, target, a.lookupTrace(timeout))
+	conn, err := a.connect(target, a.lookupTrace(timeout))
 	var got answer
 	if err == nil {
 		defer conn.Close()
@@ -116,37 +112,15 @@ func (a *asker) lookupTrace(timeout *time.Timer) *httptrace.ClientTrace {
 	}
 }
 
-// connect returns a channel whose socket is closed when ctx ends. gRPC alone would wait 5 s for a
-// frozen member to read the end of the connection.
-func (a *asker) connect(ctx context.Context, target prober.Endpoint, trace *httptrace.ClientTrace) (*grpc.ClientConn, error) {
-	creds := a.config.Credentials
-	if creds == nil {
-		creds = insecure.NewCredentials()
+func (a *asker) connect(target prober.Endpoint, trace *httptrace.ClientTrace) (*link.Link, error) {
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		conn, err := link.Dialer(a.config.Dial).Dial(httptrace.WithClientTrace(ctx, trace), address)
+		if isTCP(conn, err) {
+			a.usesTCP.Store(true)
+		}
+		return conn, err
 	}
-	addresses := manual.NewBuilderWithScheme("discovery")
-	addresses.InitialState(resolver.State{Addresses: []resolver.Address{{Addr: target.Address, ServerName: target.ServerName}}})
-	return grpc.NewClient("discovery:///"+url.PathEscape(target.Address),
-		grpc.WithResolvers(addresses),
-		grpc.WithTransportCredentials(creds),
-		grpc.WithDisableServiceConfig(),
-		grpc.WithContextDialer(func(dialCtx context.Context, address string) (net.Conn, error) {
-			conn, err := a.dial(httptrace.WithClientTrace(dialCtx, trace), address)
-			if isTCP(conn, err) {
-				a.usesTCP.Store(true)
-			}
-			if err == nil {
-				context.AfterFunc(ctx, func() { conn.Close() })
-			}
-			return conn, err
-		}))
-}
-
-func (a *asker) dial(ctx context.Context, address string) (net.Conn, error) {
-	if a.config.Dial != nil {
-		return a.config.Dial(ctx, address)
-	}
-	network, target := endpoint.Network(address)
-	return new(net.Dialer).DialContext(ctx, network, target)
+	return link.New(link.Target{Address: target.Address, ServerName: target.ServerName, Credentials: a.config.Credentials, Dial: dial})
 }
 
 // isTCP reports whether the result of a dial names a TCP address.
