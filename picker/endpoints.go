@@ -43,8 +43,7 @@ type endpointSet struct {
 	unpinned   *slot // one whose healthy member the load balancer withholds, or nil
 	probed     []prober.Endpoint
 	probedAs   *membership.Login
-	probes     *prober.Handle   // nil with fewer than two members
-	snapshot   *prober.Snapshot // the one that current last saw
+	probes     *prober.Handle // nil with fewer than two members
 }
 
 func newEndpointSet(opts balancer.BuildOptions, connector connector, changed func()) *endpointSet {
@@ -273,10 +272,9 @@ func (e *endpointSet) readProber() (*prober.Snapshot, <-chan struct{}) {
 		return unprobed(e.probed), nil
 	}
 	snapshot, outdated := e.probes.Snapshot()
-	if e.finder != nil && e.snapshot != nil && hasNewFailure(e.snapshot, snapshot) {
-		e.finder.Refresh()
+	if e.finder != nil {
+		e.finder.Observe(snapshot)
 	}
-	e.snapshot = snapshot
 	return snapshot, outdated
 }
 
@@ -289,15 +287,14 @@ func (e *endpointSet) withWarnings(s prober.Snapshot, found *discovery.Result) *
 	if e.unpinned != nil {
 		all = append(all, e.unpinned.pinWarning())
 	}
-	slices.SortStableFunc(all, func(a, b prober.Warning) int { return cmp.Compare(a.Cause, b.Cause) })
-	s.Warnings = slices.CompactFunc(all, func(a, b prober.Warning) bool { return a.Cause == b.Cause })
+	s.Warnings = discovery.MergeWarnings(all)
 	return &s
 }
 
 func (e *endpointSet) closeProber() {
 	if e.probes != nil {
 		e.probes.Close()
-		e.probes, e.snapshot = nil, nil
+		e.probes = nil
 	}
 }
 

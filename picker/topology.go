@@ -75,18 +75,6 @@ func isFailing(m prober.Member) bool {
 	return m.State == prober.Unhealthy || (m.State == prober.Excluded && !m.Draining)
 }
 
-// hasNewFailure reports whether members may have moved or been replaced between two snapshots.
-func hasNewFailure(before, after *prober.Snapshot) bool {
-	if before.Lost.IsZero() && !after.Lost.IsZero() {
-		return true
-	}
-	return slices.ContainsFunc(after.Members, func(m prober.Member) bool {
-		return isFailing(m) && !slices.ContainsFunc(before.Members, func(old prober.Member) bool {
-			return old.Endpoint == m.Endpoint && old.ID == m.ID && old.State == m.State
-		})
-	})
-}
-
 // unprobed is the snapshot of a policy without a prober.
 func unprobed(endpoints []prober.Endpoint) *prober.Snapshot {
 	s := &prober.Snapshot{}

@@ -41,9 +41,8 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
 		}
 		snapshot, newSnapshot := checker.Snapshot()
 		current := newView(snapshot, found, g.Config)
-		if earlier := g.setView(current, seeds, probed); current.newlyUnhealthy(earlier) {
-			finder.Refresh()
-		}
+		g.setView(current, seeds, probed)
+		finder.Observe(snapshot)
 		if current.settled(g.Prefer) {
 			settled()
 		}
@@ -83,15 +82,15 @@ func (g *gateway) open(endpoints []prober.Endpoint) (*discovery.Handle, *prober.
 	})
 }
 
-// setView makes v the basis for new connections, /health and the metrics, and returns the view before it.
-func (g *gateway) setView(v view, seeds []seed, probed []prober.Endpoint) (earlier view) {
+// setView makes v the basis for new connections, /health and the metrics.
+func (g *gateway) setView(v view, seeds []seed, probed []prober.Endpoint) {
 	g.mu.Lock()
-	earlier, g.view = g.view, v
+	earlier := g.view
+	g.view = v
 	g.order.first, g.order.shares = seeds[0].Address(), sharesOf(probed, seeds)
 	maps.DeleteFunc(g.order.failed, func(_ string, at time.Time) bool { return time.Since(at) > max(g.RetryDelay, redialPause) })
 	g.mu.Unlock()
 	export(earlier, v)
-	return earlier
 }
 
 // eject closes the connections that have to leave their member, and returns the endpoints at which it spared some.

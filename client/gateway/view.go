@@ -24,7 +24,7 @@ type view struct {
 
 func newView(snapshot *prober.Snapshot, found *discovery.Result, c Config) view {
 	v := view{members: snapshot.Members, shared: addressesOf(found.Fallback), quorum: snapshot.Lost.IsZero(), stallTolerance: c.StallTolerance}
-	for _, w := range slices.Concat(found.Warnings, snapshot.Warnings) {
+	for _, w := range discovery.MergeWarnings(found.Warnings, snapshot.Warnings) {
 		if c.Prefer == Leader || !concernsLeaderRouting(w.Cause) {
 			v.warnings = append(v.warnings, w)
 		}
@@ -63,14 +63,6 @@ func (v view) isUnjudged(endpoint string) bool {
 // accepts reports whether a new connection may go to an endpoint.
 func (v view) accepts(endpoint string) bool {
 	return slices.Contains(v.shared, endpoint) || indexOf(usable(v.members), endpoint) >= 0
-}
-
-// newlyUnhealthy reports whether a member has become unhealthy since an earlier view.
-func (v view) newlyUnhealthy(earlier view) bool {
-	return slices.ContainsFunc(v.members, func(m prober.Member) bool {
-		i := indexOf(earlier.members, m.Endpoint)
-		return m.State == prober.Unhealthy && (i < 0 || earlier.members[i].State != prober.Unhealthy)
-	})
 }
 
 func indexOf(members []prober.Member, endpoint string) int {

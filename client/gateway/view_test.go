@@ -35,14 +35,6 @@ func TestWhenTheFirstClientsAreServed(t *testing.T) {
 	}
 }
 
-func TestOnlyANewEjectionRefreshesDiscovery(t *testing.T) {
-	for change, want := range map[[2]string]bool{{"hs", "hu"}: true, {"h", "hu"}: true, {"hu", "hu"}: false, {"hh", "hs"}: false} {
-		if got := (view{members: membersIn(change[1])}).newlyUnhealthy(view{members: membersIn(change[0])}); got != want {
-			t.Errorf("%v: got %v, want %v", change, got, want)
-		}
-	}
-}
-
 func TestSharedEndpointIsTheLastResort(t *testing.T) {
 	g := newGateway(Config{Prefer: Leader}, listenOnLoopback(t))
 	g.view = view{members: membersIn("hh"), shared: []string{"shared"}}

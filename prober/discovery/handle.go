@@ -19,6 +19,7 @@ type Handle struct {
 	config Config
 	shared *share.Entry[shareKey, *loop]
 	closed bool
+	health *prober.Snapshot // The one that Observe last saw.
 }
 
 // Open returns a handle on the shared discovery for c. It does not wait for the network.
@@ -66,6 +67,17 @@ func (h *Handle) Refresh() {
 	select {
 	case l.refresh <- struct{}{}:
 	default:
+	}
+}
+
+// Observe takes the newest snapshot of the members, and calls [Handle.Refresh] if it shows a new failure.
+func (h *Handle) Observe(s *prober.Snapshot) {
+	h.mu.Lock()
+	before := h.health
+	h.health = s
+	h.mu.Unlock()
+	if before != nil && hasNewFailure(before, s) {
+		h.Refresh()
 	}
 }
 

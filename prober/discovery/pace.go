@@ -1,9 +1,12 @@
 package discovery
 
 import (
+	"slices"
 	"time"
 
 	"github.com/cenkalti/backoff/v4"
+
+	"github.com/quorumwise/quorumwise/prober"
 )
 
 const (
@@ -63,4 +66,17 @@ func (p *pace) onFailure(now time.Time) (time.Duration, bool) {
 	p.restarted = now
 	p.active.Reset()
 	return p.active.NextBackOff(), true
+}
+
+// hasNewFailure reports whether members may have moved or been replaced between two snapshots.
+func hasNewFailure(before, after *prober.Snapshot) bool {
+	if before.Lost.IsZero() && !after.Lost.IsZero() {
+		return true
+	}
+	return slices.ContainsFunc(after.Members, func(m prober.Member) bool {
+		failing := m.State == prober.Unhealthy || (m.State == prober.Excluded && !m.Draining)
+		return failing && !slices.ContainsFunc(before.Members, func(old prober.Member) bool {
+			return old.Endpoint == m.Endpoint && old.ID == m.ID && old.State == m.State
+		})
+	})
 }

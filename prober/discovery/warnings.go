@@ -160,3 +160,10 @@ func describe(endpoints []prober.Endpoint) string {
 	}
 	return strings.Join(names, ", ")
 }
+
+// MergeWarnings returns the first warning of each cause, in the order of the causes.
+func MergeWarnings(lists ...[]prober.Warning) []prober.Warning {
+	all := slices.Concat(lists...)
+	slices.SortStableFunc(all, func(a, b prober.Warning) int { return cmp.Compare(a.Cause, b.Cause) })
+	return slices.CompactFunc(all, func(a, b prober.Warning) bool { return a.Cause == b.Cause })
+}
