@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"slices"
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -28,15 +29,6 @@ var causes = []struct{ text, means string }{
 	{"looked like an HTTP/1.1 header", notEtcd},
 	{"unexpected HTTP status code", notEtcd},
 	{"failed to unmarshal", notEtcd},
-	{"use of closed network connection", NoAnswer}, // gRPC closes it when it has waited long enough
-	{"context deadline exceeded", NoAnswer},
-	{"code = DeadlineExceeded", NoAnswer},
-	{"code = Canceled", NoAnswer},
-	{"i/o timeout", NoAnswer},
-	{"keepalive ping failed", NoAnswer},
-	{"error reading server preface", "the server closes plain-text connections: if it speaks TLS, use https"},
-	{"broken pipe", Broken},
-	{"connection reset by peer", Broken},
 }
 
 // What [Explain] says where the cause is not told. Of a refused client certificate Broken is what is left
@@ -47,12 +39,83 @@ const (
 	notEtcd  = "what answers there is not etcd: give the address of its client URL"
 )
 
+// unanswered and broken are what stands in the errors of those two kinds.
+var (
+	unanswered = []string{
+		"use of closed network connection", // gRPC closes it when it has waited long enough.
+		"context deadline exceeded", "code = DeadlineExceeded", "code = Canceled", "i/o timeout", "keepalive ping failed",
+	}
+	broken = []string{"broken pipe", "connection reset by peer"}
+)
+
+type failureKind int
+
+const (
+	noFailure    failureKind = iota
+	namedFailure             // The error tells its cause.
+	timedOut
+	connectionBroke
+)
+
+// Failure is what the error of a call to a member means. The zero value stands for no error.
+type Failure struct {
+	kind  failureKind
+	cause string // Of a namedFailure.
+}
+
+// FailureOf classifies an error, which may be nil.
+func FailureOf(err error) Failure {
+	if err == nil {
+		return Failure{}
+	}
+	text := err.Error()
+	occurs := func(part string) bool { return strings.Contains(text, part) }
+	switch cause := causeOf(err); {
+	case cause != "":
+		return Failure{kind: namedFailure, cause: cause}
+	case slices.ContainsFunc(unanswered, occurs):
+		return Failure{kind: timedOut}
+	case occurs("error reading server preface"):
+		return Failure{kind: namedFailure, cause: "the server closes plain-text connections: if it speaks TLS, use https"}
+	case slices.ContainsFunc(broken, occurs):
+		return Failure{kind: connectionBroke}
+	}
+	return Failure{kind: namedFailure, cause: rpctypes.ErrorDesc(err)}
+}
+
+// TimedOut reports whether the member has given no answer in time.
+func (f Failure) TimedOut() bool { return f.kind == timedOut }
+
+// HasCause reports whether there is a failure, and more to say about it than that no answer came.
+func (f Failure) HasCause() bool { return f.kind != noFailure && f.kind != timedOut }
+
+// After returns the failure to report if f follows an earlier one. A refused client certificate often
+// shows only as a reset, which must not hide the TLS alert before it.
+func (f Failure) After(earlier Failure) Failure {
+	if f.kind == connectionBroke && earlier.kind != noFailure {
+		return earlier
+	}
+	return f
+}
+
+// String returns the words of [Explain].
+func (f Failure) String() string {
+	switch f.kind {
+	case timedOut:
+		return NoAnswer
+	case connectionBroke:
+		return Broken
+	}
+	return f.cause
+}
+
 // Explain says in plain words what an error of a call to a member means, "" for none. The words stay
 // the same while the cause does.
-func Explain(err error) string {
+func Explain(err error) string { return FailureOf(err).String() }
+
+// causeOf returns "" unless the error names a cause that we know.
+func causeOf(err error) string {
 	switch {
-	case err == nil:
-		return ""
 	case is(err, rpctypes.ErrGRPCNoLeader):
 		return "the member knows no leader"
 	case is(err, rpctypes.ErrGRPCNotSupportedForLearner):
@@ -70,5 +133,5 @@ func Explain(err error) string {
 			return c.means
 		}
 	}
-	return rpctypes.ErrorDesc(err)
+	return ""
 }

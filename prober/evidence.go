@@ -100,9 +100,9 @@ func (m *machine) acceptsHeartbeat(now time.Time, mem *member, beat heartbeat) b
 // checkState is what our own quorum checks of a member have shown.
 type checkState struct {
 	lastSent     time.Time
-	lastAnswered time.Time // When the newest check that has ended was sent.
-	lastSuccess  time.Time // When one last succeeded, even late. Zero if one has missed its round since.
-	failure      string    // Why the latest one failed, or empty.
+	lastAnswered time.Time          // When the newest check that has ended was sent.
+	lastSuccess  time.Time          // When one last succeeded, even late. Zero if one has missed its round since.
+	failure      membership.Failure // Why the latest one failed, if it did.
 }
 
 func (c *checkState) record(now time.Time, result checkResult) {
@@ -111,14 +111,11 @@ func (c *checkState) record(now time.Time, result checkResult) {
 	}
 	c.lastAnswered = result.sent
 	if result.err == nil {
-		c.lastSuccess, c.failure = now, ""
+		c.lastSuccess, c.failure = now, membership.Failure{}
 		return
 	}
 	c.lastSuccess = time.Time{}
-	// A refused client certificate often shows only as a reset, which must not hide the TLS alert that we saw before.
-	if why := membership.Explain(result.err); why != membership.Broken || c.failure == "" {
-		c.failure = why
-	}
+	c.failure = membership.FailureOf(result.err).After(c.failure)
 }
 
 // expire takes in that a round has ended without the answer to the newest check.

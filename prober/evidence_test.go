@@ -12,7 +12,7 @@ func TestOvertakenCheckDoesNotRevokeCredit(t *testing.T) {
 	var checks checkState
 	checks.record(start.Add(300*time.Millisecond), checkResult{sent: start.Add(roundInterval)})
 	checks.record(start.Add(minCheckTimeout), checkResult{sent: start, err: context.DeadlineExceeded})
-	if checks.lastSuccess.IsZero() || checks.failure != "" {
+	if checks.lastSuccess.IsZero() || checks.failure.String() != "" {
 		t.Errorf("%+v, want the success of the newer check", checks)
 	}
 }

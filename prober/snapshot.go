@@ -128,8 +128,8 @@ func failureReason(now time.Time, mem *member) string {
 		return "its shim says that it has no quorum: " + mem.shim.reason
 	case mem.shim.trusted(now):
 		return "the heartbeat of its shim is overdue"
-	case mem.checks.failure == "" || mem.checks.failure == membership.NoAnswer:
+	case !mem.checks.failure.HasCause():
 		return "no answer to a quorum check in time"
 	}
-	return mem.checks.failure
+	return mem.checks.failure.String()
 }

@@ -16,11 +16,11 @@ type member struct {
 	fixedInterval time.Duration // Options.Interval
 	fixedFloor    time.Duration // Options.WindowFloor
 
-	checked   time.Time     // when the newest quorum check that passed began; zero: none has
-	failure   string        // why the newest check failed, in plain words; empty: it passed
-	learner   bool          // by the newest check
-	roundTrip time.Duration // of quorum checks, smoothed
-	measured  time.Time     // when the newest check that was measured ended
+	checked   time.Time          // when the newest quorum check that passed began; zero: none has
+	failure   membership.Failure // why the newest check failed, if it did
+	learner   bool               // by the newest check
+	roundTrip time.Duration      // of quorum checks, smoothed
+	measured  time.Time          // when the newest check that was measured ended
 
 	said     membership.Report // what the member says of itself: ids, leader, term, alarms
 	unsaid   error             // why it did not, when it was asked last
@@ -42,7 +42,7 @@ type member struct {
 // passed takes in a quorum check that passed. It reports whether to ask for the member's status.
 func (m *member) passed(began, ended time.Time, term uint64) (ask bool) {
 	if began.After(m.checked) {
-		m.checked, m.failure, m.learner = began, "", false
+		m.checked, m.failure, m.learner = began, membership.Failure{}, false
 	}
 	if !began.Before(m.measured) { // checks overlap: of those that one stall has held up, one counts
 		if m.measured.IsZero() {
@@ -71,9 +71,7 @@ func (m *member) failed(began time.Time, r membership.Report, err error) {
 		}
 	}
 	m.learner = r.Learner
-	if why := membership.Explain(err); why != membership.Broken || m.failure == "" {
-		m.failure = why
-	}
+	m.failure = membership.FailureOf(err).After(m.failure)
 }
 
 // readPassed takes in a read that needs no other member. Without a quorum ids and the term come from here alone.
@@ -93,7 +91,7 @@ func (m *member) answered(asked time.Time, said membership.Report, err error) {
 	if !asked.Equal(m.asked) {
 		return
 	}
-	if membership.Explain(err) == membership.NoAnswer && m.term == m.said.Term {
+	if membership.FailureOf(err).TimedOut() && m.term == m.said.Term {
 		return // A slow disk delays Status, but a term has only one leader.
 	}
 	if m.unsaid = err; err == nil {
@@ -162,8 +160,8 @@ func (m *member) servesReads(now time.Time) bool {
 // reason is why there is no quorum.
 func (m *member) reason() string {
 	switch {
-	case m.failure != "" && m.failure != membership.NoAnswer:
-		return m.failure
+	case m.failure.HasCause():
+		return m.failure.String()
 	case m.isOverdue(m.read): // it went on after checks had ended
 		return "the member answers, but does not reach a majority in time"
 	case m.checked.IsZero():

@@ -90,7 +90,7 @@ func (m *metrics) checkPassed(roundTrip, window time.Duration) {
 func (m *metrics) checkFailed(err error) {
 	m.failures.Inc()
 	outcome := "failed"
-	if membership.Explain(err) == membership.NoAnswer {
+	if membership.FailureOf(err).TimedOut() {
 		outcome = "timeout"
 	}
 	m.proofs.WithLabelValues(outcome).Inc()

@@ -154,7 +154,7 @@ func (s surveyor) contactAdvertised(ctx context.Context) {
 	givenName := s.found.givenServerName()
 	s.step(s.found.advertisedToTry(), func(target prober.Endpoint) site {
 		found := s.asker.sample(ctx, target, identify, 1, atLeast(1))
-		if len(found.answers) > 0 || found.problem == membership.NoAnswer || !s.found.config.usesTLS() {
+		if len(found.answers) > 0 || found.problem.TimedOut() || !s.found.config.usesTLS() {
 			return found
 		}
 		target.ServerName = givenName

@@ -55,7 +55,7 @@ func (f *findings) warnings() []prober.Warning {
 		return nil // The prober compares the endpoints of a list, and warns if it cannot.
 	case len(answers) == 0 || f.isUndecided(given[0]):
 		return warn(CauseDiscoveryFailed,
-			fmt.Sprintf("cannot find the members behind %s: %s", name, cmp.Or(f.sites[given[0].Address].problem, membership.NoAnswer)),
+			fmt.Sprintf("cannot find the members behind %s: %s", name, cmp.Or(f.sites[given[0].Address].problem.String(), membership.NoAnswer)),
 			"check the endpoint and the TLS settings; discovery keeps trying")
 	case f.isProxy(given[0]):
 		return warn(CauseProxy, name+" is a gRPC proxy, which chooses the member for each call",
@@ -139,7 +139,7 @@ func (f *findings) problemOf(url endpoint.Endpoint, members roster) string {
 	s := f.sites[url.Address()]
 	switch {
 	case len(s.answers) == 0:
-		return s.problem
+		return s.problem.String()
 	case s.answers[0].proxy:
 		return "a gRPC proxy answers there"
 	case s.answers[0].cluster != f.cluster():
