@@ -78,7 +78,7 @@ func Serve(ctx context.Context, cfg Config) error {
 		server.GracefulStop()
 	})()
 	log.Info("listening", "address", lis.Addr().String(), "etcd", etcd.conn.Target(), "max_connections", limits.Connections)
-	return server.Serve(pacedListener{limited})
+	return server.Serve(connlimit.Paced{Listener: limited})
 }
 
 // startBeside runs the shim with the tasks that it has beside a separate etcd process, until stop is called.

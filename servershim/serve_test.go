@@ -2,13 +2,10 @@ package servershim
 
 import (
 	"context"
-	"io"
 	"net"
 	"runtime"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -72,22 +69,6 @@ func TestLongHeadersAreRefused(t *testing.T) {
 			t.Errorf("headers of %d bytes: %v", length, err)
 		}
 	}
-}
-
-// However fast a client sends, and whether it reads or not, there is CPU left for the quorum checks.
-func TestAClientIsReadAtABoundedRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		here, there := net.Pipe()
-		go func() {
-			there.Write(make([]byte, readBurst+10*readRate))
-			there.Close()
-		}()
-		began := time.Now()
-		n, err := io.Copy(io.Discard, &pacedConn{Conn: here})
-		if took := time.Since(began); err != nil || took.Round(time.Second) != 10*time.Second {
-			t.Errorf("%d bytes in %v, %v", n, took, err)
-		}
-	})
 }
 
 func TestAnAddressWithAZoneIsDialled(t *testing.T) {
