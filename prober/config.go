@@ -44,6 +44,8 @@ type Config struct {
 	// StallTolerance is how long a member may fail checks that another one passes before it becomes [Unhealthy].
 	// Zero means [DefaultStallTolerance]. Values below 200 ms act as 200 ms.
 	StallTolerance time.Duration
+	// SlowChecks keeps one check with a long timeout in flight on each unhealthy member, see [Member.SlowPass].
+	SlowChecks bool
 }
 
 // sortedEndpoints returns a copy without duplicates, in the order of the addresses.

@@ -14,11 +14,12 @@ type serial int
 type rpc string
 
 const (
-	rpcCheck    rpc = "check"    // A quorum check, answered by a checkResult.
-	rpcStatus   rpc = "status"   // Answered by a statusResult.
-	rpcList     rpc = "list"     // MemberList, answered by a listResult.
-	rpcPing     rpc = "ping"     // A call that needs neither disk nor quorum, answered by a pingResult.
-	rpcIdentify rpc = "identify" // A call that needs neither quorum nor login, answered by an identityResult.
+	rpcCheck     rpc = "check"      // A quorum check, answered by a checkResult.
+	rpcStatus    rpc = "status"     // Answered by a statusResult.
+	rpcList      rpc = "list"       // MemberList, answered by a listResult.
+	rpcPing      rpc = "ping"       // A call that needs neither disk nor quorum, answered by a pingResult.
+	rpcSlowCheck rpc = "slow-check" // A quorum check that counts in no round, answered by a slowCheckResult.
+	rpcIdentify  rpc = "identify"   // A call that needs neither quorum nor login, answered by an identityResult.
 )
 
 // request is an RPC for the I/O loop to start. Each is answered by exactly one event.
@@ -72,6 +73,8 @@ type identityResult struct {
 
 type pingResult struct{ answered bool }
 
+type slowCheckResult struct{ passed bool }
+
 type heartbeat struct {
 	shim     string // The address it came from.
 	report   membership.Report
@@ -81,10 +84,11 @@ type heartbeat struct {
 // shimClosed says that a stream of heartbeats has ended.
 type shimClosed struct{}
 
-func (checkResult) isEvent()    {}
-func (statusResult) isEvent()   {}
-func (listResult) isEvent()     {}
-func (pingResult) isEvent()     {}
-func (identityResult) isEvent() {}
-func (heartbeat) isEvent()      {}
-func (shimClosed) isEvent()     {}
+func (checkResult) isEvent()     {}
+func (statusResult) isEvent()    {}
+func (listResult) isEvent()      {}
+func (pingResult) isEvent()      {}
+func (identityResult) isEvent()  {}
+func (slowCheckResult) isEvent() {}
+func (heartbeat) isEvent()       {}
+func (shimClosed) isEvent()      {}

@@ -10,8 +10,13 @@ import (
 	"github.com/quorumwise/quorumwise/prober/internal/share"
 )
 
-// shareKey also holds the stall tolerance.
-type shareKey = share.Key[time.Duration]
+type shareKey = share.Key[settings]
+
+// settings are the parts of a Config that only a prober has.
+type settings struct {
+	stallTolerance time.Duration
+	slowChecks     bool
+}
 
 // probers holds those of the process. Its lock is taken after that of a Handle, and before that of a Prober.
 var probers share.Registry[shareKey, *Prober]
@@ -32,7 +37,7 @@ func Open(c Config) *Handle {
 	c.Endpoints = sortedEndpoints(c.Endpoints)
 	c.StallTolerance = cmp.Or(c.StallTolerance, DefaultStallTolerance)
 	h := &Handle{config: c, path: share.PathOf(c.Identity, c.Credentials)}
-	h.shared = probers.Join(h.key(), func() *Prober { return start(c, newMachine(time.Now(), c.StallTolerance)) })
+	h.shared = probers.Join(h.key(), func() *Prober { return start(c, newMachine(time.Now(), c)) })
 	return h
 }
 
@@ -110,5 +115,5 @@ func leave(e *share.Entry[shareKey, *Prober]) (unused *Prober) {
 
 func (h *Handle) key() shareKey {
 	c := h.config
-	return shareKey{Path: h.path, Endpoints: fmt.Sprint(c.Endpoints), Login: c.Login, Logger: c.Logger, Settings: c.StallTolerance}
+	return shareKey{Path: h.path, Endpoints: fmt.Sprint(c.Endpoints), Login: c.Login, Logger: c.Logger, Settings: settings{c.StallTolerance, c.SlowChecks}}
 }

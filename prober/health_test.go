@@ -32,7 +32,7 @@ func TestHealthOverRounds(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			now := time.Unix(1000, 0)
-			m := newMachine(now, DefaultStallTolerance)
+			m := newMachine(now, Config{StallTolerance: DefaultStallTolerance})
 			m.setEndpoints([]Endpoint{{Address: "a"}, {Address: "b"}, {Address: "c"}}[:len(tt.want)])
 			for round := range strings.FieldsSeq(tt.rounds) {
 				now = now.Add(100 * time.Millisecond)

@@ -22,6 +22,8 @@ const (
 	maxListInterval = 30 * time.Second
 	// pingTimeout is also the time between two pings.
 	pingTimeout = time.Second
+	// slowCheckTimeout is longer than etcd's own default request timeout.
+	slowCheckTimeout = 10 * time.Second
 )
 
 // statusState is what has come of the Status calls to a member.
@@ -142,4 +144,29 @@ func (m *machine) pingEjectedLeader(now time.Time) {
 
 func (m *machine) isEjectedLeader(mem *member) bool {
 	return m.leads(mem) && mem.health.state == Unhealthy
+}
+
+// slowCheckState is what has come of the checks of an unhealthy member that wait for their answer.
+type slowCheckState struct {
+	inFlight bool
+	passed   time.Time
+}
+
+func (s *slowCheckState) record(now time.Time, result slowCheckResult) {
+	if s.inFlight = false; result.passed {
+		s.passed = now
+	}
+}
+
+// checkSlowly tells a slow member from one without a quorum, for users that cannot see the application's calls.
+func (m *machine) checkSlowly(now time.Time) {
+	for _, mem := range m.members {
+		switch {
+		case !m.slowChecks || mem.state() != Unhealthy:
+			mem.slow.passed = time.Time{}
+		case !mem.slow.inFlight:
+			mem.slow.inFlight = true
+			m.send(now, mem, request{rpc: rpcSlowCheck, timeout: slowCheckTimeout})
+		}
+	}
 }

@@ -10,25 +10,27 @@ type machine struct {
 	members    []*member // In the order of their endpoints.
 	lastSerial serial
 
-	round     *round // Nil between rounds.
-	schedule  schedule
-	quorum    quorumState
-	ejections ejectionPolicy
-	leader    leaderTracker
-	roster    roster
-	abstains  bool                     // The evidence conflicts, and there is no majority to follow.
-	warnings  map[Cause]pendingWarning // Never changed in place.
+	round      *round // Nil between rounds.
+	schedule   schedule
+	quorum     quorumState
+	ejections  ejectionPolicy
+	leader     leaderTracker
+	roster     roster
+	slowChecks bool                     // See Config.
+	abstains   bool                     // The evidence conflicts, and there is no majority to follow.
+	warnings   map[Cause]pendingWarning // Never changed in place.
 
 	pending output    // What has come up since the last call of advance.
 	stale   bool      // The snapshot may have changed.
 	emitted *Snapshot // The latest one that advance returned.
 }
 
-func newMachine(now time.Time, stallTolerance time.Duration) *machine {
+func newMachine(now time.Time, c Config) *machine {
 	return &machine{
-		quorum:    quorumState{lastSeen: now, lastCounted: now},
-		ejections: ejectionPolicy{tolerance: stallTolerance},
-		emitted:   &Snapshot{},
+		quorum:     quorumState{lastSeen: now, lastCounted: now},
+		ejections:  ejectionPolicy{tolerance: c.StallTolerance},
+		slowChecks: c.SlowChecks,
+		emitted:    &Snapshot{},
 	}
 }
 
@@ -57,7 +59,7 @@ func (m *machine) fork() *machine {
 	forked.members, forked.round, forked.pending = nil, nil, output{}
 	for _, mem := range m.members {
 		copied := *mem
-		copied.status.inFlight, copied.rtt.connected = false, false
+		copied.status.inFlight, copied.slow.inFlight, copied.rtt.connected = false, false, false
 		copied.shim.distrust()
 		forked.members = append(forked.members, &copied)
 	}
@@ -86,6 +88,9 @@ func (m *machine) handle(now time.Time, from serial, e event) {
 		m.onIdentity(now, mem, e)
 	case pingResult:
 		mem.ping.unanswered, m.stale = !e.answered, true
+	case slowCheckResult:
+		mem.slow.record(now, e)
+		m.stale = true
 	}
 	if differ(before, mem.facts.id) {
 		mem.idChanges.add(now)

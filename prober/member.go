@@ -24,6 +24,7 @@ type member struct {
 	checks    checkState
 	status    statusState
 	ping      pingState
+	slow      slowCheckState
 
 	emitted State // Its state in the latest snapshot.
 }

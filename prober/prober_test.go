@@ -31,7 +31,7 @@ func probing(t *testing.T, change func(*fakemember.Cluster), test func(t *testin
 		for _, m := range c.Members[:3] {
 			config.Endpoints = append(config.Endpoints, Endpoint{Address: m.Address, ServerName: m.Address})
 		}
-		p, release := Use(config)
+		p, release := use(config)
 		defer release()
 		time.Sleep(2 * time.Second)
 		test(t, c, p)
@@ -422,7 +422,7 @@ func TestProbersAreShared(t *testing.T) {
 			for _, a := range addresses {
 				config.Endpoints = append(config.Endpoints, Endpoint{Address: a})
 			}
-			p, release := Use(config)
+			p, release := use(config)
 			t.Cleanup(release)
 			return p
 		}
@@ -446,7 +446,7 @@ func TestStartInAnElection(t *testing.T) {
 			m.Lost = true
 			config.Endpoints = append(config.Endpoints, Endpoint{Address: m.Address})
 		}
-		p, release := Use(config)
+		p, release := use(config)
 		defer release()
 		time.Sleep(700 * time.Millisecond)
 		c.Elect(c.Members[1])
@@ -456,4 +456,9 @@ func TestStartInAnElection(t *testing.T) {
 			t.Errorf("1.5 s after the election the old leader is %s", s.Members[0].State)
 		}
 	})
+}
+
+func use(c Config) (*Prober, func()) {
+	h := Open(c)
+	return h.prober(), h.Close
 }

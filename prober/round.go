@@ -150,6 +150,7 @@ func (m *machine) finishRound(now time.Time) {
 	m.lookUpMembers(now)
 	m.lookUpIdentities(now, passes)
 	m.pingEjectedLeader(now)
+	m.checkSlowly(now)
 	m.updateWarnings(now)
 	m.schedule.interval = m.nextInterval(now)
 }

@@ -43,6 +43,9 @@ func (p *peer) call(req request) event {
 		return identityResult{report: report}
 	case rpcPing:
 		return pingResult{answered: ping(ctx, p.conn)}
+	case rpcSlowCheck:
+		_, err := membership.CheckQuorum(ctx, p.login.TokenConn(p.conn))
+		return slowCheckResult{passed: err == nil}
 	default:
 		report, err := membership.CheckQuorum(ctx, p.login.TokenConn(p.conn))
 		if err == nil {

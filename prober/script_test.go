@@ -132,6 +132,9 @@ func describeMember(m Member) string {
 	if m.Unreachable {
 		text += " and unreachable"
 	}
+	if !m.SlowPass.IsZero() {
+		text += " but slow"
+	}
 	if m.Reason != "" {
 		text += ": " + m.Reason
 	}

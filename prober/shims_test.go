@@ -147,7 +147,7 @@ func TestWritesOfANewClientWhileAllShimsAreWrong(t *testing.T) {
 			c.Set(func() { s.state[i].Quorum = false })
 			config.Endpoints = append(config.Endpoints, Endpoint{Address: m.Address})
 		}
-		p, release := Use(config)
+		p, release := use(config)
 		defer release()
 		var waited time.Duration
 		for range 1000 {

@@ -82,7 +82,7 @@ func newSimulation(t *testing.T, tolerance time.Duration) *simulation {
 			id: id, is: map[trait]bool{removed: id > 0xc}, rtt: 2 * time.Millisecond, interval: 100 * time.Millisecond, shimOf: id.String(),
 		}
 	}
-	s.machine, s.snapshot = newMachine(s.now, tolerance), &Snapshot{Lost: s.now.Add(-time.Nanosecond)}
+	s.machine, s.snapshot = newMachine(s.now, Config{StallTolerance: tolerance}), &Snapshot{Lost: s.now.Add(-time.Nanosecond)}
 	s.change([]string{"endpoints", "a", "b", "c"})
 	return s
 }
@@ -97,6 +97,8 @@ func (s *simulation) change(words []string) {
 		}
 		s.machine.setEndpoints(endpoints)
 		s.wakeAt = s.now
+	case "slow-checks":
+		s.machine.slowChecks = true
 	case "fork":
 		s.machine, s.inFlight = s.machine.fork(), nil
 	case "elect":
@@ -200,7 +202,7 @@ func (s *simulation) answerRequests() {
 }
 
 func (m *simMember) hangs(kind rpc) bool {
-	return m.is[frozen] || map[rpc]bool{rpcCheck: m.is[cut], rpcStatus: m.is[slowStatus]}[kind]
+	return m.is[frozen] || map[rpc]bool{rpcCheck: m.is[cut], rpcSlowCheck: m.is[cut], rpcStatus: m.is[slowStatus]}[kind]
 }
 
 func (s *simulation) answer(member *simMember, req request, err error) event {
@@ -212,6 +214,8 @@ func (s *simulation) answer(member *simMember, req request, err error) event {
 	switch req.rpc {
 	case rpcPing:
 		return pingResult{answered: err == nil}
+	case rpcSlowCheck:
+		return slowCheckResult{passed: err == nil}
 	case rpcIdentify:
 		if err != nil {
 			return identityResult{}

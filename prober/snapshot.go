@@ -28,6 +28,8 @@ type Member struct {
 	Draining bool
 	// Unreachable is set for an ejected leader that does not even answer a ping, as opposed to one that is slow.
 	Unreachable bool
+	// SlowPass is when an unhealthy member last completed a check, however slowly. It needs [Config.SlowChecks].
+	SlowPass time.Time
 }
 
 // Judged reports whether any member has been given a state yet.
@@ -74,6 +76,7 @@ func (m *machine) snapshot(now time.Time) *Snapshot {
 			Reason: m.reason(now, mem), Leads: m.leads(mem),
 			Draining:    mem.exclusion.cause == excludedDraining && mem.health.state != Unhealthy,
 			Unreachable: mem.ping.unanswered && m.isEjectedLeader(mem),
+			SlowPass:    mem.slow.passed,
 		}
 		if mem.isExcluded() {
 			shown.Since = mem.exclusion.since

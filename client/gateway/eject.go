@@ -37,16 +37,15 @@ type link struct {
 	progress time.Time // When a download last advanced.
 }
 
-// decide returns what to do with a connection, and because of which member. slowPasses holds when
-// each ejected member last completed a quorum check.
-func (v view) decide(now time.Time, l link, slowPasses map[string]time.Time) (action, prober.Member) {
+// decide returns what to do with a connection, and because of which member.
+func (v view) decide(now time.Time, l link) (action, prober.Member) {
 	result, cause := keep, prober.Member{}
 	for _, m := range v.possibleMembers(l) {
 		if !outranked(rankOf(m), v.members) {
 			continue
 		}
 		// Slow checks start with the ejection, so the time before it does not count.
-		stalled := min(now.Sub(m.Since)-v.stallTolerance, now.Sub(slowPasses[m.Endpoint]))
+		stalled := min(now.Sub(m.Since)-v.stallTolerance, now.Sub(m.SlowPass))
 		if m.State != prober.Unhealthy || !isSlowLeader(m, stalled) && !l.isDownloading(now, m, stalled) {
 			return disconnect, m
 		}

@@ -42,12 +42,11 @@ func TestWhichConnectionsAreClosed(t *testing.T) {
 		v := view{members: membersIn(tt.members), shared: []string{"shared"}}
 		for i := range v.members {
 			v.members[i].Since, v.members[i].Unreachable = missed, tt.unreachable
+			if tt.slowPass > 0 {
+				v.members[i].SlowPass = missed.Add(tt.slowPass)
+			}
 		}
-		slowPasses := make(map[string]time.Time)
-		if tt.slowPass > 0 {
-			slowPasses[tt.endpoint] = missed.Add(tt.slowPass)
-		}
-		if got, _ := v.decide(missed.Add(tt.now), link{tt.endpoint, tt.remote, missed.Add(tt.progress)}, slowPasses); got != tt.want {
+		if got, _ := v.decide(missed.Add(tt.now), link{tt.endpoint, tt.remote, missed.Add(tt.progress)}); got != tt.want {
 			t.Errorf("%s: got action %d, want %d", tt.name, got, tt.want)
 		}
 	}

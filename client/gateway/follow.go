@@ -29,8 +29,6 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
 	finder, checker := g.open(probed)
 	defer finder.Close()
 	defer checker.Close()
-	slow := newSlowChecks(g.checkSlowly)
-	defer slow.close()
 	defer func() { g.setView(view{}, seeds, nil) }() // The metrics outlive the gateway.
 
 	for {
@@ -46,10 +44,8 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
 		if current.settled(g.Prefer) {
 			settled()
 		}
-		spared := g.eject(slow.passes())
-		slow.watch(ctx, probed, spared)
 		var review <-chan time.Time
-		if len(spared) > 0 {
+		if spared := g.eject(); spared {
 			review = time.After(reviewInterval)
 		}
 		select {
@@ -77,7 +73,7 @@ func (g *gateway) open(endpoints []prober.Endpoint) (*discovery.Handle, *prober.
 		Credentials: g.Credentials, Dial: g.dial, Identity: identity, Login: g.login, Logger: g.log,
 	})
 	return finder, prober.Open(prober.Config{
-		Endpoints: endpoints, StallTolerance: g.StallTolerance,
+		Endpoints: endpoints, StallTolerance: g.StallTolerance, SlowChecks: true,
 		Credentials: g.Credentials, Dial: g.dial, Identity: identity, Login: g.login, Logger: g.log,
 	})
 }
@@ -93,16 +89,15 @@ func (g *gateway) setView(v view, seeds []seed, probed []prober.Endpoint) {
 	export(earlier, v)
 }
 
-// eject closes the connections that have to leave their member, and returns the endpoints at which it spared some.
-func (g *gateway) eject(slowPasses map[string]time.Time) (spared map[string]bool) {
-	spared = make(map[string]bool)
+// eject closes the connections that have to leave their member, and reports whether it has spared any.
+func (g *gateway) eject() (spared bool) {
 	var leaving []*relay
 	now := time.Now()
 	g.mu.Lock()
 	for r := range g.relays {
-		switch action, cause := g.view.decide(now, r.link(), slowPasses); action {
+		switch action, cause := g.view.decide(now, r.link()); action {
 		case spare:
-			spared[cause.Endpoint] = true
+			spared = true
 		case disconnect:
 			g.unregister(r)
 			closed.WithLabelValues(r.endpoint, string(cause.State)).Inc()
