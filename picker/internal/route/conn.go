@@ -58,27 +58,6 @@ func (m *Conn) observeRead(took time.Duration) {
 	m.readLatency.Store(int64(mean + (took-mean)/8))
 }
 
-// A write is slow if a check of that length would have missed its deadline. The answer then vouches
-// for the leader for twice its latency, by when the next is due, but at most for maxSlowCredit.
-const (
-	slowWrite     = 100 * time.Millisecond
-	maxSlowCredit = 2 * time.Second
-)
-
-// observeWrite records a write that the member answered as the leader.
-func (m *Conn) observeWrite(now time.Time, took time.Duration) {
-	m.writeLatency.Store(int64(took))
-	if took >= slowWrite {
-		m.slowUntil.Store(new(now.Add(min(2*took, maxSlowCredit))))
-	}
-}
-
-// commitsSlowly reports whether slowness, rather than a loss, explains the member's missed checks.
-func (m *Conn) commitsSlowly(now time.Time) bool {
-	until := m.slowUntil.Load()
-	return until != nil && now.Before(*until) && m.writeLatency.Load() >= int64(slowWrite)
-}
-
 // disconnect ends all calls and resets the connection, after which gRPC connects again. The reset
 // discards what the kernel has not sent yet, which could otherwise arrive as late writes.
 func (m *Conn) disconnect(why error) {

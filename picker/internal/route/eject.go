@@ -17,9 +17,6 @@ const (
 	// writeGrace is how long a failed member may take to answer a write. It delays no failover
 	// from a lost leader, because an election takes as long.
 	writeGrace = time.Second
-	// A leader gets slowFactor times the latency of its last write on top, up to
-	// maxSlowness. A leader that steps down syncs its disk a few more times before it answers.
-	slowFactor, maxSlowness = 3, 4 * time.Second
 	// uploadPerByte is the time allowed for sending a write, which is 1 Mbit/s. A large write
 	// delays the prober's pings, so its member can look unreachable.
 	uploadPerByte = 8 * time.Microsecond
@@ -113,15 +110,7 @@ type situation struct {
 }
 
 func newSituation(v verdict, health prober.Member, t traffic, l leadership) situation {
-	s := situation{verdict: v, health: health, leadership: l, lastReceived: t.lastReceived, writeLatency: t.writeLatency}
-	// Until its successor is readmitted, a slow leader can get writes even after the change.
-	atSlowLeader := func(c callState) bool {
-		justChanged := c.started.After(l.changed) && c.started.Sub(l.changed) < abandonAfter
-		return c.kind == write && (c.atLeader || justChanged)
-	}
-	if slices.ContainsFunc(t.calls, atSlowLeader) {
-		s.allowance = min(slowFactor*t.writeLatency, maxSlowness)
-	}
+	s := situation{verdict: v, health: health, leadership: l, lastReceived: t.lastReceived, writeLatency: t.writeLatency, allowance: slowLeaderAllowance(t, l)}
 	for _, c := range t.calls {
 		s.downloading = s.downloading || c.downloading
 		s.allowance += time.Duration(c.size) * uploadPerByte
@@ -169,24 +158,6 @@ func (s situation) repeatAt(c callState) (time.Time, bool) {
 		return time.Time{}, true
 	}
 	return s.lastReceived.Add(firstSilence), true
-}
-
-// leaderIsOnlySlow reports whether the member will still answer. Another member passes quorum
-// checks in its term, which is impossible without it, and this client can reach it.
-func (s situation) leaderIsOnlySlow() bool { return s.health.Leads && !s.health.Unreachable }
-
-// mayGetWrites reports whether new writes can be routed to the member although it is ejected. A reset
-// of its idle connection would then fail the next one.
-func (s situation) mayGetWrites() bool {
-	return s.health.State == prober.Unhealthy && s.leaderIsOnlySlow()
-}
-
-// steppedDownSlowly reports whether the member handed its leadership over and is still answering.
-// An election that fits into one long round of checks looks like a handover too, but a leader whose
-// writes were fast would have answered by now.
-func (s situation) steppedDownSlowly(c callState) bool {
-	wasFast := s.writeLatency > 0 && s.writeLatency < slowWrite
-	return !wasFast && s.leadership.handedOverSince(c.routed)
 }
 
 func (s situation) abandonWriteAt(c callState) time.Time {
