@@ -28,6 +28,8 @@ func kind(worker string) string {
 }
 
 // Gaps are the interruptions from the fault on that lasted at least so long.
+//
+// Deprecated: Use [Sum], which has the longest interruption of each kind.
 func Gaps(app []load.Record, p load.Play, least time.Duration) []Interruption {
 	return slices.DeleteFunc(interruptions(app, p, p.Fault), func(i Interruption) bool { return i.For < least })
 }

@@ -19,6 +19,8 @@ type Run struct {
 }
 
 // Write is [WriteRun] for a run of which only the date is known.
+//
+// Deprecated: Use [WriteRun].
 func Write(dir string, results []scenario.Result) (page string, err error) {
 	return WriteRun(dir, Run{Date: time.Now()}, results)
 }
