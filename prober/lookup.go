@@ -123,17 +123,19 @@ func (m *machine) lookUpMembers(now time.Time) {
 	}
 }
 
-// pingState says whether an ejected leader still answers at all.
+// pingState says whether a member that misses checks still answers at all.
 type pingState struct {
 	lastSent   time.Time
 	unanswered bool
 }
 
-// pingEjectedLeader tells a slow leader, which will still answer its writes, from one that we cannot reach.
-func (m *machine) pingEjectedLeader(now time.Time) {
+// pingSilentMembers tells a slow leader, which will still answer its writes, from one that we cannot reach.
+// After an outage, it tells a member without a quorum from one whose connection has yet to return.
+func (m *machine) pingSilentMembers(now time.Time) {
 	for _, mem := range m.members {
+		reconnecting := mem.health.state == Suspect && m.mayBeReconnecting(now, mem)
 		switch {
-		case !m.isEjectedLeader(mem):
+		case !m.isEjectedLeader(mem) && !reconnecting:
 			mem.ping = pingState{}
 		case now.Sub(mem.ping.lastSent) >= pingTimeout:
 			mem.ping.lastSent = now

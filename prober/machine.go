@@ -88,6 +88,9 @@ func (m *machine) handle(now time.Time, from serial, e event) {
 		m.onIdentity(now, mem, e)
 	case pingResult:
 		mem.ping.unanswered, m.stale = !e.answered, true
+		if e.answered {
+			mem.lastAnswer = now
+		}
 	case slowCheckResult:
 		mem.slow.record(now, e)
 		m.stale = true
@@ -104,6 +107,7 @@ func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) 
 	if result.err != nil {
 		return
 	}
+	mem.lastAnswer = now
 	mem.shim.contradict(now)
 	mem.rtt.record(now, answer{
 		sent: result.sent, inTime: inTime, hasShim: mem.shim.present(now), peerPassed: m.quorum.countedSince(result.sent),

@@ -2,6 +2,7 @@ package prober
 
 import (
 	"slices"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -26,7 +27,8 @@ type member struct {
 	ping      pingState
 	slow      slowCheckState
 
-	emitted State // Its state in the latest snapshot.
+	lastAnswer time.Time // When it last passed a check or answered a ping.
+	emitted    State     // Its state in the latest snapshot.
 }
 
 // facts are what the member, or its shim, has said about it.

@@ -14,6 +14,8 @@ const (
 	outageBackoffDivisor = 8
 	// outageResetAfter is how long an outage lasts before what we knew about the members is discarded.
 	outageResetAfter = 5 * time.Second
+	// After an outage of at least minNetworkOutage, connections take as long again to return, up to maxReconnectGrace.
+	minNetworkOutage, maxReconnectGrace = time.Second, 5 * time.Second
 )
 
 // round is one evaluation of all members at the same moment.
@@ -60,13 +62,19 @@ func (s *schedule) hurry() { s.interval = 0 }
 
 // quorumState says whether the cluster, as far as we can see it, has a quorum.
 type quorumState struct {
-	holds         bool
-	lastSeen      time.Time
-	lastCounted   time.Time // The start of the latest round that somebody passed.
-	lastUncounted time.Time // The start of the latest round that nobody passed.
+	holds          bool
+	lastSeen       time.Time
+	lastCounted    time.Time // The start of the latest round that somebody passed.
+	lastUncounted  time.Time // The start of the latest round that nobody passed.
+	lost, regained time.Time // The bounds of the latest outage that was longer than minNetworkOutage.
 }
 
-func (q *quorumState) seen(at time.Time) { q.holds, q.lastSeen = true, at }
+func (q *quorumState) seen(at time.Time) {
+	if q.outage(at) > minNetworkOutage {
+		q.lost, q.regained = q.lastSeen, at
+	}
+	q.holds, q.lastSeen = true, at
+}
 
 // outage is how long there has been no quorum.
 func (q quorumState) outage(now time.Time) time.Duration {
@@ -149,7 +157,7 @@ func (m *machine) finishRound(now time.Time) {
 	m.lookUpLearners(now)
 	m.lookUpMembers(now)
 	m.lookUpIdentities(now, passes)
-	m.pingEjectedLeader(now)
+	m.pingSilentMembers(now)
 	m.checkSlowly(now)
 	m.updateWarnings(now)
 	m.schedule.interval = m.nextInterval(now)
@@ -183,10 +191,19 @@ func (m *machine) updateHealth(now time.Time, counts bool, passes func(*member) 
 	}
 }
 
+// mayBeReconnecting reports whether a member has not answered since an outage that has just ended under the
+// same leader. That was probably this host's network, and TCP's backoff brings the members back one by one.
+func (m *machine) mayBeReconnecting(now time.Time, mem *member) bool {
+	q := m.quorum
+	sameLeader := m.leader.current.Since.Before(q.lost) && !m.leader.confirmed.Before(q.regained)
+	silent := mem.lastAnswer.Before(q.regained)
+	return sameLeader && silent && now.Sub(q.regained) < min(q.regained.Sub(q.lost), maxReconnectGrace)
+}
+
 // missWeight says how much a member's miss in this round counts.
 func (m *machine) missWeight(now time.Time, mem *member) missWeight {
 	switch {
-	case m.leader.excusesDelay(m.schedule.lastStart, mem.facts.id):
+	case m.leader.excusesDelay(m.schedule.lastStart, mem.facts.id), m.mayBeReconnecting(now, mem):
 		return missExcused
 	case mem.shim.accuses(now):
 		return missReported
