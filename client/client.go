@@ -32,7 +32,7 @@ func New(cfg clientv3.Config, opts ...Option) (*clientv3.Client, error) {
 //
 // A grpc.WithDefaultServiceConfig after them replaces the policy, which [Warnings] reports. A
 // grpc.WithContextDialer works before or after them; while HTTPS_PROXY is set, it must come after them.
-// They enable TCP keepalive but not HTTP/2 keepalive, which would override Config.DialKeepAliveTime.
+// They do not enable HTTP/2 keepalive, which would override Config.DialKeepAliveTime.
 func DialOptions(opts ...Option) []grpc.DialOption {
 	options, policy := dialOptions(opts)
 	return slices.Concat(options, policy)

@@ -249,28 +249,18 @@ func TestNewLeader(t *testing.T) {
 				m.Deaf = true
 			}
 		})
-		if _, err := cli.KeepAlive(t.Context(), 1); err != nil {
-			t.Fatal(err)
-		}
 		ended := make(chan error, 1)
 		go func() {
 			_, err := cli.Put(t.Context(), "k", "v")
 			ended <- err
 		}()
 		time.Sleep(10 * time.Second)
-		streams := func() (n int) {
-			for _, m := range c.Members {
-				n += m.Requests("LeaseKeepAlive")
-			}
-			return n
-		}
-		if n := streams(); n != 1 || len(ended) > 0 {
-			t.Fatalf("%d keepalive streams, want one, and the Put to wait: there is no new leader", n)
+		if len(ended) > 0 {
+			t.Fatal("the Put has ended although there is no new leader")
 		}
 		c.Elect(c.Members[1])
-		time.Sleep(1500 * time.Millisecond)
-		if n := streams(); n != 2 || len(ended) > 0 {
-			t.Errorf("%d keepalive streams after the election, want a second; the Put may still be answered", n)
+		if time.Sleep(1500 * time.Millisecond); len(ended) > 0 {
+			t.Error("the Put has ended although it may still be answered")
 		}
 		time.Sleep(time.Second)
 		select {

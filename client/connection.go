@@ -12,11 +12,12 @@ import (
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-// The default HTTP/2 keepalive finds a dead connection within 15 s. gRPC pings at most every 10 s;
-// etcd allows a ping every 5 s, and only while a call is in flight.
+// The default HTTP/2 keepalive is a late backstop, because its timeout fails calls that could have waited
+// for a frozen member. The picker leaves a dead connection much earlier, if a new one works. gRPC pings at
+// most every 10 s; etcd allows a ping every 5 s, and only while a call is in flight.
 const (
 	keepAliveTime    = 10 * time.Second
-	keepAliveTimeout = 4 * time.Second
+	keepAliveTimeout = 2 * time.Minute
 )
 
 // withDefaultKeepAlive enables HTTP/2 keepalive unless the application has set its interval.

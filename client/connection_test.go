@@ -22,7 +22,7 @@ func TestApplicationsKeepAliveWins(t *testing.T) {
 		withoutStream     bool
 	}
 	for given, want := range map[keepAlive]keepAlive{
-		{}:                     {10 * time.Second, 4 * time.Second, false},
+		{}:                     {10 * time.Second, 2 * time.Minute, false},
 		{0, time.Second, true}: {10 * time.Second, time.Second, false},
 		{time.Minute, 0, true}: {time.Minute, 0, true},
 		{-1, 0, false}:         {-1, 0, false},

@@ -306,7 +306,7 @@ func TestEjectionNeverChangesTheCluster(t *testing.T) {
 		n.Routes[service] = n.Members[1:]
 		cli := n.connect(t, clientv3.Config{}, client.WithDiscovery())
 		time.Sleep(time.Minute)
-		// The connection that replaces the ejected one reaches the other cluster.
+		// A connection that replaced the ejected one would reach the other cluster.
 		n.Set(func() {
 			n.Members[1].CutOff, n.Members[2].CutOff = true, true
 			n.detour(n.add(foreign))

@@ -51,14 +51,11 @@ func (a adoption) next(now time.Time, offered membership.ID, slots []*slot, wake
 }
 
 // wasMovedFrom reports whether a shared endpoint has ended the connection to a cluster and now leads
-// to another, where the official client would follow. Our own failover changes the cluster only if no
-// connection to it is left.
+// to another, where the official client would follow.
 func wasMovedFrom(cluster membership.ID, slots []*slot) bool {
-	connected := slices.ContainsFunc(slots, func(s *slot) bool { return s.isReady() && s.isVerified(cluster) })
 	return slices.ContainsFunc(slots, func(s *slot) bool {
 		who, _ := s.identity.result()
-		leadsElsewhere := s.origin == originFallback && who.Cluster != 0 && who.Cluster != cluster
-		return leadsElsewhere && !(s.ejected && connected)
+		return s.origin == originFallback && who.Cluster != 0 && who.Cluster != cluster
 	})
 }
 

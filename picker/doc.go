@@ -1,13 +1,36 @@
-// Package picker is a gRPC load-balancing policy that makes a member without quorum look crashed.
+// Package picker is a gRPC load-balancing policy that avoids etcd members without a quorum. Applications
+// need only package client, which installs it: the policy's [Name] in the service config, [Dialer], and
+// the interceptors [Unary] and [Stream].
 //
 // It routes each call by what the request is and by what a [prober.Prober] knows about the members.
-// Writes go to the leader. A failing member gets no new calls, and a call in flight there is ended
-// if that helps: reads are repeated elsewhere, and clientv3 reopens watches and keepalive streams.
+// Writes go to the leader. A failing member gets no new calls, its reads are repeated elsewhere, and its
+// watch and keepalive streams move. No connection or stream is closed before its replacement works.
 //
-// A client takes part through the policy's [Name] in its service config, [Dialer], and the
-// interceptors [Unary] and [Stream].
+// # Structure
 //
-// The rules are pure functions: request.go classifies calls, routes.go says where they go, eject.go
-// when they are ended, and spread.go when watches return to a member. loop.go applies the rules,
-// picker.go assigns each call, inflight.go tracks it, and balancer.go connects all this to gRPC.
+// This package keeps one verified connection per member:
+//
+//	balancer.go      gRPC's interface, and the policy's goroutine
+//	endpoints.go     which connections there are, from the endpoints and discovery
+//	slot.go          one of them; subconn.go connects it, and identify.go asks who answers
+//	pin.go           how it reaches its member through a load balancer
+//	adoption.go      whether the discovered members belong to this client's cluster
+//	liveness.go      when it is pinged and replaced
+//	reachability.go  what Health says while it cannot be made
+//	binding.go       what dial options pass to the policy; login.go adds the client's login
+//
+// The internal packages do the rest:
+//
+//	route   places, tracks and ends calls
+//	watch   moves watch streams, with resume as its pure core
+//	lease   moves keepalive streams
+//	dial    opens and observes sockets
+//	compat  holds the assumptions about clientv3
+//
+// # Goroutines
+//
+// The policy's goroutine owns the route.Loop. It shares the endpointSet with gRPC's resolver updates,
+// under one lock. Callers run the interceptors and Pick, which reads immutable routes and locks only the
+// list of calls of one connection. Each watch or keepalive stream has one lock, which the loop takes to
+// advise it, and its own goroutines for everything that blocks.
 package picker

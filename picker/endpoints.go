@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/attributes"
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/resolver"
@@ -24,11 +25,11 @@ var errNoAddresses = errors.New("quorumwise: the client has no endpoint: give it
 // endpointSet decides which connections a policy has: those to the client's endpoints, and to the
 // members that discovery finds behind them. It has the members probed.
 type endpointSet struct {
-	opts        balancer.BuildOptions
-	connector   connector
-	changed     func() // tells the policy to call current again
-	report      *clientReport
-	identifying sync.WaitGroup
+	opts      balancer.BuildOptions
+	connector connector
+	changed   func() // tells the policy to call current again
+	report    *clientReport
+	calling   sync.WaitGroup // identifications and pings
 
 	// mu serializes update and current, including their changes to subchannels: when SetEndpoints
 	// returns, gRPC must have dropped the old endpoints. Nothing that they call takes it again.
@@ -40,7 +41,6 @@ type endpointSet struct {
 	finder     *discovery.Handle                 // nil before the first login, and on a targeted channel
 	adoption   adoption
 	slots      []*slot
-	unpinned   *slot // one whose healthy member the load balancer withholds, or nil
 	probed     []prober.Endpoint
 	probedAs   *membership.Login
 	probes     *prober.Handle // nil with fewer than two members
@@ -112,9 +112,10 @@ func (e *endpointSet) current(now time.Time) view {
 	e.use(found)
 	snapshot, outdated := e.readProber()
 	e.pin(now, snapshot, wake)
-	e.noteUnpinned(snapshot)
-	t := view{Topology: newTopology(e.slots, e.adoption.offered, e.withWarnings(*snapshot, found), e.unresolved)}
-	e.noteEjections(t.Topology)
+	e.checkConnections(now, snapshot, wake)
+	e.observeReachability(now, snapshot, wake)
+	t := view{Topology: newTopology(e.slots, e.adoption.offered, snapshot, e.unresolved)}
+	t.Snapshot = e.clientView(*snapshot, found)
 	t.Nearest, t.outdated, t.discovered, t.expires = e.config.Nearest, outdated, discovered, wake.Next
 	if !e.config.targeted {
 		e.report.Store(t.Snapshot)
@@ -141,7 +142,7 @@ func (e *endpointSet) discover(wake *route.Schedule) (*discovery.Result, <-chan 
 
 // observe records the state of the connections, and asks who answers on the new ones if that matters.
 func (e *endpointSet) observe(identify bool) {
-	for _, s := range e.slots {
+	for _, s := range e.slotsAndSpares() {
 		state := *s.sub.state.Load()
 		s.observe(state)
 		if identify && s.isReady() && s.identity == nil {
@@ -151,7 +152,9 @@ func (e *endpointSet) observe(identify bool) {
 				identity.record = s.endpoint
 			}
 			s.identity = identity
-			e.identifying.Go(func() { identity.run(ctx, state.Picker, e.changed) })
+			e.calling.Go(func() {
+				withConn(ctx, state.Picker, func(conn grpc.ClientConnInterface) { identity.run(ctx, conn, e.changed) })
+			})
 		}
 	}
 }
@@ -162,15 +165,6 @@ func (e *endpointSet) adopt(next adoption) {
 		e.finder.Refresh()
 	}
 	e.adoption = next
-}
-
-// noteEjections records which connections the policy may reset because of their member.
-func (e *endpointSet) noteEjections(t route.Topology) {
-	for _, s := range e.slots {
-		if who, _ := s.identity.result(); who.Cluster == e.adoption.offered {
-			s.ejected = isFailing(t.Healths[s.conn])
-		}
-	}
 }
 
 // use keeps one slot for each endpoint of an adopted result, or else for each given endpoint.
@@ -207,9 +201,23 @@ func (e *endpointSet) slotFor(endpoint prober.Endpoint, o origin) *slot {
 			return s
 		}
 	}
+	return e.newSlot(endpoint, o)
+}
+
+func (e *endpointSet) newSlot(endpoint prober.Endpoint, o origin) *slot {
 	s := &slot{conn: &route.Conn{Address: endpoint.Address}, endpoint: endpoint, origin: o}
 	e.connect(s)
 	return s
+}
+
+func (e *endpointSet) slotsAndSpares() []*slot {
+	all := slices.Clone(e.slots)
+	for _, s := range e.slots {
+		if s.spare != nil {
+			all = append(all, s.spare)
+		}
+	}
+	return all
 }
 
 // connect gives a slot a new subchannel.
@@ -217,31 +225,6 @@ func (e *endpointSet) connect(s *slot) {
 	s.observe(stillConnecting)
 	address := resolver.Address{Addr: s.endpoint.Address, ServerName: s.endpoint.ServerName, Attributes: e.attributes[s.endpoint.Address]}
 	s.sub = e.connector.open(address, s.conn)
-}
-
-// pin replaces the pinned connections that have not reached their member. They carry no calls. The
-// search for a failing member is left to the shared prober.
-func (e *endpointSet) pin(now time.Time, snapshot *prober.Snapshot, wake *route.Schedule) {
-	for _, s := range e.slots {
-		if s.endpoint.Member == 0 || s.isVerified(e.adoption.offered) || isFailing(s.health(snapshot)) {
-			s.search.stop()
-		} else if _, answered := s.identity.result(); s.search.advance(now, answered, wake) {
-			s.search.discard(s.sub, answered)
-			e.connect(s)
-		}
-	}
-}
-
-func (e *endpointSet) noteUnpinned(snapshot *prober.Snapshot) {
-	i := slices.IndexFunc(e.slots, func(s *slot) bool { return s.search.overdue && s.health(snapshot).State == prober.Healthy })
-	if i < 0 || !snapshot.Lost.IsZero() {
-		e.unpinned = nil
-		return
-	}
-	if e.unpinned == nil {
-		logWarning(e.config.logger, e.slots[i].pinWarning())
-	}
-	e.unpinned = e.slots[i]
 }
 
 // probe opens, changes or closes the prober.
@@ -278,19 +261,6 @@ func (e *endpointSet) readProber() (*prober.Snapshot, <-chan struct{}) {
 	return snapshot, outdated
 }
 
-// withWarnings returns a snapshot with all warnings that concern this client, one per cause.
-func (e *endpointSet) withWarnings(s prober.Snapshot, found *discovery.Result) *prober.Snapshot {
-	all := slices.Concat(found.Warnings, s.Warnings)
-	if e.adoption.foreign != 0 {
-		all = slices.Insert(all, 0, e.adoption.warning())
-	}
-	if e.unpinned != nil {
-		all = append(all, e.unpinned.pinWarning())
-	}
-	s.Warnings = discovery.MergeWarnings(all)
-	return &s
-}
-
 func (e *endpointSet) closeProber() {
 	if e.probes != nil {
 		e.probes.Close()
@@ -304,7 +274,7 @@ func (e *endpointSet) close() {
 	for _, s := range e.slots {
 		s.close()
 	}
-	e.identifying.Wait()
+	e.calling.Wait()
 	e.closeProber()
 	if e.finder != nil {
 		e.finder.Close()

@@ -11,7 +11,6 @@ import (
 
 	"github.com/cenkalti/backoff/v4"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/balancer"
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
@@ -42,13 +41,7 @@ func (i *identification) result() (membership.Report, bool) {
 }
 
 // run asks until the member answers or ctx ends, and calls changed after each attempt.
-func (i *identification) run(ctx context.Context, ready balancer.Picker, changed func()) {
-	picked, err := ready.Pick(balancer.PickInfo{Ctx: ctx})
-	if err != nil {
-		return // The connection has ended, and the next one gets its own identification.
-	}
-	producer, release := picked.SubConn.GetOrBuildProducer(subConnCaller{})
-	defer release()
+func (i *identification) run(ctx context.Context, conn grpc.ClientConnInterface, changed func()) {
 	delays := backoff.NewExponentialBackOff(backoff.WithMaxInterval(maxIdentifyDelay), backoff.WithMaxElapsedTime(0))
 	_ = backoff.Retry(func() error {
 		if hasLeftItsName(ctx, i.record) {
@@ -56,7 +49,7 @@ func (i *identification) run(ctx context.Context, ready balancer.Picker, changed
 		}
 		attempt, cancel := context.WithTimeout(ctx, identifyTimeout)
 		defer cancel()
-		who, err := membership.Identify(attempt, producer.(grpc.ClientConnInterface))
+		who, err := membership.Identify(attempt, conn)
 		i.who.Store(&who)
 		changed()
 		return err
@@ -76,9 +69,3 @@ func hasLeftItsName(ctx context.Context, e prober.Endpoint) bool {
 	current, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 	return err == nil && !slices.ContainsFunc(current, func(ip netip.Addr) bool { return ip.Unmap() == address.Addr().Unmap() })
 }
-
-// subConnCaller is gRPC's way for a balancer to make calls on one particular connection.
-type subConnCaller struct{}
-
-// Build implements balancer.ProducerBuilder.
-func (subConnCaller) Build(conn any) (balancer.Producer, func()) { return conn, func() {} }

@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
+	"github.com/quorumwise/quorumwise/picker/internal/lease"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/picker/internal/watch"
 	"github.com/quorumwise/quorumwise/prober"
@@ -28,13 +29,20 @@ func Stream() grpc.StreamClientInterceptor {
 	watches := &watch.Interceptor{}
 	return func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 		opts, first := interceptOnce(cc, opts)
+		opener := func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) }
 		switch {
 		case !first:
-			return open(ctx, desc, cc, method, opts...)
+			return opener(ctx)
 		case method == pb.Watch_Watch_FullMethodName:
 			return watches.Intercept(ctx, desc, cc, method, open, opts...)
+		case method == pb.Lease_LeaseKeepAlive_FullMethodName:
+			return lease.Open(ctx, opener)
 		}
-		return route.Intercept(ctx, desc, cc, method, open, opts...)
+		s, err := route.OpenStream(ctx, route.StreamConfig{Method: method, Open: opener})
+		if err != nil {
+			return nil, err
+		}
+		return s, nil
 	}
 }
 

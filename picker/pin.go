@@ -1,14 +1,12 @@
 package picker
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/cenkalti/backoff/v4"
 
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/prober"
-	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
 const (
@@ -22,7 +20,7 @@ const (
 	minPinTimeout = 500 * time.Millisecond
 	maxPinTimeout = 20 * time.Second
 	// For the first pinPatience of a search, wrong connections stay open, so that a least-connections
-	// balancer moves on. After that the client warns.
+	// balancer moves on.
 	pinPatience = 3 * time.Second
 )
 
@@ -82,11 +80,15 @@ func (p *pinSearch) advance(now time.Time, wrongMember bool, wake *route.Schedul
 	return true
 }
 
-// pinWarning is for a member that passes the checks of a shared prober, but that this client does not reach.
-func (s *slot) pinWarning() prober.Warning {
-	return prober.Warning{
-		Cause:  discovery.CauseMembersUnreachable,
-		Detail: fmt.Sprintf("the load balancer %s gives this client no connection to member %v", s.endpoint.Address, s.endpoint.Member),
-		Remedy: "let it balance round robin or at random, or allow the members' advertised URLs (client.WithDiscovery)",
+// pin replaces the pinned connections that have not reached their member. They carry no calls. The
+// search for a failing member is left to the shared prober.
+func (e *endpointSet) pin(now time.Time, snapshot *prober.Snapshot, wake *route.Schedule) {
+	for _, s := range e.slotsAndSpares() {
+		if s.endpoint.Member == 0 || s.isVerified(e.adoption.offered) || isFailing(s.health(snapshot)) {
+			s.search.stop()
+		} else if _, answered := s.identity.result(); s.search.advance(now, answered, wake) {
+			s.search.discard(s.sub, answered)
+			e.connect(s)
+		}
 	}
 }

@@ -27,25 +27,40 @@ type slot struct {
 	state    balancer.State  // of sub, as last observed
 	identity *identification // of the current connection; nil until it is needed
 	search   pinSearch
-	ejected  bool // the last member of our cluster that it reached was failing
+	liveness liveness // of the current connection
+	spare    *slot    // is being connected to replace an unresponsive one; may be nil
+	reach    reachability
 }
 
 // observe records the state of the connection. Each connection has its own picker.
 func (s *slot) observe(state balancer.State) {
-	if s.identity != nil && state.Picker != s.state.Picker {
-		s.identity.cancel()
+	if state.Picker != s.state.Picker {
+		if s.identity != nil {
+			s.identity.cancel()
+		}
 		s.identity = nil
+		s.liveness.reset()
 	}
 	s.state = state
+}
+
+func (s *slot) dropSpare() {
+	if s.spare != nil {
+		s.spare.close()
+		s.spare = nil
+	}
 }
 
 func (s *slot) close() {
 	s.observe(stillConnecting)
 	s.search.stop()
+	s.dropSpare()
 	s.sub.shutdown()
 }
 
 func (s *slot) isReady() bool { return s.state.ConnectivityState == connectivity.Ready }
+
+func (s *slot) isUsable(cluster membership.ID) bool { return s.isReady() && s.isVerified(cluster) }
 
 // isVerified reports whether the connection may carry calls for a cluster. A connection belongs to
 // the member that it reports, not to its address, which may have passed to another cluster.

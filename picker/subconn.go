@@ -5,13 +5,13 @@ import (
 	"net"
 	"sync/atomic"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/balancer/base"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/resolver"
 
-	"github.com/quorumwise/quorumwise/picker/internal/dial"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 )
 
@@ -39,7 +39,7 @@ type connector struct {
 	changed func()
 }
 
-// newConnector hooks into the handshake, which sees the socket of any dialer after gRPC has set its options.
+// newConnector hooks into the handshake, which sees the socket of any dialer.
 func newConnector(channel balancer.ClientConn, opts balancer.BuildOptions, changed func()) connector {
 	hooked := hookedBundle{transport: opts.DialCreds}
 	if opts.CredsBundle != nil {
@@ -112,13 +112,12 @@ func (b hookedBundle) PerRPCCredentials() credentials.PerRPCCredentials { return
 
 func (b hookedBundle) NewWithMode(string) (credentials.Bundle, error) { return b, nil }
 
-// handshakeHook protects a new connection and hands it to its user.
+// handshakeHook hands a new socket to its user.
 type handshakeHook struct {
 	credentials.TransportCredentials
 }
 
 func (h handshakeHook) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	dial.Protect(conn)
 	if s, ok := credentials.ClientHandshakeInfoFromContext(ctx).Attributes.Value(subConnKey{}).(*subConn); ok {
 		if user := s.user.Load(); user != nil {
 			conn = user.Dialed(conn)
@@ -130,3 +129,17 @@ func (h handshakeHook) ClientHandshake(ctx context.Context, authority string, co
 func (h handshakeHook) Clone() credentials.TransportCredentials {
 	return handshakeHook{h.TransportCredentials.Clone()}
 }
+
+// withConn lets f make calls on one data connection, past all interceptors.
+func withConn(ctx context.Context, ready balancer.Picker, f func(grpc.ClientConnInterface)) {
+	picked, _ := ready.Pick(balancer.PickInfo{Ctx: ctx}) // A readyPicker never fails.
+	producer, release := picked.SubConn.GetOrBuildProducer(subConnCaller{})
+	defer release()
+	f(producer.(grpc.ClientConnInterface))
+}
+
+// subConnCaller is gRPC's way for a balancer to make calls on one particular connection.
+type subConnCaller struct{}
+
+// Build implements balancer.ProducerBuilder.
+func (subConnCaller) Build(conn any) (balancer.Producer, func()) { return conn, func() {} }

@@ -22,22 +22,16 @@ type view struct {
 }
 
 func newTopology(slots []*slot, cluster membership.ID, snapshot *prober.Snapshot, unresolved error) route.Topology {
-	t := route.Topology{
-		States: make(map[*route.Conn]balancer.State), Healths: make(map[*route.Conn]prober.Member),
-		Overall: failedState(unresolved), Snapshot: snapshot,
-	}
+	t := route.Topology{Overall: failedState(unresolved)}
 	for _, s := range slots {
-		t.Conns = append(t.Conns, s.conn)
-		t.States[s.conn], t.Healths[s.conn] = s.state, s.health(snapshot)
-		if s.origin == originFallback {
-			t.Healths[s.conn] = s.fallbackHealth(snapshot, slots)
-		}
+		c := route.ConnState{Conn: s.conn, State: s.state, Health: s.healthAmong(slots, snapshot), Unresponsive: s.liveness.unresponsive}
 		if s.isReady() && !s.isVerified(cluster) {
-			t.States[s.conn] = stillConnecting
+			c.State = stillConnecting
 		}
-		if state := t.States[s.conn]; progressOf(state) >= progressOf(t.Overall) {
-			t.Overall = state
+		if progressOf(c.State) >= progressOf(t.Overall) {
+			t.Overall = c.State
 		}
+		t.Conns = append(t.Conns, c)
 	}
 	return t
 }
@@ -47,17 +41,23 @@ func progressOf(s balancer.State) int {
 	return slices.Index([]connectivity.State{connectivity.TransientFailure, connectivity.Connecting, connectivity.Ready}, s.ConnectivityState)
 }
 
+// health returns what the snapshot says about the slot's endpoint.
 func (s *slot) health(snapshot *prober.Snapshot) prober.Member {
-	for _, m := range snapshot.Members {
-		if m.Endpoint == s.endpoint.Address && (s.endpoint.Member == 0 || s.endpoint.Member == m.ID) {
-			return m
-		}
+	if i := slices.IndexFunc(snapshot.Members, s.leadsTo); i >= 0 {
+		return snapshot.Members[i]
 	}
 	return prober.Member{Endpoint: s.endpoint.Address, ID: s.endpoint.Member, State: prober.Unknown}
 }
 
-// fallbackHealth lets the calls on a shared endpoint fail over with the member that they reached.
-func (s *slot) fallbackHealth(snapshot *prober.Snapshot, slots []*slot) prober.Member {
+func (s *slot) leadsTo(m prober.Member) bool {
+	return m.Endpoint == s.endpoint.Address && (s.endpoint.Member == 0 || s.endpoint.Member == m.ID)
+}
+
+// healthAmong lets the calls on a shared endpoint fail over with the member that they reached.
+func (s *slot) healthAmong(slots []*slot, snapshot *prober.Snapshot) prober.Member {
+	if s.origin != originFallback {
+		return s.health(snapshot)
+	}
 	who, _ := s.identity.result()
 	for _, other := range slots {
 		// The prober knows no ID for a member that has never passed a check.

@@ -46,6 +46,7 @@ func (g *gateway) tryEachMember(ctx context.Context, client net.Conn) (*relay, e
 			g.recordFailure(address)
 			continue
 		}
+		limitRetransmissions(member)
 		r := &relay{endpoint: address, client: client, member: member}
 		if g.register(r) {
 			return r, nil

@@ -1,11 +1,10 @@
-// Package dial opens connections to members and sets their socket options.
+// Package dial opens connections to members and observes their sockets.
 package dial
 
 import (
 	"context"
 	"fmt"
 	"net"
-	"syscall"
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership/endpoint"
@@ -48,9 +47,8 @@ func Default(ctx context.Context, address string) (net.Conn, error) {
 }
 
 func direct(ctx context.Context, address string) (net.Conn, error) {
-	dialer := net.Dialer{Control: func(_, _ string, socket syscall.RawConn) error { return limitUserTimeout(socket) }}
 	network, address := endpoint.Network(address)
-	return dialer.DialContext(ctx, network, address)
+	return new(net.Dialer).DialContext(ctx, network, address)
 }
 
 // withFallback starts the fallback when the primary has failed or used up its head start, and

@@ -1,21 +1,35 @@
 package dial
 
 import (
+	"net"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// maxUserTimeoutMillis is how long bytes may stay unacknowledged before their connection ends. TCP
-// would retransmit them for minutes, and so deliver writes that the application has given up.
-const maxUserTimeoutMillis = 2000
-
-// limitUserTimeout lowers TCP_USER_TIMEOUT. It leaves a lower value and other kinds of socket alone.
-func limitUserTimeout(socket syscall.RawConn) error {
-	return socket.Control(func(fd uintptr) {
-		millis, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT)
-		if err == nil && (millis == 0 || millis > maxUserTimeoutMillis) {
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, maxUserTimeoutMillis)
+// readTCPState reports false unless conn is an open TCP socket.
+func readTCPState(conn net.Conn) (state tcpState, ok bool) {
+	socket, isSocket := conn.(syscall.Conn)
+	if !isSocket {
+		return tcpState{}, false
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return tcpState{}, false
+	}
+	_ = raw.Control(func(fd uintptr) {
+		// In this order, an acknowledgement in between overstates what was written instead of hiding a write.
+		queued, queueErr := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		// A sandbox may fill in only a part of the structure. A zero would then read as "just now"
+		// for ever, so the segment size, which a real kernel always reports, vouches for the rest.
+		if ok = queueErr == nil && err == nil && info.Rcv_mss > 0; ok {
+			state = tcpState{
+				lastReceived: time.Now().Add(-time.Duration(info.Last_data_recv) * time.Millisecond),
+				acked:        info.Bytes_acked, written: info.Bytes_acked + uint64(queued), backoffs: int(max(info.Backoff, info.Retransmits, info.Probes)),
+			}
 		}
 	})
+	return state, ok
 }

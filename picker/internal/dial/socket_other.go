@@ -2,7 +2,6 @@
 
 package dial
 
-import "syscall"
+import "net"
 
-// limitUserTimeout does nothing, because only Linux has TCP_USER_TIMEOUT.
-func limitUserTimeout(syscall.RawConn) error { return nil }
+func readTCPState(net.Conn) (tcpState, bool) { return tcpState{}, false }

@@ -24,10 +24,11 @@ type clientWatch struct {
 	id       int64
 	revision int64 // clientv3 would resume from here.
 
-	first             int64 // The application expects every event from this revision on.
-	events            []*mvccpb.Event
-	progress          []int64
-	closed, compacted bool
+	first                      int64 // The application expects every event from this revision on.
+	events                     []*mvccpb.Event
+	progress                   []int64
+	revisions                  []int64 // Of the events and notifications, in the order of their arrival.
+	closed, compacted, refused bool
 }
 
 func (c *client) watch(r *pb.WatchCreateRequest) *clientWatch {
@@ -78,6 +79,19 @@ func (c *client) reconnect() {
 	c.createNext()
 }
 
+// take stands for the delivery of a response, which for some kinds is that of package compat.
+func (c *client) take(r Response) {
+	switch w := c.byID[r.WatchId]; {
+	case r.Kind == Plain:
+		c.receive(r.WatchResponse)
+	case w == nil:
+		c.cancel(r.WatchId)
+	case r.Kind == Refusal:
+		w.refused = true
+		c.close(w)
+	}
+}
+
 func (c *client) receive(r *pb.WatchResponse) {
 	switch w := c.byID[r.WatchId]; {
 	case r.Created:
@@ -101,12 +115,15 @@ func (c *client) receive(r *pb.WatchResponse) {
 	default:
 		w.events = slices.Concat(w.events, c.partial, r.Events)
 		w.revision = r.Events[len(r.Events)-1].Kv.ModRevision + 1
+		w.revisions = append(w.revisions, w.revision-1)
 	}
 	c.partial = nil
 }
 
 func (c *client) created(r *pb.WatchResponse) {
-	if w := pop(&c.resuming); !w.closed {
+	if w := pop(&c.resuming); r.Canceled {
+		w.closed, w.refused = true, true
+	} else if !w.closed {
 		w.id, c.byID[r.WatchId] = r.WatchId, w
 		if w.revision == 0 {
 			w.revision, w.first = r.Header.Revision, r.Header.Revision+1
@@ -117,4 +134,5 @@ func (c *client) created(r *pb.WatchResponse) {
 
 func (w *clientWatch) notified(r *pb.WatchResponse) {
 	w.revision, w.progress = r.Header.Revision+1, append(w.progress, r.Header.Revision)
+	w.revisions = append(w.revisions, r.Header.Revision)
 }

@@ -1,81 +1,122 @@
 package resume
 
-import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+import (
+	"slices"
 
-func (s *Session) enqueue(w *watch) {
-	w.serverID = noWatch
-	s.stream.queue = append(s.stream.queue, w)
-	if len(s.stream.queue) == 1 {
-		s.createNext()
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// subscribe has a watch created on the stream, in place of any earlier subscription.
+func (st *Stream) subscribe(w *watch) {
+	st.unsubscribe(w)
+	sub := &subscription{watch: w, serverID: noWatch}
+	st.subs[w], st.unsent = sub, append(st.unsent, sub)
+}
+
+// unsubscribe makes a subscription obsolete. One that is being created is cancelled when its ID is known.
+func (st *Stream) unsubscribe(w *watch) {
+	if sub := st.subs[w]; sub != nil {
+		st.deactivate(sub)
+		delete(st.subs, w)
+		delete(st.failed, w)
 	}
 }
 
-func (s *Session) createNext() {
-	if len(s.stream.queue) == 0 {
+func (st *Stream) isCurrent(sub *subscription) bool { return st.subs[sub.watch] == sub }
+
+// deactivate removes a subscription from the member.
+func (st *Stream) deactivate(sub *subscription) {
+	if sub.serverID == noWatch {
 		return
 	}
-	w := s.stream.queue[0]
-	w.dropBelow, w.requestsBefore = w.next, s.stream.progress.requests
-	s.send(w.createRequest())
+	request := &pb.WatchCancelRequest{WatchId: sub.serverID}
+	st.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: request}})
+	delete(st.active, sub.serverID)
+	sub.serverID = noWatch
 }
 
-// RetryCreate sends the current create request again. It is for a caller that has kept the
-// member's refusal from [Session.OnResponse].
-func (s *Session) RetryCreate() { s.createNext() }
+// canCreate allows only one request in flight unless the peer is a member, because grpc-proxy can
+// answer them out of order.
+func (st *Stream) canCreate() bool {
+	return len(st.unsent) > 0 && (len(st.sent) == 0 || st.peer.isMember)
+}
 
-// onCreated handles the answer to the head of the queue.
-func (s *Session) onCreated(r *pb.WatchResponse) Verdict {
-	if len(s.stream.queue) == 0 {
-		return Hide
+// takeCreations chooses the start revisions as late as possible.
+func (st *Stream) takeCreations() (requests []*pb.WatchRequest) {
+	if len(st.unsent) > 1 && len(st.sent) == 0 {
+		st.probe()
 	}
-	w := s.stream.queue[0]
-	s.stream.queue[0], s.stream.queue = nil, s.stream.queue[1:]
-	s.createNext()
+	for st.canCreate() {
+		sub := dequeue(&st.unsent)
+		if !st.isCurrent(sub) {
+			continue
+		}
+		request := sub.watch.createRequest()
+		sub.resumed, sub.start = sub.watch.announced(), request.GetStartRevision()
+		sub.dropBelow, sub.requestsBefore = sub.watch.next, st.progress.requests
+		st.sent = append(st.sent, sub)
+		requests = append(requests, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: request}})
+	}
+	return requests
+}
 
-	refused := r.GetCanceled() || r.GetWatchId() == noWatch
+// recreating reports whether watches that the client knows are still being created on the stream.
+func (st *Stream) recreating() bool {
+	known := func(sub *subscription) bool { return sub.watch.announced() && st.isCurrent(sub) }
+	return slices.ContainsFunc(st.sent, known) || slices.ContainsFunc(st.unsent, known)
+}
+
+// AwaitsCreation reports whether a create request is in flight.
+func (st *Stream) AwaitsCreation() bool { return len(st.sent) > 0 }
+
+// Creation is what a create request is for.
+type Creation int
+
+const (
+	// Unwanted is the session's own probe, a watch that has ended since, or nothing.
+	Unwanted Creation = iota
+	// New is a watch that the client waits for.
+	New
+	// Recreated is a watch that the client knows.
+	Recreated
+)
+
+// NextCreation says what the next creation response will answer.
+func (st *Stream) NextCreation() Creation {
+	switch {
+	case len(st.sent) == 0 || st.sent[0].watch.request == proxyProbe || !st.isCurrent(st.sent[0]):
+		return Unwanted
+	case st.sent[0].watch.announced():
+		return Recreated
+	}
+	return New
+}
+
+func (st *Stream) onCreated(r *pb.WatchResponse) {
+	if len(st.sent) == 0 {
+		return
+	}
+	sub := dequeue(&st.sent)
+	w, refused := sub.watch, r.GetCanceled() || r.GetWatchId() == noWatch
+	if !refused { // Old members refuse with ID 0, which may be another watch.
+		sub.serverID, sub.createdAt = r.GetWatchId(), r.GetHeader().GetRevision()
+		st.active[sub.serverID] = sub
+	}
 	switch {
 	case w.request == proxyProbe:
-		s.onProxyProbe(r)
-		return Hide
-	case refused && w.announced():
-		return Abandon // clientv3 reports the reason only for a create request of its own.
+		st.deactivate(sub)
+		st.onProxyProbe(r)
+	case !st.isCurrent(sub):
+		st.deactivate(sub)
 	case refused:
-		r.WatchId = noWatch // Old members answer with ID 0, which may be another watch of the client.
-		return Deliver
-	}
-	w.serverID, w.createdAt = r.GetWatchId(), r.GetHeader().GetRevision()
-	s.stream.active[w.serverID] = w
-	if !w.announced() {
-		s.announce(w)
-		r.WatchId = w.clientID
-		return Deliver
-	}
-	w.recreatedAt, s.stream.progress.replayed = w.createdAt, true
-	if w.ended {
-		s.cancel(w.clientID)
-	}
-	return Hide
-}
-
-// announce gives a new watch its client ID and its first resume revision.
-func (s *Session) announce(w *watch) {
-	w.clientID = s.nextID
-	s.nextID++
-	s.watches[w.clientID] = w
-	if w.next = w.request.GetStartRevision(); w.next == 0 {
-		w.completeThrough(w.createdAt) // A watch without a revision begins after its creation.
-	}
-}
-
-// cancel ends a watch. One that is still being recreated is cancelled when its server ID is known.
-func (s *Session) cancel(clientID int64) {
-	w := s.watches[clientID]
-	if w == nil {
-		return
-	}
-	w.ended = true
-	if w.serverID != noWatch {
-		request := &pb.WatchCancelRequest{WatchId: w.serverID}
-		s.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: request}})
+		st.fail(sub, r)
+	case !w.announced():
+		st.session.announce(w, r)
+	case sub.start == 0 && sub.createdAt >= w.next:
+		st.subscribe(w) // Another stream has announced the watch at an earlier revision.
+	case sub.start == 0:
+		sub.dropBelow = w.next
+	case sub.resumed:
+		st.progress.caughtUp, st.progress.quietTicks = false, 0
 	}
 }

@@ -52,6 +52,7 @@ type server struct {
 	store    *store
 	applied  int64 // A member may lag behind the cluster.
 	old      bool  // Progress replies are sent at once, as before etcd 3.5.13.
+	revoked  map[string]bool
 	watchers []*serverWatcher
 	resumed  func(*serverWatcher) bool // Whether the session chose its start revision.
 
@@ -83,14 +84,14 @@ func (s *server) receive() {
 			s.control = append(s.control, &pb.WatchResponse{Header: header(s.applied), WatchId: id, Canceled: true})
 		}
 	case r.GetProgressRequest() != nil:
-		s.progress()
+		s.answerProgress()
 	}
 }
 
 func (s *server) create(r *pb.WatchCreateRequest) {
 	reply := &pb.WatchResponse{Header: header(s.applied), WatchId: int64(len(s.watchers)), Created: true}
 	s.control = append(s.control, reply)
-	if string(r.Key) == string(r.RangeEnd) {
+	if string(r.Key) == string(r.RangeEnd) || s.revoked[string(r.Key)] {
 		reply.WatchId, reply.Canceled = noWatch, true
 		return
 	}
@@ -102,7 +103,16 @@ func (s *server) create(r *pb.WatchCreateRequest) {
 	s.watchers = append(s.watchers, w)
 }
 
-func (s *server) progress() {
+func (s *server) liveWatchers() (n int) {
+	for _, w := range s.watchers {
+		if !w.cancelled {
+			n++
+		}
+	}
+	return n
+}
+
+func (s *server) answerProgress() {
 	reply := &pb.WatchResponse{Header: header(s.applied), WatchId: noWatch}
 	live := func(w *serverWatcher) bool { return !w.cancelled }
 	blocks := func(w *serverWatcher) bool { return live(w) && !s.isCurrent(w) }
@@ -142,7 +152,7 @@ func (s *server) sync() {
 		case w.next < s.store.compacted:
 			w.compacted = true
 			s.watched = append(s.watched, &pb.WatchResponse{Header: header(0), WatchId: int64(id), Canceled: true, CompactRevision: s.store.compacted})
-		case w.next == s.store.compacted && s.resumed(w):
+		case w.next == s.store.compacted && w.next == w.request.StartRevision && s.resumed(w):
 			w.next++ // The compaction has discarded the deletes and previous values of its own revision.
 		default:
 			s.emit(id, min(w.next+3, s.applied))

@@ -12,37 +12,36 @@ import (
 // was restored with --bump-revision, whose watches are meant to fail.
 const maxKeyGap = 100_000
 
-// position is the newest point of the cluster's history that the session has seen.
-type position struct {
+// Position is a point in the history of a cluster. The zero value precedes all others.
+type Position struct {
 	cluster, term uint64
 	revision      int64
 }
 
-func (p *position) isForeign(h *pb.ResponseHeader) bool {
+func (p *Position) isForeign(h *pb.ResponseHeader) bool {
 	return p.cluster != 0 && h.GetClusterId() != 0 && h.GetClusterId() != p.cluster
 }
 
-// leadsTo reports whether a header can stem from this point of the history or a later one.
-func (p *position) leadsTo(h *pb.ResponseHeader) bool {
-	return h.GetClusterId() == p.cluster && h.GetRaftTerm() >= p.term && h.GetRevision() >= p.revision
+// LeadsTo reports whether a header can stem from this point of the history or a later one. If that
+// of a linearizable read cannot, the cluster was restored or replaced.
+func (p *Position) LeadsTo(h *pb.ResponseHeader) bool {
+	return !p.isForeign(h) && h.GetRaftTerm() >= p.term && h.GetRevision() >= p.revision
 }
 
-func (p *position) advance(h *pb.ResponseHeader) {
+// header is for the responses that the session makes itself.
+func (p *Position) header(revision int64) *pb.ResponseHeader {
+	return &pb.ResponseHeader{ClusterId: p.cluster, RaftTerm: p.term, Revision: revision}
+}
+
+func (p *Position) advance(h *pb.ResponseHeader) {
 	if h.GetClusterId() != 0 { // grpc-proxy makes up headers without one.
-		*p = position{cluster: h.GetClusterId(), term: max(p.term, h.GetRaftTerm()), revision: max(p.revision, h.GetRevision())}
+		*p = Position{cluster: h.GetClusterId(), term: max(p.term, h.GetRaftTerm()), revision: max(p.revision, h.GetRevision())}
 	}
 }
 
-// Observe records the header of a read, and reports whether it continues the history that the
-// session has seen. If a linearizable read after the end of a stream does not, the cluster was
-// restored or replaced, and the session must be dropped.
-func (s *Session) Observe(h *pb.ResponseHeader) bool {
-	if !s.history.leadsTo(h) {
-		return false
-	}
-	s.history.advance(h)
-	return true
-}
+// Origin returns what the session had seen when the stream was opened. The caller must pass on the
+// member's responses only if it continues that history.
+func (st *Stream) Origin() Position { return st.origin }
 
 // oldest returns the live watch that would resume from the lowest revision, or nil.
 func (s *Session) oldest() *watch {
@@ -63,45 +62,58 @@ func (s *Session) Replay() int64 {
 	return 0
 }
 
-// CompactionCheck returns a cheap read that fails with ErrCompacted if resuming a watch would. It
-// needs no permission beyond those of the watch. The result is nil if the session is not resumable.
-func (s *Session) CompactionCheck() *pb.RangeRequest {
-	if !s.Resumable() {
-		return nil
-	}
-	w := s.oldest()
-	return &pb.RangeRequest{Key: w.key(), Revision: min(w.start(), s.history.revision), CountOnly: true, Serializable: true}
+// HistoryCheck returns a cheap linearizable read that needs no permission beyond those of a watch.
+func (s *Session) HistoryCheck() *pb.RangeRequest {
+	w := cmp.Or(s.oldest(), &watch{})
+	return &pb.RangeRequest{Key: w.key(), CountOnly: true}
 }
 
-// KeyRead is a read that may show that the key of a watch has not changed.
+// KeyRead is a read that may show that a compaction has taken nothing from the watches of a key.
 type KeyRead struct {
 	Request *pb.RangeRequest
-	watch   *watch
-	after   position // Concurrent reads can be answered in any order, but not before this point.
+	subs    []*subscription
 }
 
-// KeyReads returns a read for each watch of a single key. Ranges have none: a key that was created
-// and deleted again leaves no trace after a compaction.
-func (s *Session) KeyReads() []KeyRead {
-	byID := func(a, b *watch) int { return cmp.Compare(a.clientID, b.clientID) }
-	var reads []KeyRead
-	for _, w := range slices.SortedFunc(maps.Values(s.watches), byID) {
-		if !w.ended && len(w.request.GetRangeEnd()) == 0 {
-			reads = append(reads, KeyRead{Request: &pb.RangeRequest{Key: w.key(), KeysOnly: true, Serializable: true}, watch: w, after: s.history})
-		}
+// planKeyRead does nothing for a range: a key that was created and deleted again leaves no trace.
+func (st *Stream) planKeyRead(sub *subscription) {
+	if len(sub.watch.request.GetRangeEnd()) > 0 {
+		return
 	}
+	if st.keyReads == nil {
+		st.keyReads = map[string][]*subscription{}
+	}
+	key := string(sub.watch.key())
+	st.keyReads[key], sub.reading = append(st.keyReads[key], sub), true
+}
+
+// HasKeyReads reports whether [Stream.TakeKeyReads] would return any.
+func (st *Stream) HasKeyReads() bool { return len(st.keyReads) > 0 }
+
+// TakeKeyReads returns the reads to make at the stream's member. Each must be answered with [Stream.OnKeyRead].
+func (st *Stream) TakeKeyReads() (reads []KeyRead) {
+	for _, key := range slices.Sorted(maps.Keys(st.keyReads)) {
+		reads = append(reads, KeyRead{Request: &pb.RangeRequest{Key: []byte(key), KeysOnly: true, Serializable: true}, subs: st.keyReads[key]})
+	}
+	st.keyReads = nil
 	return reads
 }
 
-// OnKeyRead advances a watch whose key exists and was last changed before its resume revision. A
-// restore can bring back an older value that meets this too. So the change must be the watch's own last
-// event, unless the caller knows that the cluster has kept running.
-func (s *Session) OnKeyRead(read KeyRead, r *pb.RangeResponse, keptRunning bool) {
-	if !read.after.leadsTo(r.GetHeader()) || len(r.GetKvs()) != 1 {
-		return
+// OnKeyRead takes the response, which is nil after an error. keptRunning says that the cluster has
+// certainly not been restored since the session last heard from it.
+func (st *Stream) OnKeyRead(read KeyRead, r *pb.RangeResponse, keptRunning bool) {
+	for _, sub := range read.subs {
+		sub.reading = false
+		if len(r.GetKvs()) == 1 && st.origin.LeadsTo(r.GetHeader()) {
+			sub.watch.advanceIfUnchanged(r.GetKvs()[0].GetModRevision(), r.GetHeader().GetRevision(), keptRunning)
+		}
+		st.session.settle(sub.watch)
 	}
-	s.history.advance(r.GetHeader())
-	w, modified, revision := read.watch, r.GetKvs()[0].GetModRevision(), r.GetHeader().GetRevision()
+}
+
+// advanceIfUnchanged advances a watch whose key was last changed before its resume revision. A restore
+// can bring back an older value that meets this too. So the change must be the watch's own last
+// event, unless the cluster has kept running.
+func (w *watch) advanceIfUnchanged(modified, revision int64, keptRunning bool) {
 	restored := modified < w.lastEvent || revision-w.next > maxKeyGap
 	unchanged := modified == w.lastEvent || (keptRunning && modified < w.next)
 	if unchanged && !restored {

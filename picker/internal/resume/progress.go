@@ -7,9 +7,13 @@ import (
 )
 
 const (
-	// MinInterval is the time between the first progress requests of a stream, whose watches may
-	// still be catching up.
-	MinInterval = time.Second
+	// catchUpInterval is the time between progress requests until a stream has caught up.
+	catchUpInterval = 250 * time.Millisecond
+	// Members without trusted replies do not say when a watch has caught up, but send its history every
+	// 100 ms. So this many ticks without any are taken for the end.
+	quietTicksAfterReplay = 4
+	// minInterval is the time between the first requests after that.
+	minInterval = time.Second
 	// maxInterval is the time between later ones. A request costs etcd about 0.2 ms of CPU, so
 	// 1,000 idle clients stay below a tenth of a core.
 	maxInterval = 3 * time.Second
@@ -22,117 +26,160 @@ const (
 // session take turns: from a request of the client until it has had a reply and a pause has passed,
 // every reply is the client's.
 type progress struct {
-	trusted           bool // The member's replies never overtake events.
 	requests, replies int
+	lastReply         int64 // Its revision.
+	interval          time.Duration
 
-	interval time.Duration
+	caughtUp   bool // The recreated watches have had the events that they missed, or their compaction.
+	quietTicks int  // Since a watch was last recreated, or had such events.
 
-	catchingUp bool // The stream was reopened, and a reply could still overtake the events that it missed.
-	replayed   bool // A watch was recreated, or has had such events, since the last tick.
+	unanswered bool // Nothing has arrived since the session's own latest request.
+	stalled    bool // That has lasted until the next tick.
 
 	clientsTurn   bool
 	clientWaits   bool      // The client has had no reply since its last request.
-	clientUnsent  int       // Its requests that wait while the stream is catching up.
+	clientUnsent  int       // Its requests that wait until the stream is complete.
+	clientMissed  bool      // A reply for it was hidden, so the next tick asks again.
 	clientReplied bool      // It has had a reply since the last tick.
 	clientActive  time.Time // When it last asked or had a reply.
 }
 
-// successor returns the state for the next stream, which repeats an unanswered request of the client.
-func (p progress) successor() progress {
-	if !p.clientWaits {
-		return progress{catchingUp: true}
-	}
-	return progress{catchingUp: true, clientsTurn: true, clientWaits: true, clientUnsent: 1, clientActive: p.clientActive}
-}
-
 // Tick requests progress if possible, and returns when to call it again.
-func (s *Session) Tick(now time.Time) time.Duration {
-	s.RequestProgress(now)
-	p := &s.stream.progress
-	if p.catchingUp {
-		s.awaitEndOfReplay()
-		return MinInterval
+func (st *Stream) Tick(now time.Time) time.Duration {
+	p := &st.progress
+	p.stalled = p.unanswered && p.caughtUp && st.session.Undelivered() == 0 && !st.startsInTheFuture()
+	if p.clientMissed {
+		p.clientMissed, p.clientUnsent = false, max(p.clientUnsent, 1)
 	}
-	p.interval = min(p.interval+MinInterval, maxInterval)
+	st.RequestProgress(now)
+	if p.quietTicks++; st.recreating() {
+		p.quietTicks = 0
+	}
+	p.caughtUp = p.caughtUp || p.quietTicks > quietTicksAfterReplay
+	st.sendClientProgressRequests()
+	if !p.caughtUp {
+		return catchUpInterval
+	}
+	p.interval = min(p.interval+minInterval, maxInterval)
 	return p.interval
 }
 
-// awaitEndOfReplay is for members whose replies are not trusted. They do not say when a watch has caught
-// up, but send its history every 100 ms, so a whole tick without any is taken for the end.
-func (s *Session) awaitEndOfReplay() {
-	p := &s.stream.progress
-	p.catchingUp, p.replayed = p.replayed || s.Recreating(), false
-	s.sendClientProgressRequests()
+// Stalled reports whether the member owes a progress reply, and has sent nothing for a whole tick.
+func (st *Stream) Stalled() bool { return st.progress.stalled }
+
+// startsInTheFuture reports whether etcd may be ignoring progress requests because of a watch.
+func (st *Stream) startsInTheFuture() bool {
+	for _, sub := range st.active {
+		if sub.start > max(sub.createdAt, sub.watch.lastEvent, st.progress.lastReply) {
+			return true
+		}
+	}
+	return false
 }
 
 // RequestProgress asks the member up to which revision the watches are complete, unless its reply
 // could not be trusted or could be confused with one for the client.
-func (s *Session) RequestProgress(now time.Time) {
-	p := &s.stream.progress
+func (st *Stream) RequestProgress(now time.Time) {
+	p := &st.progress
 	if p.clientReplied {
 		p.clientReplied, p.clientActive = false, now
 	}
-	if p.clientsTurn && now.Sub(p.clientActive) < clientPause {
+	if p.takesClientReplies() && now.Sub(p.clientActive) < clientPause {
 		return
 	}
-	if p.trusted && len(s.stream.active) > 0 {
-		p.clientsTurn = p.clientWaits
-		s.sendProgressRequest()
+	if st.peer.isTrusted() && len(st.active) > 0 {
+		p.clientsTurn, p.unanswered = p.clientWaits, true
+		st.sendProgressRequest()
 	}
 }
 
-func (s *Session) onClientProgressRequest(now time.Time) {
-	p := &s.stream.progress
+func (st *Stream) requestFirstProgress() {
+	if st.peer.isTrusted() && !st.progress.takesClientReplies() {
+		st.sendProgressRequest()
+	}
+}
+
+func (p *progress) takesClientReplies() bool { return p.clientsTurn && p.clientUnsent == 0 }
+
+func (st *Stream) onClientProgressRequest(now time.Time) {
+	p := &st.progress
 	p.clientsTurn, p.clientActive = true, now
-	p.clientWaits = len(s.watches)+len(s.stream.queue) > 0 // etcd does not answer on a stream without watches.
+	p.clientWaits = len(st.session.watches)+len(st.session.pending) > 0 // etcd does not answer on a stream without watches.
 	p.clientUnsent++
-	s.sendClientProgressRequests()
+	if !p.caughtUp {
+		st.requestFirstProgress()
+	}
+	st.sendClientProgressRequests()
 }
 
-// sendClientProgressRequests waits until all watches have caught up, because clientv3 applies a
-// reply to every watch that it knows.
-func (s *Session) sendClientProgressRequests() {
-	if s.stream.progress.catchingUp {
+// sendClientProgressRequests waits until the stream is complete, because clientv3 applies a reply to
+// every watch that it knows.
+func (st *Stream) sendClientProgressRequests() {
+	for p := &st.progress; p.clientUnsent > 0 && st.Complete(); p.clientUnsent-- {
+		st.sendProgressRequest()
+	}
+}
+
+func (st *Stream) sendProgressRequest() {
+	st.progress.requests++
+	st.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
+}
+
+func (st *Stream) onProgressReply(r *pb.WatchResponse) {
+	s, p, revision := st.session, &st.progress, r.GetHeader().GetRevision()
+	p.replies++
+	if !st.coversAllWatches(revision) {
+		if p.takesClientReplies() {
+			st.sendProgressRequest()
+		}
 		return
 	}
-	for p := &s.stream.progress; p.clientUnsent > 0; p.clientUnsent-- {
-		s.sendProgressRequest()
+	if st.peer.isTrusted() || st.Complete() {
+		st.advanceAll(revision)
+	}
+	switch {
+	case !p.takesClientReplies():
+	case !st.Complete() || revision < s.told:
+		p.clientMissed = p.clientWaits
+	default:
+		p.clientWaits, p.clientReplied, s.told = false, true, revision
+		s.respond(Plain, r)
 	}
 }
 
-func (s *Session) sendProgressRequest() {
-	s.stream.progress.requests++
-	s.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
+// advanceAll takes in a reply that holds for every watch on the member.
+func (st *Stream) advanceAll(revision int64) {
+	st.progress.lastReply = revision
+	for _, sub := range st.active {
+		sub.watch.completeThrough(revision)
+	}
+	st.progress.caughtUp = st.progress.caughtUp || st.repliedSinceRecreation(revision)
+	st.session.settleAll()
 }
 
-func (s *Session) onProgressReply(revision int64) Verdict {
-	p := &s.stream.progress
-	p.replies++
-	if !s.coversAllWatches(revision) {
-		if p.clientsTurn {
-			s.sendProgressRequest()
+// repliedSinceRecreation reports whether the latest reply shows that no watch will turn out to be compacted.
+func (st *Stream) repliedSinceRecreation(revision int64) bool {
+	for _, sub := range st.active {
+		if sub.resumed && !st.replyFollows(sub, revision) {
+			return false
 		}
-		return Hide
 	}
-	for _, w := range s.stream.active {
-		w.completeThrough(revision)
-	}
-	if !p.clientsTurn {
-		return Hide
-	}
-	p.clientWaits, p.clientReplied = false, true
-	return Deliver
+	return !st.recreating()
 }
 
 // coversAllWatches reports whether the latest reply holds for every watch. etcd queues progress
 // replies and creation responses separately, so a reply can arrive after a watch that it predates.
-func (s *Session) coversAllWatches(revision int64) bool {
-	for _, w := range s.stream.active {
-		// The nth reply answers the nth request or a later one.
-		madeLater := s.stream.progress.replies > w.requestsBefore || revision > w.createdAt
-		if !madeLater && revision >= w.next {
+func (st *Stream) coversAllWatches(revision int64) bool {
+	for _, sub := range st.active {
+		if !st.replyFollows(sub, revision) && revision >= sub.watch.next {
 			return false
 		}
 	}
 	return true
+}
+
+// replyFollows reports whether the latest reply was certainly made after a subscription. The nth
+// reply answers the nth request or a later one.
+func (st *Stream) replyFollows(sub *subscription, revision int64) bool {
+	return st.progress.replies > sub.requestsBefore || revision > sub.createdAt
 }

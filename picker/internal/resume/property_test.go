@@ -18,65 +18,125 @@ var seeds = flag.Uint64("seeds", 1000, "how many random histories to check")
 type world struct {
 	now     time.Time
 	store   store
-	server  server
 	session *Session
 	client  client
+	paths   []*path                         // The open streams, oldest first.
+	old     bool                            // See server.
+	revoked map[string]bool                 // The keys of which no new watch is permitted.
 	sent    map[*pb.WatchCreateRequest]bool // The client's own requests.
+
+	keptRunning bool // What key reads may assume.
+}
+
+// path is one stream with the member at its end.
+type path struct {
+	*Stream
+	server
 }
 
 func newWorld() *world {
-	w := &world{now: time.Unix(1, 0), store: store{revision: 1}, session: NewSession(), sent: map[*pb.WatchCreateRequest]bool{}}
-	w.server = server{store: &w.store, applied: 1, resumed: func(s *serverWatcher) bool { return !w.sent[s.request] }}
+	w := &world{now: time.Unix(1, 0), store: store{revision: 1}, session: NewSession(), revoked: map[string]bool{}, sent: map[*pb.WatchCreateRequest]bool{}}
 	w.client = client{byID: map[int64]*clientWatch{}, send: func(r *pb.WatchRequest) {
 		w.sent[r.GetCreateRequest()] = true
 		w.session.OnRequest(w.now, r)
 	}}
+	w.open(0)
 	return w
 }
 
-// steps returns the steps that move messages along.
-func (w *world) steps() []func() {
-	s := &w.server
-	return []func(){w.send, s.receive, s.apply, s.sync, s.sendControl, s.sendWatched, w.receive}
+// open adds a stream to a member that lags by some revisions.
+func (w *world) open(lag int64) *path {
+	p := &path{Stream: w.session.Open(), server: server{
+		store: &w.store, applied: max(1, w.store.compacted, w.store.revision-lag), old: w.old, revoked: w.revoked,
+		resumed: func(s *serverWatcher) bool { return !w.sent[s.request] },
+	}}
+	w.paths = append(w.paths, p)
+	w.session.ConfirmWatches()
+	return p
 }
 
-func (w *world) send() { w.server.inbox = append(w.server.inbox, w.session.TakeRequests()...) }
+// close loses every message in flight on a stream.
+func (w *world) close(p *path) {
+	w.paths = slices.DeleteFunc(w.paths, func(other *path) bool { return other == p })
+	p.Close()
+}
 
-func (w *world) receive() {
-	if r := pop(&w.server.wire); r != nil && w.session.OnResponse(r) == Deliver {
-		w.client.receive(r)
+// failOver replaces all streams at once, as after a crash.
+func (w *world) failOver(lag int64) *path {
+	if !w.session.Resumable() {
+		return w.abandon(lag)
+	}
+	p := w.open(lag)
+	for len(w.paths) > 1 {
+		w.close(w.paths[0])
+	}
+	return p
+}
+
+// abandon leaves it to clientv3 to resume the watches.
+func (w *world) abandon(lag int64) *path {
+	w.session, w.paths = NewSession(), nil
+	p := w.open(lag)
+	w.client.reconnect()
+	return p
+}
+
+// steps returns the steps that move messages along on one stream.
+func (p *path) steps() []func() {
+	return []func(){p.transmit, p.receive, p.apply, p.sync, p.sendControl, p.sendWatched, p.arrive}
+}
+
+func (p *path) transmit() { p.inbox = append(p.inbox, p.TakeRequests()...) }
+
+func (p *path) arrive() {
+	if r := pop(&p.wire); r != nil {
+		p.OnResponse(r)
+	}
+}
+
+func (p *path) isBusy() bool {
+	behind := func(w *serverWatcher) bool { return !w.synced && !w.compacted && !w.cancelled }
+	queued := len(p.inbox) + len(p.control) + len(p.watched) + len(p.wire)
+	return queued > 0 || p.HasRequests() || p.applied < p.store.revision || slices.ContainsFunc(p.watchers, behind)
+}
+
+func (w *world) deliver() {
+	if r, ok := w.session.TakeResponse(); ok {
+		w.client.take(r)
+	}
+}
+
+func (w *world) readKeys() {
+	for _, p := range w.paths {
+		for _, read := range p.TakeKeyReads() {
+			p.OnKeyRead(read, w.store.get(read.Request.Key), w.keptRunning)
+		}
 	}
 }
 
 // settle runs until every message is delivered.
-func (w *world) settle() {
-	behind := func(w *serverWatcher) bool { return !w.synced && !w.compacted && !w.cancelled }
-	for s, busy := &w.server, true; busy; {
-		for _, step := range w.steps() {
-			step()
+func (w *world) settle() { w.settleOn(w.paths...) }
+
+// settleOn does so while the members of the other streams stall.
+func (w *world) settleOn(paths ...*path) {
+	for busy := true; busy; busy = w.session.Undelivered() > 0 || slices.ContainsFunc(paths, (*path).isBusy) {
+		for _, p := range paths {
+			for _, step := range p.steps() {
+				step()
+			}
 		}
-		queued := len(s.inbox) + len(s.control) + len(s.watched) + len(s.wire)
-		busy = queued > 0 || w.session.HasRequests() || s.applied < w.store.revision || slices.ContainsFunc(s.watchers, behind)
+		w.readKeys()
+		w.deliver()
 	}
 }
 
-func (w *world) tick() { w.now = w.now.Add(w.session.Tick(w.now)) }
-
-func (w *world) readKeys(keptRunning bool) {
-	for _, read := range w.session.KeyReads() {
-		w.session.OnKeyRead(read, w.store.get(read.Request.Key), keptRunning)
+// tick ticks all streams, and lets the time pass that the newest asks for.
+func (w *world) tick() {
+	var wait time.Duration
+	for _, p := range w.paths {
+		wait = p.Tick(w.now)
 	}
-}
-
-// failOver loses every message in flight, and continues on a member that lags by some revisions.
-func (w *world) failOver(lag int64) {
-	w.server = server{store: &w.store, applied: max(1, w.store.compacted, w.store.revision-lag), old: w.server.old, resumed: w.server.resumed}
-	if w.session.Resumable() {
-		w.session.Reopen()
-		return
-	}
-	w.session = NewSession()
-	w.client.reconnect()
+	w.now = w.now.Add(wait)
 }
 
 // check compares what the application got with the history.
@@ -90,8 +150,16 @@ func (w *world) check() error {
 		if !slices.Equal(watch.events, want) {
 			return fmt.Errorf("watch %d (%v) got %v, want %v", i, watch.request, watch.events, want)
 		}
+		if !slices.IsSorted(watch.revisions) && !w.old {
+			return fmt.Errorf("watch %d went back in time: %v", i, watch.revisions)
+		}
 		if len(watch.progress) > 0 && !w.client.asked && !watch.request.ProgressNotify {
 			return fmt.Errorf("watch %d got an empty response that nobody asked for", i)
+		}
+	}
+	for _, p := range w.paths {
+		if have, want := p.liveWatchers(), len(w.client.byID); have > want || have < want && len(w.paths) == 1 {
+			return fmt.Errorf("a member has %d watchers for %d watches", have, want)
 		}
 	}
 	return nil
@@ -115,7 +183,8 @@ func randomWatch(r *rand.Rand, revision int64) *pb.WatchCreateRequest {
 
 // randomAction is something that the application, the operator or the network does.
 func (w *world) randomAction(r *rand.Rand, asksForProgress bool) {
-	switch n := r.IntN(40); {
+	p := w.paths[r.IntN(len(w.paths))]
+	switch n := r.IntN(50); {
 	case n < 10:
 		w.store.write(mvccpb.Event_EventType(r.IntN(2)), slices.Compact([]string{randomKey(r), randomKey(r)})...)
 	case n < 14:
@@ -123,24 +192,54 @@ func (w *world) randomAction(r *rand.Rand, asksForProgress bool) {
 	case n < 16 && len(w.client.all) > 0:
 		w.client.close(w.client.all[r.IntN(len(w.client.all))])
 	case n < 17:
-		w.store.compacted = max(w.store.compacted, w.server.applied-r.Int64N(8))
-	case n < 20:
-		if r.IntN(5) == 0 {
-			w.session = NewSession() // The caller may drop a session at any time.
-		}
-		w.failOver(r.Int64N(3))
-	case n < 24 && !w.server.old:
-		w.session.OnReliableVersion()
-	case n < 26 && asksForProgress:
+		slowest := slices.MinFunc(w.paths, func(a, b *path) int { return int(a.applied - b.applied) })
+		w.store.compacted = max(w.store.compacted, slowest.applied-r.Int64N(8))
+	case n < 18:
+		w.revoked[randomKey(r)] = r.IntN(3) == 0
+	case n < 19:
+		p.HoldRefusals(r.IntN(2) == 0)
+	case n < 26:
+		w.changeStreams(r, p)
+	case n < 31 && !w.old:
+		p.OnReliableVersion()
+	case n < 33 && asksForProgress:
 		w.client.requestProgress()
-	case n < 27:
-		w.server.notify()
-	case n < 28:
-		w.readKeys(r.IntN(2) == 0)
-	case n < 31:
+	case n < 35:
+		p.notify()
+	case n < 39:
+		w.settleOn(p)
+	case n < 41:
 		w.settle()
 	default:
 		w.tick()
+	}
+}
+
+// changeStreams is anything that the caller may do at any time, whether or not it is wise.
+func (w *world) changeStreams(r *rand.Rand, p *path) {
+	switch n := r.IntN(12); {
+	case n < 1:
+		w.abandon(r.Int64N(3))
+	case n < 3:
+		w.failOver(r.Int64N(3))
+	case n < 7 && len(w.paths) > 1 || len(w.paths) > 2:
+		w.close(p)
+	case w.session.Resumable():
+		w.open(r.Int64N(3))
+	}
+}
+
+// randomSteps moves some messages along, while one of the steps stalls.
+func (w *world) randomSteps(r *rand.Rand) {
+	steps := []func(){w.deliver, w.deliver, w.readKeys}
+	for _, p := range w.paths {
+		steps = append(steps, p.steps()...)
+	}
+	stalled := r.IntN(len(steps))
+	for range r.IntN(4 * len(steps)) {
+		if i := r.IntN(len(steps)); i != stalled {
+			steps[i]()
+		}
 	}
 }
 
@@ -148,20 +247,66 @@ func TestEveryEventIsDeliveredOnceAndInOrder(t *testing.T) {
 	for seed := range *seeds {
 		r := rand.New(rand.NewPCG(seed, 0))
 		w := newWorld()
-		w.server.old = seed%8 == 0
-		steps := w.steps()
+		w.old, w.keptRunning = seed%8 == 0, seed%3 == 0
+		w.paths[0].old = w.old
 		for range 120 {
 			w.randomAction(r, seed%2 == 1)
-			stalled := r.IntN(len(steps))
-			for range r.IntN(25) {
-				if i := r.IntN(len(steps)); i != stalled {
-					steps[i]()
-				}
-			}
+			w.randomSteps(r)
 		}
+		for _, p := range w.paths {
+			p.HoldRefusals(false)
+		}
+		w.settle()
+		w.session.ConfirmWatches()
 		w.settle()
 		if err := w.check(); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
+	}
+}
+
+// Whatever becomes of its replacements, a stream that stays open loses no watch. Nor does one that is
+// closed once a replacement is complete.
+func TestReplacementsEndNoWatch(t *testing.T) {
+	promotions := 0
+	for seed := range *seeds {
+		r := rand.New(rand.NewPCG(seed, 1))
+		w := newWorld()
+		w.paths[0].OnReliableVersion()
+		for range 1 + r.IntN(5) {
+			request := randomWatch(r, 1)
+			request.StartRevision = 0
+			w.client.watch(request)
+		}
+		w.settle()
+		for range 60 {
+			switch n, newest := r.IntN(20), w.paths[len(w.paths)-1]; {
+			case n < 6:
+				w.store.write(mvccpb.Event_EventType(r.IntN(2)), randomKey(r))
+			case n < 8:
+				w.store.compacted = max(w.store.compacted, min(w.paths[0].applied, newest.applied)-r.Int64N(3))
+			case n < 9:
+				w.revoked[randomKey(r)] = r.IntN(2) == 0
+			case len(w.paths) == 1:
+				w.open(r.Int64N(3)).OnReliableVersion()
+			case n < 11:
+				w.close(newest)
+			case newest.Complete():
+				w.close(w.paths[0])
+				promotions++
+			default:
+				for _, p := range w.paths {
+					p.RequestProgress(w.now)
+				}
+			}
+			w.randomSteps(r)
+		}
+		w.settle()
+		if err := w.check(); err != nil || slices.ContainsFunc(w.client.all, func(c *clientWatch) bool { return c.closed }) {
+			t.Fatalf("seed %d: a watch has ended, or: %v", seed, err)
+		}
+	}
+	if promotions < int(*seeds) {
+		t.Errorf("only %d replacements became complete", promotions)
 	}
 }

@@ -6,142 +6,161 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// Session holds the watches of what clientv3 takes for one stream. It is not safe for concurrent use.
+// Session holds the watches of what clientv3 takes for one stream. Neither it nor its streams are safe
+// for concurrent use.
 type Session struct {
 	watches map[int64]*watch // The announced watches by client ID.
+	pending []*watch         // The others, in the order of their requests.
 	nextID  int64
-	history position
-	stream  stream
+	streams []*Stream // Oldest first. Each has a subscription for every watch that has not ended.
+
+	history   Position
+	told      int64 // The highest revision of an event or notification for the client.
+	responses []Response
 }
 
-// stream is the state that ends with a gRPC stream.
-type stream struct {
-	active map[int64]*watch // The created watches by server ID.
-	// queue holds the watches to create, announced ones first. Only its head is in flight, because
-	// grpc-proxy can answer create requests out of order.
-	queue     []*watch
-	outbox    []*pb.WatchRequest
-	fragments []*mvccpb.Event // etcd sends the fragments of a response without anything in between.
-	progress  progress
+// Response is a message for the client.
+type Response struct {
+	*pb.WatchResponse
+	Kind Kind
 }
 
-// Verdict says what to do with a response.
-type Verdict int
+// Kind tells the responses that etcd could have sent from those that clientv3 must get in another way.
+type Kind int
 
 const (
-	// Deliver passes the response, which may have been changed, to the client.
-	Deliver Verdict = iota
-	// Hide keeps the response from the client.
-	Hide
-	// Abandon ends the session: the client must resume its watches itself.
-	Abandon
+	// Plain is passed on as it is.
+	Plain Kind = iota
+	// Refusal ends a watch that the client knows, for its CancelReason.
+	Refusal
+	// Confirmation is not for the application. The client cancels the watch if it does not know it.
+	Confirmation
 )
 
-// NewSession returns a session for a stream that has just been opened.
-func NewSession() *Session {
-	return &Session{watches: map[int64]*watch{}, stream: stream{active: map[int64]*watch{}}}
-}
+// NewSession returns a session, which needs a stream before its first request.
+func NewSession() *Session { return &Session{watches: map[int64]*watch{}} }
 
-// Resumable reports whether there are watches to resume, and each has a known revision.
+// Resumable reports whether the watches can be created on another stream: each has a known revision.
 func (s *Session) Resumable() bool {
 	oldest := s.oldest()
-	return oldest != nil && oldest.next > 0 && s.history.cluster != 0
+	return oldest == nil || (oldest.next > 0 && s.history.cluster != 0)
 }
 
-// Reopen starts to recreate the watches on a new stream. The session must be [Session.Resumable].
-func (s *Session) Reopen() {
-	maps.DeleteFunc(s.watches, func(_ int64, w *watch) bool { return w.ended })
-	old := s.stream
-	s.stream = stream{active: make(map[int64]*watch, len(s.watches)), progress: old.progress.successor()}
-	for _, id := range slices.Sorted(maps.Keys(s.watches)) {
-		s.enqueue(s.watches[id])
+// Open adds a stream, on which all watches are created. The session must be [Session.Resumable].
+func (s *Session) Open() *Stream {
+	live := s.live()
+	if len(live) == 0 {
+		s.history, s.told = Position{}, 0 // Nothing ties the client to this history any more.
 	}
-	for _, w := range old.queue {
-		if !w.announced() && w.request != proxyProbe {
-			s.enqueue(w)
+	st := newStream(s, len(live) == 0)
+	s.streams = append(s.streams, st)
+	for _, w := range slices.Concat(live, s.pending) {
+		st.subscribe(w)
+	}
+	return st
+}
+
+// live returns the announced watches that have not ended, in the order of their IDs.
+func (s *Session) live() []*watch {
+	var live []*watch
+	for _, id := range slices.Sorted(maps.Keys(s.watches)) {
+		if w := s.watches[id]; !w.ended {
+			live = append(live, w)
 		}
 	}
+	return live
 }
 
-// Recreating reports whether watches that the client knows are still missing on the stream.
-func (s *Session) Recreating() bool {
-	return len(s.stream.queue) > 0 && s.stream.queue[0].announced()
-}
-
-// HasRequests reports whether [Session.TakeRequests] would return any.
-func (s *Session) HasRequests() bool { return len(s.stream.outbox) > 0 }
-
-// TakeRequests returns the requests to send on the stream, in order.
-func (s *Session) TakeRequests() []*pb.WatchRequest {
-	requests := s.stream.outbox
-	s.stream.outbox = nil
-	return requests
+// ConfirmWatches queues a [Confirmation] for each watch that the client may not know. clientv3 cancels
+// a watch that the application has given up during its creation only when a response for it arrives.
+func (s *Session) ConfirmWatches() {
+	for _, w := range s.live() {
+		if !w.confirmed && w.lastEvent == 0 {
+			w.confirmed = true
+			s.respond(Confirmation, &pb.WatchResponse{Header: s.history.header(w.start()), WatchId: w.clientID})
+		}
+	}
 }
 
 // OnRequest takes a request from the client.
 func (s *Session) OnRequest(now time.Time, r *pb.WatchRequest) {
 	switch request := r.GetRequestUnion().(type) {
 	case *pb.WatchRequest_CreateRequest:
-		s.enqueue(&watch{request: request.CreateRequest, clientID: noWatch})
+		w := &watch{request: request.CreateRequest, clientID: noWatch}
+		s.pending = append(s.pending, w)
+		for _, st := range s.streams {
+			st.subscribe(w)
+		}
 	case *pb.WatchRequest_CancelRequest:
 		s.cancel(request.CancelRequest.GetWatchId())
 	case *pb.WatchRequest_ProgressRequest:
-		s.onClientProgressRequest(now)
+		s.streams[0].onClientProgressRequest(now)
 	default:
-		s.send(r)
+		s.streams[0].send(r)
 	}
 }
 
-// OnResponse takes a response from the member.
-func (s *Session) OnResponse(r *pb.WatchResponse) Verdict {
-	if s.history.isForeign(r.GetHeader()) {
-		return Abandon
+// announce gives a new watch its client ID and its first resume revision, and tells the client.
+func (s *Session) announce(w *watch, created *pb.WatchResponse) {
+	s.removePending(w)
+	w.clientID = s.nextID
+	s.nextID++
+	s.watches[w.clientID] = w
+	if w.next = w.request.GetStartRevision(); w.next == 0 {
+		w.completeThrough(created.GetHeader().GetRevision()) // A watch without a revision begins after its creation.
 	}
-	s.history.advance(r.GetHeader())
-	switch {
-	case r.GetCreated():
-		return s.onCreated(r)
-	case r.GetWatchId() == noWatch:
-		return s.onProgressReply(r.GetHeader().GetRevision())
+	created.WatchId = w.clientID
+	s.respond(Plain, created)
+}
+
+// removePending takes constant time for the oldest watch, which is the one that members answer first.
+func (s *Session) removePending(w *watch) {
+	if s.pending[0] == w {
+		dequeue(&s.pending)
+		return
 	}
-	w := s.stream.active[r.GetWatchId()]
+	s.pending = slices.DeleteFunc(s.pending, func(other *watch) bool { return other == w })
+}
+
+// cancel answers at once, because any of the members may stall.
+func (s *Session) cancel(clientID int64) {
+	w := s.watches[clientID]
 	if w == nil {
-		return Hide
+		return
 	}
-	r.WatchId = w.clientID
-	switch {
-	case r.GetCompactRevision() != 0:
-		w.ended = true // The member keeps the watch until the client cancels it.
-	case r.GetCanceled():
-		delete(s.stream.active, w.serverID)
-		delete(s.watches, w.clientID)
-	case len(r.GetEvents()) > 0:
-		return s.onEvents(w, r)
-	default:
-		w.completeThrough(r.GetHeader().GetRevision())
-	}
-	return Deliver
+	s.end(w)
+	delete(s.watches, clientID)
+	s.respond(Plain, &pb.WatchResponse{Header: s.history.header(s.history.revision), WatchId: clientID, Canceled: true})
 }
 
-// onEvents joins fragments, so that a broken stream never leaves the client with a part of a response.
-func (s *Session) onEvents(w *watch, r *pb.WatchResponse) Verdict {
-	if r.GetEvents()[0].GetKv().GetModRevision() <= w.recreatedAt {
-		s.stream.progress.replayed = true
+func (s *Session) end(w *watch) {
+	w.ended = true
+	for _, st := range s.streams {
+		st.unsubscribe(w)
 	}
-	if r.GetFragment() {
-		s.stream.fragments = append(s.stream.fragments, r.GetEvents()...)
-		return Hide
-	}
-	if s.stream.fragments != nil {
-		r.Events, s.stream.fragments = append(s.stream.fragments, r.GetEvents()...), nil
-	}
-	if r.Events = w.accept(r.GetEvents()); len(r.Events) == 0 {
-		return Hide
-	}
-	return Deliver
 }
 
-func (s *Session) send(r *pb.WatchRequest) { s.stream.outbox = append(s.stream.outbox, r) }
+func (s *Session) respond(kind Kind, r *pb.WatchResponse) {
+	s.responses = append(s.responses, Response{r, kind})
+}
+
+// Undelivered returns how many responses wait for [Session.TakeResponse].
+func (s *Session) Undelivered() int { return len(s.responses) }
+
+// TakeResponse returns the next message for the client, or false if there is none.
+func (s *Session) TakeResponse() (Response, bool) {
+	if len(s.responses) == 0 {
+		return Response{}, false
+	}
+	return dequeue(&s.responses), true
+}
+
+// dequeue removes and returns the first element of a queue that is not empty.
+func dequeue[T any](queue *[]T) T {
+	var zero T
+	head := (*queue)[0]
+	(*queue)[0], *queue = zero, (*queue)[1:]
+	return head
+}

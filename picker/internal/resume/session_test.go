@@ -26,7 +26,7 @@ func quietWorld() (*world, *clientWatch) {
 	w := newWorld()
 	w.put("k")
 	watch := w.client.watch(keyWatch(0))
-	w.session.OnReliableVersion()
+	w.paths[0].OnReliableVersion()
 	w.settle()
 	w.put("x", "x", "x")
 	w.tick()
@@ -64,7 +64,7 @@ func TestWatchAtTheCreationRevisionOfAnotherGetsItsEvent(t *testing.T) {
 func TestClientGetsOneReplyPerProgressRequest(t *testing.T) {
 	w, watch := quietWorld()
 	w.failOver(0)
-	w.session.OnReliableVersion()
+	w.paths[0].OnReliableVersion()
 	w.settle()
 	w.client.requestProgress()
 	for range 10 {
@@ -80,13 +80,14 @@ func TestClientGetsOneReplyPerProgressRequest(t *testing.T) {
 func TestClientGetsAFreshReplyWhileOursIsInFlight(t *testing.T) {
 	w, watch := quietWorld()
 	w.tick()
-	w.send()
-	w.server.receive()
+	w.paths[0].transmit()
+	w.paths[0].receive()
 	w.store.write(mvccpb.Event_PUT, "x")
-	w.server.apply()
+	w.paths[0].apply()
 	w.client.requestProgress()
-	w.server.sendWatched()
-	w.receive()
+	w.paths[0].sendWatched()
+	w.paths[0].arrive()
+	w.deliver()
 	w.tick()
 	if w.settle(); !slices.Contains(watch.progress, 6) {
 		t.Errorf("got the replies %v, want one for revision 6", watch.progress)
@@ -110,8 +111,8 @@ func TestCancelledWatchIsNotRecreated(t *testing.T) {
 	w.settle()
 	w.client.close(first)
 	w.failOver(0)
-	if w.settle(); len(w.server.watchers) != 1 {
-		t.Errorf("%d watches were recreated, want 1", len(w.server.watchers))
+	if w.settle(); len(w.paths[0].watchers) != 1 {
+		t.Errorf("%d watches were recreated, want 1", len(w.paths[0].watchers))
 	}
 }
 
@@ -119,7 +120,7 @@ func TestClientGetsAReplyAfterResumingAtTheHead(t *testing.T) {
 	w, watch := quietWorld()
 	w.put("k")
 	w.failOver(0)
-	w.session.OnReliableVersion()
+	w.paths[0].OnReliableVersion()
 	w.settle()
 	w.client.requestProgress()
 	if w.settle(); len(watch.progress) != 1 || len(watch.events) != 1 {
@@ -132,7 +133,6 @@ func TestWatchIsNotResumedAtTheCompactionRevision(t *testing.T) {
 	w.put("k")
 	w.store.write(mvccpb.Event_DELETE, "k")
 	w.store.compacted = w.store.revision
-	w.session.Observe(header(w.store.revision))
 	w.failOver(0)
 	if w.settle(); !watch.compacted {
 		t.Errorf("the watch continues after the events %v", watch.events)
@@ -141,14 +141,14 @@ func TestWatchIsNotResumedAtTheCompactionRevision(t *testing.T) {
 
 func TestProgressOfAnOldMemberWaitsForTheReplay(t *testing.T) {
 	w, watch := quietWorld()
-	w.server.old = true
+	w.old = true
 	for range 20 {
 		w.store.write(mvccpb.Event_PUT, "k")
 	}
 	w.client.requestProgress()
 	w.failOver(0)
-	for i := 0; len(watch.progress) == 0 && i < 20; i++ {
-		for _, step := range append(w.steps(), w.receive, w.tick) {
+	for i := 0; len(watch.progress) == 0 && i < 40; i++ {
+		for _, step := range append(w.paths[0].steps(), w.paths[0].arrive, w.deliver, w.deliver, w.tick) {
 			step()
 		}
 	}
@@ -159,10 +159,10 @@ func TestProgressOfAnOldMemberWaitsForTheReplay(t *testing.T) {
 
 func TestNewWatchesDoNotProlongTheReplay(t *testing.T) {
 	w, watch := quietWorld()
-	w.server.old = true
+	w.old = true
 	w.failOver(0)
 	w.client.requestProgress()
-	for range 4 {
+	for range 2 * quietTicksAfterReplay {
 		w.client.watch(keyWatch(2))
 		w.settle()
 		w.tick()
@@ -176,21 +176,21 @@ func TestProxyGetsNoProgressRequest(t *testing.T) {
 	w, _ := quietWorld()
 	w.failOver(0)
 	w.settle()
-	w.session.OnReliableVersion()
-	w.session.TakeRequests()
-	w.session.OnResponse(&pb.WatchResponse{Header: &pb.ResponseHeader{}, WatchId: noWatch, Created: true, Canceled: true})
-	if w.tick(); w.session.HasRequests() {
-		t.Errorf("sent %v", w.session.TakeRequests())
+	w.paths[0].OnReliableVersion()
+	w.paths[0].TakeRequests()
+	w.paths[0].OnResponse(&pb.WatchResponse{Header: &pb.ResponseHeader{}, WatchId: noWatch, Created: true, Canceled: true})
+	if w.tick(); w.paths[0].HasRequests() {
+		t.Errorf("sent %v", w.paths[0].TakeRequests())
 	}
 }
 
 func TestProgressIsRequestedEveryThreeSeconds(t *testing.T) {
 	w, _ := quietWorld()
-	before := w.session.stream.progress.requests
+	before := w.paths[0].progress.requests
 	for end := w.now.Add(time.Minute); w.now.Before(end); w.tick() {
 		w.put("x")
 	}
-	if sent := w.session.stream.progress.requests - before; sent < 20 || sent > 21 {
+	if sent := w.paths[0].progress.requests - before; sent < 20 || sent > 21 {
 		t.Errorf("sent %d requests in a minute, want about 20", sent)
 	}
 }
@@ -201,21 +201,16 @@ func TestRestoredClusterIsRecognized(t *testing.T) {
 		"a lower term":       {ClusterId: 1, RaftTerm: 2, Revision: 9},
 		"a lower revision":   {ClusterId: 1, RaftTerm: 5, Revision: 4},
 	} {
-		if w, _ := quietWorld(); w.session.Observe(h) {
+		if w, _ := quietWorld(); w.open(0).origin.LeadsTo(h) {
 			t.Errorf("%s is taken for the same history", name)
 		}
 	}
 }
 
-func TestFailedRecreationAbandonsTheSession(t *testing.T) {
-	for name, r := range map[string]*pb.WatchResponse{
-		"another cluster": {Header: &pb.ResponseHeader{ClusterId: 2, Revision: 9}, Created: true},
-		"a refusal":       {Header: header(5), Created: true, Canceled: true, WatchId: noWatch},
-	} {
-		w, _ := quietWorld()
-		if w.failOver(0); w.session.OnResponse(r) != Abandon {
-			t.Errorf("the session continues after %s", name)
-		}
+func TestResponseOfAnotherClusterIsRejected(t *testing.T) {
+	w, _ := quietWorld()
+	if w.failOver(0).OnResponse(&pb.WatchResponse{Header: &pb.ResponseHeader{ClusterId: 2, Revision: 9}, Created: true}) {
+		t.Error("the session continues")
 	}
 }
 
@@ -235,7 +230,7 @@ func TestKeyReadBridgesACompaction(t *testing.T) {
 		tt.change(&w.store)
 		w.store.revision += 5
 		w.store.compacted = w.store.revision
-		w.readKeys(true)
+		w.keptRunning = true
 		w.failOver(0)
 		if w.settle(); watch.compacted == tt.survives {
 			t.Errorf("%s: compacted is %t", name, watch.compacted)
@@ -251,7 +246,6 @@ func TestKeyReadAfterARestartMustShowTheLastEvent(t *testing.T) {
 		}
 		w.store.revision += 10_000
 		w.store.compacted = w.store.revision
-		w.readKeys(false)
 		w.failOver(0)
 		if w.settle(); watch.compacted == hadEvent {
 			t.Errorf("had an event: %t, but compacted: %t", hadEvent, watch.compacted)
@@ -269,8 +263,8 @@ func TestCancelledWatchesAreForgotten(t *testing.T) {
 		if w.client.close(watch); i%3 == 1 {
 			w.failOver(0)
 		}
-		if w.settle(); len(w.session.watches) != 1 || len(w.session.stream.active) != 1 {
-			t.Fatalf("round %d: %d watches, %d active, want 1", i, len(w.session.watches), len(w.session.stream.active))
+		if w.settle(); len(w.session.watches) != 1 || len(w.paths[0].active) != 1 {
+			t.Fatalf("round %d: %d watches, %d active, want 1", i, len(w.session.watches), len(w.paths[0].active))
 		}
 	}
 }
@@ -297,6 +291,8 @@ func BenchmarkEventAmong1000Watches(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		r.WatchId = (r.WatchId + 1) % 1000
-		w.session.OnResponse(r)
+		r.Events[0].Kv.ModRevision++
+		w.paths[0].OnResponse(r)
+		w.session.TakeResponse()
 	}
 }

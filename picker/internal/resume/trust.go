@@ -1,6 +1,8 @@
 package resume
 
 import (
+	"slices"
+
 	"github.com/coreos/go-semver/semver"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
@@ -26,27 +28,36 @@ func HasReliableProgress(version string) bool {
 // without one. The proxy forwards Status, but does not support progress requests.
 var proxyProbe = &pb.WatchCreateRequest{Key: []byte{1}, RangeEnd: []byte{1}}
 
-// OnReliableVersion tells the session that the member of the current stream [HasReliableProgress].
-// Progress requests begin once the stream is shown to end at that member and not at a proxy.
-func (s *Session) OnReliableVersion() {
-	s.enqueue(&watch{request: proxyProbe, clientID: noWatch})
+// peer is what is known about the other end of a stream.
+type peer struct {
+	probed   bool // The probe has been queued.
+	isMember bool // The probe has shown that no grpc-proxy is in between.
+	reliable bool // See HasReliableProgress.
 }
 
-// Probing reports whether the next creation response answers a request of the session's own, which
-// is meant to be refused.
-func (s *Session) Probing() bool {
-	return len(s.stream.queue) > 0 && s.stream.queue[0].request == proxyProbe
+// isTrusted reports whether progress replies never overtake events.
+func (p peer) isTrusted() bool { return p.isMember && p.reliable }
+
+// OnReliableVersion tells the stream that its member [HasReliableProgress]. Progress requests begin
+// once the stream is shown to end at that member and not at a proxy.
+func (st *Stream) OnReliableVersion() {
+	st.peer.reliable = true
+	st.probe()
+	st.requestFirstProgress()
 }
 
-func (s *Session) onProxyProbe(r *pb.WatchResponse) {
-	p := &s.stream.progress
-	p.trusted = r.GetCanceled() && r.GetHeader().GetMemberId() != 0
-	if !p.trusted {
+// probe puts the probe before all other creations, once.
+func (st *Stream) probe() {
+	if st.peer.probed {
 		return
 	}
-	p.catchingUp = false // The probe was queued behind the recreated watches.
-	s.sendClientProgressRequests()
-	if !p.clientsTurn {
-		s.sendProgressRequest()
-	}
+	st.peer.probed = true
+	w := &watch{request: proxyProbe, clientID: noWatch}
+	st.subs[w] = &subscription{watch: w, serverID: noWatch}
+	st.unsent = slices.Insert(st.unsent, 0, st.subs[w])
+}
+
+func (st *Stream) onProxyProbe(r *pb.WatchResponse) {
+	st.peer.isMember = r.GetCanceled() && r.GetHeader().GetMemberId() != 0
+	st.requestFirstProgress()
 }

@@ -11,21 +11,15 @@ const noWatch = -1
 
 // watch is one watch of the client.
 type watch struct {
-	request  *pb.WatchCreateRequest
-	clientID int64 // It is noWatch until the client has been told of the creation.
-	ended    bool  // It was cancelled or compacted, and must not be recreated.
+	request   *pb.WatchCreateRequest
+	clientID  int64 // It is noWatch until the client has been told of the creation.
+	ended     bool  // It was cancelled or has failed, and must not be recreated.
+	confirmed bool  // See ConfirmWatches.
 
 	// next is the invariant of this package: the client has every event of this watch below that
 	// revision. Zero means unknown.
 	next      int64
 	lastEvent int64
-
-	// These describe the watch on the current stream.
-	serverID       int64 // It is noWatch until the member has confirmed the creation.
-	createdAt      int64 // The member's revision in that confirmation.
-	recreatedAt    int64 // The same if it was on an earlier stream, and otherwise zero.
-	dropBelow      int64 // The client must not get events below this revision.
-	requestsBefore int   // How many progress requests were sent before the create request.
 }
 
 // announced reports whether the client knows that the watch exists.
@@ -45,18 +39,18 @@ func (w *watch) completeThrough(revision int64) {
 }
 
 // createRequest returns the request that creates or recreates the watch.
-func (w *watch) createRequest() *pb.WatchRequest {
-	request := w.request
-	if w.announced() {
-		request = proto.CloneOf(request)
-		request.StartRevision = w.start()
+func (w *watch) createRequest() *pb.WatchCreateRequest {
+	if !w.announced() {
+		return w.request
 	}
-	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: request}}
+	request := proto.CloneOf(w.request)
+	request.StartRevision = w.start()
+	return request
 }
 
-// accept records events and returns those that the client must get.
-func (w *watch) accept(events []*mvccpb.Event) []*mvccpb.Event {
-	for len(events) > 0 && events[0].GetKv().GetModRevision() < w.dropBelow {
+// accept records events and returns those that the client must get: no earlier or faster stream has had them.
+func (w *watch) accept(events []*mvccpb.Event, dropBelow int64) []*mvccpb.Event {
+	for len(events) > 0 && events[0].GetKv().GetModRevision() < max(dropBelow, w.lastEvent+1) {
 		events = events[1:]
 	}
 	if len(events) > 0 {

@@ -14,37 +14,44 @@ import (
 type Conn struct {
 	Address string
 
-	leaving       atomic.Bool // the loop wants its streams elsewhere
 	inFlight      [kinds]atomic.Int32
-	readLatency   atomic.Int64              // of point reads, smoothed, in nanoseconds
-	writeLatency  atomic.Int64              // of the last write that it took as the leader, in nanoseconds
-	slowUntil     atomic.Pointer[time.Time] // see observeWrite
-	barrierPassed atomic.Pointer[time.Time] // when it last answered a barrier read
-	runningSince  atomic.Pointer[time.Time] // of its cluster, see runningSince
-	socket        atomic.Pointer[socket]    // the newest; nil after disconnect
+	readLatency   atomic.Int64                // of point reads, smoothed, in nanoseconds
+	writeLatency  atomic.Int64                // of the last write that it took as the leader, in nanoseconds
+	slowUntil     atomic.Pointer[time.Time]   // see observeWrite
+	barrierPassed atomic.Pointer[time.Time]   // when it last answered a barrier read
+	runningSince  atomic.Pointer[time.Time]   // of its cluster, see runningSince
+	socket        atomic.Pointer[dial.Socket] // the newest
 
 	mu     sync.Mutex
 	newest *send // the head of the list of calls in flight
 }
 
-// socket is the network connection underneath a gRPC transport.
-type socket struct {
-	net.Conn
-	dialed       time.Time
-	lastReceived func() time.Time
+// Dialed records the newest socket and returns the connection that gRPC should use.
+func (m *Conn) Dialed(conn net.Conn) net.Conn {
+	socket, observed := dial.Observe(conn)
+	m.socket.Store(socket)
+	return observed
 }
 
-// Dialed records the member's newest connection and returns the one that gRPC should use.
-func (m *Conn) Dialed(conn net.Conn) net.Conn {
-	observed, lastReceived := dial.ObserveReceives(conn)
-	m.socket.Store(&socket{Conn: conn, dialed: time.Now(), lastReceived: lastReceived})
-	return observed
+// LastReceived returns when the newest socket last received a byte.
+func (m *Conn) LastReceived() time.Time {
+	if socket := m.socket.Load(); socket != nil {
+		return socket.LastReceived()
+	}
+	return time.Time{}
+}
+
+// Busy reports whether calls are in flight.
+func (m *Conn) Busy() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.newest != nil
 }
 
 func (m *Conn) traffic() traffic {
 	t := traffic{calls: m.calls(), writeLatency: time.Duration(m.writeLatency.Load())}
-	if conn := m.socket.Load(); conn != nil && len(t.calls) > 0 {
-		t.lastReceived = conn.lastReceived()
+	if len(t.calls) > 0 {
+		t.lastReceived = m.LastReceived()
 	}
 	return t
 }
@@ -58,19 +65,18 @@ func (m *Conn) observeRead(took time.Duration) {
 	m.readLatency.Store(int64(mean + (took-mean)/8))
 }
 
-// disconnect ends all calls and resets the connection, after which gRPC connects again. The reset
-// discards what the kernel has not sent yet, which could otherwise arrive as late writes.
-func (m *Conn) disconnect(why error) {
-	for _, c := range m.calls() {
-		c.call.end(why)
+func (m *Conn) abandonWrite() {
+	if socket := m.socket.Load(); socket != nil {
+		socket.AbandonWrite()
 	}
-	conn := m.socket.Swap(nil)
-	if conn == nil {
-		return
+}
+
+// close ends all calls and resets the socket. It is for a connection that the policy no longer has.
+func (m *Conn) close(why error) {
+	for _, state := range m.calls() {
+		state.call.end(why)
 	}
-	if tcp, ok := conn.Conn.(interface{ SetLinger(int) error }); ok {
-		_ = tcp.SetLinger(0)
+	if socket := m.socket.Load(); socket != nil {
+		socket.Reset()
 	}
-	_ = conn.SetDeadline(time.Unix(1, 0))
-	go conn.Close() // A connection from the user's dialer may block in Close.
 }

@@ -25,7 +25,7 @@ const (
 	abandonAfter = 2 * time.Second
 	// leaderNewsDelay is how much later than this client a member may learn of a new leader.
 	leaderNewsDelay = 200 * time.Millisecond
-	// forwardTimeout is when a renewal or login counts as unanswered after a leader change.
+	// forwardTimeout is when a login counts as unanswered after a leader change.
 	forwardTimeout = 500 * time.Millisecond
 	// A member that is being left is looked at again after an eighth of the time since its state
 	// changed, within these bounds. Calls do not wake the loop when they end.
@@ -38,7 +38,7 @@ type verdict int
 const (
 	keep      verdict = iota
 	moveReads         // the member is suspect
-	vacate            // it works, but should be left: what can move does, and the rest finishes
+	vacate            // it should be left, but may still answer: what can move does, and the rest finishes
 	retire            // it is no longer an endpoint, so it is vacated and its state is unknown
 	eject             // it has failed
 )
@@ -51,10 +51,15 @@ func judge(c candidate, all []candidate) verdict {
 		return keep
 	case c.health.State == prober.Suspect:
 		return moveReads
-	case c.rank() < rankFailing:
+	case c.memberRank() < rankFailing:
 		return vacate
 	}
 	return eject
+}
+
+// advice is what the verdict means for the streams that move themselves.
+func (v verdict) advice() Advice {
+	return [...]Advice{keep: Stay, moveReads: Hedge, vacate: Leave, retire: Ejected, eject: Ejected}[v]
 }
 
 // traffic is what is in flight on one member.
@@ -66,13 +71,12 @@ type traffic struct {
 
 // ejection is what to do about one member's traffic.
 type ejection struct {
-	stuck      []*call // end these because of the member's state
-	orphaned   []*call // end these because they wait for a previous leader
-	disconnect bool    // no call needs the connection any more
-	next       time.Time
+	stuck    []*call // end these because of the member's state
+	orphaned []*call // end these because they wait for a previous leader
+	next     time.Time
 }
 
-// planEjection ends a call only if ending it helps.
+// planEjection ends a call only if ending it helps. The connection stays, because it may not be had again.
 func planEjection(now time.Time, v verdict, health prober.Member, t traffic, l leadership) ejection {
 	var e ejection
 	wake := NewSchedule(now)
@@ -80,19 +84,16 @@ func planEjection(now time.Time, v verdict, health prober.Member, t traffic, l l
 	s := newSituation(v, health, t, l)
 	for _, c := range t.calls {
 		switch {
+		case c.mover != nil:
 		case due(s.stuckAt(c)):
 			e.stuck = append(e.stuck, c.call)
 		case due(s.orphanedAt(c)):
 			e.orphaned = append(e.orphaned, c.call)
 		}
 	}
-	if v >= vacate {
-		e.disconnect = len(e.stuck)+len(e.orphaned) == len(t.calls) && !s.mayGetWrites()
-		if !e.disconnect {
-			wake.WaitUntil(now.Add(min(max(now.Sub(health.Since)/8, minPoll), maxPoll)))
-		}
+	if v >= vacate && len(t.calls) > 0 {
+		wake.WaitUntil(now.Add(min(max(now.Sub(health.Since)/8, minPoll), maxPoll)))
 	}
-	wake.WaitUntil(l.mayHaveChanged.Add(leaderNewsDelay)) // A renewal can still go astray until then.
 	e.next = wake.Next
 	return e
 }
@@ -120,11 +121,9 @@ func newSituation(v verdict, health prober.Member, t traffic, l leadership) situ
 
 func (s situation) stuckAt(c callState) (time.Time, bool) {
 	switch {
-	case s.verdict == keep:
-		return time.Time{}, false
-	case s.health.State == StateFallback:
+	case s.verdict == keep, s.health.State == StateFallback:
 		// Nothing is wrong with a shared endpoint, so only what the application cannot notice moves.
-		return time.Time{}, c.resumable || c.kind == keepalive
+		return time.Time{}, false
 	case c.reopened():
 		return time.Time{}, s.verdict >= vacate
 	case c.repeatable():
@@ -134,7 +133,7 @@ func (s situation) stuckAt(c callState) (time.Time, bool) {
 	case s.verdict != eject, s.leaderIsOnlySlow():
 		return time.Time{}, false
 	case c.kind == job, c.downloading:
-		// They need no quorum and cannot be resumed. HTTP/2 keepalive ends them on a dead member.
+		// They need no quorum and cannot be resumed. They end with the connection to a dead member.
 		return time.Time{}, false
 	case c.kind == write:
 		return s.abandonWriteAt(c), !s.steppedDownSlowly(c)
@@ -172,20 +171,11 @@ func (s situation) abandonWriteAt(c callState) time.Time {
 // healthy member never answers it.
 func (s situation) orphanedAt(c callState) (time.Time, bool) {
 	l := s.leadership
-	if c.kind == write {
-		return l.changed.Add(abandonAfter + s.allowance), c.routed.Before(l.changed)
-	}
-	if !c.routed.Before(l.mayHaveChanged) {
-		return time.Time{}, false
-	}
-	known := l.mayHaveChanged.Add(leaderNewsDelay)
 	switch c.kind {
+	case write:
+		return l.changed.Add(abandonAfter + s.allowance), c.routed.Before(l.changed)
 	case login:
-		return later(known, c.started.Add(forwardTimeout)), true
-	case keepalive:
-		// A new stream costs a login, so one whose renewals are answered stays.
-		unanswered := !c.waitingSince.IsZero() && c.waitingSince.Before(known)
-		return later(known, c.waitingSince.Add(forwardTimeout)), unanswered
+		return later(l.mayHaveChanged.Add(leaderNewsDelay), c.started.Add(forwardTimeout)), c.routed.Before(l.mayHaveChanged)
 	}
 	return time.Time{}, false
 }

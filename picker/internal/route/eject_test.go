@@ -45,7 +45,7 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 	lostLeader := prober.Member{Since: follower.Since, Leads: true, Unreachable: true}
 	third, large, snapshot := flying(read), flying(write), flying(download)
 	shared, resumable := prober.Member{State: StateFallback}, flying(watch)
-	resumable.resumable = true
+	resumable.mover = &scriptCall{}
 	list := flying(read)
 	list.ranged = true
 	third.attempt, large.size, snapshot.downloading = 2, 1_000_000, true
@@ -72,13 +72,11 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 		{"Lock, removed endpoint", flying(blocking), retire, follower, time.Hour, notEnded},
 		{"read, shared endpoint", flying(read), vacate, shared, time.Hour, notEnded},
 		{"raw watch, shared endpoint", flying(watch), vacate, shared, 0, notEnded},
-		{"clientv3 watch, shared endpoint", resumable, vacate, shared, 0, 0},
-		{"keepalive, shared endpoint", flying(keepalive), vacate, shared, 0, 0},
+		{"stream that moves itself", resumable, eject, follower, time.Hour, notEnded},
 		{"login, suspect member", flying(login), moveReads, follower, time.Hour, notEnded},
 		{"login, failed member", flying(login), eject, follower, time.Hour, 0},
 		{"watch, suspect member", flying(watch), moveReads, follower, time.Hour, notEnded},
 		{"watch, draining member", flying(watch), vacate, follower, 0, 0},
-		{"keepalive, failed member", flying(keepalive), eject, follower, 0, 0},
 		{"write, suspect member", flying(write), moveReads, follower, time.Hour, notEnded},
 		{"write, draining member", flying(write), vacate, follower, time.Hour, notEnded},
 		{"write, slow leader", flying(write), eject, slowLeader, time.Hour, notEnded},
@@ -102,11 +100,6 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 }
 
 func TestCallsAfterALeaderChange(t *testing.T) {
-	renewal := func(age time.Duration) callState {
-		c := flying(keepalive)
-		c.waitingSince = ago(age)
-		return c
-	}
 	fresh := flying(write)
 	fresh.routed = stepTime
 	for _, tt := range []struct {
@@ -119,35 +112,9 @@ func TestCallsAfterALeaderChange(t *testing.T) {
 		{"login", flying(login), leaderNewsDelay},
 		{"Lock", flying(blocking), notEnded},
 		{"watch", flying(watch), notEnded},
-		{"keepalive without a pending renewal", flying(keepalive), notEnded},
-		{"renewal sent during the election", renewal(time.Second), leaderNewsDelay},
-		{"renewal sent just after it", renewal(-100 * ms), 600 * ms},
-		{"renewal sent to the new leader", renewal(-leaderNewsDelay), notEnded},
 	} {
 		if got := endedAfter(keep, prober.Member{}, traffic{calls: []callState{tt.call}}, stepTime); got != tt.want {
 			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
-		}
-	}
-	if plan := planEjection(stepTime, keep, prober.Member{}, traffic{}, leadership{mayHaveChanged: stepTime}); plan.next.Sub(stepTime) != leaderNewsDelay {
-		t.Errorf("new renewals are looked at after %v, want %v", plan.next.Sub(stepTime), leaderNewsDelay)
-	}
-}
-
-func TestConnectionIsLeftToCallsThatShouldFinish(t *testing.T) {
-	for _, tt := range []struct {
-		verdict    verdict
-		calls      []callState
-		disconnect bool
-		next       time.Duration
-	}{
-		{moveReads, nil, false, IdleRefresh},
-		{vacate, []callState{flying(watch)}, true, IdleRefresh},
-		{vacate, []callState{flying(watch), flying(write)}, false, minPoll},
-		{eject, []callState{flying(watch), flying(read)}, true, IdleRefresh},
-	} {
-		plan := planEjection(stepTime, tt.verdict, prober.Member{Since: stepTime}, traffic{calls: tt.calls}, leadership{})
-		if plan.disconnect != tt.disconnect || plan.next.Sub(stepTime) != tt.next {
-			t.Errorf("verdict %d, %d calls: disconnect is %v, next step in %v", tt.verdict, len(tt.calls), plan.disconnect, plan.next.Sub(stepTime))
 		}
 	}
 }
@@ -180,19 +147,6 @@ func TestPastSlownessDoesNotDelayForwardedWrites(t *testing.T) {
 	calls[1].atLeader = true
 	if got := endedAfter(eject, prober.Member{}, traffic{calls: calls, writeLatency: time.Second}, time.Time{}); got != 600*ms {
 		t.Errorf("ended after %v, want 600ms", got)
-	}
-}
-
-func TestIdleConnectionToASlowLeaderIsKept(t *testing.T) {
-	for health, want := range map[prober.Member]bool{
-		{State: prober.Unhealthy, Leads: true}:                    false,
-		{State: prober.Unhealthy, Leads: true, Unreachable: true}: true,
-		{State: prober.Excluded, Leads: true}:                     true,
-		{State: prober.Unhealthy}:                                 true,
-	} {
-		if got := planEjection(time.Unix(1000, 0), eject, health, traffic{}, leadership{}).disconnect; got != want {
-			t.Errorf("%+v: disconnect is %v, want %v", health, got, want)
-		}
 	}
 }
 

@@ -17,8 +17,8 @@ type call struct {
 	request
 	attempt  int                             // how many came before it
 	end      context.CancelCauseFunc         // any goroutine may call it
-	progress *streamProgress                 // nil for a unary call
-	mover    Mover                           // nil unless it is a watch stream that we resume
+	stream   *streamInfo                     // nil for a unary call
+	required *Conn                           // see SameMember
 	snapshot atomic.Pointer[prober.Snapshot] // the answer to a query
 
 	// An interceptor after ours can send a call several times, even concurrently. The usual single
@@ -42,7 +42,10 @@ type send struct {
 
 func (s *send) init(c *call) *send {
 	s.call = c
-	s.done = func(balancer.DoneInfo) {
+	s.done = func(info balancer.DoneInfo) {
+		if c.kind == write && info.Err != nil && c.Err() != nil {
+			s.conn.abandonWrite()
+		}
 		s.conn.untrack(s)
 		if s == &c.spare {
 			c.spareBusy.Store(false)
@@ -64,10 +67,9 @@ type callState struct {
 	call *call
 	request
 	placement
-	attempt      int
-	resumable    bool      // a watch stream that we reopen ourselves
-	downloading  bool      // see streamProgress
-	waitingSince time.Time // see streamProgress
+	attempt     int
+	mover       Mover // see streamInfo
+	downloading bool  // see streamInfo
 }
 
 type callKey struct{}
@@ -115,11 +117,9 @@ func (c *call) succeeded() {
 // state requires the lock of the member.
 func (s *send) state() callState {
 	c := s.call
-	state := callState{call: c, request: c.request, placement: s.placed, attempt: c.attempt, resumable: c.mover != nil}
-	if p := c.progress; p != nil {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		state.downloading, state.waitingSince = p.downloading, p.waitingSince
+	state := callState{call: c, request: c.request, placement: s.placed, attempt: c.attempt}
+	if c.stream != nil {
+		state.mover, state.downloading = c.stream.mover, c.stream.downloading.Load()
 	}
 	return state
 }

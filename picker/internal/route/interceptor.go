@@ -42,7 +42,7 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 	}
 	sent, err := sendAttempts(ctx, r, method, req, reply, cc, invoke, opts)
 	if guarded {
-		unsettledWrites.end(id, sent && EndsLikeAContext(err))
+		unsettledWrites.end(id, sent && endsLikeAContext(err))
 	}
 	return err
 }
@@ -52,7 +52,7 @@ func sendAttempts(ctx context.Context, r request, method string, req, reply any,
 	var pauses backoff.BackOff
 	for attempt := 0; ; attempt++ {
 		c := newCall(ctx, r)
-		c.attempt = attempt
+		c.attempt, c.required = attempt, requiredConn(opts)
 		err := invoke(c, method, req, reply, cc, opts...)
 		if err == nil {
 			c.succeeded()
@@ -79,7 +79,7 @@ func sendAttempts(ctx context.Context, r request, method string, req, reply any,
 		if pauses == nil {
 			pauses = newRetryPauses(ctx)
 		}
-		if !Pause(ctx, pauses) {
+		if !pause(ctx, pauses) {
 			return true, err
 		}
 	}
@@ -122,7 +122,7 @@ func awaitQuorum(ctx context.Context, cc *grpc.ClientConn, invoke grpc.UnaryInvo
 		case passedBarrier(err):
 			m.barrierPassed.Store(new(time.Now()))
 			return nil
-		case !isTransient(err) || !Pause(ctx, pauses):
+		case !isTransient(err) || !pause(ctx, pauses):
 			return err
 		}
 	}
@@ -144,14 +144,16 @@ func newRetryPauses(ctx context.Context) backoff.BackOff {
 		backoff.WithInitialInterval(firstRetryPause), backoff.WithMaxInterval(maxRetryPause), backoff.WithMaxElapsedTime(limit))
 }
 
-// Pause waits for the next attempt and reports whether there is one.
-func Pause(ctx context.Context, pauses backoff.BackOff) bool {
+// pause waits for the next attempt and reports whether there is one.
+func pause(ctx context.Context, pauses backoff.BackOff) bool {
 	next := pauses.NextBackOff()
-	if next == backoff.Stop {
-		return false
-	}
+	return next != backoff.Stop && Sleep(ctx, next)
+}
+
+// Sleep waits for d, and reports false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
 	select {
-	case <-time.After(next):
+	case <-time.After(d):
 		return true
 	case <-ctx.Done():
 		return false

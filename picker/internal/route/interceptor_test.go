@@ -58,10 +58,10 @@ func TestWritesNeverEndLikeAContext(t *testing.T) {
 
 // clientv3 gives a watch up that ends with Canceled.
 func TestStreamIsEndedWhileItOpens(t *testing.T) {
-	_, err := OpenStream(t.Context(), pb.Watch_Watch_FullMethodName, nil, func(ctx context.Context) (grpc.ClientStream, error) {
+	_, err := OpenStream(t.Context(), StreamConfig{Method: pb.Watch_Watch_FullMethodName, Open: func(ctx context.Context) (grpc.ClientStream, error) {
 		ctx.(*call).end(errLeaderLost)
 		return nil, status.FromContextError(ctx.Err()).Err()
-	})
+	}})
 	if status.Code(err) != codes.Unavailable {
 		t.Errorf("ends with %v, want Unavailable: clientv3 opens it again", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/picker/internal/dial"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -21,28 +22,29 @@ const closeTimeout = 500 * time.Millisecond
 var (
 	errLeaderLost = errors.New("quorumwise: the leader that the call went to is lost")
 	errRerouted   = errors.New("quorumwise: the routes for writes have changed")
-	errSpread     = errors.New("quorumwise: the watch stream is reopened to spread the load")
 	errNoEndpoint = errors.New("quorumwise: the member is no longer an endpoint of this client")
+	errReplaced   = errors.New("quorumwise: the connection had stopped answering, and was replaced")
 	errClosed     = errors.New("quorumwise: the client was closed")
 )
 
-// Loop feeds the pure rules and carries out their decisions. Only policy.run uses it.
+// Loop feeds the pure rules and carries out their decisions. It belongs to one goroutine.
 type Loop struct {
 	publish    func(balancer.State)
-	conns      map[*Conn]*connRecord // includes removed endpoints until they are disconnected
+	conns      map[*Conn]*connRecord // includes removed endpoints until they are closed
 	leadership leadership
 	spreading  spreading
 	turns      *turns
 }
 
-// connRecord is what the loop remembers about a member between steps.
+// connRecord is what the loop remembers about a connection between steps.
 type connRecord struct {
 	link
 	id      membership.ID // of the etcd member, as last known
-	removed time.Time     // when it ceased to be an endpoint
-	left    bool          // it has been disconnected since it was last usable
+	verdict verdict
+	removed time.Time // when it ceased to be part of the topology
 }
 
+// NewLoop returns a loop that publishes its routes through gRPC's UpdateState.
 func NewLoop(publish func(balancer.State)) *Loop {
 	return &Loop{
 		publish:   publish,
@@ -67,43 +69,43 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 		ConnectivityState: t.Overall.ConnectivityState,
 		Picker:            &picker{routes: r, created: now, snapshot: t.Snapshot, child: t.Overall.Picker, turns: l.turns},
 	})
+	wake := &Schedule{now: now, Next: next}
 	for _, c := range all {
 		traffic := c.conn.traffic()
 		if !r.needsBarrier {
 			releaseBarriers(traffic.calls)
 		}
-		next = earlier(next, l.eject(now, c, judge(c, all), traffic))
-		next = earlier(next, l.spread(now, traffic.calls, len(r.local)))
+		l.eject(c, judge(c, all), traffic, len(r.local), wake)
 	}
-	for m := range l.conns {
-		if !slices.Contains(t.Conns, m) {
-			next = earlier(next, l.retire(now, m, all))
+	for conn := range l.conns {
+		if !slices.ContainsFunc(all, func(c candidate) bool { return c.conn == conn }) {
+			l.retire(conn, all, wake)
 		}
 	}
-	return next
+	return wake.Next
 }
 
 // updateLinks records the state of the connections and returns the members as candidates.
 func (l *Loop) updateLinks(now time.Time, t Topology) []candidate {
 	all := make([]candidate, len(t.Conns))
-	for i, m := range t.Conns {
-		record := l.conns[m]
-		if record == nil || !record.removed.IsZero() {
+	for i, c := range t.Conns {
+		record := l.conns[c.Conn]
+		if record == nil {
 			record = &connRecord{link: link{downSince: now}}
-			l.conns[m] = record
+			l.conns[c.Conn] = record
 		}
-		record.update(now, t.States[m], m.socket.Load())
-		record.id = t.Healths[m].ID
-		all[i] = candidate{conn: m, health: t.Healths[m], link: record.link}
+		record.update(now, c.State, c.Conn.socket.Load())
+		record.id, record.unresponsive = c.Health.ID, c.Unresponsive
+		all[i] = candidate{conn: c.Conn, health: c.Health, link: record.link}
 	}
 	return all
 }
 
-func (r *connRecord) update(now time.Time, s balancer.State, conn *socket) {
+func (r *connRecord) update(now time.Time, s balancer.State, socket *dial.Socket) {
 	switch {
 	case s.ConnectivityState == connectivity.Ready:
-		if !r.connected() && conn != nil {
-			r.distance = now.Sub(conn.dialed)
+		if !r.connected() && socket != nil {
+			r.distance = now.Sub(socket.Dialed)
 		}
 		if r.picker != s.Picker {
 			r.upSince = now // Each connection has its own picker.
@@ -116,73 +118,92 @@ func (r *connRecord) update(now time.Time, s balancer.State, conn *socket) {
 	}
 }
 
-// eject applies a verdict. A member is disconnected once, and again only if calls had to go there.
-func (l *Loop) eject(now time.Time, c candidate, v verdict, t traffic) time.Time {
-	plan := planEjection(now, v, c.health, t, l.leadership)
-	why := leftError{c.health, now}
-	c.conn.leaving.Store(v >= vacate)
-	evictCalls(c.conn, plan.stuck, why)
-	endCalls(plan.orphaned, errLeaderLost)
-	record := l.conns[c.conn]
-	if c.rank() == rankUsable || len(t.calls) > 0 {
-		record.left = false
-	}
-	// A watch stream may still be moving, or a call picked by the previous routes may have arrived.
-	if plan.disconnect && len(c.conn.calls()) > 0 {
-		return now.Add(minPoll)
-	}
-	// A shared endpoint keeps its idle connection: nothing is wrong with it.
-	if plan.disconnect && !record.left && c.rank() != rankFallback {
-		record.left = true
+// eject applies the verdict on a connection of the topology. choices is how many members take watches.
+func (l *Loop) eject(c candidate, v verdict, t traffic, choices int, wake *Schedule) {
+	if v >= vacate && l.conns[c.conn].verdict < vacate && c.memberRank() != rankFallback {
 		Departures.WithLabelValues(EndpointLabel(c.health.Endpoint), string(c.health.State)).Inc()
-		c.conn.disconnect(why)
 	}
-	return plan.next
+	l.apply(c, v, t, leftError{c.health, wake.now}, choices, wake)
+	// A socket that the kernel shows us stops late writes itself.
+	if socket := c.conn.socket.Load(); v == eject && c.unresponsive && socket != nil && socket.MayHideAbandonedWrite() {
+		socket.Reset()
+	}
 }
 
-// retire vacates a removed endpoint once another one is connected. gRPC would leave it its streams.
-// It has no grace if its member fails at another endpoint, as when Sync has replaced a load balancer.
-func (l *Loop) retire(now time.Time, m *Conn, all []candidate) time.Time {
-	record := l.conns[m]
-	if record.removed.IsZero() {
-		record.removed = now
+// apply ends the calls that a verdict concerns, and advises the streams that move themselves.
+func (l *Loop) apply(c candidate, v verdict, t traffic, why error, choices int, wake *Schedule) {
+	if record := l.conns[c.conn]; record.verdict != v {
+		record.verdict = v
+		wake.WaitUntil(wake.now.Add(minPoll)) // A call that the previous routes have picked may still arrive.
 	}
-	wake, t := NewSchedule(now), m.traffic()
-	releaseBarriers(t.calls)
-	v := keep
-	fails := slices.ContainsFunc(all, func(c candidate) bool { return c.health.ID == record.id && judge(c, all) == eject })
-	replaced := slices.ContainsFunc(all, candidate.connected) || len(t.calls) == 0
-	if fails || (!wake.WaitUntil(record.removed.Add(abandonAfter)) && replaced) {
-		v = retire
-	}
-	plan := planEjection(now, v, prober.Member{Since: record.removed}, t, l.leadership)
-	m.leaving.Store(v >= vacate)
-	evictCalls(m, plan.stuck, errNoEndpoint)
+	plan := planEjection(wake.now, v, c.health, t, l.leadership)
+	wake.WaitUntil(plan.next)
+	endCalls(plan.stuck, why)
 	endCalls(plan.orphaned, errLeaderLost)
-	if plan.disconnect && len(m.calls()) > 0 {
-		return now.Add(minPoll)
-	}
-	if plan.disconnect {
-		m.disconnect(errNoEndpoint)
-		delete(l.conns, m)
-	}
-	return earlier(wake.Next, plan.next)
-}
-
-func (l *Loop) spread(now time.Time, calls []callState, choices int) time.Time {
-	move, next := l.spreading.plan(now, calls, choices)
-	for _, c := range move {
-		if c.mover != nil {
-			c.mover.Spread(errSpread)
+	for _, call := range t.calls {
+		switch {
+		case call.mover == nil:
+		case v == keep && l.spreading.concerns(call, choices, wake):
+			call.mover.Advise(Spread)
+		default:
+			call.mover.Advise(v.advice())
 		}
 	}
-	return next
 }
 
+// retire moves the calls off a connection that has left the topology, and closes it after the last.
+// gRPC would leave it its streams.
+func (l *Loop) retire(conn *Conn, all []candidate, wake *Schedule) {
+	record := l.conns[conn]
+	if record.removed.IsZero() {
+		record.removed = wake.now
+	}
+	t := conn.traffic()
+	releaseBarriers(t.calls)
+	v := record.judgeRemoved(all, len(t.calls) > 0, wake)
+	switch {
+	case v >= vacate && len(t.calls) == 0:
+		conn.close(errNoEndpoint)
+	case v >= vacate && record.isDead(t.lastReceived, wake):
+		conn.close(errReplaced)
+	default:
+		l.apply(candidate{conn: conn, health: prober.Member{Since: record.removed}}, v, t, errNoEndpoint, 0, wake)
+		return
+	}
+	delete(l.conns, conn)
+}
+
+// judgeRemoved gives a removed endpoint some grace, and keeps its calls until another one is connected.
+func (r *connRecord) judgeRemoved(all []candidate, busy bool, wake *Schedule) verdict {
+	replaced := slices.ContainsFunc(all, candidate.connected) || !busy
+	switch {
+	case r.unresponsive && replaced:
+		return vacate
+	case slices.ContainsFunc(all, func(c candidate) bool { return c.health.ID == r.id && judge(c, all) == eject }):
+		return retire // Its member fails at another endpoint, as when Sync has replaced a load balancer.
+	case !wake.WaitUntil(r.removed.Add(abandonAfter)) && replaced:
+		return retire
+	}
+	return keep
+}
+
+// isDead reports whether a replaced connection has stayed silent for as long again as before. TCP doubles
+// its pauses, so until then a retransmission can still bring it back, with the writes that wait on it.
+func (r *connRecord) isDead(lastReceived time.Time, wake *Schedule) bool {
+	silence := r.removed.Sub(lastReceived)
+	return r.unresponsive && silence > 0 && !wake.WaitUntil(r.removed.Add(silence))
+}
+
+// Close gives the connections a moment to end in order, and then resets them.
 func (l *Loop) Close() {
+	for conn := range l.conns {
+		if conn.count(write) > 0 {
+			conn.abandonWrite()
+		}
+	}
 	time.AfterFunc(closeTimeout, func() {
-		for m := range l.conns {
-			m.disconnect(errClosed)
+		for conn := range l.conns {
+			conn.close(errClosed)
 		}
 	})
 }
@@ -191,19 +212,6 @@ func releaseBarriers(calls []callState) {
 	for _, c := range calls {
 		if c.kind == barrier {
 			c.call.end(errRerouted)
-		}
-	}
-}
-
-// evictCalls ends the calls that are stuck on m. Watch streams choose their own moment, unless a
-// write is among the calls: its connection must be reset at once, or it could arrive late.
-func evictCalls(m *Conn, calls []*call, why error) {
-	urgent := slices.ContainsFunc(calls, func(c *call) bool { return c.kind == write })
-	for _, c := range calls {
-		if c.mover == nil || urgent {
-			c.end(why)
-		} else {
-			c.mover.Evict(why, m.leaving.Load)
 		}
 	}
 }
@@ -222,8 +230,8 @@ type leftError struct {
 
 func (e leftError) Error() string {
 	h := e.health
-	if h.State == StateFallback {
-		return fmt.Sprintf("quorumwise: left the shared endpoint %s for one of its members", h.Endpoint)
+	if h.Reason == "" {
+		return fmt.Sprintf("quorumwise: left the connection to %s, which does not answer", h.Endpoint)
 	}
 	return fmt.Sprintf("quorumwise: left etcd member %v at %s, %s for %v: %s", h.ID, h.Endpoint, h.State, e.at.Sub(h.Since).Round(time.Millisecond), h.Reason)
 }

@@ -10,7 +10,7 @@ import (
 var (
 	Departures = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "quorumwise_client_disconnects_total",
-		Help: "Times that connections to a member were closed, by the state that it was in.",
+		Help: "Times that a client left a member, by the state that it was in.",
 	}, []string{"endpoint", "state"})
 	RepeatedReads = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "quorumwise_client_repeated_reads_total",

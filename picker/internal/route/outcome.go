@@ -26,7 +26,7 @@ func (c *call) outcome(caller context.Context, err error) error {
 	switch {
 	case c.mutates() && why != nil:
 		return unanswered{why}
-	case c.mutates() && EndsLikeAContext(err):
+	case c.mutates() && endsLikeAContext(err):
 		return unanswered{err}
 	case why != nil:
 		return status.Error(codes.Unavailable, why.Error())
@@ -34,7 +34,7 @@ func (c *call) outcome(caller context.Context, err error) error {
 	return err
 }
 
-func EndsLikeAContext(err error) bool {
+func endsLikeAContext(err error) bool {
 	code := status.Code(err)
 	return code == codes.DeadlineExceeded || code == codes.Canceled
 }

@@ -1,10 +1,11 @@
 package route
 
 import (
+	"math"
 	"math/rand/v2"
+	"slices"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -36,15 +37,16 @@ type picker struct {
 	turns    *turns
 }
 
+// untracked stands for the calls that have not passed our interceptors. They are of kind other.
+var untracked = &call{}
+
 // Pick implements balancer.Picker. It does not allocate.
 func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 	c, tracked := info.Ctx.Value(callKey{}).(*call)
-	var r request // Without our interceptors, every call is of kind other.
-	var attempt int
-	if tracked {
-		r, attempt = c.request, c.attempt
+	if !tracked {
+		c = untracked
 	}
-	if r.kind == query {
+	if c.kind == query {
 		c.snapshot.Store(p.snapshot)
 		c.end(nil) // An interceptor that retries stops here.
 		return balancer.PickResult{}, errAnswered
@@ -53,10 +55,7 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 		return p.child.Pick(info)
 	}
 	now := time.Now()
-	chosen, err := p.chooseStreamMember(info)
-	if chosen == nil && err == nil {
-		chosen, err = p.choose(now, r, attempt)
-	}
+	chosen, err := p.choose(now, c)
 	if err != nil {
 		return balancer.PickResult{}, err
 	}
@@ -67,22 +66,24 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 	return result, err
 }
 
-func (p *picker) choose(now time.Time, r request, attempt int) (*candidate, error) {
-	among := p.calls
+func (p *picker) choose(now time.Time, c *call) (*candidate, error) {
+	r, among := c.request, p.calls
 	if r.kind == watch || r.serializable {
 		among = p.local
 	}
 	switch {
+	case c.required != nil:
+		return findConn(p.calls, c.required)
 	case r.mutates():
 		return p.chooseForWrite(now)
 	case r.kind == handover && len(p.leaders) > 0:
 		return &p.leaders[0], nil
 	case r.kind == barrier && p.needsBarrier:
-		return &p.writes[attempt%len(p.writes)], nil
+		return &p.writes[c.attempt%len(p.writes)], nil
 	case p.starting && (r.reopened() || r.kind == login):
 		return nil, balancer.ErrNoSubConnAvailable
 	case r.reopened():
-		return fewestStreams(among), nil
+		return p.chooseForStream(among, c.stream)
 	case r.kind == login:
 		return inTurn(among, p.turns.logins.Add(1)), nil
 	case r.ranged, r.kind == download:
@@ -122,16 +123,37 @@ func (p *picker) chooseForWrite(now time.Time) (*candidate, error) {
 
 func inTurn(among []candidate, turn uint32) *candidate { return &among[turn%uint32(len(among))] }
 
-// fewestStreams breaks ties at random.
-func fewestStreams(among []candidate) *candidate {
+func findConn(among []candidate, conn *Conn) (*candidate, error) {
+	if i := slices.IndexFunc(among, func(c candidate) bool { return c.conn == conn }); i >= 0 {
+		return &among[i], nil
+	}
+	return nil, balancer.ErrNoSubConnAvailable
+}
+
+// chooseForStream takes the member with the fewest streams, and breaks ties at random.
+func (p *picker) chooseForStream(among []candidate, s *streamInfo) (*candidate, error) {
+	works := p.snapshot.Lost.IsZero() && slices.ContainsFunc(among, candidate.hasQuorum)
+	if s.elsewhere && !works {
+		return nil, balancer.ErrNoSubConnAvailable
+	}
+	load := func(c *candidate) int32 {
+		switch streams := c.conn.count(watch, keepalive); {
+		case c.conn != s.replaces:
+			return streams
+		case s.elsewhere:
+			return math.MaxInt32
+		default:
+			return streams - 1
+		}
+	}
 	first := rand.N(len(among))
 	best := &among[first]
 	for i := range among {
-		if c := &among[(first+i)%len(among)]; c.conn.count(watch, keepalive) < best.conn.count(watch, keepalive) {
+		if c := &among[(first+i)%len(among)]; load(c) < load(best) {
 			best = c
 		}
 	}
-	return best
+	return best, nil
 }
 
 // leaderIsQuick reports whether point reads go to the leader, which a follower would have to ask
@@ -147,21 +169,4 @@ func (p *picker) leaderIsQuick() bool {
 		}
 	}
 	return true
-}
-
-// chooseStreamMember routes a version check. It returns nil and no error for any other call.
-func (p *picker) chooseStreamMember(info balancer.PickInfo) (*candidate, error) {
-	if info.FullMethodName != pb.Maintenance_Status_FullMethodName {
-		return nil, nil
-	}
-	m, _ := info.Ctx.Value(sameMemberKey{}).(*Conn)
-	if m == nil {
-		return nil, nil
-	}
-	for i := range p.calls {
-		if p.calls[i].conn == m {
-			return &p.calls[i], nil
-		}
-	}
-	return nil, balancer.ErrNoSubConnAvailable
 }

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/protobuf/proto"
@@ -28,10 +27,16 @@ func pickerOf(members string) *picker {
 	return &picker{routes: r, snapshot: &prober.Snapshot{}, turns: newTurns()}
 }
 
+func callOf(ctx context.Context, r request) *call {
+	c := newCall(ctx, r)
+	c.stream = &streamInfo{}
+	return c
+}
+
 // chosen returns the index of the member that gets a request.
 func chosen(t *testing.T, p *picker, r request) int {
 	t.Helper()
-	c, err := p.choose(stepTime, r, 0)
+	c, err := p.choose(stepTime, callOf(t.Context(), r))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +110,7 @@ func TestSmallReadsAreBatched(t *testing.T) {
 		p := pickerOf("H H H")
 		var members []*candidate
 		for i := range calls {
-			c, _ := p.choose(stepTime.Add(time.Duration(i)*tt.interval), request{kind: tt.kind}, 0)
+			c, _ := p.choose(stepTime.Add(time.Duration(i)*tt.interval), callOf(t.Context(), request{kind: tt.kind}))
 			members = append(members, c)
 		}
 		if got := len(slices.Compact(members)); got != tt.batches {
@@ -121,6 +126,18 @@ func TestStreamGoesToTheMemberWithFewest(t *testing.T) {
 	for range 30 {
 		if got := chosen(t, p, request{kind: watch}); got != 1 {
 			t.Fatalf("the watch goes to member %d", got)
+		}
+	}
+}
+
+func TestReplacementIsPlacedAsIfItsPredecessorWereGone(t *testing.T) {
+	for elsewhere, want := range map[bool]string{false: "0", true: "1"} {
+		p := pickerOf("*H H H")
+		for i, streams := range []int32{1, 1, 2} {
+			p.calls[i].conn.inFlight[watch].Store(streams)
+		}
+		if c, _ := p.chooseForStream(p.calls, &streamInfo{replaces: p.calls[0].conn, elsewhere: elsewhere}); c.conn.Address != want {
+			t.Errorf("elsewhere %t: it goes to member %s, want %s", elsewhere, c.conn.Address, want)
 		}
 	}
 }
@@ -160,7 +177,7 @@ func TestWhoWaitsAtTheStart(t *testing.T) {
 	p := pickerOf("*H H H")
 	p.starting, p.writes = true, nil
 	for k, want := range map[kind]bool{watch: true, keepalive: true, login: true, write: true, read: false} {
-		if err := pick(newCall(t.Context(), request{kind: k}), p); errors.Is(err, balancer.ErrNoSubConnAvailable) != want {
+		if err := pick(callOf(t.Context(), request{kind: k}), p); errors.Is(err, balancer.ErrNoSubConnAvailable) != want {
 			t.Errorf("kind %d: %v, want waiting to be %v", k, err, want)
 		}
 	}
@@ -234,8 +251,9 @@ func TestSnapshotPassesMessagesToInterceptors(t *testing.T) {
 func TestPickSendsAVersionCheckOnlyToTheMemberOfItsStream(t *testing.T) {
 	p := pickerOf("*H H H")
 	for ofStream, want := range map[*Conn]*Conn{p.calls[2].conn: p.calls[2].conn, {}: nil} {
-		c := newCall(context.WithValue(t.Context(), sameMemberKey{}, ofStream), request{kind: read})
-		_, err := p.Pick(balancer.PickInfo{Ctx: c, FullMethodName: pb.Maintenance_Status_FullMethodName})
+		c := newCall(t.Context(), request{kind: read})
+		c.required = ofStream
+		err := pick(c, p)
 		if c.conn != want {
 			t.Errorf("the check for member %q goes elsewhere (%v)", ofStream.Address, err)
 		}
@@ -253,7 +271,7 @@ func pick(ctx context.Context, v *picker) error {
 func TestPickAllocatesNothing(t *testing.T) {
 	p := pickerOf("*H H H")
 	for k := range kinds {
-		c := newCall(t.Context(), request{kind: k})
+		c := callOf(t.Context(), request{kind: k})
 		if n := testing.AllocsPerRun(100, func() { _ = pick(c, p) }); n > 0 {
 			t.Errorf("%v allocations for each call of kind %d", n, k)
 		}

@@ -18,8 +18,8 @@ const (
 	handover              // MoveLeader, which only the leader accepts
 	job                   // long work that needs no quorum, such as Defragment
 	download              // a stream that cannot be resumed, such as Snapshot
-	keepalive             // a stream that clientv3 reopens and whose requests go to the leader
-	watch                 // a stream that clientv3 reopens
+	keepalive             // a stream that can be reopened, and whose requests go to the leader
+	watch                 // a stream that can be reopened
 	barrier               // our own read, which shows that a member can take a write
 	query                 // of [Snapshot]; the policy answers it
 	kinds
@@ -122,5 +122,5 @@ func (r request) mutates() bool { return r.kind == write || r.kind == blocking }
 
 func (r request) repeatable() bool { return r.kind == read || r.kind == login }
 
-// reopened reports whether clientv3 opens the stream again after it has ended.
+// reopened reports whether the stream can continue on another member.
 func (r request) reopened() bool { return r.kind == watch || r.kind == keepalive }

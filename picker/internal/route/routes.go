@@ -32,18 +32,19 @@ type candidate struct {
 
 // link is the state of the data connection to a member.
 type link struct {
-	picker    balancer.Picker // nil while there is no connection
-	downSince time.Time       // zero while there is one
-	upSince   time.Time       // when the newest connection was made
-	attempted bool            // the first attempt to connect has ended
-	distance  time.Duration   // how long the newest handshake took
+	picker       balancer.Picker // nil while there is no connection
+	downSince    time.Time       // zero while there is one
+	upSince      time.Time       // when the newest connection was made
+	unresponsive bool            // see ConnState
+	attempted    bool            // the first attempt to connect has ended
+	distance     time.Duration   // how long the newest handshake took
 }
 
 func (l link) connected() bool { return l.picker != nil }
 
 // hasQuorum reports whether the member is connected and known to work.
 func (c candidate) hasQuorum() bool {
-	return c.connected() && (c.health.State == prober.Healthy || c.health.Draining)
+	return c.connected() && !c.unresponsive && (c.health.State == prober.Healthy || c.health.Draining)
 }
 
 // rank orders members from best to worst. New calls go to the best rank that has a connection.
@@ -58,6 +59,13 @@ const (
 )
 
 func (c candidate) rank() rank {
+	if c.unresponsive {
+		return max(c.memberRank(), rankFailing)
+	}
+	return c.memberRank()
+}
+
+func (c candidate) memberRank() rank {
 	switch c.health.State {
 	case prober.Suspect, prober.Unhealthy:
 		return rankFailing

@@ -3,8 +3,6 @@ package route
 import (
 	"slices"
 	"time"
-
-	"github.com/quorumwise/quorumwise/prober"
 )
 
 // The prober ejects a leader whose disk is slow, like one that is lost. But no other member can commit
@@ -34,12 +32,6 @@ func (m *Conn) commitsSlowly(now time.Time) bool {
 // leaderIsOnlySlow reports whether the member will still answer. Another member passes quorum
 // checks in its term, which is impossible without it, and this client can reach it.
 func (s situation) leaderIsOnlySlow() bool { return s.health.Leads && !s.health.Unreachable }
-
-// mayGetWrites reports whether new writes can be routed to the member although it is ejected. A reset
-// of its idle connection would then fail the next one.
-func (s situation) mayGetWrites() bool {
-	return s.health.State == prober.Unhealthy && s.leaderIsOnlySlow()
-}
 
 // steppedDownSlowly reports whether the member handed its leadership over and is still answering.
 // An election that fits into one long round of checks looks like a handover too, but a leader whose

@@ -11,8 +11,6 @@ const (
 	// returned. By then it has caught up, and the clients do not all log in at the same moment.
 	spreadAfter  = 15 * time.Second
 	spreadJitter = 30 * time.Second
-	// spreadRetry is the pause before a stream that could not move is considered again.
-	spreadRetry = 5 * time.Second
 )
 
 // spreading moves the watch streams that were placed while a member was missing. Each is placed
@@ -35,14 +33,7 @@ func (s spreading) observe(now time.Time, all []candidate) spreading {
 	return s
 }
 
-// plan returns the streams to move if that is harmless, given how many members take watches now.
-func (s spreading) plan(now time.Time, calls []callState, choices int) (move []*call, next time.Time) {
-	wake := NewSchedule(now)
-	for _, c := range calls {
-		if c.kind == watch && c.choices < choices && c.routed.Before(s.due) && !wake.WaitUntil(s.due) {
-			move = append(move, c.call)
-			wake.WaitUntil(now.Add(spreadRetry))
-		}
-	}
-	return move, wake.Next
+// concerns reports whether a stream should be placed again, given how many members take watches now.
+func (s spreading) concerns(c callState, choices int, wake *Schedule) bool {
+	return c.kind == watch && c.choices < choices && c.routed.Before(s.due) && !wake.WaitUntil(s.due)
 }

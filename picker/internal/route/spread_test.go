@@ -25,7 +25,7 @@ func TestWhichStreamsAreSpread(t *testing.T) {
 		moves   bool
 		next    time.Duration
 	}{
-		{"placed while a member was missing", watch, 2, 0, true, spreadRetry},
+		{"placed while a member was missing", watch, 2, 0, true, IdleRefresh},
 		{"the member has just returned", watch, 2, 20 * time.Second, false, 20 * time.Second},
 		{"placed among all members", watch, 3, 0, false, IdleRefresh},
 		{"placed later, while a member was suspect", watch, 2, -2 * time.Hour, false, IdleRefresh},
@@ -33,9 +33,9 @@ func TestWhichStreamsAreSpread(t *testing.T) {
 	} {
 		c := flying(tt.kind)
 		c.choices = tt.choices
-		move, next := spreading{due: stepTime.Add(tt.due)}.plan(stepTime, []callState{c}, 3)
-		if (len(move) == 1) != tt.moves || next.Sub(stepTime) != tt.next {
-			t.Errorf("%s: %d streams move, next step in %v", tt.name, len(move), next.Sub(stepTime))
+		wake := NewSchedule(stepTime)
+		if moves := (spreading{due: stepTime.Add(tt.due)}).concerns(c, 3, &wake); moves != tt.moves || wake.Next.Sub(stepTime) != tt.next {
+			t.Errorf("%s: it moves: %t, next step in %v", tt.name, moves, wake.Next.Sub(stepTime))
 		}
 	}
 }

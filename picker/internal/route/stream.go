@@ -2,62 +2,117 @@ package route
 
 import (
 	"context"
-	"sync"
+	"sync/atomic"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
-// Intercept is the interceptor for streams other than watches.
-func Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	s, err := OpenStream(ctx, method, nil, func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) })
-	if err != nil {
-		return nil, err
-	}
-	switch s.call.kind {
-	case keepalive:
-		return keepaliveStream{s}, nil
-	case download:
-		return downloadStream{s}, nil
-	}
-	return s, nil
+// Advice is what the policy wants of a stream that can move itself. Later values are more urgent.
+type Advice int
+
+const (
+	// Stay means that nothing speaks against the stream's member.
+	Stay Advice = iota
+	// Spread means that the stream should be placed again, to even out the load.
+	Spread
+	// Hedge means that the member is suspect.
+	Hedge
+	// Leave means that the member drains, or that its connection is being replaced.
+	Leave
+	// Ejected means that the member has failed, or is no endpoint any more.
+	Ejected
+)
+
+// Mover opens the replacement of a stream before it ends that stream. The policy never ends it.
+type Mover interface {
+	// Advise is called in each step of the policy. It must not block.
+	Advise(Advice)
 }
 
-// Stream is a gRPC stream that the policy tracks and can end.
+// Opener opens a gRPC stream.
+type Opener func(context.Context) (grpc.ClientStream, error)
+
+// StreamConfig says how to open and place a stream.
+type StreamConfig struct {
+	Method string
+	Open   Opener
+	Mover  Mover // Nil if the policy has to end the stream when it should move.
+	// Replaces, unless it is nil, is not counted among the streams of its member.
+	Replaces *Stream
+	// Elsewhere waits until some member passes its checks, and prefers another one than that of Replaces.
+	Elsewhere bool
+}
+
+// streamInfo is what a call has in addition if it is a stream.
+type streamInfo struct {
+	mover       Mover
+	replaces    *Conn
+	elsewhere   bool
+	downloading atomic.Bool // The response of a download has begun to arrive.
+}
+
+// Stream is a gRPC stream that the policy tracks. It ends with the context that it was opened with.
 type Stream struct {
 	grpc.ClientStream
 	caller context.Context
 	call   *call
 }
 
-// Opener opens a gRPC stream.
-type Opener func(context.Context) (grpc.ClientStream, error)
-
-// OpenStream opens a tracked stream. The policy ends it when it should move, unless there is a mover.
-func OpenStream(ctx context.Context, method string, mover Mover, open Opener) (*Stream, error) {
-	c := newCall(ctx, request{kind: kindOf(method)})
-	c.progress, c.mover = &streamProgress{}, mover
-	s, err := open(c)
+// OpenStream opens a tracked stream.
+func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
+	c := newCall(ctx, request{kind: kindOf(config.Method)})
+	c.stream = &streamInfo{mover: config.Mover, elsewhere: config.Elsewhere}
+	if config.Replaces != nil {
+		c.stream.replaces, _ = config.Replaces.call.latestSend()
+	}
+	s, err := config.Open(c)
 	if err != nil {
 		return nil, c.outcome(ctx, err)
 	}
 	return &Stream{ClientStream: s, caller: ctx, call: c}, nil
 }
 
-// End ends the stream. Its receiver gets the reason as an Unavailable error.
-func (s *Stream) End(why error) { s.call.end(why) }
+// RecvMsg implements grpc.ClientStream.
+func (s *Stream) RecvMsg(m any) error {
+	if s.call.kind == download {
+		// etcd sends the header when the first message is ready, which can be long before all of that
+		// message has arrived. RecvMsg reports any error.
+		_, _ = s.Header()
+		s.call.stream.downloading.Store(true)
+	}
+	if err := s.ClientStream.RecvMsg(m); err != nil {
+		return s.Fail(err)
+	}
+	return nil
+}
 
-// AfterEnd has f called when the stream has ended.
-func (s *Stream) AfterEnd(f func()) { context.AfterFunc(s.call, f) }
+// Fail ends the stream and returns the error that its caller should see.
+func (s *Stream) Fail(err error) error { return s.call.outcome(s.caller, err) }
 
-// sameMemberKey is the context key of the *Conn that a call must use.
-type sameMemberKey struct{}
+// onConnOption makes a unary call use one connection.
+type onConnOption struct {
+	grpc.EmptyCallOption
+	conn *Conn
+}
 
-// SameMember returns a context whose calls use the connection of the stream, which must have had a
-// response. It reports false if another policy has routed the stream.
-func (s *Stream) SameMember(ctx context.Context) (context.Context, bool) {
+// SameMember returns the option for calls to the member of the stream, which must have had a response.
+// It reports false, and has no effect, if another policy has routed the stream.
+func (s *Stream) SameMember() (grpc.CallOption, bool) {
 	conn, _ := s.call.latestSend()
-	return context.WithValue(ctx, sameMemberKey{}, conn), conn != nil
+	return onConnOption{conn: conn}, conn != nil
+}
+
+func requiredConn(opts []grpc.CallOption) *Conn {
+	for _, o := range opts {
+		if on, ok := o.(onConnOption); ok {
+			return on.conn
+		}
+	}
+	return nil
 }
 
 // RunningSince returns since when the cluster has certainly not been restored, or nil.
@@ -68,71 +123,12 @@ func (s *Stream) RunningSince() *time.Time {
 	return nil
 }
 
-// RecvMsg implements grpc.ClientStream.
-func (s *Stream) RecvMsg(m any) error {
-	if err := s.ClientStream.RecvMsg(m); err != nil {
-		return s.Fail(err)
-	}
-	return nil
+// CanReopen reports whether another stream may succeed after err. It follows clientv3, which ends
+// the streams that require a leader when their member has none.
+func CanReopen(err error) bool {
+	code := status.Code(err)
+	return (code == codes.Unavailable || code == codes.Internal) && !IsNoLeader(err)
 }
 
-// Fail ends the stream and returns the error that its caller should see.
-func (s *Stream) Fail(err error) error { return s.call.outcome(s.caller, err) }
-
-// Mover moves a watch stream at a moment when its watches survive that. No method blocks.
-type Mover interface {
-	// Evict moves the stream soon, unless wanted returns false by then.
-	Evict(why error, wanted func() bool)
-	// Spread moves the stream only if that is harmless.
-	Spread(why error)
-}
-
-// streamProgress is what a stream tells the policy's loop about itself.
-type streamProgress struct {
-	mu           sync.Mutex
-	downloading  bool      // the response of a download has begun to arrive
-	unanswered   int       // renewals without a response; etcd answers them in order
-	waitingSince time.Time // when the oldest of them had its turn; zero if there is none
-}
-
-// keepaliveStream records whether a renewal is unanswered.
-type keepaliveStream struct{ *Stream }
-
-// SendMsg implements grpc.ClientStream.
-func (s keepaliveStream) SendMsg(m any) error {
-	p := s.call.progress
-	p.mu.Lock()
-	if p.unanswered++; p.unanswered == 1 {
-		p.waitingSince = time.Now()
-	}
-	p.mu.Unlock()
-	return s.Stream.SendMsg(m)
-}
-
-// RecvMsg implements grpc.ClientStream.
-func (s keepaliveStream) RecvMsg(m any) error {
-	err := s.Stream.RecvMsg(m)
-	p := s.call.progress
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.waitingSince = time.Time{}
-	if p.unanswered = max(0, p.unanswered-1); p.unanswered > 0 {
-		p.waitingSince = time.Now()
-	}
-	return err
-}
-
-// downloadStream records that the response has begun to arrive.
-type downloadStream struct{ *Stream }
-
-// RecvMsg implements grpc.ClientStream.
-func (s downloadStream) RecvMsg(m any) error {
-	// etcd sends the header when the first message is ready, which can be long before all of that
-	// message has arrived. RecvMsg reports any error.
-	_, _ = s.Header()
-	p := s.call.progress
-	p.mu.Lock()
-	p.downloading = true
-	p.mu.Unlock()
-	return s.Stream.RecvMsg(m)
-}
+// IsNoLeader reports whether a member has refused a call that requires a leader.
+func IsNoLeader(err error) bool { return rpctypes.Error(err) == rpctypes.ErrNoLeader }

@@ -8,10 +8,16 @@ import (
 
 // Topology is the state of a client's connections and of their members at one moment.
 type Topology struct {
-	Conns    []*Conn
-	States   map[*Conn]balancer.State // A connection that is not verified shows as connecting.
-	Healths  map[*Conn]prober.Member
+	Conns    []ConnState
 	Overall  balancer.State // It is for calls that find no member connected.
 	Nearest  bool           // Watches and serializable reads go to the nearest members.
 	Snapshot *prober.Snapshot
+}
+
+// ConnState is the state of one connection.
+type ConnState struct {
+	Conn         *Conn
+	State        balancer.State // One that is not verified shows as connecting.
+	Health       prober.Member
+	Unresponsive bool // It does not answer a ping, whatever the checks say about its member.
 }

@@ -2,8 +2,6 @@ package watch
 
 import (
 	"context"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -12,107 +10,188 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 )
 
-// attempt is one gRPC stream of a watchStream. Its goroutines end with its call.
+// attempt is one gRPC stream of a watch stream. Its goroutines end with its context.
 type attempt struct {
-	owner   *watchStream
-	stream  *route.Stream
-	ctx     context.Context // It ends with the call, but does not carry it into other calls.
-	opened  time.Time
-	running sync.WaitGroup
+	owner   *stream
+	ctx     context.Context
+	cancel  context.CancelFunc
+	state   *resume.Stream
+	began   time.Time
+	purpose purpose
 
-	requests  chan struct{} // The session has requests to send.
-	evictions chan eviction // The policy wants the stream off its member.
-	spreads   chan error    // The policy would prefer another member.
+	stream     *route.Stream // Nil until it is open.
+	opened     time.Time
+	knownSince time.Time // The watches' revisions were learned on streams that were opened then or later.
+	ticker     *time.Timer
+	advice     route.Advice
+	advised    time.Time
+	token      token
 
-	answered  bool        // The member has created a watch. Only receive uses it.
-	keepToken atomic.Bool // The next refusal for an expired token goes to the client.
+	answered         bool
+	sending, reading bool // A goroutine sends its requests, or makes its key reads.
+	stopped          bool
 }
 
-func (s *watchStream) openAttempt() (*attempt, error) {
-	a := &attempt{owner: s, requests: make(chan struct{}, 1), evictions: make(chan eviction, 1), spreads: make(chan error, 1)}
-	stream, err := route.OpenStream(s.ctx, pb.Watch_Watch_FullMethodName, a, s.open)
-	if err != nil {
-		return nil, err
+func (s *stream) newAttempt(why purpose, t token) *attempt {
+	a := &attempt{owner: s, state: s.session.Open(), began: time.Now(), purpose: why, token: t}
+	a.ctx, a.cancel = context.WithCancel(s.ctx)
+	a.knownSince = a.began
+	return a
+}
+
+// Advise implements route.Mover.
+func (a *attempt) Advise(advice route.Advice) {
+	a.update(func() {
+		if advice != a.advice {
+			a.advice, a.advised = advice, time.Now()
+		}
+	})
+}
+
+func (a *attempt) standing() standing {
+	return standing{
+		advice: a.advice, advised: a.advised, began: a.began, purpose: a.purpose,
+		complete: a.stream != nil && a.state.Complete(), stalled: a.state.Stalled(),
 	}
-	a.stream, a.opened = stream, time.Now()
-	return a, nil
 }
 
-func (a *attempt) start() {
-	ctx, cancel := context.WithCancel(a.owner.ctx)
-	a.stream.AfterEnd(cancel)
-	a.ctx = ctx
-	a.running.Go(a.sendRequests)
-	a.running.Go(a.serveMoves)
+func (a *attempt) isInUse() bool { return !a.stopped }
+
+// update makes a change, unless the attempt has been stopped.
+func (a *attempt) update(change func()) {
+	a.owner.update(func() {
+		if a.isInUse() {
+			change()
+		}
+	})
 }
 
-// stop ends the stream, and waits until nothing touches the session on its behalf.
 func (a *attempt) stop() {
-	a.stream.End(nil)
-	a.running.Wait()
-}
-
-// sendRequests is the only sender on the stream, so flow control never blocks the receiver.
-func (a *attempt) sendRequests() {
-	tick := time.NewTimer(resume.MinInterval)
-	defer tick.Stop()
-	for {
-		var requests []*pb.WatchRequest
-		select {
-		case <-a.ctx.Done():
-			return
-		case <-tick.C:
-			a.owner.withSession(func(s *resume.Session) { tick.Reset(s.Tick(time.Now())) })
-		case <-a.requests:
-			a.owner.withSession(func(s *resume.Session) { requests = s.TakeRequests() })
-		}
-		for _, request := range requests {
-			if a.stream.SendMsg(request) != nil {
-				return // The stream has ended, and receive returns the cause.
-			}
-		}
+	a.stopped = true
+	a.cancel()
+	if a.ticker != nil {
+		a.ticker.Stop()
 	}
+	a.owner.drained.Broadcast()
 }
 
-// receive waits for the next response for the client.
-func (a *attempt) receive(r *pb.WatchResponse) error {
-	for {
-		if err := a.stream.RecvMsg(r); err != nil {
+// close also removes the attempt from the session.
+func (a *attempt) close() {
+	a.stop()
+	a.state.Close()
+}
+
+func (a *attempt) open(config route.StreamConfig) (*route.Stream, error) {
+	config.Method, config.Mover = pb.Watch_Watch_FullMethodName, a
+	return route.OpenStream(a.ctx, config)
+}
+
+// run opens and serves a replacement.
+func (a *attempt) run(pause time.Duration, config route.StreamConfig) {
+	route.Sleep(a.ctx, pause)
+	opened, err := a.open(config)
+	if err != nil {
+		a.update(func() { a.owner.onEnd(a, err) })
+		return
+	}
+	a.serve(opened)
+}
+
+// serve passes responses to the session until the stream ends.
+func (a *attempt) serve(opened *route.Stream) {
+	a.update(func() {
+		a.stream, a.opened, a.owner.latestOpen = opened, time.Now(), opened
+		a.ticker = time.AfterFunc(a.state.Tick(a.opened), func() { a.update(a.tick) })
+	})
+	err := a.receive(opened)
+	a.update(func() { a.owner.onEnd(a, err) })
+}
+
+func (a *attempt) receive(opened *route.Stream) error {
+	for verified := false; ; {
+		r := &pb.WatchResponse{}
+		if err := opened.RecvMsg(r); err != nil {
 			return err
 		}
-		if r.GetCreated() {
-			if withheld, err := a.checkToken(r); err != nil {
+		if !verified && r.GetHeader().GetClusterId() != 0 { // grpc-proxy makes up headers without one.
+			if err := a.verifyHistory(opened, r.GetHeader()); err != nil {
 				return err
-			} else if withheld {
-				continue
 			}
-			a.startVersionCheck(r)
+			verified = true
 		}
-		var verdict resume.Verdict
-		a.owner.withSession(func(s *resume.Session) { verdict = s.OnResponse(r) })
-		switch verdict {
-		case resume.Deliver:
-			return nil
-		case resume.Abandon:
+		if !a.deliver(opened, r) {
 			return errResumeInClient
 		}
 	}
 }
 
-// offer sends a value unless the channel is full.
-func offer[T any](to chan<- T, value T) {
-	select {
-	case to <- value:
-	default:
+// deliver waits until the client has room for a response. It reports false if the stream cannot continue.
+func (a *attempt) deliver(opened *route.Stream, r *pb.WatchResponse) (ok bool) {
+	s := a.owner
+	s.update(func() {
+		for a.isInUse() && s.session.Undelivered() >= maxUndelivered {
+			s.drained.Wait()
+		}
+		a.answered = true
+		switch {
+		case !a.isInUse():
+		case r.GetCreated() && r.GetCanceled():
+			ok = a.onRefusal(r)
+		case r.GetCreated() && !a.token.accepted:
+			a.token.accepted = true
+			a.startVersionCheck(opened, r.GetHeader().GetMemberId())
+			fallthrough
+		default:
+			ok = a.state.OnResponse(r)
+		}
+	})
+	return ok
+}
+
+func (a *attempt) tick() {
+	now := time.Now()
+	a.ticker.Reset(a.state.Tick(now))
+	if a.state.Complete() {
+		a.knownSince = a.opened
+	}
+	reusesToken := a.token.loggedIn.IsZero() && !a.token.renewing
+	if !a.answered && reusesToken && now.Sub(a.opened) >= staleTokenAfter && a.state.AwaitsCreation() {
+		a.renewToken()
 	}
 }
 
-// sleep waits for d, and reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
+// startIO starts the goroutines that the session has work for. The receiver may be nil.
+func (a *attempt) startIO() {
+	if a == nil || a.stream == nil {
+		return
+	}
+	opened := a.stream
+	if !a.sending && a.state.HasRequests() {
+		a.sending = true
+		a.owner.running.Go(func() { a.sendRequests(opened) })
+	}
+	if !a.reading && a.state.HasKeyReads() {
+		a.reading = true
+		reads := a.state.TakeKeyReads()
+		a.owner.running.Go(func() { a.readKeys(opened, reads) })
+	}
+}
+
+// sendRequests is the only sender on the stream, so flow control never blocks the receiver.
+func (a *attempt) sendRequests(opened *route.Stream) {
+	for {
+		var requests []*pb.WatchRequest
+		a.update(func() {
+			requests = a.state.TakeRequests()
+			a.sending = len(requests) > 0
+		})
+		if len(requests) == 0 {
+			return
+		}
+		for _, request := range requests {
+			if opened.SendMsg(request) != nil {
+				return // The stream has ended, and receive returns the cause.
+			}
+		}
 	}
 }

@@ -1,108 +1,81 @@
 package watch
 
 import (
-	"context"
-	"errors"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-
-	"github.com/quorumwise/quorumwise/membership"
-	"github.com/quorumwise/quorumwise/picker/internal/resume"
+	"github.com/quorumwise/quorumwise/picker/internal/route"
 )
 
 const (
-	// maxMoveHold is how long a stream stays on an ejected member if moving would end one of
-	// its watches. Only that member can still serve that watch, and it may recover.
-	maxMoveHold      = 3 * time.Second
-	holdPollInterval = 100 * time.Millisecond
-	// moveCheckTimeout limits the reads that precede a move.
-	moveCheckTimeout = time.Second
-	// maxHarmlessReplay is how many revisions an optional move may make the next member scan.
+	// maxEjectedStay is how long a stream stays on an ejected member for the sake of a watch that no other
+	// member can serve. The official client would wait for ever, but the application has to learn of the
+	// loss at some point. The other watches are served by the replacement meanwhile.
+	maxEjectedStay = 30 * time.Second
+	// An optional replacement gets optionalLifetime to catch up, and the next one waits for optionalInterval.
+	// Together with maxHarmlessReplay, that keeps suspicions from adding to an overload.
+	optionalLifetime, optionalInterval = 5 * time.Second, 15 * time.Second
+	// maxHarmlessReplay is how many revisions an optional replacement may make its member scan.
 	maxHarmlessReplay = 10_000
-	// spreadRetryAfter is the pause after an optional move was found harmful.
-	spreadRetryAfter = 15 * time.Second
 )
 
-// eviction asks a stream to leave its member for as long as wanted returns true.
-type eviction struct {
-	why    error
-	wanted func() bool
+// purpose is why a replacement was opened.
+type purpose int
+
+const (
+	forAdvice purpose = iota // The policy has asked for it, or the stream has broken.
+	forStall                 // The member passes its checks, but does not answer on this stream.
+	forToken
+)
+
+// move is what to do about the replacement of a stream.
+type move int
+
+const (
+	wait         move = iota
+	open              // Open one, in place of any that there is.
+	openOptional      // Open one if that is cheap.
+	promote           // End the current stream.
+	drop
+)
+
+// standing is what the rules know about one gRPC stream.
+type standing struct {
+	advice   route.Advice
+	advised  time.Time // When the advice last changed.
+	began    time.Time
+	purpose  purpose
+	complete bool // It is open, carries all watches and has caught up.
+	stalled  bool
 }
 
-// Evict implements route.Mover.
-func (a *attempt) Evict(why error, wanted func() bool) {
-	offer(a.evictions, eviction{why, wanted})
-}
+func (s standing) mustMove() bool { return s.advice >= route.Leave }
 
-// Spread implements route.Mover.
-func (a *attempt) Spread(why error) { offer(a.spreads, why) }
+func (s standing) mayMove() bool { return s.advice != route.Stay || s.stalled }
 
-// isCheapToMove reports whether the next member would have little history to scan.
-func (a *attempt) isCheapToMove() bool {
-	a.owner.mu.Lock()
-	defer a.owner.mu.Unlock()
-	session := a.owner.session
-	return session.Resumable() && !session.Recreating() && session.Replay() <= maxHarmlessReplay
-}
-
-func (a *attempt) serveMoves() {
-	var stayUntil time.Time
-	for {
-		select {
-		case <-a.ctx.Done():
-			return
-		case e := <-a.evictions:
-			// Whatever the check finds, staying on a lost member any longer would be worse.
-			_ = a.awaitSafeMove(e.wanted)
-			if e.wanted() {
-				a.stream.End(e.why)
-				return
-			}
-		case why := <-a.spreads:
-			if time.Now().Before(stayUntil) {
-				continue
-			}
-			notEvicted := func() bool { return len(a.evictions) == 0 }
-			if a.awaitSafeMove(notEvicted) == nil && a.isCheapToMove() {
-				a.stream.End(why)
-				return
-			}
-			stayUntil = time.Now().Add(spreadRetryAfter)
-		}
+// planWithout decides while there is no replacement. lastOptional is when one was last considered that was optional.
+func planWithout(now time.Time, current standing, lastOptional time.Time) move {
+	switch {
+	case current.mustMove():
+		return open
+	case current.mayMove() && now.Sub(lastOptional) >= optionalInterval:
+		return openOptional
 	}
+	return wait
 }
 
-// awaitSafeMove returns nil if every watch can be recreated on another member. Otherwise it gives
-// the member some time to advance the watches, while the move is wanted.
-func (a *attempt) awaitSafeMove(wanted func() bool) error {
-	deadline := time.Now().Add(maxMoveHold)
-	var err error
-	for checked := int64(-1); ; {
-		a.owner.withSession(func(s *resume.Session) { s.RequestProgress(time.Now()) })
-		if revision := a.owner.compactionCheck().GetRevision(); revision != checked {
-			checked, err = revision, a.checkMove()
-		}
-		if !endsWatches(err) || time.Now().After(deadline) {
-			return err
-		}
-		if !sleep(a.ctx, holdPollInterval) || !wanted() {
-			return err
-		}
+// planWith decides the race between a stream and its replacement.
+func planWith(now time.Time, current, next standing) move {
+	stillUseful := (current.mayMove() || next.purpose == forToken) && now.Sub(next.began) < optionalLifetime
+	needed := current.mustMove() || !current.complete
+	switch {
+	case next.mustMove() && needed:
+		return open
+	case next.mustMove():
+		return drop
+	case next.complete, current.advice == route.Ejected && now.Sub(current.advised) >= maxEjectedStay:
+		return promote
+	case needed || stillUseful:
+		return wait
 	}
-}
-
-// endsWatches reports whether a check has shown that a watch could not be recreated elsewhere. etcd
-// checks credentials only when it creates a watch, so an open stream outlives them.
-func endsWatches(err error) bool {
-	return errors.Is(err, rpctypes.ErrCompacted) || membership.IsAuthError(err)
-}
-
-func (a *attempt) checkMove() error {
-	ctx, cancel := context.WithTimeout(a.ctx, moveCheckTimeout)
-	defer cancel()
-	if err := a.owner.checkCompaction(ctx); !errors.Is(err, errBehind) {
-		return err
-	}
-	return nil // The stream is still open, so it can be ahead of any read.
+	return drop
 }

@@ -1,7 +1,6 @@
 package watch
 
 import (
-	"errors"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -17,7 +16,7 @@ import (
 )
 
 // newToken is how long a member may not know a token yet. clientv3 logs in again for each watch
-// stream, and gives a watch up that comes to a member which has not heard of that login.
+// stream, and would give a watch up that comes to a member which has not heard of that login.
 const newToken = 2 * time.Second
 
 // refusals are since when all watches of a client are refused for their token, in nanoseconds of the
@@ -40,54 +39,73 @@ func isTokenRefusal(r *pb.WatchResponse) bool {
 	return strings.Contains(r.GetCancelReason(), rpctypes.ErrInvalidAuthToken.Error())
 }
 
-var (
-	errTokenRefused = status.Error(codes.Unavailable, rpctypes.ErrGRPCInvalidAuthToken.Error())
-	errTokenRenewed = errors.New("quorumwise: the watch stream needs the new token")
-)
+var errTokenRefused = status.Error(codes.Unavailable, rpctypes.ErrGRPCInvalidAuthToken.Error())
 
-// checkToken handles a creation response that refuses the stream's token, which is fixed when the
-// stream is opened. It reports whether the response is withheld, or an error that ends the stream.
-func (a *attempt) checkToken(r *pb.WatchResponse) (withheld bool, err error) {
-	var probing, serving bool
-	a.owner.withSession(func(s *resume.Session) { probing, serving = s.Probing(), s.Resumable() && !s.Recreating() })
+// staleTokenAfter is how long a new stream may go unanswered before its token is taken for the cause. A
+// restored member does not refuse an old token, but waits for the raft index in it.
+const staleTokenAfter = 2 * time.Second
+
+// token is what is known about the token of one gRPC stream, which keeps the one that it was opened with.
+// A replacement reuses the client's, so a failover needs no login while that is valid.
+type token struct {
+	loggedIn time.Time // When it, or the first of a series of refused ones, was fetched. Zero if it is reused.
+	accepted bool      // The member has created a watch.
+	renewing bool
+}
+
+// mayCause reports whether a new token could turn a refusal into a watch.
+func (t token) mayCause(now time.Time, refusal *pb.WatchResponse, of resume.Creation) bool {
 	switch {
-	case probing || a.keepToken.Swap(false):
-		return false, nil
-	case serving && isTokenRefusal(r):
-		a.running.Go(a.renewToken)
-		return true, nil
-	case a.owner.refused.again(time.Now(), r):
-		return false, errTokenRefused
+	case of == resume.Unwanted:
+		return false
+	case isTokenRefusal(refusal):
+		return t.loggedIn.IsZero() || t.accepted || now.Sub(t.loggedIn) < newToken
 	}
-	return false, nil
+	// Old members give no reason, and the official client would have logged in.
+	return of == resume.Recreated && t.loggedIn.IsZero()
 }
 
-// renewToken moves the watches to a stream with a new token. If they would not survive that, the
-// new watch is refused instead, as it is with the official client.
+// successor describes a token that has just been fetched in place of this one.
+func (t token) successor(now time.Time) token {
+	if t.loggedIn.IsZero() || t.accepted {
+		return token{loggedIn: now}
+	}
+	return token{loggedIn: t.loggedIn}
+}
+
+// onRefusal passes a refusal to the session, and keeps it from the client while a new token may help.
+func (a *attempt) onRefusal(r *pb.WatchResponse) (sameCluster bool) {
+	creation := a.state.NextCreation()
+	switch {
+	case a.token.renewing || !a.token.mayCause(time.Now(), r, creation):
+	case a == a.owner.newest():
+		a.renewToken()
+	case creation == resume.New:
+		a.state.HoldRefusals(true) // The replacement has the last word.
+		defer a.state.HoldRefusals(false)
+	}
+	return a.state.OnResponse(r)
+}
+
+// renewToken logs in and opens a replacement. If the login is refused, so are the watches.
 func (a *attempt) renewToken() {
-	always := func() bool { return true }
-	if compat.LogIn(a.ctx, a.owner.conn) == nil && (a.awaitSafeMove(always) == nil || !a.owner.resumable()) {
-		a.stream.End(errTokenRenewed)
-		return
-	}
-	a.keepToken.Store(true)
-	a.owner.withSession((*resume.Session).RetryCreate)
-}
-
-// rawWatchStream is a watch stream that its caller resumes. It ends if its member does not know a
-// new token yet.
-type rawWatchStream struct {
-	*route.Stream
-	refused *refusals
-}
-
-// RecvMsg implements grpc.ClientStream.
-func (s *rawWatchStream) RecvMsg(m any) error {
-	if err := s.Stream.RecvMsg(m); err != nil {
-		return err
-	}
-	if r, ok := m.(*pb.WatchResponse); ok && s.refused.again(time.Now(), r) {
-		return s.Fail(errTokenRefused)
-	}
-	return nil
+	s := a.owner
+	a.token.renewing = true
+	a.state.HoldRefusals(true)
+	s.running.Go(func() {
+		err := compat.LogIn(a.ctx, s.conn)
+		for route.CanReopen(err) && route.Sleep(a.ctx, maxReopenPause) {
+			err = compat.LogIn(a.ctx, s.conn)
+		}
+		a.update(func() {
+			next := a.token.successor(time.Now())
+			if err == nil && a == s.newest() {
+				s.openReplacement(forToken, next)
+			}
+			a.token.renewing, a.token.loggedIn = false, next.loggedIn
+			if a.isInUse() {
+				a.state.HoldRefusals(false)
+			}
+		})
+	})
 }

@@ -1,15 +1,15 @@
-// Package watch keeps a watch stream alive across members. It does the I/O for package resume.
 package watch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"sync"
 	"time"
 
 	"github.com/cenkalti/backoff/v4"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -20,162 +20,252 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 )
 
-// Interceptor is what the watch streams of one client share.
-type Interceptor struct {
-	refused refusals
-}
-
-// Intercept is the grpc.StreamClientInterceptor for watch streams.
-func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	if desc == compat.LoginOnly {
-		return nil, compat.ErrLoggedIn
-	}
-	opener := func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) }
-	if !compat.IsWatcher(ctx) {
-		s, err := route.OpenStream(ctx, method, nil, opener)
-		if err != nil {
-			return nil, err
-		}
-		return &rawWatchStream{Stream: s, refused: &w.refused}, nil
-	}
-	s := &watchStream{
-		ctx: ctx, conn: cc, refused: &w.refused, session: resume.NewSession(),
-		open: opener,
-		retry: backoff.NewExponentialBackOff(backoff.WithInitialInterval(time.Millisecond),
-			backoff.WithMaxInterval(100*time.Millisecond), backoff.WithMaxElapsedTime(0)),
-	}
-	var err error
-	if s.current, err = s.openAttempt(); err != nil {
-		return nil, err
-	}
-	s.current.start()
-	return s, nil
-}
-
-// watchStream is what clientv3 takes for one watch stream. When the gRPC stream behind it breaks,
-// it opens another one and resumes the watches there. Package resume explains why and how.
-type watchStream struct {
-	ctx     context.Context
-	conn    grpc.ClientConnInterface // Calls on it pass clientv3's interceptors, which renew the token.
-	open    route.Opener
-	refused *refusals
-	retry   backoff.BackOff // Only RecvMsg uses it.
-
-	mu      sync.Mutex
-	session *resume.Session
-	current *attempt // Only RecvMsg writes it, and so may read it without the lock.
-}
+const (
+	// The pause before a stream is opened grows as clientv3's does, while they follow each other within a second.
+	minReopenPause, maxReopenPause = time.Millisecond, 100 * time.Millisecond
+	// maxUndelivered is how many responses are read ahead. After that, gRPC's flow control takes over.
+	maxUndelivered = 16
+	// refusalBackstop ends a refused watch without its error, in case clientv3 has not dispatched that.
+	refusalBackstop = 10 * time.Second
+)
 
 // errResumeInClient makes clientv3 resume the watches itself, from the last events that it saw.
 var errResumeInClient = status.Error(codes.Unavailable, "quorumwise: the watch stream must be reopened")
 
-// withSession runs f under the lock, and has the requests sent that result from it.
-func (s *watchStream) withSession(f func(*resume.Session)) {
+// stream is what clientv3 takes for one watch stream.
+type stream struct {
+	ctx       context.Context
+	cancel    context.CancelFunc
+	conn      grpc.ClientConnInterface // Calls on it pass clientv3's interceptors, which renew the token.
+	reopen    route.Opener
+	running   sync.WaitGroup   // RecvMsg waits for it before it fails.
+	injection compat.Injection // Only RecvMsg uses it.
+
+	mu       sync.Mutex // Guards the following, and the fields of all attempts.
+	readable sync.Cond  // There is a response or an error.
+	drained  sync.Cond  // There is room for a response, or an attempt has been closed.
+	session  *resume.Session
+	err      error
+
+	current      *attempt
+	replacement  *attempt      // May be nil.
+	latestOpen   *route.Stream // For the header and trailer.
+	lastOptional time.Time
+	lastOpened   time.Time
+	pauses       backoff.BackOff
+}
+
+func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen route.Opener) (*stream, error) {
+	s := &stream{
+		conn: conn, reopen: reopen, session: resume.NewSession(),
+		pauses: backoff.NewExponentialBackOff(backoff.WithInitialInterval(minReopenPause), backoff.WithMaxInterval(maxReopenPause), backoff.WithMaxElapsedTime(0)),
+	}
+	s.ctx, s.cancel = context.WithCancel(ctx)
+	s.readable.L, s.drained.L = &s.mu, &s.mu
+	first := s.newAttempt(forAdvice, token{loggedIn: time.Now()})
+	s.current = first
+	opened, err := first.open(route.StreamConfig{Open: open})
+	if err != nil {
+		s.update(func() { s.fail(err) })
+		return nil, err
+	}
+	s.update(func() {
+		s.latestOpen = opened
+		s.running.Go(func() { first.serve(opened) })
+	})
+	// A receiver that waits for the client would not notice the end of the context.
+	context.AfterFunc(s.ctx, func() { s.update(func() { s.fail(status.FromContextError(s.ctx.Err()).Err()) }) })
+	return s, nil
+}
+
+// update changes the state under the lock, and starts whatever follows from that.
+func (s *stream) update(change func()) {
 	s.mu.Lock()
-	f(s.session)
-	pending, attempt := s.session.HasRequests(), s.current
-	s.mu.Unlock()
-	if pending {
-		offer(attempt.requests, struct{}{})
+	defer s.mu.Unlock()
+	if s.err == nil {
+		change()
+	}
+	for s.err == nil && s.move() {
+	}
+	if s.err == nil {
+		s.current.startIO()
+		s.replacement.startIO()
+	}
+	if s.err != nil || s.session.Undelivered() > 0 {
+		s.readable.Signal()
+	}
+}
+
+// move carries out one decision, and reports whether there was one.
+func (s *stream) move() bool {
+	if s.replacement == nil && s.current.advice == route.Stay && !s.current.state.Stalled() {
+		return false // This is the path of nearly every event.
+	}
+	now, current := time.Now(), s.current.standing()
+	decision := planWithout(now, current, s.lastOptional)
+	if s.replacement != nil {
+		decision = planWith(now, current, s.replacement.standing())
+	}
+	switch decision {
+	case open:
+		s.openReplacement(forAdvice, token{})
+	case openOptional:
+		s.lastOptional = now
+		if s.session.Resumable() && s.session.Replay() <= maxHarmlessReplay {
+			s.openReplacement(optionalPurpose(current), token{})
+		}
+	case promote:
+		s.promote()
+	case drop:
+		s.dropReplacement()
+	}
+	return decision != wait
+}
+
+func optionalPurpose(current standing) purpose {
+	if current.advice == route.Stay {
+		return forStall
+	}
+	return forAdvice
+}
+
+func (s *stream) newest() *attempt { return cmp.Or(s.replacement, s.current) }
+
+// openReplacement adds the new stream to the session before it drops an earlier replacement, so that
+// no watch ends in between.
+func (s *stream) openReplacement(why purpose, t token) {
+	if !s.session.Resumable() {
+		s.fail(errResumeInClient)
+		return
+	}
+	next := s.newAttempt(why, t)
+	next.knownSince = s.current.knownSince
+	s.dropReplacement()
+	s.replacement = next
+	s.session.ConfirmWatches()
+	s.current.state.RequestProgress(next.began) // The reply may take the watches past a compaction.
+	if next.began.Sub(s.lastOpened) > time.Second {
+		s.pauses.Reset()
+	}
+	s.lastOpened = next.began
+	pause := s.pauses.NextBackOff()
+	config := route.StreamConfig{Open: s.reopen, Replaces: s.current.stream, Elsewhere: why == forStall}
+	s.running.Go(func() { next.run(pause, config) })
+}
+
+func (s *stream) dropReplacement() {
+	if s.replacement != nil {
+		s.replacement.close()
+		s.replacement = nil
+	}
+}
+
+func (s *stream) promote() {
+	s.current.close()
+	s.current, s.replacement = s.replacement, nil
+}
+
+// onEnd handles the end of a gRPC stream that we have not closed.
+func (s *stream) onEnd(a *attempt, err error) {
+	switch {
+	case s.ctx.Err() != nil:
+		s.fail(err)
+	case a == s.replacement && err == errResumeInClient && s.current.standing().mustMove():
+		s.fail(err)
+	case a == s.replacement:
+		s.dropReplacement()
+	case s.replacement != nil && s.replacement.stream != nil:
+		s.promote()
+	case err == errResumeInClient || !route.CanReopen(err):
+		s.fail(err)
+	default:
+		a.stream = nil // It no longer counts at its member.
+		if s.openReplacement(forAdvice, token{}); s.err == nil {
+			s.promote()
+		}
+	}
+}
+
+// fail ends the stream. The client still gets the responses that it has not read.
+func (s *stream) fail(err error) {
+	s.err = err
+	s.cancel()
+	s.current.stop()
+	if s.replacement != nil {
+		s.replacement.stop()
 	}
 }
 
 // SendMsg implements grpc.ClientStream. RecvMsg reports a failure to send.
-func (s *watchStream) SendMsg(m any) error {
+func (s *stream) SendMsg(m any) error {
 	request, ok := m.(*pb.WatchRequest)
 	if !ok {
 		return fmt.Errorf("quorumwise: cannot send a %T on a watch stream", m)
 	}
-	s.withSession(func(session *resume.Session) { session.OnRequest(time.Now(), request) })
+	s.update(func() { s.session.OnRequest(time.Now(), request) })
 	return nil
 }
 
 // RecvMsg implements grpc.ClientStream.
-func (s *watchStream) RecvMsg(m any) error {
-	response, ok := m.(*pb.WatchResponse)
+func (s *stream) RecvMsg(m any) error {
+	message, ok := m.(*pb.WatchResponse)
 	if !ok {
 		return fmt.Errorf("quorumwise: cannot receive a %T from a watch stream", m)
 	}
-	for {
-		err := s.current.receive(response)
-		if err == nil {
-			return nil
-		}
-		s.current.stop()
-		if err := s.reopen(err); err != nil {
+	for !s.injection.Next(message) {
+		r, err := s.nextResponse()
+		if err != nil {
+			s.running.Wait()
 			return err
 		}
-	}
-}
-
-// reopen replaces a stream that ended with err, or returns the error for clientv3.
-func (s *watchStream) reopen(err error) error {
-	if time.Since(s.current.opened) > time.Second {
-		s.retry.Reset()
-	}
-	for canReopen(err) && s.resumable() {
-		if !route.Pause(s.ctx, s.retry) {
-			return status.FromContextError(s.ctx.Err()).Err()
+		switch r.Kind {
+		case resume.Plain:
+			// Nothing else refers to the response, so a shallow copy is safe. proto.Merge would copy all values.
+			reflect.ValueOf(message).Elem().Set(reflect.ValueOf(r.WatchResponse).Elem())
+			return nil
+		case resume.Confirmation:
+			r.Created = true
+		case resume.Refusal:
+			cancel := &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: r.GetWatchId()}}
+			time.AfterFunc(refusalBackstop, func() { _ = s.SendMsg(&pb.WatchRequest{RequestUnion: cancel}) })
 		}
-		if err == errTokenRefused && compat.LogIn(s.ctx, s.conn) != nil {
-			return errResumeInClient
-		}
-		err = s.tryReopen()
+		s.injection = compat.Inject(r.WatchResponse)
 	}
-	return err
-}
-
-func (s *watchStream) tryReopen() error {
-	if err := s.prepareResume(); err != nil {
-		return err
-	}
-	checked := time.Now()
-	next, err := s.openAttempt()
-	if err != nil {
-		return err
-	}
-	if time.Since(checked) > historyCheckLifetime {
-		next.stop()
-		return errCheckAgain
-	}
-	s.withSession(func(session *resume.Session) {
-		session.Reopen()
-		s.current = next
-	})
-	next.start()
 	return nil
 }
 
-// canReopen reports whether another stream may succeed after err. It follows clientv3, which ends
-// the watches that require a leader when their member has none.
-func canReopen(err error) bool {
-	code := status.Code(err)
-	return (code == codes.Unavailable || code == codes.Internal) && err != errResumeInClient && !isNoLeader(err)
-}
-
-func isNoLeader(err error) bool { return rpctypes.Error(err) == rpctypes.ErrNoLeader }
-
-func (s *watchStream) resumable() bool {
+func (s *stream) nextResponse() (resume.Response, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.session.Resumable()
+	for {
+		if r, ok := s.session.TakeResponse(); ok {
+			if s.session.Undelivered() <= maxUndelivered/2 {
+				s.drained.Broadcast()
+			}
+			return r, nil
+		}
+		if s.err != nil {
+			return resume.Response{}, s.err
+		}
+		s.readable.Wait()
+	}
 }
 
-func (s *watchStream) grpcStream() grpc.ClientStream {
+func (s *stream) grpcStream() grpc.ClientStream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.current.stream
+	return s.latestOpen
 }
 
 // Header implements grpc.ClientStream.
-func (s *watchStream) Header() (metadata.MD, error) { return s.grpcStream().Header() }
+func (s *stream) Header() (metadata.MD, error) { return s.grpcStream().Header() }
 
 // Trailer implements grpc.ClientStream.
-func (s *watchStream) Trailer() metadata.MD { return s.grpcStream().Trailer() }
+func (s *stream) Trailer() metadata.MD { return s.grpcStream().Trailer() }
 
 // Context implements grpc.ClientStream.
-func (s *watchStream) Context() context.Context { return s.ctx }
+func (s *stream) Context() context.Context { return s.ctx }
 
 // CloseSend implements grpc.ClientStream. The stream stays open for the session's own requests;
 // etcd would keep sending events either way.
-func (s *watchStream) CloseSend() error { return nil }
+func (s *stream) CloseSend() error { return nil }

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"errors"
 	"time"
 
 	"github.com/cenkalti/backoff/v4"
@@ -8,44 +9,44 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/quorumwise/quorumwise/picker/internal/resume"
+	"github.com/quorumwise/quorumwise/picker/internal/route"
 )
 
 // versionCheckDelay spares short-lived streams, such as those of locks, the Status call.
 const versionCheckDelay = 250 * time.Millisecond
 
-// startVersionCheck finds out, once per stream, whether the member that sent a creation response
-// has reliable progress replies.
-func (a *attempt) startVersionCheck(r *pb.WatchResponse) {
-	memberID := r.GetHeader().GetMemberId()
-	if a.answered || r.GetCanceled() || memberID == 0 {
+var errOtherMember = errors.New("quorumwise: another member has answered")
+
+// startVersionCheck finds out whether the member that has created the first watch has reliable progress replies.
+func (a *attempt) startVersionCheck(opened *route.Stream, memberID uint64) {
+	if memberID == 0 {
 		return
 	}
-	a.answered = true
-	a.running.Go(func() {
-		if !sleep(a.ctx, versionCheckDelay) {
+	a.owner.running.Go(func() {
+		if !route.Sleep(a.ctx, versionCheckDelay) {
 			return
 		}
 		retry := backoff.WithContext(backoff.NewExponentialBackOff(), a.ctx)
-		reliable, _ := backoff.RetryWithData(func() (bool, error) { return a.hasReliableProgress(memberID) }, retry)
+		reliable, _ := backoff.RetryWithData(func() (bool, error) { return a.hasReliableProgress(opened, memberID) }, retry)
 		if reliable {
-			a.owner.withSession((*resume.Session).OnReliableVersion)
+			a.update(a.state.OnReliableVersion)
 		}
 	})
 }
 
 // hasReliableProgress asks the stream's member for its version. It returns only errors that are
 // worth a retry.
-func (a *attempt) hasReliableProgress(memberID uint64) (bool, error) {
-	ctx, routed := a.stream.SameMember(a.ctx)
-	r, err := pb.NewMaintenanceClient(a.owner.conn).Status(ctx, &pb.StatusRequest{})
+func (a *attempt) hasReliableProgress(opened *route.Stream, memberID uint64) (bool, error) {
+	sameMember, routed := opened.SameMember()
+	r, err := pb.NewMaintenanceClient(a.owner.conn).Status(a.ctx, &pb.StatusRequest{}, sameMember)
 	switch {
 	case rpctypes.Error(err) == rpctypes.ErrPermissionDenied:
 		// Early 3.6 releases reserve Status for root. Versions with unreliable replies check no permission.
 		return routed, nil
-	case canReopen(err) || isNoLeader(err):
+	case route.CanReopen(err) || route.IsNoLeader(err):
 		return false, err
 	case err == nil && r.GetHeader().GetMemberId() != memberID:
-		return false, errCheckAgain
+		return false, errOtherMember
 	}
 	return resume.HasReliableProgress(r.GetVersion()), nil
 }

@@ -1,7 +1,9 @@
 package dial
 
 import (
+	"errors"
 	"net"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -31,9 +33,9 @@ func TestReceivedBytesAreObserved(t *testing.T) {
 		if wrapped {
 			ours = struct{ net.Conn }{ours}
 		}
-		conn, lastReceived := ObserveReceives(ours)
+		socket, conn := Observe(ours)
 		time.Sleep(silence)
-		if got := time.Since(lastReceived()); got < silence/2 {
+		if got := time.Since(socket.LastReceived()); got < silence/2 {
 			t.Errorf("wrapped %v: silent for %v, want %v", wrapped, got, silence)
 		}
 		sent := time.Now()
@@ -43,8 +45,18 @@ func TestReceivedBytesAreObserved(t *testing.T) {
 		if _, err := conn.Read(make([]byte, 1)); err != nil {
 			t.Fatal(err)
 		}
-		if early := sent.Sub(lastReceived()); early > silence/2 {
+		if early := sent.Sub(socket.LastReceived()); early > silence/2 {
 			t.Errorf("wrapped %v: the last byte arrived %v before it was sent", wrapped, early)
 		}
+	}
+}
+
+// The unsent bytes of a connection may contain writes.
+func TestResetDiscardsUnsentBytes(t *testing.T) {
+	ours, theirs := socketPair(t)
+	socket, _ := Observe(ours)
+	socket.Reset()
+	if _, err := theirs.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the other end reads %v, want a reset", err)
 	}
 }

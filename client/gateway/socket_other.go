@@ -1,0 +1,8 @@
+//go:build !linux
+
+package gateway
+
+import "net"
+
+// limitRetransmissions does nothing, because only Linux has TCP_USER_TIMEOUT.
+func limitRetransmissions(net.Conn) {}

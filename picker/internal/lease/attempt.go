@@ -1,0 +1,105 @@
+package lease
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/quorumwise/quorumwise/picker/internal/route"
+)
+
+// failurePause keeps a replacement that fails at once from being opened in a tight loop.
+const failurePause = 100 * time.Millisecond
+
+// attempt is one gRPC stream of a keepalive stream. Its owner ends its goroutines with cancel.
+type attempt struct {
+	owner  *stream
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	stream *route.Stream // Nil until it is open.
+	advice route.Advice
+	next   int // The number of the next renewal to send.
+}
+
+func (s *stream) newAttempt() *attempt {
+	a := &attempt{owner: s}
+	a.ctx, a.cancel = context.WithCancel(s.ctx)
+	return a
+}
+
+// Advise implements route.Mover.
+func (a *attempt) Advise(advice route.Advice) { a.owner.update(func() { a.advice = advice }) }
+
+func (a *attempt) isInUse() bool {
+	s := a.owner
+	return s.err == nil && (a == s.current || a == s.replacement)
+}
+
+// update makes a change unless the attempt has been dropped, and reports whether it has.
+func (a *attempt) update(change func()) (inUse bool) {
+	a.owner.update(func() {
+		if inUse = a.isInUse(); inUse {
+			change()
+		}
+	})
+	return inUse
+}
+
+func (a *attempt) open(config route.StreamConfig) (*route.Stream, error) {
+	config.Method, config.Open, config.Mover = pb.Lease_LeaseKeepAlive_FullMethodName, a.owner.open, a
+	return route.OpenStream(a.ctx, config)
+}
+
+// run opens and serves a replacement.
+func (a *attempt) run(config route.StreamConfig) {
+	opened, err := a.open(config)
+	if err != nil {
+		route.Sleep(a.ctx, failurePause)
+		a.update(func() { a.owner.onEnd(a, err) })
+	} else if a.update(func() { a.stream, a.next = opened, a.owner.answered }) {
+		a.serve()
+	}
+}
+
+func (a *attempt) serve() {
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	sending.Go(a.sendRenewals)
+	for {
+		r := &pb.LeaseKeepAliveResponse{}
+		if err := a.stream.RecvMsg(r); err != nil {
+			a.update(func() { a.owner.onEnd(a, err) })
+			return
+		}
+		a.update(func() { a.owner.onResponse(a, r) })
+	}
+}
+
+func (a *attempt) sendRenewals() {
+	for renewal := a.nextRenewal(); renewal != nil; renewal = a.nextRenewal() {
+		if a.stream.SendMsg(renewal) != nil {
+			return // The stream has ended, and RecvMsg returns the cause.
+		}
+	}
+	_ = a.stream.CloseSend()
+}
+
+// nextRenewal returns nil when there will be no more.
+func (a *attempt) nextRenewal() *pb.LeaseKeepAliveRequest {
+	s := a.owner
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for ; a.isInUse(); s.changed.Wait() {
+		if i := max(0, a.next-s.answered); i < len(s.unanswered) {
+			a.next = s.answered + i + 1
+			return s.unanswered[i]
+		}
+		if s.halfClosed {
+			break
+		}
+	}
+	return nil
+}

@@ -1,0 +1,214 @@
+// Package lease keeps a keepalive stream alive across members.
+//
+// A renewal can go unanswered on a member that passes its checks: it is forwarded to the leader over
+// HTTP, apart from raft, and is lost with that leader. Renewals may be repeated, so the unanswered
+// ones are also sent on a second stream, and the stream that answers first stays.
+package lease
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/quorumwise/quorumwise/picker/internal/route"
+)
+
+const (
+	// minHedgeDelay is how long a renewal may go unanswered before it is repeated elsewhere. clientv3
+	// renews after a third of the TTL. The delay doubles while replacements are just as slow.
+	minHedgeDelay, maxHedgeDelay = 500 * time.Millisecond, 4 * time.Second
+	// maxBacklog is how many renewals may be unanswered or unread before the sender has to wait.
+	maxBacklog = 4096
+)
+
+// stream is what the caller takes for one keepalive stream.
+type stream struct {
+	ctx  context.Context
+	open route.Opener
+
+	mu      sync.Mutex // Guards the following, and the fields of all attempts.
+	changed sync.Cond
+
+	current     *attempt // Always open.
+	replacement *attempt // May be nil.
+	hedge       *time.Timer
+	hedgeDelay  time.Duration
+
+	unanswered []*pb.LeaseKeepAliveRequest // etcd answers them in order.
+	answered   int                         // How many came before those.
+	responses  []*pb.LeaseKeepAliveResponse
+	halfClosed bool
+	err        error
+}
+
+// Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails.
+func Open(ctx context.Context, open route.Opener) (grpc.ClientStream, error) {
+	s := &stream{ctx: ctx, open: open, hedgeDelay: minHedgeDelay}
+	s.changed.L = &s.mu
+	first := s.newAttempt()
+	opened, err := first.open(route.StreamConfig{})
+	if err != nil {
+		first.cancel()
+		return nil, err
+	}
+	s.update(func() {
+		s.hedge = time.AfterFunc(maxHedgeDelay, func() { s.update(s.onHedgeTimer) })
+		s.hedge.Stop()
+		s.current, first.stream = first, opened
+	})
+	go first.serve()
+	return s, nil
+}
+
+// update changes the state under the lock, and then moves the stream if it has to.
+func (s *stream) update(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer s.changed.Broadcast()
+	change()
+	switch next := s.replacement; {
+	case s.current == nil || s.err != nil:
+	case next != nil && next.advice >= route.Leave:
+		s.dropReplacement()
+	case s.current.advice < route.Leave:
+	case next == nil:
+		s.openReplacement()
+	case next.stream != nil:
+		s.promote() // An isolated leader still answers renewals, without effect, so it must not win a race.
+	}
+}
+
+func (s *stream) openReplacement() {
+	s.dropReplacement()
+	s.replacement = s.newAttempt()
+	go s.replacement.run(route.StreamConfig{Replaces: s.current.stream, Elsewhere: s.current.advice < route.Leave})
+}
+
+func (s *stream) dropReplacement() {
+	if s.replacement != nil {
+		s.replacement.cancel()
+		s.replacement = nil
+	}
+}
+
+func (s *stream) promote() {
+	s.current.cancel()
+	s.current, s.replacement = s.replacement, nil
+	s.restartHedgeTimer()
+}
+
+func (s *stream) restartHedgeTimer() {
+	if s.hedge.Stop(); len(s.unanswered) > 0 && s.err == nil {
+		s.hedge.Reset(s.hedgeDelay)
+	}
+}
+
+func (s *stream) onHedgeTimer() {
+	if len(s.unanswered) == 0 || s.err != nil {
+		return
+	}
+	if s.replacement != nil && s.replacement.stream != nil {
+		s.hedgeDelay = min(2*s.hedgeDelay, maxHedgeDelay)
+	}
+	s.openReplacement()
+	s.restartHedgeTimer()
+}
+
+// onResponse ends a race. Both streams were sent the same renewals, so either answers the oldest.
+func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
+	if from == s.replacement {
+		s.promote()
+	} else if s.current.advice < route.Leave {
+		s.dropReplacement()
+	}
+	if len(s.unanswered) > 0 {
+		s.unanswered, s.answered = s.unanswered[1:], s.answered+1
+	}
+	s.responses, s.hedgeDelay = append(s.responses, r), minHedgeDelay
+	s.restartHedgeTimer()
+}
+
+// onEnd leaves a broken stream to the caller, because clientv3 logs in before it opens the next.
+func (s *stream) onEnd(a *attempt, err error) {
+	switch next := s.replacement; {
+	case a == next:
+		s.dropReplacement()
+	case next != nil && next.stream != nil && s.ctx.Err() == nil:
+		s.promote()
+	default:
+		s.err = err
+		s.hedge.Stop()
+		s.current.cancel()
+		s.dropReplacement()
+	}
+}
+
+// SendMsg implements grpc.ClientStream. RecvMsg reports a failure to send.
+func (s *stream) SendMsg(m any) (err error) {
+	request, ok := m.(*pb.LeaseKeepAliveRequest)
+	if !ok {
+		return fmt.Errorf("quorumwise: cannot send a %T on a keepalive stream", m)
+	}
+	s.update(func() {
+		for s.err == nil && len(s.unanswered)+len(s.responses) >= maxBacklog {
+			s.changed.Wait()
+		}
+		if s.err != nil || s.halfClosed {
+			err = io.EOF
+			return
+		}
+		if s.unanswered = append(s.unanswered, proto.CloneOf(request)); len(s.unanswered) == 1 {
+			s.restartHedgeTimer()
+		}
+	})
+	return err
+}
+
+// RecvMsg implements grpc.ClientStream.
+func (s *stream) RecvMsg(m any) error {
+	response, ok := m.(*pb.LeaseKeepAliveResponse)
+	if !ok {
+		return fmt.Errorf("quorumwise: cannot receive a %T from a keepalive stream", m)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(s.responses) == 0 {
+		if s.err != nil {
+			return s.err
+		}
+		s.changed.Wait()
+	}
+	response.Reset()
+	proto.Merge(response, s.responses[0])
+	s.responses = s.responses[1:]
+	s.changed.Broadcast()
+	return nil
+}
+
+// CloseSend implements grpc.ClientStream.
+func (s *stream) CloseSend() error {
+	s.update(func() { s.halfClosed = true })
+	return nil
+}
+
+func (s *stream) grpcStream() grpc.ClientStream {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.current.stream
+}
+
+// Header implements grpc.ClientStream.
+func (s *stream) Header() (metadata.MD, error) { return s.grpcStream().Header() }
+
+// Trailer implements grpc.ClientStream.
+func (s *stream) Trailer() metadata.MD { return s.grpcStream().Trailer() }
+
+// Context implements grpc.ClientStream.
+func (s *stream) Context() context.Context { return s.ctx }

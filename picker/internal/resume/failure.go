@@ -1,0 +1,84 @@
+package resume
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// fail records that the member has refused, cancelled or compacted a subscription.
+func (st *Stream) fail(sub *subscription, r *pb.WatchResponse) {
+	st.deactivate(sub) // The member keeps a compacted watch, and answers no progress request meanwhile.
+	sub.failure, st.failed[sub.watch] = r, sub
+	if !sub.watch.announced() && !st.holdsRefusals {
+		st.session.report(sub) // The client expects the answers in the order of its requests.
+		return
+	}
+	if sub.resumed && r.GetCompactRevision() != 0 && !sub.isCured() {
+		st.planKeyRead(sub)
+	}
+	st.session.settle(sub.watch)
+}
+
+// HoldRefusals keeps the member's refusals from the client while the caller gets a new token. It can
+// then open a stream with that token before it lets go of them.
+func (st *Stream) HoldRefusals(hold bool) {
+	st.holdsRefusals = hold
+	st.session.settleAll()
+}
+
+// isCured reports whether the watch has passed the compaction that its subscription ran into.
+func (sub *subscription) isCured() bool {
+	compacted := sub.failure.GetCompactRevision()
+	return compacted != 0 && sub.watch.start() >= compacted
+}
+
+// isHopeless reports whether nothing that is under way can bring a failed subscription back.
+func (st *Stream) isHopeless(sub *subscription) bool {
+	held := st.holdsRefusals && sub.failure.GetCreated()
+	return !held && !sub.reading
+}
+
+// settle creates a watch again where it has been cured, and ends it if it has failed on all streams.
+func (s *Session) settle(w *watch) {
+	var newest *subscription
+	lost := 0
+	for _, st := range s.streams {
+		switch sub := st.failed[w]; {
+		case sub == nil:
+		case sub.isCured():
+			st.subscribe(w)
+		case st.isHopeless(sub):
+			newest = sub
+			lost++
+		}
+	}
+	if lost == len(s.streams) {
+		s.report(newest)
+	}
+}
+
+func (s *Session) settleAll() {
+	for _, st := range s.streams {
+		byID := func(a, b *watch) int { return cmp.Compare(a.clientID, b.clientID) }
+		for _, w := range slices.SortedFunc(maps.Keys(st.failed), byID) {
+			s.settle(w)
+		}
+	}
+}
+
+// report ends one watch with the failure of its subscription. An announced watch keeps its ID until
+// the client cancels it.
+func (s *Session) report(sub *subscription) {
+	w, r, kind := sub.watch, sub.failure, Plain
+	s.end(w)
+	r.WatchId = w.clientID
+	if !w.announced() {
+		s.removePending(w)
+	} else if r.GetCreated() {
+		r.Header, r.Created, r.Canceled, kind = s.history.header(w.start()), false, true, Refusal
+	}
+	s.respond(kind, r)
+}

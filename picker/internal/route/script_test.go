@@ -1,0 +1,257 @@
+package route
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/connectivity"
+
+	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// TestRules runs the loop and its pickers against simulated members, as the scripts in testdata say. The
+// members are a, b and c, and a leads. A script is a series of steps:
+//
+//	run 2s
+//	start w1 write
+//	start r1 read at b
+//	b unhealthy
+//	----
+//	the expected output
+//
+// A step makes its changes, which simulation.change lists, and lets the time pass. Its output is every
+// change of the routes and everything that happens to a call or socket, with the seconds since the start
+// of the step. The command "new" is like "run" with a new client that has settled. After a change, run
+//
+//	go test ./picker/internal/route -run TestRules -rewrite
+//
+// and review the diff.
+func TestRules(t *testing.T) {
+	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		synctest.Test(t, func(t *testing.T) {
+			var sim *simulation
+			datadriven.RunTest(t, path, func(t *testing.T, step *datadriven.TestData) string {
+				if step.Cmd == "new" {
+					sim = newSimulation(t)
+				}
+				sim.began, sim.output = time.Now(), nil
+				for line := range strings.Lines(step.Input) {
+					sim.change(strings.Fields(line))
+				}
+				sim.run(sim.duration(step.CmdArgs[0].Key))
+				return strings.Join(sim.output, "\n")
+			})
+		})
+	})
+}
+
+func TestEveryRuleIsDocumented(t *testing.T) {
+	design, err := os.ReadFile("../../../docs/design.md")
+	scripts, _ := filepath.Glob("testdata/*")
+	for _, script := range scripts {
+		if !strings.Contains(string(design), "route/"+script) {
+			t.Errorf("docs/design.md does not link to %s (%v)", script, err)
+		}
+	}
+}
+
+var scriptRequests = map[string]request{
+	"read": {kind: read, serializable: true}, "list": {kind: read, ranged: true}, "write": {kind: write}, "login": {kind: login},
+	"lock": {kind: blocking}, "defragment": {kind: job}, "watch": {kind: watch}, "raw-watch": {kind: watch}, "keepalive": {kind: keepalive},
+}
+
+type scriptCall struct {
+	*call
+	sim    *simulation
+	name   string
+	done   func(balancer.DoneInfo) // Nil while it waits for a connection.
+	advice Advice
+}
+
+func (c *scriptCall) Advise(advice Advice) {
+	if advice != c.advice {
+		c.advice = advice
+		c.sim.print("%s should %s", c.name, [...]string{"stay", "spread", "hedge", "leave", "leave a failed member"}[advice])
+	}
+}
+
+// scriptSocket is a connection that the kernel does not show us.
+type scriptSocket struct {
+	net.Conn
+	sim  *simulation
+	name string
+}
+
+func (scriptSocket) Read([]byte) (int, error) { return 1, nil }
+func (scriptSocket) Close() error             { return nil }
+
+func (s scriptSocket) SetDeadline(time.Time) error {
+	s.sim.print("the connection to %s is reset", s.name)
+	return nil
+}
+
+type simulation struct {
+	t        *testing.T
+	loop     *Loop
+	topology Topology
+	sockets  map[string]net.Conn
+	picker   *picker
+	routes   string
+	calls    []*scriptCall
+	next     time.Time
+	began    time.Time
+	output   []string
+}
+
+func newSimulation(t *testing.T) *simulation {
+	s := &simulation{t: t, sockets: map[string]net.Conn{}, topology: Topology{Snapshot: &prober.Snapshot{}}}
+	s.loop = NewLoop(func(state balancer.State) { s.picker = state.Picker.(*picker) })
+	s.loop.spreading.jitter = 0
+	for i, name := range []string{"a", "b", "c"} {
+		conn := &Conn{Address: name}
+		s.sockets[name] = conn.Dialed(scriptSocket{sim: s, name: name})
+		s.topology.Conns = append(s.topology.Conns, ConnState{Conn: conn, Health: prober.Member{Endpoint: name, ID: membership.ID(i + 1), State: prober.Healthy}})
+		s.change([]string{name, "connected"})
+	}
+	s.change([]string{"a", "leads"})
+	s.run(time.Minute)
+	s.change([]string{"a", "receives"})
+	return s
+}
+
+func (s *simulation) print(format string, args ...any) {
+	s.output = append(s.output, fmt.Sprintf("%.3f ", time.Since(s.began).Seconds())+fmt.Sprintf(format, args...))
+}
+
+func (s *simulation) duration(text string) time.Duration {
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return d
+}
+
+func (s *simulation) member(name string) *ConnState {
+	return &s.topology.Conns[slices.IndexFunc(s.topology.Conns, func(c ConnState) bool { return c.Conn.Address == name })]
+}
+
+// change applies one line of a script. The loop sees it in the step's run, or before the next call starts.
+func (s *simulation) change(words []string) {
+	switch words[0] {
+	case "start":
+		s.step()
+		s.start(words[1], words[2], words[3:])
+	case "finish":
+		s.calls[slices.IndexFunc(s.calls, func(c *scriptCall) bool { return c.name == words[1] })].end(errors.New("finished"))
+	case "quorum":
+		s.topology.Snapshot.Lost = map[string]time.Time{"lost": time.Now()}[words[1]]
+	default:
+		s.changeMember(words[0], words[1], words[len(words)-1])
+	}
+	s.next = time.Now()
+}
+
+func (s *simulation) changeMember(name, what, value string) {
+	if what == "receives" {
+		_, _ = s.sockets[name].Read(nil)
+		return
+	}
+	m := s.member(name)
+	switch what {
+	case "healthy", "suspect", "unhealthy", "excluded", "unknown":
+		m.Health.State, m.Health.Since, m.Health.Reason, m.Health.Draining = prober.State(what), time.Now(), "as scripted", false
+	case "draining":
+		m.Health.State, m.Health.Since, m.Health.Reason, m.Health.Draining = prober.Excluded, time.Now(), "drains", true
+	case "leads":
+		for i := range s.topology.Conns {
+			s.topology.Conns[i].Health.Leads = &s.topology.Conns[i] == m
+		}
+		s.topology.Snapshot.Leader = prober.Leader{ID: m.Health.ID, Term: s.topology.Snapshot.Leader.Term + 1}
+	case "unreachable":
+		m.Health.Unreachable, m.Unresponsive = true, true
+	case "unresponsive", "responsive":
+		m.Unresponsive = what == "unresponsive"
+	case "connected":
+		m.State = balancer.State{ConnectivityState: connectivity.Ready, Picker: &connected{}}
+	case "disconnected":
+		m.State = balancer.State{ConnectivityState: connectivity.TransientFailure}
+	case "committed-in":
+		m.Conn.observeWrite(time.Now(), s.duration(value))
+	case "removed":
+		s.step()
+		s.topology.Conns = slices.DeleteFunc(s.topology.Conns, func(c ConnState) bool { return c.Conn.Address == name })
+	default:
+		s.t.Fatalf("unknown change %q", what)
+	}
+}
+
+// start has the picker place a call, unless the script says "at" which member it is.
+func (s *simulation) start(name, what string, at []string) {
+	c := &scriptCall{call: callOf(s.t.Context(), scriptRequests[what]), sim: s, name: name}
+	if what == "watch" || what == "keepalive" {
+		c.stream.mover = c
+	}
+	if len(at) > 0 {
+		m := s.member(at[1])
+		c.done = m.Conn.track(c.call, placement{started: time.Now(), routed: s.picker.created, choices: len(s.picker.local), atLeader: m.Health.Leads})
+	}
+	s.calls = append(s.calls, c)
+	s.observeCalls()
+}
+
+func (s *simulation) run(d time.Duration) {
+	for end := time.Now().Add(d); ; time.Sleep(time.Until(earlier(s.next, end))) {
+		if !time.Now().Before(s.next) {
+			s.step()
+		}
+		if !time.Now().Before(end) {
+			return
+		}
+	}
+}
+
+func (s *simulation) step() {
+	s.observeCalls()
+	s.next = s.loop.Step(time.Now(), s.topology)
+	writes := cmp.Or(indexes(s.picker.writes), "wait")
+	if s.picker.needsBarrier {
+		writes += " after a barrier"
+	}
+	if routes := fmt.Sprintf("calls: %s, writes: %s", indexes(s.picker.calls), writes); routes != s.routes {
+		s.routes = routes
+		s.print("%s", routes)
+	}
+	s.observeCalls()
+}
+
+// observeCalls does what gRPC would: it picks for the calls that wait, and releases those that have ended.
+func (s *simulation) observeCalls() {
+	s.calls = slices.DeleteFunc(s.calls, func(c *scriptCall) bool {
+		if why := context.Cause(c); why != nil {
+			s.print("%s ends: %s", c.name, strings.TrimPrefix(why.Error(), "quorumwise: "))
+			c.done(balancer.DoneInfo{Err: map[bool]error{true: why}[why.Error() != "finished"]})
+			return true
+		}
+		if c.done != nil {
+			return false
+		}
+		picked, err := s.picker.Pick(balancer.PickInfo{Ctx: c.call})
+		if c.done = picked.Done; err == nil {
+			s.print("%s goes to %s", c.name, c.conn.Address)
+		}
+		return false
+	})
+}

@@ -1,0 +1,63 @@
+// Package watch keeps a watch stream alive across members. It does the I/O for package resume.
+//
+// A stream is replaced make-before-break: the old gRPC stream keeps delivering until its replacement
+// carries all watches. move.go decides when to open, promote and drop a replacement, stream.go applies
+// that, and attempt.go drives one gRPC stream. One lock per stream guards all of its state, and nothing
+// that blocks runs under it.
+package watch
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+
+	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/route"
+)
+
+// Interceptor is what the watch streams of one client share.
+type Interceptor struct {
+	refused refusals
+}
+
+// Intercept is the grpc.StreamClientInterceptor for watch streams.
+func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	if desc == compat.LoginOnly {
+		return nil, compat.ErrLoggedIn
+	}
+	opener := func(opts ...grpc.CallOption) route.Opener {
+		return func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) }
+	}
+	if compat.IsWatcher(ctx) {
+		// etcd sends in one message what the watch has missed, and the application's limit on the size was
+		// not meant for that. Fragments would not do: they can have 2 MiB.
+		unlimited := append(slices.Clip(opts), grpc.MaxCallRecvMsgSize(math.MaxInt32))
+		return openStream(ctx, cc, opener(opts...), opener(unlimited...))
+	}
+	s, err := route.OpenStream(ctx, route.StreamConfig{Method: method, Open: opener(opts...)})
+	if err != nil {
+		return nil, err
+	}
+	return &rawStream{Stream: s, refused: &w.refused}, nil
+}
+
+// rawStream is a watch stream that its caller resumes. It ends if its member does not know a new token yet.
+type rawStream struct {
+	*route.Stream
+	refused *refusals
+}
+
+// RecvMsg implements grpc.ClientStream.
+func (s *rawStream) RecvMsg(m any) error {
+	if err := s.Stream.RecvMsg(m); err != nil {
+		return err
+	}
+	if r, ok := m.(*pb.WatchResponse); ok && s.refused.again(time.Now(), r) {
+		return s.Fail(errTokenRefused)
+	}
+	return nil
+}

@@ -1,0 +1,223 @@
+package watch
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/route"
+)
+
+// fakeChannel opens fake streams, and answers logins and reads. Its members have no reliable progress replies.
+type fakeChannel struct {
+	opened chan *fakeStream
+	logins atomic.Int32
+	term   atomic.Uint64 // In all headers.
+}
+
+func (c *fakeChannel) header() *pb.ResponseHeader {
+	return &pb.ResponseHeader{ClusterId: 1, MemberId: 1, RaftTerm: c.term.Load(), Revision: 10}
+}
+
+func (c *fakeChannel) Invoke(_ context.Context, _ string, _, reply any, _ ...grpc.CallOption) error {
+	switch r := reply.(type) {
+	case *pb.RangeResponse:
+		r.Header = c.header()
+	case *pb.StatusResponse:
+		r.Header = c.header()
+	}
+	return nil
+}
+
+func (c *fakeChannel) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	c.logins.Add(1)
+	return nil, compat.ErrLoggedIn
+}
+
+func (c *fakeChannel) open(ctx context.Context) (grpc.ClientStream, error) {
+	s := &fakeStream{ctx: ctx, channel: c, requests: make(chan *pb.WatchRequest, 10), responses: make(chan *pb.WatchResponse, 100)}
+	c.opened <- s
+	return s, nil
+}
+
+type fakeStream struct {
+	grpc.ClientStream
+	ctx       context.Context
+	channel   *fakeChannel
+	requests  chan *pb.WatchRequest
+	responses chan *pb.WatchResponse // Closing it breaks the stream.
+}
+
+func (s *fakeStream) SendMsg(m any) error {
+	s.requests <- m.(*pb.WatchRequest)
+	return nil
+}
+
+func (s *fakeStream) RecvMsg(m any) error {
+	select {
+	case r, open := <-s.responses:
+		if !open {
+			return status.Error(codes.Unavailable, "broken")
+		}
+		proto.Merge(m.(*pb.WatchResponse), r)
+		return nil
+	case <-s.ctx.Done():
+		return status.FromContextError(s.ctx.Err()).Err()
+	}
+}
+
+// answer creates the next watch, or refuses it.
+func (s *fakeStream) answer(refusal error) {
+	<-s.requests
+	r := &pb.WatchResponse{Header: s.channel.header(), Created: true}
+	if refusal != nil {
+		r.WatchId, r.Canceled, r.CancelReason = -1, true, refusal.Error()
+	}
+	s.responses <- r
+}
+
+func (s *fakeStream) sendEvent(revision int64) {
+	s.responses <- &pb.WatchResponse{Header: s.channel.header(), Events: []*mvccpb.Event{{Kv: &mvccpb.KeyValue{ModRevision: revision}}}}
+}
+
+// fixture is a stream with one watch that has had the event of revision 11.
+type fixture struct {
+	*testing.T
+	*fakeChannel
+	stream *stream
+	first  *fakeStream
+}
+
+func withOneWatch(t *testing.T, test func(fixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := fixture{T: t, fakeChannel: &fakeChannel{opened: make(chan *fakeStream, 100)}}
+		f.term.Store(5)
+		f.stream, _ = openStream(t.Context(), f.fakeChannel, f.open, f.open)
+		_ = f.stream.SendMsg(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}})
+		f.first = <-f.opened
+		f.first.answer(nil)
+		f.first.sendEvent(11)
+		f.receive()
+		f.expectEvent(11)
+		test(f)
+	})
+}
+
+func (f fixture) receive() *pb.WatchResponse {
+	f.Helper()
+	r := &pb.WatchResponse{}
+	if err := f.stream.RecvMsg(r); err != nil {
+		f.Fatal(err)
+	}
+	return r
+}
+
+func (f fixture) expectEvent(revision int64) {
+	f.Helper()
+	if r := f.receive(); len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
+		f.Fatalf("got %v, want the event of revision %d", r, revision)
+	}
+}
+
+func (f fixture) advise(advice route.Advice) {
+	f.stream.mu.Lock()
+	current := f.stream.current
+	f.stream.mu.Unlock()
+	current.Advise(advice)
+}
+
+func TestOldStreamDeliversUntilItsReplacementHasCaughtUp(t *testing.T) {
+	withOneWatch(t, func(f fixture) {
+		f.advise(route.Leave)
+		second := <-f.opened
+		time.Sleep(time.Second)
+		f.first.sendEvent(12)
+		f.expectEvent(12)
+		second.answer(nil)
+		second.sendEvent(12)
+		second.sendEvent(13)
+		f.expectEvent(13)
+		if time.Sleep(2 * time.Second); f.first.ctx.Err() == nil || second.ctx.Err() != nil || f.logins.Load() > 0 {
+			f.Errorf("the streams have ended with %v and %v after %d logins, want only the first to end, and no login", f.first.ctx.Err(), second.ctx.Err(), f.logins.Load())
+		}
+	})
+}
+
+func TestReplacementIsDroppedWhenTheMemberRecovers(t *testing.T) {
+	withOneWatch(t, func(f fixture) {
+		f.advise(route.Hedge)
+		second := <-f.opened
+		if f.advise(route.Stay); second.ctx.Err() == nil || f.first.ctx.Err() != nil {
+			f.Error("the wrong stream is open")
+		}
+	})
+}
+
+func TestWatchThatCannotMoveEndsOnlyAfterALongStall(t *testing.T) {
+	withOneWatch(t, func(f fixture) {
+		began := time.Now()
+		f.advise(route.Ejected)
+		for range 2 { // The second replacement has a new token.
+			(<-f.opened).answer(rpctypes.ErrGRPCPermissionDenied)
+		}
+		first, _, _ := f.receive(), f.receive(), f.receive() // See compat.Injection.
+		if took := time.Since(began); took < maxEjectedStay || first.CancelReason != rpctypes.ErrPermissionDenied.Error() || f.logins.Load() != 1 {
+			f.Errorf("got %v after %v and %d logins", first, took, f.logins.Load())
+		}
+	})
+}
+
+func TestBrokenStreamIsReopenedWithANewTokenIfItHasTo(t *testing.T) {
+	for _, refuses := range []bool{true, false} { // A restored member does not answer an old token.
+		withOneWatch(t, func(f fixture) {
+			close(f.first.responses)
+			if second := <-f.opened; refuses {
+				second.answer(rpctypes.ErrGRPCInvalidAuthToken)
+			}
+			third := <-f.opened
+			third.answer(nil)
+			third.sendEvent(12)
+			if f.expectEvent(12); f.logins.Load() != 1 {
+				f.Errorf("%d logins, want one", f.logins.Load())
+			}
+		})
+	}
+}
+
+func TestRestoredClusterIsLeftToClientv3(t *testing.T) {
+	withOneWatch(t, func(f fixture) {
+		f.term.Store(2)
+		close(f.first.responses)
+		second := <-f.opened
+		second.answer(nil)
+		second.sendEvent(12)
+		if err := f.stream.RecvMsg(&pb.WatchResponse{}); err != errResumeInClient {
+			f.Errorf("got %v, want the stream to end", err)
+		}
+	})
+}
+
+func TestClientThatDoesNotReadHoldsTheMemberBack(t *testing.T) {
+	withOneWatch(t, func(f fixture) {
+		for i := range int64(100) {
+			f.first.sendEvent(12 + i)
+		}
+		if synctest.Wait(); len(f.first.responses) < 100-2*maxUndelivered {
+			f.Errorf("only %d of 100 responses are left at the member", len(f.first.responses))
+		}
+		for i := range int64(100) {
+			f.expectEvent(12 + i)
+		}
+	})
+}
