@@ -54,11 +54,3 @@ func (sc Scenario) deployment(o Options) Options {
 	}
 	return o
 }
-
-// etcdFlags make logins cheap for seeds, whose waits would otherwise measure bcrypt.
-func (sc Scenario) etcdFlags() []string {
-	if sc.plan == nil {
-		return nil
-	}
-	return []string{"--bcrypt-cost", "4"}
-}

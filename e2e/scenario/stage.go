@@ -72,11 +72,25 @@ func (s *Stage) startCluster(ctx context.Context, sc Scenario) error {
 	s.Cluster, err = cluster.Start(ctx, cluster.Config{
 		Network: s.Network, Dir: o.Dir, Etcd: o.Etcd,
 		TLS: o.TLS, Auth: o.Auth, Topology: o.Topology, StandardPorts: o.StandardPorts,
-		Members: sc.Members, Shims: sc.Shims, ShimFlags: sc.shimFlags(o), EtcdFlags: sc.etcdFlags(),
+		Members: sc.Members, Shims: sc.Shims, ShimFlags: sc.shimFlags(o), EtcdFlags: sc.etcdFlags(o),
 		Disks: sc.Needs == Disks, SlowDisks: sc.Needs == SlowDisks,
 		ServerNames: func(names []string) []string { return append(names, gatewayIP) },
 	})
 	return err
+}
+
+// etcdFlags keep work that is not under test out of the measured waits.
+func (sc Scenario) etcdFlags(o Options) (flags []string) {
+	if sc.plan != nil {
+		flags = append(flags, "--bcrypt-cost", "4") // Seeds log in during their faults.
+	}
+	// Each compaction reads all data, and blocks the member for one batch of keys at a time. The default
+	// batch is 10 MB of the data of [Stage.fill], which takes up to 0.2 s once it has left the page cache.
+	// Only the built-in etcd gets the flag, because it has another name before etcd 3.6.
+	if sc.Data > 0 && len(o.Etcd) == 0 {
+		flags = append(flags, "--compaction-batch-limit", "100")
+	}
+	return flags
 }
 
 // rootFlags override the user of [cluster.Cluster.ClientFlags], for commands that move the leadership.
