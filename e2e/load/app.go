@@ -61,6 +61,10 @@ func Start(n cluster.Network, host string, members []*cluster.Member, cfg Config
 		if cfg.Shims[endpoint], err = n.Dial(host, m.Name, cluster.ShimPort); err != nil {
 			return nil, err
 		}
+		if cfg.NameShims {
+			// A discovered member's shim is looked up by its advertised URL, which on relays differs from this host's endpoint.
+			cfg.Shims[m.Endpoint()] = cfg.Shims[endpoint]
+		}
 	}
 	cmd, err := cfg.command(n, host)
 	if err != nil {
