@@ -27,7 +27,7 @@ var policyReplaced = &prober.Snapshot{Warnings: []prober.Warning{{
 // binding holds what cannot travel in the JSON of a service config. Its interceptors keep it alive.
 type binding struct {
 	logger *slog.Logger
-	token  string
+	login  loginKey // only the credentials are set
 
 	parsed   atomic.Bool // gRPC has parsed the service config, so the policy is in use
 	replaced sync.Map    // the targets of the open clients that have been reported without the policy
@@ -43,8 +43,21 @@ var (
 // login that clientv3.New makes. Logger and token may be empty. Call Bind before c is marshaled, and
 // pass its options to gRPC before the interceptors [Unary] and [Stream].
 func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
+	return c.bind(&binding{logger: logger, login: loginKey{token: token}})
+}
+
+// BindProxy is like [Config.Bind], for a channel that forwards the calls of other clients. The user, who
+// may be empty, is for checks only: forwarded calls carry just their own metadata. The interceptors then
+// do what clientv3 otherwise would. They repeat reads, wait for a connection, and reopen watch and
+// keepalive streams.
+func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.DialOption {
+	options := c.bind(&binding{logger: logger, login: loginKey{user: user, password: password}})
+	return append(options, grpc.WithDefaultCallOptions(route.ProxyOption{}))
+}
+
+func (c *Config) bind(b *binding) []grpc.DialOption {
 	c.Binding = lastBinding.Add(1)
-	b := bindings.loadOrStore(c.Binding, &binding{logger: logger, token: token})
+	bindings.loadOrStore(c.Binding, b)
 	return []grpc.DialOption{
 		grpc.WithDefaultCallOptions(bindingOption{binding: b}),
 		grpc.WithChainUnaryInterceptor(b.unary), grpc.WithChainStreamInterceptor(b.stream),

@@ -30,8 +30,8 @@ type Config struct {
 // is idle, so it also holds what has to outlast a policy.
 type channelConfig struct {
 	Config
-	logger *slog.Logger
-	token  string
+	logger      *slog.Logger
+	credentials loginKey // of the binding
 	// targeted is set for the channels of clientv3's Dial, Status, Defragment and HashKV. They stay
 	// on their endpoint, and are not reported as clients.
 	targeted bool
@@ -54,7 +54,7 @@ func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfi
 	}
 	if b := bindings.load(c.Binding); b != nil {
 		b.parsed.Store(true)
-		c.logger, c.token = b.logger, b.token
+		c.logger, c.credentials = b.logger, b.login
 	}
 	return c, nil
 }

@@ -96,7 +96,8 @@ func (e *endpointSet) startChannel() {
 	c := e.config
 	c.path = newPathID(e.opts.Dialer, e.opts.DialCreds, c.Identity)
 	if !c.targeted {
-		c.login = findLogin(time.Now(), e.opts.Target.String(), loginKey{path: c.path, token: c.token}.at(e.given))
+		c.credentials.path = c.path
+		c.login = findLogin(time.Now(), e.opts.Target.String(), c.credentials.at(e.given))
 	}
 }
 

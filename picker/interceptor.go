@@ -36,7 +36,7 @@ func Stream() grpc.StreamClientInterceptor {
 		case method == pb.Watch_Watch_FullMethodName:
 			return watches.Intercept(ctx, desc, cc, method, open, opts...)
 		case method == pb.Lease_LeaseKeepAlive_FullMethodName:
-			return lease.Open(ctx, opener)
+			return lease.Open(ctx, opener, route.IsProxied(opts))
 		}
 		s, err := route.OpenStream(ctx, route.StreamConfig{Method: method, Open: opener})
 		if err != nil {

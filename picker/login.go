@@ -119,7 +119,7 @@ type channelLogin struct {
 
 // findLogin returns the login of a channel that is being used for the first time.
 func findLogin(now time.Time, target string, key loginKey) channelLogin {
-	if key.token != "" {
+	if key.token != "" || key.user != "" {
 		return key.share()
 	}
 	found, ok := loginCalls.Load(target)

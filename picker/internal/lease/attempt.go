@@ -21,6 +21,7 @@ type attempt struct {
 
 	stream *route.Stream // Nil until it is open.
 	advice route.Advice
+	broken bool
 	next   int // The number of the next renewal to send.
 }
 
@@ -31,7 +32,13 @@ func (s *stream) newAttempt() *attempt {
 }
 
 // Advise implements route.Mover.
-func (a *attempt) Advise(advice route.Advice) { a.owner.update(func() { a.advice = advice }) }
+func (a *attempt) Advise(advice route.Advice) {
+	a.owner.update(func() {
+		if !a.broken {
+			a.advice = advice
+		}
+	})
+}
 
 func (a *attempt) isInUse() bool {
 	s := a.owner
@@ -54,7 +61,10 @@ func (a *attempt) open(config route.StreamConfig) (*route.Stream, error) {
 }
 
 // run opens and serves a replacement.
-func (a *attempt) run(config route.StreamConfig) {
+func (a *attempt) run(afterFailure bool, config route.StreamConfig) {
+	if afterFailure {
+		route.Sleep(a.ctx, failurePause)
+	}
 	opened, err := a.open(config)
 	if err != nil {
 		route.Sleep(a.ctx, failurePause)

@@ -30,13 +30,14 @@ const (
 
 // stream is what the caller takes for one keepalive stream.
 type stream struct {
-	ctx  context.Context
-	open route.Opener
+	ctx     context.Context
+	open    route.Opener
+	reopens bool // A broken stream is replaced too.
 
 	mu      sync.Mutex // Guards the following, and the fields of all attempts.
 	changed sync.Cond
 
-	current     *attempt // Always open.
+	current     *attempt // Open, or broken while its replacement opens.
 	replacement *attempt // May be nil.
 	hedge       *time.Timer
 	hedgeDelay  time.Duration
@@ -49,8 +50,9 @@ type stream struct {
 }
 
 // Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails.
-func Open(ctx context.Context, open route.Opener) (grpc.ClientStream, error) {
-	s := &stream{ctx: ctx, open: open, hedgeDelay: minHedgeDelay}
+// A broken stream is left to the caller unless reopens is set, because clientv3 logs in before the next.
+func Open(ctx context.Context, open route.Opener, reopens bool) (grpc.ClientStream, error) {
+	s := &stream{ctx: ctx, open: open, reopens: reopens, hedgeDelay: minHedgeDelay}
 	s.changed.L = &s.mu
 	first := s.newAttempt()
 	opened, err := first.open(route.StreamConfig{})
@@ -88,7 +90,7 @@ func (s *stream) update(change func()) {
 func (s *stream) openReplacement() {
 	s.dropReplacement()
 	s.replacement = s.newAttempt()
-	go s.replacement.run(route.StreamConfig{Replaces: s.current.stream, Elsewhere: s.current.advice < route.Leave})
+	go s.replacement.run(s.current.broken, route.StreamConfig{Replaces: s.current.stream, Elsewhere: s.current.advice < route.Leave})
 }
 
 func (s *stream) dropReplacement() {
@@ -135,13 +137,15 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	s.restartHedgeTimer()
 }
 
-// onEnd leaves a broken stream to the caller, because clientv3 logs in before it opens the next.
 func (s *stream) onEnd(a *attempt, err error) {
 	switch next := s.replacement; {
 	case a == next:
 		s.dropReplacement()
 	case next != nil && next.stream != nil && s.ctx.Err() == nil:
 		s.promote()
+	case s.reopens && route.CanReopen(err) && s.ctx.Err() == nil:
+		s.dropReplacement()
+		a.advice, a.broken = route.Ejected, true
 	default:
 		s.err = err
 		s.hedge.Stop()

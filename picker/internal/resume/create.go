@@ -1,10 +1,15 @@
 package resume
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
+
+// duplicateID is etcd's reason for refusing a watch whose ID is in use.
+const duplicateID = "mvcc: duplicate watch ID provided on the WatchStream"
 
 // subscribe has a watch created on the stream, in place of any earlier subscription.
 func (st *Stream) subscribe(w *watch) {
@@ -109,6 +114,12 @@ func (st *Stream) onCreated(r *pb.WatchResponse) {
 	case !st.isCurrent(sub):
 		st.deactivate(sub)
 	case refused:
+		st.fail(sub, r)
+	case !w.announced() && !st.session.isNext(w):
+		// The refusal of an earlier watch is being held. This one shares its fate, which keeps the order.
+		st.fail(sub, proto.CloneOf(st.failed[st.session.pending[0]].failure))
+	case !w.announced() && st.session.isTaken(w.chosenID):
+		r.Canceled, r.CancelReason = true, duplicateID
 		st.fail(sub, r)
 	case !w.announced():
 		st.session.announce(w, r)

@@ -20,6 +20,7 @@
 //
 //	session.go   the client's side
 //	watch.go     what the client has had of one watch
+//	split.go     responses for a client with a limit on their size
 //	stream.go    a member's side
 //	create.go    how watches are created on a stream
 //	failure.go   what becomes of a watch that a stream cannot carry

@@ -12,8 +12,8 @@ import (
 func (st *Stream) fail(sub *subscription, r *pb.WatchResponse) {
 	st.deactivate(sub) // The member keeps a compacted watch, and answers no progress request meanwhile.
 	sub.failure, st.failed[sub.watch] = r, sub
-	if !sub.watch.announced() && !st.holdsRefusals {
-		st.session.report(sub) // The client expects the answers in the order of its requests.
+	if st.session.isNext(sub.watch) && !st.holdsRefusals {
+		st.session.report(sub) // A new watch does not wait for a member that stalls.
 		return
 	}
 	if sub.resumed && r.GetCompactRevision() != 0 && !sub.isCured() {
@@ -55,7 +55,7 @@ func (s *Session) settle(w *watch) {
 			lost++
 		}
 	}
-	if lost == len(s.streams) {
+	if lost == len(s.streams) && (w.announced() || s.isNext(w)) {
 		s.report(newest)
 	}
 }
@@ -75,10 +75,10 @@ func (s *Session) report(sub *subscription) {
 	w, r, kind := sub.watch, sub.failure, Plain
 	s.end(w)
 	r.WatchId = w.clientID
-	if !w.announced() {
-		s.removePending(w)
-	} else if r.GetCreated() {
+	if w.announced() && r.GetCreated() {
 		r.Header, r.Created, r.Canceled, kind = s.history.header(w.start()), false, true, Refusal
 	}
-	s.respond(kind, r)
+	if s.respond(kind, r); !w.announced() {
+		s.nextPending()
+	}
 }

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// Session holds the watches of what clientv3 takes for one stream. Neither it nor its streams are safe
+// Session holds the watches of what a client takes for one stream. Neither it nor its streams are safe
 // for concurrent use.
 type Session struct {
 	watches map[int64]*watch // The announced watches by client ID.
@@ -19,6 +19,7 @@ type Session struct {
 	history   Position
 	told      int64 // The highest revision of an event or notification for the client.
 	responses []Response
+	maxSize   int // See LimitResponses.
 }
 
 // Response is a message for the client.
@@ -88,7 +89,7 @@ func (s *Session) ConfirmWatches() {
 func (s *Session) OnRequest(now time.Time, r *pb.WatchRequest) {
 	switch request := r.GetRequestUnion().(type) {
 	case *pb.WatchRequest_CreateRequest:
-		w := &watch{request: request.CreateRequest, clientID: noWatch}
+		w := newWatch(request.CreateRequest)
 		s.pending = append(s.pending, w)
 		for _, st := range s.streams {
 			st.subscribe(w)
@@ -104,30 +105,53 @@ func (s *Session) OnRequest(now time.Time, r *pb.WatchRequest) {
 
 // announce gives a new watch its client ID and its first resume revision, and tells the client.
 func (s *Session) announce(w *watch, created *pb.WatchResponse) {
-	s.removePending(w)
-	w.clientID = s.nextID
-	s.nextID++
+	w.clientID = s.chooseID(w)
 	s.watches[w.clientID] = w
 	if w.next = w.request.GetStartRevision(); w.next == 0 {
 		w.completeThrough(created.GetHeader().GetRevision()) // A watch without a revision begins after its creation.
 	}
 	created.WatchId = w.clientID
 	s.respond(Plain, created)
+	if w.cancelled {
+		s.cancel(w.clientID)
+	}
+	s.nextPending()
 }
 
-// removePending takes constant time for the oldest watch, which is the one that members answer first.
-func (s *Session) removePending(w *watch) {
-	if s.pending[0] == w {
-		dequeue(&s.pending)
-		return
+// chooseID follows etcd: zero asks for the next ID that is free.
+func (s *Session) chooseID(w *watch) int64 {
+	if w.chosenID != 0 {
+		return w.chosenID
 	}
-	s.pending = slices.DeleteFunc(s.pending, func(other *watch) bool { return other == w })
+	for s.watches[s.nextID] != nil {
+		s.nextID++
+	}
+	s.nextID++
+	return s.nextID - 1
+}
+
+func (s *Session) isTaken(chosenID int64) bool {
+	other := s.watches[chosenID]
+	return chosenID == noWatch || (chosenID != 0 && other != nil && !other.ended)
+}
+
+// isNext reports whether a new watch may be answered. Clients match the answers by their order.
+func (s *Session) isNext(w *watch) bool { return len(s.pending) > 0 && s.pending[0] == w }
+
+// nextPending removes the watch that has just been answered.
+func (s *Session) nextPending() {
+	if dequeue(&s.pending); len(s.pending) > 0 {
+		s.settle(s.pending[0])
+	}
 }
 
 // cancel answers at once, because any of the members may stall.
 func (s *Session) cancel(clientID int64) {
 	w := s.watches[clientID]
 	if w == nil {
+		if i := slices.IndexFunc(s.pending, func(w *watch) bool { return w.chosenID == clientID }); i >= 0 && clientID != 0 {
+			s.pending[i].cancelled = true
+		}
 		return
 	}
 	s.end(w)
@@ -148,6 +172,11 @@ func (s *Session) respond(kind Kind, r *pb.WatchResponse) {
 
 // Undelivered returns how many responses wait for [Session.TakeResponse].
 func (s *Session) Undelivered() int { return len(s.responses) }
+
+// Backlog returns how many messages wait on account of the client.
+func (s *Session) Backlog() int {
+	return len(s.responses) + len(s.pending) + len(s.streams[0].outbox) + s.streams[0].progress.clientUnsent
+}
 
 // TakeResponse returns the next message for the client, or false if there is none.
 func (s *Session) TakeResponse() (Response, bool) {

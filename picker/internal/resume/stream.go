@@ -131,6 +131,6 @@ func (st *Stream) onNews(sub *subscription, r *pb.WatchResponse) {
 	}
 	w.completeThrough(revision)
 	s.told, r.WatchId = max(s.told, revision), w.clientID
-	s.respond(Plain, r)
+	s.respondInParts(w, r)
 	s.settle(w)
 }

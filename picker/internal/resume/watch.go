@@ -12,6 +12,8 @@ const noWatch = -1
 // watch is one watch of the client.
 type watch struct {
 	request   *pb.WatchCreateRequest
+	chosenID  int64 // The ID that the client has asked for, or zero. Members choose their own.
+	cancelled bool  // The client has cancelled that ID before the watch was announced.
 	clientID  int64 // It is noWatch until the client has been told of the creation.
 	ended     bool  // It was cancelled or has failed, and must not be recreated.
 	confirmed bool  // See ConfirmWatches.
@@ -20,6 +22,15 @@ type watch struct {
 	// revision. Zero means unknown.
 	next      int64
 	lastEvent int64
+}
+
+func newWatch(request *pb.WatchCreateRequest) *watch {
+	w := &watch{request: request, chosenID: request.GetWatchId(), clientID: noWatch}
+	if w.chosenID != 0 {
+		w.request = proto.CloneOf(request)
+		w.request.WatchId = 0
+	}
+	return w
 }
 
 // announced reports whether the client knows that the watch exists.

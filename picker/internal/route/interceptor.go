@@ -73,6 +73,7 @@ func sendAttempts(ctx context.Context, r request, method string, req, reply any,
 		case moved:
 			RepeatedReads.Inc()
 			continue
+		case IsProxied(opts) && proxyRetries(c, err):
 		case !c.wasSent(), !shouldRetry(method, r, err):
 			return c.wasSent(), err
 		}
@@ -80,7 +81,7 @@ func sendAttempts(ctx context.Context, r request, method string, req, reply any,
 			pauses = newRetryPauses(ctx)
 		}
 		if !pause(ctx, pauses) {
-			return true, err
+			return c.wasSent(), err
 		}
 	}
 }

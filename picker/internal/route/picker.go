@@ -74,6 +74,8 @@ func (p *picker) choose(now time.Time, c *call) (*candidate, error) {
 	switch {
 	case c.required != nil:
 		return findConn(p.calls, c.required)
+	case r.ofMember:
+		return &among[0], nil // A series of such calls sees one member, for as long as that is usable.
 	case r.mutates():
 		return p.chooseForWrite(now)
 	case r.kind == handover && len(p.leaders) > 0:

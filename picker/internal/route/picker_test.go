@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/protobuf/proto"
@@ -63,6 +64,7 @@ func TestWhoGetsACall(t *testing.T) {
 		{"a login", request{kind: login}, quick, 0, all},
 		{"an unknown call", request{}, quick, 0, all},
 		{"a barrier after the quorum has returned", request{kind: barrier}, quick, 0, all},
+		{"Defragment, at the first member", requestOf(pb.Maintenance_Defragment_FullMethodName), slow, 0, [3]bool{true}},
 		{"a write", request{kind: write}, slow, crowdedAt, leader},
 		{"a Lock", request{kind: blocking}, slow, 0, leader},
 	} {

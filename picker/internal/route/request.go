@@ -30,6 +30,7 @@ type request struct {
 	kind         kind
 	serializable bool // a read that a member answers without the others
 	ranged       bool // a read that can return many keys
+	ofMember     bool // it concerns the member that gets it, such as Status
 	size         int  // how many bytes of values a write carries
 }
 
@@ -83,7 +84,13 @@ func classify(method string, message any) request {
 			return request{kind: read}
 		}
 	}
-	return request{kind: kindOf(method)}
+	return requestOf(method)
+}
+
+// requestOf describes an RPC by its method alone.
+func requestOf(method string) request {
+	k := kindOf(method)
+	return request{kind: k, ofMember: k == job || method == pb.Maintenance_Status_FullMethodName || method == pb.Maintenance_Snapshot_FullMethodName}
 }
 
 // classifyTxn follows etcd: a Txn is a read if all its operations are ranges, and serializable if

@@ -64,7 +64,7 @@ type Stream struct {
 
 // OpenStream opens a tracked stream.
 func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
-	c := newCall(ctx, request{kind: kindOf(config.Method)})
+	c := newCall(ctx, requestOf(config.Method))
 	c.stream = &streamInfo{mover: config.Mover, elsewhere: config.Elsewhere}
 	if config.Replaces != nil {
 		c.stream.replaces, _ = config.Replaces.call.latestSend()

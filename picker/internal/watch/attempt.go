@@ -51,7 +51,7 @@ func (a *attempt) Advise(advice route.Advice) {
 func (a *attempt) standing() standing {
 	return standing{
 		advice: a.advice, advised: a.advised, began: a.began, purpose: a.purpose,
-		complete: a.stream != nil && a.state.Complete(), stalled: a.state.Stalled(),
+		complete: a.stream != nil && a.state.Complete(), stalled: a.state.Stalled(), needsClientLogin: a.owner.proxied && a.token.refused,
 	}
 }
 
@@ -154,10 +154,7 @@ func (a *attempt) tick() {
 	if a.state.Complete() {
 		a.knownSince = a.opened
 	}
-	reusesToken := a.token.loggedIn.IsZero() && !a.token.renewing
-	if !a.answered && reusesToken && now.Sub(a.opened) >= staleTokenAfter && a.state.AwaitsCreation() {
-		a.renewToken()
-	}
+	a.checkForStaleToken(now)
 }
 
 // startIO starts the goroutines that the session has work for. The receiver may be nil.
@@ -184,6 +181,7 @@ func (a *attempt) sendRequests(opened *route.Stream) {
 		a.update(func() {
 			requests = a.state.TakeRequests()
 			a.sending = len(requests) > 0
+			a.owner.drained.Broadcast()
 		})
 		if len(requests) == 0 {
 			return

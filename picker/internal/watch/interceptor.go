@@ -32,11 +32,11 @@ func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *
 	opener := func(opts ...grpc.CallOption) route.Opener {
 		return func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) }
 	}
-	if compat.IsWatcher(ctx) {
+	if proxied := route.IsProxied(opts); proxied || compat.IsWatcher(ctx) {
 		// etcd sends in one message what the watch has missed, and the application's limit on the size was
 		// not meant for that. Fragments would not do: they can have 2 MiB.
 		unlimited := append(slices.Clip(opts), grpc.MaxCallRecvMsgSize(math.MaxInt32))
-		return openStream(ctx, cc, opener(opts...), opener(unlimited...))
+		return openStream(ctx, cc, opener(opts...), opener(unlimited...), proxied)
 	}
 	s, err := route.OpenStream(ctx, route.StreamConfig{Method: method, Open: opener(opts...)})
 	if err != nil {

@@ -11,6 +11,9 @@ const (
 	// member can serve. The official client would wait for ever, but the application has to learn of the
 	// loss at some point. The other watches are served by the replacement meanwhile.
 	maxEjectedStay = 30 * time.Second
+	// maxStayForToken replaces it if the client of a proxy can save its watches by logging in again. It
+	// outlasts the stalls that clients which cannot do that should survive.
+	maxStayForToken = 5 * time.Second
 	// An optional replacement gets optionalLifetime to catch up, and the next one waits for optionalInterval.
 	// Together with maxHarmlessReplay, that keeps suspicions from adding to an overload.
 	optionalLifetime, optionalInterval = 5 * time.Second, 15 * time.Second
@@ -46,11 +49,21 @@ type standing struct {
 	purpose  purpose
 	complete bool // It is open, carries all watches and has caught up.
 	stalled  bool
+
+	needsClientLogin bool
 }
 
 func (s standing) mustMove() bool { return s.advice >= route.Leave }
 
 func (s standing) mayMove() bool { return s.advice != route.Stay || s.stalled }
+
+// patience is how long the predecessor of an incomplete replacement may stay on an ejected member.
+func (s standing) patience() time.Duration {
+	if s.needsClientLogin {
+		return maxStayForToken
+	}
+	return maxEjectedStay
+}
 
 // planWithout decides while there is no replacement. lastOptional is when one was last considered that was optional.
 func planWithout(now time.Time, current standing, lastOptional time.Time) move {
@@ -72,7 +85,7 @@ func planWith(now time.Time, current, next standing) move {
 		return open
 	case next.mustMove():
 		return drop
-	case next.complete, current.advice == route.Ejected && now.Sub(current.advised) >= maxEjectedStay:
+	case next.complete, current.advice == route.Ejected && now.Sub(current.advised) >= next.patience():
 		return promote
 	case needed || stillUseful:
 		return wait

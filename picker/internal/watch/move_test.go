@@ -44,6 +44,7 @@ func TestRaceBetweenAStreamAndItsReplacement(t *testing.T) {
 		"an optional one takes long":              {on(route.Spread, 0), old, drop},
 		"a required one takes long":               {on(route.Ejected, maxEjectedStay-time.Second), old, wait},
 		"the old member stays lost":               {on(route.Ejected, maxEjectedStay), old, promote},
+		"only the client can log in":              {on(route.Ejected, maxStayForToken), standing{needsClientLogin: true}, promote},
 		"a draining member still serves":          {on(route.Leave, time.Hour), old, wait},
 		"both members are ejected":                {on(route.Ejected, 0), on(route.Ejected, 0), open},
 		"only that of the replacement is":         {on(route.Stay, 0), on(route.Ejected, 0), drop},

@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
@@ -50,6 +51,7 @@ const staleTokenAfter = 2 * time.Second
 type token struct {
 	loggedIn time.Time // When it, or the first of a series of refused ones, was fetched. Zero if it is reused.
 	accepted bool      // The member has created a watch.
+	refused  bool      // The member has called it invalid.
 	renewing bool
 }
 
@@ -76,6 +78,7 @@ func (t token) successor(now time.Time) token {
 // onRefusal passes a refusal to the session, and keeps it from the client while a new token may help.
 func (a *attempt) onRefusal(r *pb.WatchResponse) (sameCluster bool) {
 	creation := a.state.NextCreation()
+	a.token.refused = a.token.refused || isTokenRefusal(r)
 	switch {
 	case a.token.renewing || !a.token.mayCause(time.Now(), r, creation):
 	case a == a.owner.newest():
@@ -87,7 +90,21 @@ func (a *attempt) onRefusal(r *pb.WatchResponse) (sameCluster bool) {
 	return a.state.OnResponse(r)
 }
 
-// renewToken logs in and opens a replacement. If the login is refused, so are the watches.
+// checkForStaleToken has the client log in if a new stream is not answered.
+func (a *attempt) checkForStaleToken(now time.Time) {
+	reused := a.token.loggedIn.IsZero() && !a.token.renewing
+	if a.answered || !reused || now.Sub(a.opened) < staleTokenAfter || !a.state.AwaitsCreation() {
+		return
+	}
+	if s := a.owner; !s.proxied {
+		a.renewToken()
+	} else if md, _ := metadata.FromOutgoingContext(s.ctx); a == s.current && len(md[rpctypes.TokenFieldNameGRPC]) > 0 {
+		s.fail(errResumeInClient)
+	}
+}
+
+// renewToken logs in and opens a replacement. If the login is refused, so are the watches. A proxy
+// cannot log in, and only tries the same token again.
 func (a *attempt) renewToken() {
 	s := a.owner
 	a.token.renewing = true

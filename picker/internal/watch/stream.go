@@ -27,23 +27,29 @@ const (
 	maxUndelivered = 16
 	// refusalBackstop ends a refused watch without its error, in case clientv3 has not dispatched that.
 	refusalBackstop = 10 * time.Second
+
+	// maxProxiedResponse is well below the 4 MiB that gRPC clients accept by default.
+	maxProxiedResponse = 1 << 20
+	// maxProxiedBacklog stops the requests of a client that does not read the answers.
+	maxProxiedBacklog = 1024
 )
 
 // errResumeInClient makes clientv3 resume the watches itself, from the last events that it saw.
 var errResumeInClient = status.Error(codes.Unavailable, "quorumwise: the watch stream must be reopened")
 
-// stream is what clientv3 takes for one watch stream.
+// stream is what the client takes for one watch stream.
 type stream struct {
 	ctx       context.Context
 	cancel    context.CancelFunc
 	conn      grpc.ClientConnInterface // Calls on it pass clientv3's interceptors, which renew the token.
 	reopen    route.Opener
+	proxied   bool             // The client is that of a proxy, and not clientv3.
 	running   sync.WaitGroup   // RecvMsg waits for it before it fails.
 	injection compat.Injection // Only RecvMsg uses it.
 
 	mu       sync.Mutex // Guards the following, and the fields of all attempts.
 	readable sync.Cond  // There is a response or an error.
-	drained  sync.Cond  // There is room for a response, or an attempt has been closed.
+	drained  sync.Cond  // There is room for a message, or an attempt has been closed.
 	session  *resume.Session
 	err      error
 
@@ -55,12 +61,15 @@ type stream struct {
 	pauses       backoff.BackOff
 }
 
-func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen route.Opener) (*stream, error) {
+func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen route.Opener, proxied bool) (*stream, error) {
 	s := &stream{
-		conn: conn, reopen: reopen, session: resume.NewSession(),
+		conn: conn, reopen: reopen, proxied: proxied, session: resume.NewSession(),
 		pauses: backoff.NewExponentialBackOff(backoff.WithInitialInterval(minReopenPause), backoff.WithMaxInterval(maxReopenPause), backoff.WithMaxElapsedTime(0)),
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
+	if proxied {
+		s.session.LimitResponses(maxProxiedResponse)
+	}
 	s.readable.L, s.drained.L = &s.mu, &s.mu
 	first := s.newAttempt(forAdvice, token{loggedIn: time.Now()})
 	s.current = first
@@ -142,7 +151,9 @@ func (s *stream) openReplacement(why purpose, t token) {
 	next.knownSince = s.current.knownSince
 	s.dropReplacement()
 	s.replacement = next
-	s.session.ConfirmWatches()
+	if !s.proxied {
+		s.session.ConfirmWatches()
+	}
 	s.current.state.RequestProgress(next.began) // The reply may take the watches past a compaction.
 	if next.began.Sub(s.lastOpened) > time.Second {
 		s.pauses.Reset()
@@ -202,7 +213,14 @@ func (s *stream) SendMsg(m any) error {
 	if !ok {
 		return fmt.Errorf("quorumwise: cannot send a %T on a watch stream", m)
 	}
-	s.update(func() { s.session.OnRequest(time.Now(), request) })
+	s.update(func() {
+		for s.proxied && s.err == nil && s.session.Backlog() >= maxProxiedBacklog {
+			s.drained.Wait()
+		}
+		if s.err == nil {
+			s.session.OnRequest(time.Now(), request)
+		}
+	})
 	return nil
 }
 
@@ -218,14 +236,18 @@ func (s *stream) RecvMsg(m any) error {
 			s.running.Wait()
 			return err
 		}
-		switch r.Kind {
-		case resume.Plain:
+		switch {
+		case s.proxied && r.Kind == resume.Refusal && isTokenRefusal(r.WatchResponse):
+			s.update(func() { s.fail(errResumeInClient) }) // Only the client can log in, and does so for a new stream.
+			s.running.Wait()
+			return errResumeInClient
+		case s.proxied || r.Kind == resume.Plain:
 			// Nothing else refers to the response, so a shallow copy is safe. proto.Merge would copy all values.
 			reflect.ValueOf(message).Elem().Set(reflect.ValueOf(r.WatchResponse).Elem())
 			return nil
-		case resume.Confirmation:
+		case r.Kind == resume.Confirmation:
 			r.Created = true
-		case resume.Refusal:
+		default:
 			cancel := &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: r.GetWatchId()}}
 			time.AfterFunc(refusalBackstop, func() { _ = s.SendMsg(&pb.WatchRequest{RequestUnion: cancel}) })
 		}

@@ -103,7 +103,7 @@ func withOneWatch(t *testing.T, test func(fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fixture{T: t, fakeChannel: &fakeChannel{opened: make(chan *fakeStream, 100)}}
 		f.term.Store(5)
-		f.stream, _ = openStream(t.Context(), f.fakeChannel, f.open, f.open)
+		f.stream, _ = openStream(t.Context(), f.fakeChannel, f.open, f.open, false)
 		_ = f.stream.SendMsg(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}})
 		f.first = <-f.opened
 		f.first.answer(nil)

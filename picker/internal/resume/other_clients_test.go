@@ -1,0 +1,91 @@
+package resume
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+)
+
+// exchange sends requests without waiting, as clients other than clientv3 may, and describes the responses.
+func (w *world) exchange(requests ...*pb.WatchRequest) string {
+	for _, r := range requests {
+		w.session.OnRequest(w.now, r)
+	}
+	for slices.ContainsFunc(w.paths, (*path).isBusy) {
+		for _, p := range w.paths {
+			for _, step := range p.steps() {
+				step()
+			}
+		}
+	}
+	var words []string
+	for r, ok := w.session.TakeResponse(); ok; r, ok = w.session.TakeResponse() {
+		switch {
+		case r.Kind == Confirmation:
+		case r.Created && r.Canceled:
+			words = append(words, "refused")
+		case r.Created:
+			words = append(words, fmt.Sprint("created ", r.WatchId))
+		case r.Canceled:
+			words = append(words, fmt.Sprint("cancelled ", r.WatchId))
+		default:
+			words = append(words, fmt.Sprintf("%d for %d at %d%s", len(r.Events), r.WatchId, r.Header.Revision, map[bool]string{true: "..."}[r.Fragment]))
+		}
+	}
+	return strings.Join(words, ", ")
+}
+
+func create(r *pb.WatchCreateRequest) *pb.WatchRequest {
+	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}}
+}
+
+func createWithID(key string, id int64) *pb.WatchRequest {
+	return create(&pb.WatchCreateRequest{Key: []byte(key), WatchId: id})
+}
+
+func TestClientChoosesWatchIDs(t *testing.T) {
+	w := newWorld()
+	cancel := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: 9}}}
+	got := w.exchange(createWithID("k", 1), createWithID("x", 0), createWithID("x", 0), createWithID("x", 1), createWithID("x", 9), cancel)
+	if want := "created 1, created 0, created 2, refused, created 9, cancelled 9"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	p := w.failOver(0)
+	w.store.write(mvccpb.Event_PUT, "k")
+	if got := w.exchange(); got != "1 for 1 at 2" || p.liveWatchers() != 3 {
+		t.Errorf("after a failover: %q and %d watchers", got, p.liveWatchers())
+	}
+}
+
+func TestAnswersKeepTheirOrderWhileARefusalIsHeld(t *testing.T) {
+	w := newWorld()
+	first := w.paths[0]
+	first.HoldRefusals(true)
+	w.revoked["a"] = true
+	early := w.exchange(createWithID("a", 1), createWithID("b", 2))
+	w.revoked["a"] = false
+	w.open(0)
+	first.HoldRefusals(false)
+	if got := w.exchange(); early != "" || got != "created 1, created 2" {
+		t.Errorf("got %q and then %q", early, got)
+	}
+}
+
+func TestReplayIsSplitForAClientWithALimit(t *testing.T) {
+	for fragment, want := range map[bool]string{false: "3 for 0 at 2, 2 for 0 at 4", true: "2 for 0 at 4..., 2 for 0 at 4..., 1 for 0 at 4"} {
+		w := newWorld()
+		w.session.LimitResponses(2*eventOverhead + 10)
+		w.exchange(create(&pb.WatchCreateRequest{Key: []byte("a"), RangeEnd: []byte("z"), Fragment: fragment}))
+		for _, keys := range [][]string{{"a", "b", "c"}, {"a"}, {"a"}} {
+			w.store.write(mvccpb.Event_PUT, keys...)
+		}
+		w.failOver(0)
+		if got := w.exchange(); got != want {
+			t.Errorf("fragments %t: got %q, want %q", fragment, got, want)
+		}
+	}
+}
