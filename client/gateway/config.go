@@ -1,12 +1,17 @@
 package gateway
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"math"
+	"net"
 	"slices"
 	"time"
 
 	"google.golang.org/grpc/credentials"
+
+	"github.com/quorumwise/quorumwise/membership/endpoint"
 )
 
 // minStallTolerance is the shortest stall that the prober can detect.
@@ -33,6 +38,53 @@ type Config struct {
 	DialTimeout    time.Duration // for one member, without the name lookup; 0: one second
 	StallTolerance time.Duration // how long a member may stall before it is ejected; 0: 400 ms
 	MaxConnections int           // further clients are refused; 0: as many as the descriptor limit allows
+
+	// GRPC, unless it is nil, has gRPC calls forwarded one by one. Other connections are still relayed.
+	GRPC *GRPCConfig
+}
+
+// GRPCConfig is for the gRPC mode. The gateway then ends the clients' TLS, and their calls reach etcd
+// with [Config.Credentials]. They thereby get whatever a client certificate in those allows.
+type GRPCConfig struct {
+	ServerTLS *tls.Config // for clients; nil: plain text
+	// MemberTLS returns the settings of Config.Credentials, for connections that are not gRPC. It is nil for plain text.
+	MemberTLS          func() (*tls.Config, error)
+	LoopbackOnly       bool   // it is an error to listen where other hosts can connect
+	AdvertiseClientURL string // replaces the members' client URLs in the member list; "": none
+	MaxRequestBytes    int    // 0: 16 MiB
+}
+
+func (c *GRPCConfig) validate() error {
+	if c == nil {
+		return nil
+	}
+	if c.MaxRequestBytes < 0 || c.MaxRequestBytes > math.MaxInt32 {
+		return fmt.Errorf("--max-request-bytes %d: want a positive number below 2 GiB, such as etcd's own", c.MaxRequestBytes)
+	}
+	if c.AdvertiseClientURL == "" {
+		return nil
+	}
+	scheme := endpoint.HTTP
+	if c.ServerTLS != nil {
+		scheme = endpoint.HTTPS
+	}
+	e, err := endpoint.Parse(c.AdvertiseClientURL)
+	if err != nil {
+		return fmt.Errorf("--advertise-client-url: %w", err)
+	}
+	host, _, _ := net.SplitHostPort(e.Address())
+	if e.Scheme != scheme || net.ParseIP(host).IsUnspecified() {
+		return fmt.Errorf("--advertise-client-url %s: want %s://HOST:PORT, where clients reach this gateway", c.AdvertiseClientURL, scheme)
+	}
+	return nil
+}
+
+// validateListener looks at the socket, which may come from systemd instead of --listen-addr.
+func (c *GRPCConfig) validateListener(address net.Addr) error {
+	if tcp, ok := address.(*net.TCPAddr); ok && c != nil && c.LoopbackOnly && !tcp.IP.IsLoopback() {
+		return fmt.Errorf("--lend-certificate would lend it to everybody who reaches %v: listen on loopback, or require client certificates with --trusted-ca-file", address)
+	}
+	return nil
 }
 
 func (c Config) validate() error {
@@ -46,5 +98,5 @@ func (c Config) validate() error {
 	case c.DialTimeout < 0:
 		return fmt.Errorf("--dial-timeout %v: want a positive duration, such as 2s", c.DialTimeout)
 	}
-	return nil
+	return c.GRPC.validate()
 }

@@ -60,16 +60,20 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
 	}
 }
 
-func (g *gateway) open(endpoints []prober.Endpoint) (*discovery.Handle, *prober.Handle) {
-	mode := discovery.Auto
-	if g.Cluster {
-		mode = discovery.Always
-	} else if g.NoDiscovery {
-		mode = discovery.Off
+func (c Config) discoveryMode() discovery.Mode {
+	switch {
+	case c.Cluster:
+		return discovery.Always
+	case c.NoDiscovery:
+		return discovery.Off
 	}
+	return discovery.Auto
+}
+
+func (g *gateway) open(endpoints []prober.Endpoint) (*discovery.Handle, *prober.Handle) {
 	identity := fmt.Sprintf("gateway %p", g) // Nothing is shared, because the dialer is this gateway's own.
 	finder := discovery.Open(discovery.Config{
-		Endpoints: endpoints, Mode: mode, NoPinning: true,
+		Endpoints: endpoints, Mode: g.discoveryMode(), NoPinning: true,
 		Credentials: g.Credentials, Dial: g.dial, Identity: identity, Login: g.login, Logger: g.log,
 	})
 	return finder, prober.Open(prober.Config{
@@ -78,15 +82,19 @@ func (g *gateway) open(endpoints []prober.Endpoint) (*discovery.Handle, *prober.
 	})
 }
 
-// setView makes v the basis for new connections, /health and the metrics.
+// setView makes v the basis for new connections.
 func (g *gateway) setView(v view, seeds []seed, probed []prober.Endpoint) {
 	g.mu.Lock()
-	earlier := g.view
-	g.view = v
+	g.view, g.serverNames = v, make(map[string]string)
+	for _, e := range append(endpointsOf(seeds), probed...) {
+		g.serverNames[e.Address] = e.ServerName
+	}
 	g.order.first, g.order.shares = seeds[0].Address(), sharesOf(probed, seeds)
 	maps.DeleteFunc(g.order.failed, func(_ string, at time.Time) bool { return time.Since(at) > max(g.RetryDelay, redialPause) })
 	g.mu.Unlock()
-	export(earlier, v)
+	if g.GRPC == nil {
+		g.report(v)
+	}
 }
 
 // eject closes the connections that have to leave their member, and reports whether it has spared any.

@@ -1,9 +1,13 @@
-// Package gateway brings programs that cannot use our client, in any language, to a member of an etcd
-// cluster that is healthy. It relays bytes as they are; TLS goes from end to end. When a member is unhealthy
-// and another one healthy, it closes the connections to that member: clients connect again by themselves.
+// Package gateway brings programs that cannot use our client, in any language, to the healthy members of an
+// etcd cluster. It has two modes.
 //
-// The decisions are pure: choice.go orders the members for a new connection, and eject.go says
-// which connections to close. follow.go feeds them with what discovery and the prober find.
+// The TCP relay passes bytes on as they are, and TLS goes from end to end. When a member is unhealthy and another
+// one healthy, it closes the connections to that member, and clients connect again. Its decisions are pure:
+// choice.go orders the members for a new connection, and eject.go says which connections to close. follow.go feeds
+// them with what discovery and the prober find.
+//
+// The gRPC mode (grpc.go) forwards each call over a channel with the picker, so that the client's connection
+// survives a failover. sniff.go leaves the connections that are not gRPC to the relay.
 package gateway
 
 import (
@@ -43,10 +47,12 @@ type gateway struct {
 	login    *membership.Login
 	log      *slog.Logger
 
-	mu     sync.Mutex // Guards the fields below.
-	view   view
-	order  order
-	relays map[*relay]struct{}
+	mu          sync.Mutex        // Guards the fields below.
+	view        view              // The relay's.
+	reported    view              // For /health and the metrics. In gRPC mode it is the picker's.
+	serverNames map[string]string // By address.
+	order       order
+	relays      map[*relay]struct{}
 }
 
 // Run relays until ctx ends. What cannot get better by waiting is an error.
@@ -66,6 +72,9 @@ func Run(ctx context.Context, c Config) (err error) {
 		return fmt.Errorf("--listen-addr: %w: want a free host:port", err)
 	}
 	defer lis.Close()
+	if err := c.GRPC.validateListener(lis.Addr()); err != nil {
+		return err
+	}
 	g := newGateway(c, lis)
 	server, err := g.serveMetrics()
 	if err != nil {
@@ -126,19 +135,31 @@ func (g *gateway) run(ctx context.Context, seeds []seed) error {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { g.listener.Close() })()
 
-	settled := make(chan struct{})
-	running.Go(func() { g.follow(ctx, seeds, sync.OnceFunc(func() { close(settled) })) })
-	select {
-	case <-settled:
-	case <-time.After(startupWait):
-	case <-ctx.Done():
+	// In gRPC mode the relay and its checks start with the first connection that needs them.
+	startRelay := sync.OnceFunc(func() {
+		settled := make(chan struct{})
+		running.Go(func() { g.follow(ctx, seeds, sync.OnceFunc(func() { close(settled) })) })
+		select {
+		case <-settled:
+		case <-time.After(startupWait):
+		case <-ctx.Done():
+		}
+	})
+	if g.GRPC == nil {
+		startRelay()
+		return g.accept(ctx, &running, func(client net.Conn) { g.serve(ctx, client, false) })
 	}
-	return g.accept(ctx, &running)
+	mode, err := g.newGRPCMode(seeds, startRelay)
+	if err != nil {
+		return err
+	}
+	running.Go(func() { mode.run(ctx, seeds) })
+	return g.accept(ctx, &running, func(client net.Conn) { mode.serve(ctx, client) })
 }
 
 // accept serves each client in a goroutine of running. A client over the limit is accepted and
 // closed, because it would hang if it were left in the listen queue.
-func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup) error {
+func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup, serve func(net.Conn)) error {
 	slots := semaphore.NewWeighted(int64(g.MaxConnections))
 	failures, refusals := rate.Sometimes{Interval: logInterval}, rate.Sometimes{Interval: logInterval}
 	for {
@@ -154,7 +175,7 @@ func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup) error {
 		case slots.TryAcquire(1):
 			running.Go(func() {
 				defer slots.Release(1)
-				g.serve(ctx, client)
+				serve(client)
 			})
 		default:
 			refused.Inc()
@@ -167,15 +188,20 @@ func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup) error {
 	}
 }
 
-// serve relays one connection until either side ends it, ctx ends, or its member is ejected.
-func (g *gateway) serve(ctx context.Context, client net.Conn) {
+// serve relays one connection until either side ends it, ctx ends, or its member is ejected. With addTLS,
+// the gateway is the member's TLS client.
+func (g *gateway) serve(ctx context.Context, client net.Conn, addTLS bool) {
 	r, err := g.connect(ctx, client)
 	if err != nil {
 		client.Close()
 		return
 	}
 	defer context.AfterFunc(ctx, r.close)()
-	turnedAway := r.run()
+	member := r.member
+	if addTLS {
+		member = g.secure(r)
+	}
+	turnedAway := r.run(member)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	// Such an endpoint has the fewest connections, and would get every new one. A healthy member turns

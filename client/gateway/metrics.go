@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -29,10 +30,22 @@ var (
 	refused = promauto.NewCounter(prometheus.CounterOpts{
 		Name: "quorumwise_gateway_refused_connections_total", Help: "Connections that were refused at the connection limit.",
 	})
+	grpcConnections = promauto.NewGauge(prometheus.GaugeOpts{
+		Name: "quorumwise_gateway_grpc_connections", Help: "Connections whose calls are forwarded one by one.",
+	})
 	maxConnections = promauto.NewGauge(prometheus.GaugeOpts{
 		Name: "quorumwise_gateway_connection_limit", Help: "The most client connections that the gateway accepts.",
 	})
 )
+
+// report makes v the basis for /health and the metrics. One goroutine calls it.
+func (g *gateway) report(v view) {
+	g.mu.Lock()
+	earlier := g.reported
+	g.reported = v
+	g.mu.Unlock()
+	export(earlier, v)
+}
 
 // export changes only the series that differ between two views, so that a scrape never misses one.
 func export(earlier, current view) {
@@ -40,7 +53,8 @@ func export(earlier, current view) {
 		states.WithLabelValues(m.Endpoint, string(m.State)).Set(1)
 	}
 	for _, m := range earlier.members {
-		if i := indexOf(current.members, m.Endpoint); i < 0 || current.members[i].State != m.State {
+		// Behind a load balancer, several members have one endpoint.
+		if !slices.ContainsFunc(current.members, func(c prober.Member) bool { return c.Endpoint == m.Endpoint && c.State == m.State }) {
 			states.DeleteLabelValues(m.Endpoint, string(m.State))
 		}
 	}
@@ -76,7 +90,7 @@ func (g *gateway) serveMetrics() (*http.Server, error) {
 // because an unprotected gateway still serves its clients.
 func (g *gateway) health(w http.ResponseWriter, _ *http.Request) {
 	g.mu.Lock()
-	v := g.view
+	v := g.reported
 	g.mu.Unlock()
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	if !v.hasHealthyMember() {

@@ -20,17 +20,17 @@ func (r *relay) link() link {
 }
 
 // run copies bytes in both directions until either connection ends. It reports whether the member hung up
-// without a byte, as a port forwarder does whose member is down.
-func (r *relay) run() (turnedAway bool) {
+// without a byte, as a port forwarder does whose member is down. member is r.member, or TLS on top of it.
+func (r *relay) run(member net.Conn) (turnedAway bool) {
 	var clientLeft atomic.Bool
 	answered := false
 	var upstream sync.WaitGroup
 	upstream.Go(func() {
-		pump(r.member, r.client, r.download.sent)
+		pump(member, r.client, r.download.sent)
 		clientLeft.Store(true)
 		r.close()
 	})
-	pump(r.client, r.member, func(bytes int) {
+	pump(r.client, member, func(bytes int) {
 		answered = true
 		r.download.received(bytes)
 	})

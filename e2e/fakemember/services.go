@@ -2,6 +2,7 @@ package fakemember
 
 import (
 	"context"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -195,6 +196,9 @@ func (m *Member) LeaseKeepAlive(s pb.Lease_LeaseKeepAliveServer) error {
 	m.count("LeaseKeepAlive")
 	for {
 		req, err := s.Recv()
+		if err == io.EOF {
+			return nil
+		}
 		if err == nil {
 			err = m.quorum(s.Context(), "LeaseKeepAlive")
 		}

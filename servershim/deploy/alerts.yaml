@@ -1,4 +1,4 @@
-# Prometheus rules. Scrape the shims as job "quorumshim", for the first one.
+# Prometheus rules. Scrape the shims as job "quorumshim" and the gateways as "quorumshim-gateway", for the alerts that they are down.
 # Test them with: promtool test rules testdata/alerts_test.yaml
 groups:
 - name: quorumshim
@@ -25,6 +25,13 @@ groups:
       severity: warning
     annotations:
       summary: "{{ $labels.instance }}: one of ten linearizable reads takes over 0.25 s; look at disk and network"
+  - alert: EtcdGatewayDown
+    expr: up{job="quorumshim-gateway"} == 0
+    for: 1m
+    labels:
+      severity: critical
+    annotations:
+      summary: "{{ $labels.instance }}: the gateway is down; its clients cannot reach etcd"
   - alert: EtcdGatewayWithoutMember
     expr: count by (instance) (quorumwise_gateway_members) unless count by (instance) (quorumwise_gateway_members{state="healthy"})
     for: 1m

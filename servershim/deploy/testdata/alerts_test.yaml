@@ -10,6 +10,15 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="QuorumshimDown",instance="bad"}', value: 1}]
+- name: EtcdGatewayDown
+  interval: 1m
+  input_series:
+  - {series: 'up{instance="bad",job="quorumshim-gateway"}', values: 0x20}
+  - {series: 'up{instance="good",job="quorumshim-gateway"}', values: 1x20}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdGatewayDown",instance="bad"}', value: 1}]
 - name: EtcdMemberWithoutQuorum
   interval: 1m
   input_series:

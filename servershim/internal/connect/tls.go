@@ -55,8 +55,20 @@ func (f Files) serverConfig(restrictions *tls.Config) (*tls.Config, error) {
 // ServerCredentials returns the credentials of a server, which are plain text without files.
 // The files are added to a copy of restrictions, which may be nil.
 func (f Files) ServerCredentials(restrictions *tls.Config) (credentials.TransportCredentials, error) {
-	if f == (Files{}) && restrictions == nil {
+	config, err := f.ServerConfig(restrictions)
+	switch {
+	case err != nil:
+		return nil, err
+	case config == nil:
 		return insecure.NewCredentials(), nil
+	}
+	return credentials.NewTLS(config), nil
+}
+
+// ServerConfig is like [Files.ServerCredentials], and returns nil for plain text.
+func (f Files) ServerConfig(restrictions *tls.Config) (*tls.Config, error) {
+	if f == (Files{}) && restrictions == nil {
+		return nil, nil
 	}
 	if f.Cert == "" || f.Key == "" {
 		return nil, errors.New("serving TLS needs both --cert-file and --key-file")
@@ -65,7 +77,7 @@ func (f Files) ServerCredentials(restrictions *tls.Config) (credentials.Transpor
 		return nil, fmt.Errorf("--cert-file, --key-file, --trusted-ca-file: %w", err)
 	}
 	reload := func(*tls.ClientHelloInfo) (*tls.Config, error) { return f.serverConfig(restrictions) }
-	return credentials.NewTLS(&tls.Config{GetConfigForClient: reload}), nil
+	return &tls.Config{GetConfigForClient: reload}, nil
 }
 
 // ClientCredentials returns the credentials of a client, which are plain text unless secure is set.

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,11 +16,13 @@ import (
 	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/servershim"
+	"github.com/quorumwise/quorumwise/servershim/internal/connect"
 )
 
 type gatewayOptions struct {
 	config     gateway.Config
 	connection connectionFlags
+	grpc       grpcFlags
 	logs       logFlags
 }
 
@@ -27,19 +30,22 @@ func newGatewayCommand() *cobra.Command {
 	var o gatewayOptions
 	cmd := &cobra.Command{
 		Use:   "gateway",
-		Short: "Relay clients in any language to a healthy member",
-		Long: `Relay clients in any language to a healthy member.
+		Short: "Give clients in any language failover",
+		Long: `Give clients in any language failover.
 
-The gateway replaces 'etcd gateway start', with the same flags and defaults. It relays TCP, so TLS
-runs from the client to the member. When a member is unhealthy and another is healthy, the gateway
-closes the connections to it, and clients reconnect. If one DNS name stands for the cluster, the
-gateway finds the members behind it. Behind a load balancer it needs --cluster to fail over.
+With --grpc, the gateway serves etcd's gRPC API and forwards each call as the Go client would. The
+client's connection, watches and leases survive a failover. Passwords pass through. The gateway ends the
+client's TLS, and lends its own client certificate only with --lend-certificate.
 
-The certificate and the user are for the gateway's own checks. If etcd requires a client certificate,
-there is no failover without one. If etcd has authentication enabled, give --user to find members and
-the leader. The log and /health say when failover cannot work, and why.`,
-		Example: `  quorumshim gateway --endpoints a:2379,b:2379,c:2379
-  quorumshim gateway --endpoints etcd.default.svc:2379 --user gateway --password-file password.txt
+Without --grpc it replaces 'etcd gateway start', with the same flags and defaults. It relays TCP, so TLS
+runs from the client to the member, and it fails over by closing the connection. Behind a load balancer
+it needs --cluster for that.
+
+If one DNS name stands for the cluster, the gateway finds the members behind it. If etcd has authentication
+enabled, give --user, which is only for the gateway's own checks. The log and /health say when failover
+cannot work, and why.`,
+		Example: `  quorumshim gateway --grpc --endpoints a:2379,b:2379,c:2379
+  quorumshim gateway --grpc --endpoints etcd.default.svc:2379 --user gateway --password-file password.txt
   quorumshim gateway --endpoints https://127.0.0.1:2379 --cluster --prefer first --cacert ca.pem --cert client.pem --key client.key`,
 		Args:              flagsOnly("--endpoints", "start"), // as etcd has it
 		PersistentPreRunE: applyGatewayEnvironment,
@@ -53,24 +59,34 @@ the leader. The log and /health say when failover cannot work, and why.`,
 	f.BoolVar(&c.InsecureDiscovery, "insecure-discovery", false, "also use the SRV records of members without TLS")
 	f.BoolVar(&c.Cluster, "cluster", false, "use every member of the cluster, even if the endpoint is one member's")
 	f.BoolVar(&c.NoDiscovery, "no-discovery", false, "do not look for the members behind a shared name or a load balancer")
-	f.StringVar((*string)(&c.Prefer), "prefer", string(gateway.Any), "where new connections go: any (spread over healthy members), first (endpoint) or leader")
+	f.StringVar((*string)(&c.Prefer), "prefer", string(gateway.Any), "where new relayed connections go: any (spread over healthy members), first (endpoint) or leader")
 	f.DurationVar(&c.RetryDelay, "retry-delay", time.Minute, "how long a member that could not be dialled is tried last")
-	f.DurationVar(&c.StallTolerance, "stall-tolerance", prober.DefaultStallTolerance, "how long a member may stall before its connections are closed")
+	f.DurationVar(&c.StallTolerance, "stall-tolerance", prober.DefaultStallTolerance, "how long a member may stall before clients leave it")
 	f.IntVar(&c.MaxConnections, "max-connections", 0, "refuse clients beyond this `number` (default: as many as the limit of open files allows)")
 	f.StringVar(&c.MetricsListen, "metrics-listen", "", "`host:port` to serve /metrics and /health on (default: none)")
 	o.connection.register(f, time.Second)
-	f.StringVar(&o.connection.files.CA, "trusted-ca-file", "", "the name that 'etcd gateway' has for --cacert")
+	o.grpc.register(f)
 	o.logs.register(f)
 	return cmd
 }
 
-// applyGatewayEnvironment lets either flag for the CA win over the variables of both.
+// applyGatewayEnvironment also makes --trusted-ca-file another name for --cacert, except with --grpc.
+// Either flag then wins over the variables of both.
 func applyGatewayEnvironment(cmd *cobra.Command, args []string) error {
+	if err := ownEnvironment.apply(cmd.Flags(), []string{"grpc"}); err != nil {
+		return err
+	}
+	if grpc, _ := cmd.Flags().GetBool("grpc"); grpc {
+		return applyEnvironment(cmd, args)
+	}
 	flag, alias := cmd.Flag("cacert"), cmd.Flag("trusted-ca-file")
 	if flag.Changed || alias.Changed {
 		flag.Changed, alias.Changed = true, true
 	}
-	return applyEnvironment(cmd, args)
+	if err := applyEnvironment(cmd, args); err != nil {
+		return err
+	}
+	return flag.Value.Set(cmp.Or(alias.Value.String(), flag.Value.String()))
 }
 
 func (o *gatewayOptions) run(cmd *cobra.Command) error {
@@ -97,6 +113,9 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 	}
 	c := o.config
 	if c.Credentials, err = o.connection.files.ClientCredentials(secure); err != nil {
+		return err
+	}
+	if c.GRPC, err = o.grpc.config(cmd.Flags(), connect.Files(o.connection.files), secure); err != nil {
 		return err
 	}
 	c.User, c.Password, c.DialTimeout = o.connection.user, o.connection.password, o.connection.dialTimeout

@@ -22,6 +22,7 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 	}
 	defer taken.Close()
 	port := free(t)
+	certificate := "--cert " + filepath.Join(dir, "ca.pem") + " --key " + filepath.Join(dir, "ca.key")
 	system := net.DefaultResolver
 	defer func() { net.DefaultResolver = system }()
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }}
@@ -44,6 +45,15 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 		"--cert " + filepath.Join(dir, "ca.pem"):                                                              "--cert and --key belong together: give both or none",
 		"--cert /no/such --key /no/such":                                                                      "--cacert, --cert, --key: open /no/such: no such file",
 		"--cacert " + filepath.Join(dir, "ca.key"):                                                            "--cacert, --cert, --key:",
+		"--cert-file server.pem":                                                                              "--cert-file has no effect on the TCP relay: add --grpc",
+		"--grpc " + certificate:                                                                               "every client would act with this certificate at etcd: add --lend-certificate",
+		"--grpc --lend-certificate --listen-addr :0 " + certificate:                                           "would lend it to everybody who reaches",
+		"--grpc --lend-certificate":                                                                           "there is no certificate to lend",
+		"--grpc --trusted-ca-file ca.pem":                                                                     "it is the CA of the gateway's clients, and needs --cert-file",
+		"--grpc --cert-file server.pem":                                                                       "serving TLS needs both --cert-file and --key-file",
+		"--grpc --advertise-client-url https://gateway:23790":                                                 "want http://HOST:PORT",
+		"--grpc --advertise-client-url http://0.0.0.0:23790":                                                  "want http://HOST:PORT, where clients reach this gateway",
+		"--grpc --max-request-bytes -1":                                                                       "--max-request-bytes -1: want a positive number",
 		"--prefer moon":                                                                                       "--prefer moon: want any, first or leader",
 		"stop":                                                                                                `unexpected argument "stop": name members with --endpoints`,
 	} {

@@ -1,0 +1,192 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
+	"github.com/quorumwise/quorumwise/picker"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+const (
+	// defaultMaxRequestBytes is above the 10 MiB that etcd recommends at most, so the refusal is usually etcd's own.
+	defaultMaxRequestBytes = 16 << 20
+	// reportInterval is how often /health and the metrics are brought up to date with the picker.
+	reportInterval = 250 * time.Millisecond
+	// stopGrace lets the calls in flight finish at shutdown. Streams never do.
+	stopGrace = time.Second
+)
+
+// causeTLSRelayed means that clients speak TLS to a gateway without a certificate, which can only relay them.
+const causeTLSRelayed prober.Cause = "tls_relayed"
+
+// grpcMode serves the connections of a gateway with [Config.GRPC].
+type grpcMode struct {
+	*gateway
+	startRelay func()
+	endpoints  *manual.Resolver
+	channel    *grpc.ClientConn
+	server     *grpc.Server
+	handoff    *handoff
+	relayedTLS atomic.Bool
+	refusals   rate.Sometimes
+}
+
+func (g *gateway) newGRPCMode(seeds []seed, startRelay func()) (*grpcMode, error) {
+	m := &grpcMode{
+		gateway: g, startRelay: startRelay, endpoints: manual.NewBuilderWithScheme("gateway"),
+		handoff: newHandoff(g.listener.Addr()), refusals: rate.Sometimes{Interval: logInterval},
+	}
+	m.endpoints.InitialState(resolverState(seeds))
+	var err error
+	if m.channel, err = m.newChannel(); err != nil {
+		return nil, fmt.Errorf("--grpc: %w", err)
+	}
+	m.server = forward.NewServer(forward.Config{
+		Channel: m.channel, MaxRequestBytes: cmp.Or(g.GRPC.MaxRequestBytes, defaultMaxRequestBytes), AdvertiseURL: g.GRPC.AdvertiseClientURL,
+		OnPlainMemberList: sync.OnceFunc(func() {
+			g.log.Warn("a client has listed the members, and bypasses the gateway if it follows their URLs", "remedy", "give --advertise-client-url")
+		}),
+	})
+	return m, nil
+}
+
+func resolverState(seeds []seed) (state resolver.State) {
+	for _, e := range endpointsOf(seeds) {
+		state.Addresses = append(state.Addresses, resolver.Address{Addr: e.Address, ServerName: e.ServerName})
+	}
+	return state
+}
+
+// newChannel has no credentials per call, so a forwarded call can carry no token but its caller's.
+func (m *grpcMode) newChannel() (*grpc.ClientConn, error) {
+	policy := picker.Config{Discovery: m.discoveryMode(), StallTolerance: m.StallTolerance}
+	options := policy.BindProxy(m.log, m.User, m.Password)
+	serviceConfig, err := json.Marshal(map[string][]map[string]picker.Config{"loadBalancingConfig": {{picker.Name: policy}}})
+	if err != nil {
+		return nil, err
+	}
+	return grpc.NewClient("gateway:///etcd", append(options,
+		grpc.WithDefaultServiceConfig(string(serviceConfig)),
+		grpc.WithChainUnaryInterceptor(picker.Unary), grpc.WithChainStreamInterceptor(picker.Stream()),
+		grpc.WithDefaultCallOptions(forward.CallOptions()...),
+		grpc.WithResolvers(m.endpoints), grpc.WithContextDialer(m.dial), grpc.WithTransportCredentials(m.Credentials),
+		grpc.WithConnectParams(prober.Reconnect), grpc.WithIdleTimeout(0),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 2 * time.Minute}), // As in package client.
+		grpc.WithStaticStreamWindowSize(forward.StreamWindow), grpc.WithStaticConnWindowSize(forward.ConnWindow),
+	)...)
+}
+
+// run follows the seeds and reports the picker's view until ctx ends, and then stops serving.
+func (m *grpcMode) run(ctx context.Context, seeds []seed) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer m.stop()
+	defer m.report(view{}) // The metrics outlive the gateway.
+	m.channel.Connect()
+	running.Go(func() { _ = m.server.Serve(m.handoff) }) // It fails only when it is stopped.
+	newSeeds := make(chan []seed)
+	if m.DiscoverySRV != "" {
+		running.Go(func() { m.followSRV(ctx, seeds, newSeeds) })
+	}
+	for {
+		if s := picker.Snapshot(ctx, m.channel); s != nil {
+			m.report(m.viewOf(s))
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case changed := <-newSeeds:
+			m.endpoints.UpdateState(resolverState(changed))
+		case <-time.After(reportInterval):
+		}
+	}
+}
+
+var tlsRelayed = prober.Warning{
+	Cause:  causeTLSRelayed,
+	Detail: "a client has spoken TLS, so its connection was only relayed, and is closed in a failover",
+	Remedy: "give the gateway --cert-file and --key-file",
+}
+
+func (m *grpcMode) viewOf(s *prober.Snapshot) view {
+	v := view{members: s.Members, warnings: s.Warnings, quorum: s.Lost.IsZero()}
+	if len(s.Members) == 1 { // The picker does not check an only member, so its connection has to tell.
+		only := prober.Member{Endpoint: s.Members[0].Endpoint, State: prober.Healthy}
+		if m.channel.GetState() != connectivity.Ready {
+			only.State, only.Reason = prober.Unhealthy, "there is no connection to it"
+		}
+		v.members = []prober.Member{only}
+	}
+	if m.relayedTLS.Load() {
+		v.warnings = append(slices.Clip(v.warnings), tlsRelayed)
+	}
+	return v
+}
+
+func (m *grpcMode) stop() {
+	defer m.channel.Close()
+	force := time.AfterFunc(stopGrace, m.server.Stop)
+	defer force.Stop()
+	m.server.GracefulStop()
+}
+
+// serve returns when the connection has ended.
+func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
+	client, spoken, err := sniff(ctx, raw, m.GRPC.ServerTLS)
+	if err != nil {
+		raw.Close()
+		if !errors.Is(err, io.EOF) && ctx.Err() == nil { // TCP health checks connect and leave.
+			m.refusals.Do(func() { m.log.Warn("a client was refused", "client", raw.RemoteAddr().String(), "error", err) })
+		}
+		return
+	}
+	if spoken == protocolGRPC {
+		grpcConnections.Inc()
+		defer grpcConnections.Dec()
+		m.handoff.serve(forward.Count(client))
+		return
+	}
+	if spoken == protocolTLS && !m.relayedTLS.Swap(true) {
+		m.log.Warn(tlsRelayed.Detail, "cause", tlsRelayed.Cause, "remedy", tlsRelayed.Remedy)
+	}
+	m.startRelay()
+	m.gateway.serve(ctx, client, spoken == protocolOther && m.GRPC.MemberTLS != nil)
+}
+
+// secure returns a TLS connection to the member of a relay. If the files cannot be read, it is a closed one.
+func (g *gateway) secure(r *relay) net.Conn {
+	config, err := g.GRPC.MemberTLS()
+	if err != nil {
+		g.log.Error("cannot relay a connection", "error", err)
+		r.close()
+		return r.member
+	}
+	g.mu.Lock()
+	name := cmp.Or(g.serverNames[r.endpoint], r.endpoint)
+	g.mu.Unlock()
+	if host, _, err := net.SplitHostPort(name); err == nil {
+		name = host
+	}
+	config = config.Clone()
+	config.ServerName, config.NextProtos = name, []string{http1}
+	return tls.Client(r.member, config)
+}

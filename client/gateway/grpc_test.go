@@ -1,0 +1,186 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
+	"github.com/quorumwise/quorumwise/e2e/fakemember"
+)
+
+// playGRPC gives a story a plain gRPC client, which retries nothing, once the gateway has settled.
+func playGRPC(t *testing.T, c Config, tell func(*story, *grpc.ClientConn)) {
+	c.Endpoints, c.GRPC = []string{"10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379"}, cmp.Or(c.GRPC, &GRPCConfig{})
+	play(t, c, "", func(s *story) {
+		var dials atomic.Int32
+		conn, err := grpc.NewClient("passthrough:///gateway", grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+				dials.Add(1)
+				return s.lis.DialContext(ctx)
+			}))
+		if err != nil {
+			s.Fatal(err)
+		}
+		defer conn.Close()
+		s.Cleanup(func() { time.Sleep(time.Second) }) // The picker releases its connections within a second.
+		time.Sleep(2 * time.Second)
+		if tell(s, conn); dials.Load() > 1 {
+			s.Errorf("the client has connected %d times", dials.Load())
+		}
+	})
+}
+
+var listAll = &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}
+
+func TestGRPCReadsAreRepeatedAndWritesGoToTheLeader(t *testing.T) {
+	for name, fault := range map[string]func(*story){
+		"partition": func(s *story) { s.Set(func() { s.Members[1].Lost = true }) },
+		"crash": func(s *story) {
+			s.Set(func() { s.Members[1].Lost = true })
+			time.AfterFunc(10*time.Millisecond, s.Members[1].Stop)
+		},
+	} {
+		playGRPC(t, Config{}, func(s *story, conn *grpc.ClientConn) {
+			fault(s)
+			for range 6 {
+				_, readErr := pb.NewKVClient(conn).Range(s.Context(), listAll)
+				_, writeErr := pb.NewKVClient(conn).Put(s.Context(), &pb.PutRequest{})
+				if err := errors.Join(readErr, writeErr); err != nil {
+					s.Errorf("%s: %v", name, err)
+				}
+			}
+			if all, _ := s.Puts(); all != 6 || s.Members[0].Requests("Put") != 6 {
+				s.Errorf("%s: %d Puts were sent, want 6 to the leader", name, all)
+			}
+		})
+	}
+}
+
+func TestGRPCErrorsArriveUnchangedAndWritesAreSentOnce(t *testing.T) {
+	for _, answer := range []error{rpctypes.ErrGRPCNoSpace, rpctypes.ErrGRPCTimeout, rpctypes.ErrGRPCLeaderChanged} {
+		playGRPC(t, Config{}, func(s *story, conn *grpc.ClientConn) {
+			s.Set(func() { s.Members[0].Writes = answer })
+			_, err := pb.NewKVClient(conn).Put(s.Context(), &pb.PutRequest{})
+			if sent, _ := s.Puts(); !errors.Is(err, answer) || sent != 1 {
+				s.Errorf("got %v after %d attempts, want %v after one", err, sent, answer)
+			}
+		})
+	}
+}
+
+func TestGRPCRenewalOutlivesItsMember(t *testing.T) {
+	playGRPC(t, Config{}, func(s *story, conn *grpc.ClientConn) {
+		stream, err := pb.NewLeaseClient(conn).LeaseKeepAlive(s.Context())
+		renew := func() *fakemember.Member {
+			err = errors.Join(err, stream.Send(&pb.LeaseKeepAliveRequest{ID: 7}))
+			r, recvErr := stream.Recv()
+			if err = errors.Join(err, recvErr); err != nil || r.GetID() != 7 {
+				s.Fatalf("got %v (%v)", r, err)
+			}
+			return s.Members[r.GetHeader().GetMemberId()-1]
+		}
+		first := renew()
+		s.Set(func() { first.Deaf = true })
+		time.AfterFunc(10*time.Millisecond, first.Stop)
+		if renew() == first {
+			s.Error("the stopped member has answered")
+		}
+		if _, err := stream.CloseSend(), stream.RecvMsg(&pb.LeaseKeepAliveResponse{}); err != io.EOF {
+			s.Errorf("after a half-close the stream ends with %v", err)
+		}
+	})
+}
+
+func TestGRPCCallsCarryTheCallersTokenAndNeverTheGateways(t *testing.T) {
+	playGRPC(t, Config{User: "root", Password: "secret"}, func(s *story, conn *grpc.ClientConn) {
+		s.Set(func() { s.Token = "valid" })
+		time.Sleep(time.Minute) // The gateway logs in for its checks.
+		if s.Members[0].Requests("token") == 0 {
+			s.Fatal("the gateway has no token that it could lend")
+		}
+		if _, err := pb.NewKVClient(conn).Put(s.Context(), &pb.PutRequest{}); !errors.Is(err, rpctypes.ErrGRPCUserEmpty) {
+			s.Errorf("without a token: %v", err)
+		}
+		ctx := metadata.AppendToOutgoingContext(s.Context(), rpctypes.TokenFieldNameGRPC, "valid")
+		if _, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{}); err != nil {
+			s.Errorf("with a token: %v", err)
+		}
+	})
+}
+
+func TestGRPCMemberListNamesTheGatewayOnRequest(t *testing.T) {
+	for advertised, want := range map[string]string{"": "http://10.0.0.2:2379", "http://gateway:23790": "http://gateway:23790"} {
+		playGRPC(t, Config{GRPC: &GRPCConfig{AdvertiseClientURL: advertised}}, func(s *story, conn *grpc.ClientConn) {
+			list, err := pb.NewClusterClient(conn).MemberList(s.Context(), &pb.MemberListRequest{})
+			if err != nil || len(list.Members) != 3 || !slices.Equal(list.Members[1].ClientURLs, []string{want}) {
+				s.Errorf("got %v (%v), want the second member at %s", list, err, want)
+			}
+		})
+	}
+}
+
+func TestGRPCRefusesAtOnceBeyondItsLimits(t *testing.T) {
+	playGRPC(t, Config{GRPC: &GRPCConfig{MaxRequestBytes: 1000}}, func(s *story, conn *grpc.ClientConn) {
+		kv, began := pb.NewKVClient(conn), time.Now()
+		if _, err := kv.Put(s.Context(), &pb.PutRequest{Value: make([]byte, 1001)}); status.Code(err) != codes.ResourceExhausted {
+			s.Errorf("a large request: %v", err)
+		}
+		if _, err := kv.Put(metadata.AppendToOutgoingContext(s.Context(), "large", strings.Repeat("x", forward.MaxHeaderBytes)), &pb.PutRequest{}); err == nil {
+			s.Error("a large header was accepted")
+		}
+		ctx, cancel := context.WithCancel(s.Context())
+		for range forward.MaxCalls { // These never send their request.
+			if _, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, pb.KV_Put_FullMethodName); err != nil {
+				s.Fatal(err)
+			}
+		}
+		synctest.Wait()
+		if _, err := kv.Range(s.Context(), listAll); status.Code(err) != codes.ResourceExhausted {
+			s.Errorf("one call too many: %v", err)
+		}
+		cancel()
+		synctest.Wait()
+		if sent, _ := s.Puts(); sent > 0 || time.Since(began) > 0 {
+			s.Errorf("%d Puts were forwarded, and the refusals took %v", sent, time.Since(began))
+		}
+		if _, err := kv.Range(s.Context(), listAll); err != nil {
+			s.Errorf("afterwards: %v", err)
+		}
+	})
+}
+
+func TestGRPCModeRelaysOtherConnectionsAndWarnsOfTLS(t *testing.T) {
+	playGRPC(t, Config{}, func(s *story, _ *grpc.ClientConn) {
+		for _, start := range []string{"GET", "\x16\x03\x01"} {
+			if _, err := s.connects().Write([]byte(start)); err != nil {
+				s.Fatal(err)
+			}
+		}
+		time.Sleep(time.Second)
+		health := httptest.NewRecorder()
+		s.health(health, nil)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if page := health.Body.String(); len(s.relays) != 2 || strings.Count(page, " healthy") != 3 || !strings.Contains(page, "warning tls_relayed") {
+			s.Errorf("%d connections are relayed, and /health says:\n%s", len(s.relays), page)
+		}
+	})
+}

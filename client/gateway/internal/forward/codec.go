@@ -1,0 +1,43 @@
+package forward
+
+import (
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/encoding/proto"
+	"google.golang.org/grpc/mem"
+)
+
+// rawRequest is an encoded message that can be sent several times.
+type rawRequest struct{ data []byte }
+
+// rawResponse is an encoded message in gRPC's own buffers. It can be sent once, without a copy.
+type rawResponse struct{ data mem.BufferSlice }
+
+// codec passes raw messages through, and leaves the others to protobuf.
+type codec struct{ encoding.CodecV2 }
+
+func newCodec() codec { return codec{encoding.GetCodecV2(proto.Name)} }
+
+// Marshal implements encoding.CodecV2.
+func (c codec) Marshal(m message) (mem.BufferSlice, error) {
+	switch raw := m.(type) {
+	case *rawRequest:
+		return mem.BufferSlice{mem.SliceBuffer(raw.data)}, nil
+	case *rawResponse:
+		return raw.data, nil
+	}
+	return c.CodecV2.Marshal(m)
+}
+
+// Unmarshal implements encoding.CodecV2.
+func (c codec) Unmarshal(data mem.BufferSlice, m message) error {
+	switch raw := m.(type) {
+	case *rawRequest:
+		raw.data = data.Materialize()
+	case *rawResponse:
+		data.Ref()
+		raw.data = data
+	default:
+		return c.CodecV2.Unmarshal(data, m)
+	}
+	return nil
+}

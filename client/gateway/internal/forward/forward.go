@@ -1,0 +1,179 @@
+// Package forward is a gRPC server that passes every call on to one channel. It has no failover rule:
+// those are the picker's, which is the channel's policy.
+package forward
+
+import (
+	"context"
+	"io"
+	"math"
+	"net"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+)
+
+const (
+	// MaxCalls is how many calls and streams a client may have in flight on one connection.
+	MaxCalls = 10_000
+	// MaxHeaderBytes is needed because HPACK headers can expand several thousandfold.
+	MaxHeaderBytes = 16 << 10
+
+	// A client that stops reading costs one StreamWindow for each of its streams. gRPC frees the window
+	// of a connection as data arrives, whoever reads it, so such a client holds up no other.
+	StreamWindow, ConnWindow = 256 << 10, 16 << 20
+
+	// readBuffer is small because each client connection keeps its own. Larger frames bypass it.
+	readBuffer = 4 << 10
+	// workers keep their grown stacks from one call to the next. Further calls get a new goroutine.
+	workers = 256
+)
+
+// Config says how to forward.
+type Config struct {
+	Channel         grpc.ClientConnInterface
+	MaxRequestBytes int
+	// AdvertiseURL, unless it is empty, replaces the client URLs in the member list.
+	AdvertiseURL string
+	// OnPlainMemberList is called when a client has been told the members' own URLs.
+	OnPlainMemberList func()
+}
+
+// CallOptions returns the default call options that the channel needs.
+func CallOptions() []grpc.CallOption {
+	return []grpc.CallOption{grpc.ForceCodecV2(newCodec()), grpc.MaxCallRecvMsgSize(math.MaxInt32)}
+}
+
+// NewServer returns a server for connections that [Count] has wrapped.
+func NewServer(c Config) *grpc.Server {
+	return grpc.NewServer(
+		grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error { return c.forward(s) }),
+		grpc.ForceServerCodecV2(newCodec()),
+		grpc.MaxRecvMsgSize(c.MaxRequestBytes),
+		grpc.MaxHeaderListSize(MaxHeaderBytes),
+		grpc.MaxConcurrentStreams(2*MaxCalls), // At this limit clients would wait. It bounds the refusals that they do not read.
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
+		grpc.StaticStreamWindowSize(StreamWindow), grpc.StaticConnWindowSize(ConnWindow),
+		grpc.ReadBufferSize(readBuffer),
+		grpc.NumStreamWorkers(workers),
+	)
+}
+
+// countedConn shows the handler how many calls its connection has, through the peer's address.
+type countedConn struct {
+	net.Conn
+	remote *countedAddr
+}
+
+type countedAddr struct {
+	net.Addr
+	calls atomic.Int32
+}
+
+// RemoteAddr implements net.Conn.
+func (c countedConn) RemoteAddr() net.Addr { return c.remote }
+
+// Count prepares a connection for the limit of [MaxCalls].
+func Count(conn net.Conn) net.Conn { return countedConn{conn, &countedAddr{Addr: conn.RemoteAddr()}} }
+
+var errTooManyCalls = status.Errorf(codes.ResourceExhausted,
+	"quorumwise: the gateway takes %d calls at once on a connection: make fewer, or open more connections", MaxCalls)
+
+func (c Config) forward(s grpc.ServerStream) error {
+	client, _ := peer.FromContext(s.Context())
+	calls := &client.Addr.(*countedAddr).calls
+	defer calls.Add(-1)
+	if calls.Add(1) > MaxCalls {
+		return errTooManyCalls
+	}
+	name, _ := grpc.MethodFromServerStream(s)
+	md, _ := metadata.FromIncomingContext(s.Context())
+	delete(md, "grpc-accept-encoding") // It describes the client's connection only.
+	ctx := metadata.NewOutgoingContext(s.Context(), md)
+	switch m := methodOf(name); {
+	case name == pb.Cluster_MemberList_FullMethodName:
+		return c.forwardMemberList(ctx, s)
+	case m.unary:
+		return c.forwardUnary(ctx, s, name, m.newRequest())
+	default:
+		return c.forwardStream(ctx, s, name, m)
+	}
+}
+
+func (c Config) forwardUnary(ctx context.Context, s grpc.ServerStream, name string, request message) error {
+	response := &rawResponse{}
+	if err := c.invoke(ctx, s, name, request, response); err != nil {
+		return err
+	}
+	return s.SendMsg(response)
+}
+
+func (c Config) invoke(ctx context.Context, s grpc.ServerStream, name string, request, response message) error {
+	if err := s.RecvMsg(request); err == io.EOF {
+		return status.Error(codes.Internal, "quorumwise: the call has no request message")
+	} else if err != nil {
+		return err
+	}
+	return c.Channel.Invoke(ctx, name, request, response)
+}
+
+// forwardMemberList keeps the clients that follow the member list on the gateway.
+func (c Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) error {
+	list := &pb.MemberListResponse{}
+	if err := c.invoke(ctx, s, pb.Cluster_MemberList_FullMethodName, &rawRequest{}, list); err != nil {
+		return err
+	}
+	if c.AdvertiseURL == "" {
+		c.OnPlainMemberList()
+		return s.SendMsg(list)
+	}
+	for _, member := range list.GetMembers() {
+		if len(member.GetClientURLs()) > 0 { // A member that has not started has none.
+			member.ClientURLs = []string{c.AdvertiseURL}
+		}
+	}
+	return s.SendMsg(list)
+}
+
+var bothWays = &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
+
+func (c Config) forwardStream(ctx context.Context, client grpc.ServerStream, name string, m method) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	member, err := c.Channel.NewStream(ctx, bothWays, name, grpc.WaitForReady(true))
+	if err != nil {
+		return err
+	}
+	go forwardRequests(client, member, m) // It can end only after the handler, which closes the client's stream.
+	for {
+		response := m.newResponse()
+		if err := member.RecvMsg(response); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if err := client.SendMsg(response); err != nil {
+			return err
+		}
+	}
+}
+
+// forwardRequests leaves errors to the other direction. gRPC ends the client's stream if a request is bad.
+func forwardRequests(client grpc.ServerStream, member grpc.ClientStream, m method) {
+	for {
+		request := m.newRequest()
+		err := client.RecvMsg(request)
+		if err == io.EOF {
+			_ = member.CloseSend()
+		}
+		if err != nil || member.SendMsg(request) != nil {
+			return
+		}
+	}
+}

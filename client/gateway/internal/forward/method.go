@@ -1,0 +1,59 @@
+package forward
+
+import (
+	"maps"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+)
+
+// message is a protobuf message, a *rawRequest or a *rawResponse. gRPC takes no narrower type.
+type message = any
+
+// method says how to forward an RPC. Only what the picker has to read is decoded.
+type method struct {
+	unary                   bool
+	newRequest, newResponse func() message
+}
+
+func newMessage[T any]() message { return new(T) }
+
+var (
+	rawStream = method{newRequest: newMessage[rawRequest], newResponse: newMessage[rawResponse]}
+	rawUnary  = method{unary: true, newRequest: newMessage[rawRequest]}
+	methods   = knownMethods()
+)
+
+// methodOf takes an unknown method for a stream, which any call can be on the wire.
+func methodOf(name string) method {
+	if m, known := methods[name]; known {
+		return m
+	}
+	return rawStream
+}
+
+func knownMethods() map[string]method {
+	known := map[string]method{}
+	for _, service := range []grpc.ServiceDesc{pb.KV_ServiceDesc, pb.Lease_ServiceDesc, pb.Cluster_ServiceDesc, pb.Maintenance_ServiceDesc, pb.Auth_ServiceDesc} {
+		for _, m := range service.Methods {
+			known["/"+service.ServiceName+"/"+m.MethodName] = rawUnary
+		}
+	}
+	// The descriptions of these services are part of the etcd server, which clients must not import.
+	for _, name := range []string{"Lock", "Unlock"} {
+		known["/v3lockpb.Lock/"+name] = rawUnary
+	}
+	for _, name := range []string{"Campaign", "Proclaim", "Leader", "Resign"} {
+		known["/v3electionpb.Election/"+name] = rawUnary
+	}
+	maps.Copy(known, map[string]method{
+		pb.KV_Range_FullMethodName:             {unary: true, newRequest: newMessage[pb.RangeRequest]},
+		pb.KV_Put_FullMethodName:               {unary: true, newRequest: newMessage[pb.PutRequest]},
+		pb.KV_Txn_FullMethodName:               {unary: true, newRequest: newMessage[pb.TxnRequest]},
+		pb.KV_Compact_FullMethodName:           {unary: true, newRequest: newMessage[pb.CompactionRequest]},
+		pb.Maintenance_Alarm_FullMethodName:    {unary: true, newRequest: newMessage[pb.AlarmRequest]},
+		pb.Watch_Watch_FullMethodName:          {newRequest: newMessage[pb.WatchRequest], newResponse: newMessage[pb.WatchResponse]},
+		pb.Lease_LeaseKeepAlive_FullMethodName: {newRequest: newMessage[pb.LeaseKeepAliveRequest], newResponse: newMessage[pb.LeaseKeepAliveResponse]},
+	})
+	return known
+}

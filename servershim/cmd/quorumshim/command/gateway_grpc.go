@@ -1,0 +1,76 @@
+package command
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/pflag"
+
+	"github.com/quorumwise/quorumwise/client/gateway"
+	"github.com/quorumwise/quorumwise/servershim/internal/connect"
+)
+
+// grpcFlags are the flags of the gateway's gRPC mode. Those for TLS have the names that serve uses.
+type grpcFlags struct {
+	enabled            bool
+	server             connect.Files
+	lendCertificate    bool
+	advertiseClientURL string
+	maxRequestBytes    int
+}
+
+func (g *grpcFlags) register(f *pflag.FlagSet) {
+	f.BoolVar(&g.enabled, "grpc", false, "forward each gRPC call, so that connections, watches and leases survive a failover")
+	f.StringVar(&g.server.Cert, "cert-file", "", "with --grpc, serve TLS with this certificate `file` (default: plain text)")
+	f.StringVar(&g.server.Key, "key-file", "", "private key `file` for --cert-file")
+	f.StringVar(&g.server.CA, "trusted-ca-file", "", "with --grpc, require client certificates signed by a CA in this `file`; otherwise the name that 'etcd gateway' has for --cacert")
+	f.BoolVar(&g.lendCertificate, "lend-certificate", false, "with --grpc, let every client do what --cert allows at etcd")
+	f.StringVar(&g.advertiseClientURL, "advertise-client-url", "", "with --grpc, list every member at this `URL`, which keeps clients with AutoSync on the gateway")
+	f.IntVar(&g.maxRequestBytes, "max-request-bytes", 0, "with --grpc, refuse requests of more than this `number` of bytes (default: 16 MiB)")
+}
+
+// config returns nil without --grpc. member holds the files for the connections to etcd.
+func (g *grpcFlags) config(flags *pflag.FlagSet, member connect.Files, secure bool) (*gateway.GRPCConfig, error) {
+	if !g.enabled {
+		return nil, refuseGRPCFlags(flags)
+	}
+	if err := g.checkLending(member); err != nil {
+		return nil, err
+	}
+	serverTLS, err := g.server.ServerConfig(nil)
+	if err != nil {
+		return nil, err
+	}
+	c := &gateway.GRPCConfig{
+		ServerTLS: serverTLS, LoopbackOnly: g.lendCertificate && g.server.CA == "",
+		AdvertiseClientURL: g.advertiseClientURL, MaxRequestBytes: g.maxRequestBytes,
+	}
+	if secure {
+		c.MemberTLS = member.ClientConfig
+	}
+	return c, nil
+}
+
+// refuseGRPCFlags ignores variables, which may be meant for a shim.
+func refuseGRPCFlags(flags *pflag.FlagSet) error {
+	for _, name := range []string{"cert-file", "key-file", "lend-certificate", "advertise-client-url", "max-request-bytes"} {
+		if flag := flags.Lookup(name); flag.Changed && !ownEnvironment.hasSet(flag) {
+			return fmt.Errorf("--%s has no effect on the TCP relay: add --grpc, or remove it", name)
+		}
+	}
+	return nil
+}
+
+// checkLending makes sure that no client gains a permission by accident. etcd sees only the gateway's
+// certificate: that admits the call, and its common name is the user of a call without a token.
+func (g *grpcFlags) checkLending(member connect.Files) error {
+	switch {
+	case g.server.CA != "" && g.server.Cert == "":
+		return fmt.Errorf("--trusted-ca-file %s: with --grpc it is the CA of the gateway's clients, and needs --cert-file and --key-file; give etcd's CA as --cacert", g.server.CA)
+	case member.Cert != "" && !g.lendCertificate:
+		return fmt.Errorf("--cert %s: with --grpc, every client would act with this certificate at etcd: add --lend-certificate if that is intended, or leave out --grpc so that clients use their own", member.Cert)
+	case member.Cert == "" && g.lendCertificate:
+		return errors.New("--lend-certificate: there is no certificate to lend: give --cert and --key with https endpoints, or remove it")
+	}
+	return nil
+}
