@@ -182,6 +182,9 @@ func (h *hosts) Set(from, to string, f Fault) error {
 	if f.Delay != 0 {
 		return errors.New("a network of hosts can't delay packets: use --network relay")
 	}
+	if f.DropRequests {
+		return errors.New("a network of hosts can't drop only requests: use --network relay")
+	}
 	sender, err := h.host(from)
 	if err != nil {
 		return err

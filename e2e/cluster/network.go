@@ -48,6 +48,11 @@ type Fault struct {
 	DropLarge bool          // only small packets arrive
 	Delay     time.Duration // everything arrives later by this; relays only
 
+	// DropRequests stops only what the sender writes on connections that it has dialled; relays only.
+	// Between members that stops forwarded lease renewals, but not raft, whose messages travel in the
+	// responses on streams that are already open.
+	DropRequests bool
+
 	BitsPerSecond int     // the bandwidth that all connections share; 0 is unlimited
 	Loss          float64 // the probability that a packet is lost and retransmitted, below 1
 }

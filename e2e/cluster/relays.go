@@ -233,7 +233,7 @@ func (r *Relays) connect(from string, conn net.Conn) {
 	to, ok := r.peers[req.Host]
 	target := r.listen[place{to, PeerPort}]
 	r.mu.Unlock()
-	if !ok || !r.pass(from, to, time.Now(), 0) || !r.pass(to, from, time.Now(), 0) {
+	if !ok || !r.pass(from, to, packet{at: time.Now(), request: true}) || !r.pass(to, from, packet{at: time.Now()}) {
 		conn.Close()
 		return
 	}
@@ -247,7 +247,7 @@ func (r *Relays) connect(from string, conn net.Conn) {
 // carry joins a connection, of which first has what is still to be read, with the target.
 func (r *Relays) carry(near net.Conn, first io.Reader, from, to, target string) {
 	defer near.Close()
-	if !r.keep(near) || !r.pass(from, to, time.Now(), 0) {
+	if !r.keep(near) || !r.pass(from, to, packet{at: time.Now(), request: true}) {
 		return
 	}
 	defer r.drop(near)
@@ -261,19 +261,20 @@ func (r *Relays) carry(near net.Conn, first io.Reader, from, to, target string) 
 	}
 	defer r.drop(far)
 	var both sync.WaitGroup
-	both.Go(func() { r.pump(first, near, far, from, to) })
-	both.Go(func() { r.pump(far, far, near, to, from) })
+	both.Go(func() { r.pump(first, near, far, from, to, true) })
+	both.Go(func() { r.pump(far, far, near, to, from, false) })
 	both.Wait()
 }
 
 type packet struct {
-	data []byte
-	at   time.Time
+	data    []byte
+	at      time.Time
+	request bool // Its sender has dialled the connection.
 }
 
 // pump carries one direction until its end. Reading and writing are apart, so that a
 // delay moves the packets and does not thin them out.
-func (r *Relays) pump(src io.Reader, from, to net.Conn, sender, receiver string) {
+func (r *Relays) pump(src io.Reader, from, to net.Conn, sender, receiver string, requests bool) {
 	queue := make(chan packet, 64)
 	gone := make(chan struct{})
 	r.wg.Go(func() {
@@ -283,7 +284,7 @@ func (r *Relays) pump(src io.Reader, from, to net.Conn, sender, receiver string)
 			n, err := src.Read(buf)
 			if n > 0 {
 				select {
-				case queue <- packet{slices.Clone(buf[:n]), time.Now()}:
+				case queue <- packet{slices.Clone(buf[:n]), time.Now(), requests}:
 				case <-gone:
 					return
 				}
@@ -295,7 +296,7 @@ func (r *Relays) pump(src io.Reader, from, to net.Conn, sender, receiver string)
 	})
 	defer close(gone)
 	for p := range queue {
-		if !r.pass(sender, receiver, p.at, len(p.data)) {
+		if !r.pass(sender, receiver, p) {
 			return
 		}
 		if err := r.deliver(to, p.data, direction{sender, receiver}); err != nil {
@@ -303,7 +304,7 @@ func (r *Relays) pump(src io.Reader, from, to net.Conn, sender, receiver string)
 			return
 		}
 	}
-	if r.pass(sender, receiver, time.Now(), 0) { // the end of a stream is a packet too
+	if r.pass(sender, receiver, packet{at: time.Now(), request: requests}) { // the end of a stream is a packet too
 		to.(*net.TCPConn).CloseWrite()
 	}
 }
@@ -311,15 +312,15 @@ func (r *Relays) pump(src io.Reader, from, to net.Conn, sender, receiver string)
 // largePacket is what DropLarge stops: more than the health checks and heartbeats of etcd need.
 const largePacket = 1000
 
-// pass returns when a packet that was sent at the given time arrives; false if the network ended first.
-func (r *Relays) pass(from, to string, sent time.Time, size int) bool {
+// pass returns when a packet arrives; false if the network ended first.
+func (r *Relays) pass(from, to string, p packet) bool {
 	for {
 		r.mu.Lock()
 		f, changed := r.faults[direction{from, to}], r.changed
 		r.mu.Unlock()
 		var late <-chan time.Time
-		if !f.Drop && !(f.DropLarge && size > largePacket) {
-			left := time.Until(sent.Add(f.Delay))
+		if !f.Drop && !(f.DropLarge && len(p.data) > largePacket) && !(f.DropRequests && p.request) {
+			left := time.Until(p.at.Add(f.Delay))
 			if f.Delay == 0 || left <= 0 {
 				return true
 			}
