@@ -5,6 +5,7 @@ package acceptance
 import (
 	"context"
 	"errors"
+	"flag"
 	"maps"
 	"os"
 	"os/exec"
@@ -100,6 +101,17 @@ func newOfficialClient(t testing.TB, cfg clientv3.Config) *clientv3.Client {
 	must(t, err)
 	t.Cleanup(func() { cli.Close() })
 	return cli
+}
+
+var useOfficial = flag.Bool("official", false, "run the tests that call newComparedClient with the official client")
+
+// newComparedClient returns our client or, with -official, the one that it must be no worse than.
+func newComparedClient(t testing.TB, cfg clientv3.Config) *clientv3.Client {
+	t.Helper()
+	if *useOfficial {
+		return newOfficialClient(t, cfg)
+	}
+	return newClient(t, cfg)
 }
 
 func harnessContext(t *testing.T, timeout time.Duration) context.Context {
