@@ -41,13 +41,23 @@ type watchTest struct {
 }
 
 func startWatchTest(t *testing.T, cfg cluster.Config, opts ...clientv3.OpOption) *watchTest {
+	c := startWatchCluster(t, cfg)
+	return watchOnFollower(t, c, newClient(t, c.ClientConfig()), opts...)
+}
+
+func startWatchCluster(t *testing.T, cfg cluster.Config) *cluster.Cluster {
 	cfg.Etcd, cfg.EtcdFlags = []string{*watchEtcd}, append(cfg.EtcdFlags, "--bcrypt-cost=4")
-	c := start(t, cfg)
-	w := &watchTest{T: t, cluster: c, app: newClient(t, c.ClientConfig()), admin: leaderOf(t, c).Client()}
+	return start(t, cfg)
+}
+
+func watchOnFollower(t *testing.T, c *cluster.Cluster, app *clientv3.Client, opts ...clientv3.OpOption) *watchTest {
+	w := &watchTest{T: t, cluster: c, app: app, admin: leaderOf(t, c).Client()}
 	w.put("quiet", "old")
 	w.sync()
 	w.events = w.app.Watch(t.Context(), "quiet", append(opts, clientv3.WithCreatedNotify())...)
-	w.follower = w.member(w.next(w.events).Header.GetMemberId())
+	created := w.next(w.events)
+	must(t, created.Err())
+	w.follower = w.member(created.Header.GetMemberId())
 	if w.follower == leaderOf(t, c) {
 		must(t, c.Transfer(t.Context(), followersOf(t, c)[0]))
 	}
