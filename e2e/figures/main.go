@@ -34,6 +34,7 @@ var figures = []figure{
 	{"alternatives", "the same for a tuned official client and for HAProxy", bench.Alternatives},
 	{"idle", "what idle clients cost the members, with and without shims", bench.Idle},
 	{"watchers", "what idle clients with a watch cost the members", bench.Watchers},
+	{"many-watches", "creation and failover of thousands of watches on one stream", bench.ManyWatches},
 	{"calls", "call rate and latency on a healthy cluster", bench.Speed},
 	{"noise", "the same for two official clients, which shows the measurement error", bench.Noise},
 	{"memory", "what 2,000 clients in one process need", bench.Memory},
