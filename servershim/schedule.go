@@ -3,7 +3,6 @@ package servershim
 import (
 	"cmp"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/quorumwise/quorumwise/servershim/internal/slowleader"
@@ -43,15 +42,25 @@ func (m *member) baseInterval() time.Duration {
 // distantPause is added to the interval and to the window where members are far apart. It follows
 // the fastest recent check, because distance delays every check and a stall only some.
 func (m *member) distantPause() time.Duration {
-	if m.fixedInterval != 0 || slices.Min(m.recentTrips[:]) < distantRoundTrip {
+	if m.fixedInterval != 0 || m.fastestTrip() < distantRoundTrip {
 		return 0
 	}
 	return distantInterval - m.baseInterval()
 }
 
+// fastestTrip is the shortest of the recent round trips, or zero before the first.
+func (m *member) fastestTrip() (fastest time.Duration) {
+	for _, trip := range m.recentTrips {
+		if trip > 0 {
+			fastest = min(cmp.Or(fastest, trip), trip)
+		}
+	}
+	return fastest
+}
+
 // isOverdue reports whether the quorum check after the latest pass should have passed by now.
 func (m *member) isOverdue(now time.Time) bool {
-	return now.Sub(m.checked) > 2*m.baseInterval()+m.distantPause()+slices.Min(m.recentTrips[:])
+	return now.Sub(m.checked) > 2*m.baseInterval()+m.distantPause()+m.fastestTrip()
 }
 
 // quorumCheckInterval is the time from the latest quorum check to the next.
