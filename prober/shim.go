@@ -19,6 +19,8 @@ const (
 	minShimSearch    = time.Second
 	minShimReconnect = 100 * time.Millisecond
 	maxShimSearch    = time.Minute
+	// shimSearchDelay spares a client that lives for one call the connections.
+	shimSearchDelay = 500 * time.Millisecond
 	// firstHeartbeatTimeout leaves time for a name lookup whose first DNS server is down.
 	firstHeartbeatTimeout = 15 * time.Second
 )
@@ -41,7 +43,7 @@ func shimAddresses(e Endpoint) []string {
 func followShim(ctx context.Context, member *memberConn, deliver func(event)) {
 	listen := func(address string) bool { return listenToShim(ctx, member, address, deliver) }
 	addresses, retry := shimAddresses(member.endpoint), shimBackoff(minShimSearch)
-	for ok := true; ok; ok = sleep(ctx, retry.NextBackOff()) {
+	for ok := sleep(ctx, shimSearchDelay); ok; ok = sleep(ctx, retry.NextBackOff()) {
 		if slices.ContainsFunc(addresses, listen) {
 			deliver(shimClosed{})
 			retry = shimBackoff(minShimReconnect)
@@ -56,8 +58,8 @@ func shimBackoff(initial time.Duration) backoff.BackOff {
 
 // listenToShim follows the shim at one address until its stream ends or falls silent. It reports whether there was one.
 func listenToShim(ctx context.Context, member *memberConn, address string, deliver func(event)) (heard bool) {
-	var conn grpc.ClientConnInterface = member // Through a load balancer, only this connection reaches the member.
-	if e := member.endpoint; e.Member == 0 || e.Shim != "" {
+	var conn grpc.ClientConnInterface = member // A shim inside the member shares the connection of the checks.
+	if e := member.endpoint; address != e.Address || e.Shim != "" {
 		l, err := member.config.connect(address, e.ServerName)
 		if err != nil {
 			return false

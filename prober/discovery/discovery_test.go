@@ -188,7 +188,7 @@ func TestAddressIsUsedOnlyWhileItsNameResolvesToIt(t *testing.T) {
 func TestFailureStartsNoSurveyOfAListOfMembers(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		h := n.open(t, discovery.Config{Endpoints: endpoints("m1", "m2", "m3")})
-		time.Sleep(time.Second)
+		time.Sleep(2 * time.Second)
 		before := n.Dials("")
 		h.Refresh()
 		time.Sleep(time.Minute)

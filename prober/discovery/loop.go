@@ -43,7 +43,7 @@ func (l *loop) run(ctx context.Context, current plan) {
 		return
 	}
 	pace := newPace()
-	due := time.NewTimer(0)
+	due := time.NewTimer(l.config.firstSurveyDelay(current))
 	defer due.Stop()
 	for {
 		select {

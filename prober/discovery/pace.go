@@ -80,3 +80,11 @@ func hasNewFailure(before, after *prober.Snapshot) bool {
 		})
 	})
 }
+
+// firstSurveyDelay spares a client that lives for one call the connections. A list is protected without a survey.
+func (c Config) firstSurveyDelay(inherited plan) time.Duration {
+	if len(c.Endpoints) > 1 && c.Mode == Auto && !inherited.inUse() {
+		return minInterval
+	}
+	return 0
+}
