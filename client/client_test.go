@@ -339,6 +339,7 @@ func TestConnectionThatDoesNotCloseHoldsNobodyUp(t *testing.T) {
 		}
 		defer cli.Close()
 		defer close(free)
+		client.Health(cli) // An idle client would hardly check.
 		time.Sleep(time.Second)
 		for _, lost := range c.Members[1:] {
 			c.Set(func() { lost.Lost = true })

@@ -467,7 +467,12 @@ func TestUnprotectedClientsAreReported(t *testing.T) {
 
 func TestStallToleranceDelaysTheEjection(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		n.connect(t, clientv3.Config{Endpoints: []string{"m1:2379", "m2:2379"}}, client.WithStallTolerance(3*time.Second))
+		cli := n.connect(t, clientv3.Config{Endpoints: []string{"m1:2379", "m2:2379"}}, client.WithStallTolerance(3*time.Second))
+		go func() {
+			for ; t.Context().Err() == nil; time.Sleep(100 * time.Millisecond) {
+				_, _ = cli.Do(t.Context(), localGet)
+			}
+		}()
 		time.Sleep(time.Second)
 		n.Set(func() { n.Members[1].CutOff = true })
 		for _, state := range []string{"suspect", "unhealthy"} {

@@ -119,7 +119,7 @@ func withEachInterceptor(t *testing.T, test func(*testing.T, *fakemember.Cluster
 						t.Fatal(err)
 					}
 					defer cli.Close()
-					cli.ActiveConnection().Connect()
+					Health(cli) // This connects, and keeps the prober awake.
 					time.Sleep(2 * time.Second)
 					test(t, c, cli)
 				})

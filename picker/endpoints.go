@@ -111,12 +111,13 @@ func (e *endpointSet) current(now time.Time) view {
 	e.observe(found.Cluster != 0)
 	e.adopt(e.adoption.next(now, found.Cluster, e.slots, wake))
 	e.use(found)
+	inUse := e.reportUse(wake)
 	snapshot, outdated := e.readProber()
 	e.pin(now, snapshot, wake)
 	e.checkConnections(now, snapshot, wake)
 	e.observeReachability(now, snapshot, wake)
 	t := view{Topology: newTopology(e.slots, e.adoption.offered, snapshot, e.unresolved)}
-	t.Snapshot = e.clientView(*snapshot, found)
+	t.Snapshot, t.InUse = e.clientView(*snapshot, found), inUse
 	t.Nearest, t.outdated, t.discovered, t.expires = e.config.Nearest, outdated, discovered, wake.Next
 	if !e.config.targeted {
 		e.report.Store(t.Snapshot)
@@ -186,6 +187,11 @@ func (e *endpointSet) use(found *discovery.Result) {
 	}
 	for _, s := range e.slots {
 		if !slices.Contains(slots, s) {
+			if s.conn.Busy() { // Its streams stay for a moment, on any of the members.
+				for _, other := range slots {
+					other.conn.NoteInterest(time.Now())
+				}
+			}
 			s.close()
 		}
 	}
@@ -206,7 +212,7 @@ func (e *endpointSet) slotFor(endpoint prober.Endpoint, o origin) *slot {
 }
 
 func (e *endpointSet) newSlot(endpoint prober.Endpoint, o origin) *slot {
-	s := &slot{conn: &route.Conn{Address: endpoint.Address}, endpoint: endpoint, origin: o}
+	s := &slot{conn: &route.Conn{Address: endpoint.Address, OnUse: e.changed}, endpoint: endpoint, origin: o}
 	e.connect(s)
 	return s
 }
@@ -248,6 +254,26 @@ func (e *endpointSet) probe(endpoints []prober.Endpoint) {
 	default:
 		e.probes.Retarget(endpoints, c.login.shared)
 	}
+}
+
+// reportUse tells the prober which members the client depends on, and reports whether there are any.
+// A shared endpoint can lead to each of them.
+func (e *endpointSet) reportUse(wake *route.Schedule) (inUse bool) {
+	uses := make(map[prober.Endpoint]prober.Usage)
+	for _, s := range e.slots {
+		use, members := s.conn.Use(wake), []prober.Endpoint{s.endpoint}
+		if s.origin == originFallback {
+			members = e.probed
+		}
+		for _, member := range members {
+			uses[member] = max(uses[member], use)
+		}
+		inUse = inUse || use > prober.Unused
+	}
+	if e.probes != nil {
+		e.probes.SetUse(uses)
+	}
+	return inUse
 }
 
 // readProber returns the newest snapshot, and tells discovery about new failures in it.

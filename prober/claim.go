@@ -91,13 +91,13 @@ func (mem *member) contradicts(other *member) bool {
 }
 
 // updateClaims ends the claims of members that have failed, and admits those that agree with another member.
-func (m *machine) updateClaims(now time.Time) {
+func (m *machine) updateClaims(now time.Time, r *round) {
 	for _, mem := range m.members {
 		c := &mem.claim
 		ejected := mem.health.state == Unhealthy && c.passed.Before(mem.health.ejected)
 		switch {
 		case !c.isLive():
-		case ejected || now.Sub(c.passed) > maxElectionTime:
+		case ejected || now.Sub(c.passed) > maxElectionTime && !r.spared[mem.serial]:
 			*c = claim{}
 			mem.status.lastResult = time.Time{} // Only Status can show another leader in the same term.
 		case m.isForeign(mem):

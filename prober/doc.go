@@ -12,6 +12,7 @@
 //
 //	round.go     when rounds start, and what their results mean
 //	plan.go      which members get a quorum check in a round
+//	use.go       which are spared, because little depends on them
 //	rtt.go       the deadlines of checks, and which answers are RTT samples
 //	evidence.go  what heartbeats and earlier checks say about a member
 //	health.go    suspicion, ejection and readmission

@@ -3,7 +3,6 @@ package prober
 import (
 	"time"
 
-	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
 )
 
@@ -15,8 +14,6 @@ const (
 	// overrideCredit is how long a successful check outweighs a shim that is present but does not vouch. Such a shim is
 	// often just short of CPU, and so is its member: checking that one in every round would eject it.
 	overrideCredit = 2100 * time.Millisecond
-	// minCrowdCredit is the least time between checks of a member without a shim when there are many clients.
-	minCrowdCredit = time.Second
 )
 
 // shimState is what a member's shim has reported.
@@ -127,29 +124,12 @@ func (c *checkState) expire() {
 
 func (c checkState) inFlight() bool { return c.lastSent.After(c.lastAnswered) }
 
-// hasCredit reports whether an earlier successful check lets a member pass the round that starts at the given time.
+// hasCredit reports whether an earlier successful check outweighs a member's shim in the round that starts at the given time.
 func (m *machine) hasCredit(at time.Time, mem *member) bool {
-	period := m.creditPeriod(at, mem)
-	if mem.shim.trusted(at) || mem.shim.fellSilentAfter(at, mem.checks.lastSuccess) {
+	if !mem.shim.present(at) || mem.shim.trusted(at) || mem.shim.fellSilentAfter(at, mem.checks.lastSuccess) {
 		return false
 	}
-	return period > 0 && at.Sub(mem.checks.lastSuccess) < period
-}
-
-// creditPeriod is how long a successful check stays valid. Without shims it is zero: every round checks every member.
-func (m *machine) creditPeriod(now time.Time, mem *member) time.Duration {
-	if mem.shim.present(now) {
-		return overrideCredit
-	}
-	return m.crowdCredit(now)
-}
-
-// crowdCredit keeps hundreds of clients from using up the CPU of a member whose shim is missing.
-func (m *machine) crowdCredit(now time.Time) time.Duration {
-	if interval := m.crowdInterval(now); interval > healthsvc.ShortestInterval {
-		return max(minCrowdCredit, 2*interval)
-	}
-	return 0
+	return at.Sub(mem.checks.lastSuccess) < overrideCredit
 }
 
 // crowdInterval is the longest heartbeat interval. Shims lengthen it as listeners are added, so it is our measure of the

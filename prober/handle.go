@@ -3,6 +3,7 @@ package prober
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -29,6 +30,7 @@ type Handle struct {
 	mu     sync.Mutex // Guards the following.
 	config Config
 	shared *share.Entry[shareKey, *Prober]
+	report report
 	closed bool
 }
 
@@ -36,8 +38,9 @@ type Handle struct {
 func Open(c Config) *Handle {
 	c.Endpoints = sortedEndpoints(c.Endpoints)
 	c.StallTolerance = cmp.Or(c.StallTolerance, DefaultStallTolerance)
-	h := &Handle{config: c, path: share.PathOf(c.Identity, c.Credentials)}
+	h := &Handle{config: c, path: share.PathOf(c.Identity, c.Credentials), report: report{silent: true}}
 	h.shared = probers.Join(h.key(), func() *Prober { return start(c, newMachine(time.Now(), c)) })
+	h.shared.Value.changeUse(report{}, h.report)
 	return h
 }
 
@@ -63,6 +66,21 @@ func (h *Handle) SetEndpoints(endpoints []Endpoint) {
 func (h *Handle) Retarget(endpoints []Endpoint, login *membership.Login) {
 	if unused := h.switchTo(sortedEndpoints(endpoints), login); unused != nil {
 		unused.close()
+	}
+}
+
+// SetUse says how much this user depends on each member. Only the Address and Member of the keys count, and a
+// member that is missing is [Unused]. Until every user of a prober has called it, all members are checked in every round.
+func (h *Handle) SetUse(uses map[Endpoint]Usage) {
+	next := report{uses: make(map[Endpoint]Usage, len(uses))}
+	for e, use := range uses {
+		next.uses[useKey(e)] = min(max(use, next.uses[useKey(e)]), Busy)
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.closed && (h.report.silent || !maps.Equal(next.uses, h.report.uses)) {
+		h.shared.Value.changeUse(h.report, next)
+		h.report = next
 	}
 }
 
@@ -93,7 +111,8 @@ func (h *Handle) switchTo(endpoints []Endpoint, login *membership.Login) (unused
 		return nil
 	}
 	h.shared = probers.Join(h.key(), func() *Prober { return start(h.config, old.Value.forkMachine()) })
-	return leave(old)
+	h.shared.Value.changeUse(report{}, h.report)
+	return h.leave(old)
 }
 
 func (h *Handle) release() (unused *Prober) {
@@ -103,10 +122,11 @@ func (h *Handle) release() (unused *Prober) {
 		return nil
 	}
 	h.closed = true
-	return leave(h.shared)
+	return h.leave(h.shared)
 }
 
-func leave(e *share.Entry[shareKey, *Prober]) (unused *Prober) {
+func (h *Handle) leave(e *share.Entry[shareKey, *Prober]) (unused *Prober) {
+	e.Value.changeUse(h.report, report{})
 	if probers.Leave(e) {
 		return e.Value
 	}

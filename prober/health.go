@@ -55,7 +55,7 @@ type missWeight int
 const (
 	missPlain    missWeight = iota
 	missExcused             // It makes the member suspect, but misses do not add up.
-	missReported            // As a first miss it counts twice: the shim has already seen two checks go unanswered.
+	missReported            // As a first miss it counts twice: the shim, or a round that could not count, has seen a miss before it.
 )
 
 func (h *health) reset(now time.Time) { *h = health{state: Unknown, since: now} }

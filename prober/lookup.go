@@ -103,7 +103,7 @@ func (m *machine) leaderIsStale(now time.Time, mem *member, term uint64) bool {
 	case term != 0:
 		return !m.leader.isCurrent(mem.facts.cluster, term)
 	}
-	return now.Sub(m.leader.confirmed) >= max(leaderPollInterval, m.crowdCredit(now))
+	return now.Sub(m.leader.confirmed) >= leaderPollInterval
 }
 
 // lookUpMembers fetches the member list when a member is ejected, and then less and less often: operators usually stop

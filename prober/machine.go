@@ -16,6 +16,7 @@ type machine struct {
 	ejections  ejectionPolicy
 	leader     leaderTracker
 	roster     roster
+	use        useState
 	slowChecks bool                     // See Config.
 	abstains   bool                     // The evidence conflicts, and there is no majority to follow.
 	warnings   map[Cause]pendingWarning // Never changed in place.
@@ -113,6 +114,7 @@ func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) 
 		sent: result.sent, inTime: inTime, hasShim: mem.shim.present(now), peerPassed: m.quorum.countedSince(result.sent),
 	})
 	mem.claim.renew(now, result.sent, result.report.Term, 0)
+	m.admitFirstMajority(now)
 	m.onPassedCheck(now, mem, result.report.Term)
 	m.lookUpStatus(now, mem, result.report.Term)
 }

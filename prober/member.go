@@ -27,8 +27,10 @@ type member struct {
 	ping      pingState
 	slow      slowCheckState
 
-	lastAnswer time.Time // When it last passed a check or answered a ping.
-	emitted    State     // Its state in the latest snapshot.
+	use         Usage
+	missedAlone bool      // It missed the latest round, in which the others were spared.
+	lastAnswer  time.Time // When it last passed a check or answered a ping.
+	emitted     State     // Its state in the latest snapshot.
 }
 
 // facts are what the member, or its shim, has said about it.

@@ -64,7 +64,7 @@ func planLearnerCheck(now time.Time, mem *member) checkCause {
 // planDirectCheck is for a member that only our own checks can speak for.
 func (m *machine) planDirectCheck(now time.Time, mem *member) checkCause {
 	switch {
-	case mem.health.state == Unhealthy && now.Sub(mem.checks.lastSent) < m.creditPeriod(now, mem):
+	case mem.health.state == Unhealthy && mem.shim.present(now) && now.Sub(mem.checks.lastSent) < overrideCredit:
 		return noCheck
 	case m.isStarting(mem) && mem.checks.inFlight():
 		return noCheck
@@ -72,7 +72,7 @@ func (m *machine) planDirectCheck(now time.Time, mem *member) checkCause {
 		return checkRoutine
 	case m.needsWitness(now):
 		return checkWitness
-	case mem.shim.present(now) && now.Sub(mem.checks.lastSent) >= renewOverrideAfter:
+	case now.Sub(mem.checks.lastSent) >= renewOverrideAfter:
 		return checkRenew
 	}
 	return noCheck
@@ -84,8 +84,10 @@ func (m *machine) isStarting(mem *member) bool { return !m.quorum.holds && !mem.
 
 // needsWitness reports whether a member is about to be judged while no heartbeat can make the round count.
 func (m *machine) needsWitness(now time.Time) bool {
-	inQuestion := func(mem *member) bool { return mem.health.state != Unhealthy && !m.hasCredit(now, mem) }
-	return m.anyVoter(inQuestion) && !m.anyVoter(func(mem *member) bool { return mem.shim.vouches(now) })
+	inQuestion := func(mem *member) bool {
+		return mem.health.state != Unhealthy && !m.hasCredit(now, mem) && !m.isSpared(now, mem)
+	}
+	return m.anyVoter(inQuestion) && !m.anyShimVouches(now)
 }
 
 // planShimCheck is for a member whose trusted shim reports no quorum, or has fallen silent.

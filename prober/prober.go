@@ -17,6 +17,7 @@ type Prober struct {
 
 	mu       sync.Mutex // Guards the following. The machine never blocks or calls out.
 	machine  *machine
+	uses     useCounts
 	snapshot *Snapshot
 	changed  chan struct{} // Closed when snapshot is replaced.
 }
@@ -47,10 +48,23 @@ func (p *Prober) Snapshot() (*Snapshot, <-chan struct{}) {
 func (p *Prober) setEndpoints(endpoints []Endpoint) {
 	p.mu.Lock()
 	p.machine.setEndpoints(endpoints)
+	p.applyUseLocked()
 	p.publishLocked(p.machine.snapshot(time.Now()))
 	p.mu.Unlock()
 	p.wakeLoop()
 }
+
+// changeUse replaces what one user has reported.
+func (p *Prober) changeUse(before, after report) {
+	p.mu.Lock()
+	p.uses.add(before, -1)
+	p.uses.add(after, +1)
+	p.applyUseLocked()
+	p.mu.Unlock()
+	p.wakeLoop()
+}
+
+func (p *Prober) applyUseLocked() { p.machine.setUse(time.Now(), p.uses.silent == 0, p.uses.highest) }
 
 func (p *Prober) forkMachine() *machine {
 	p.mu.Lock()

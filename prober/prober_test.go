@@ -2,7 +2,6 @@ package prober
 
 import (
 	"bytes"
-	"context"
 	"log"
 	"os"
 	"slices"
@@ -342,42 +341,29 @@ func TestFollowerThatIsLateWithoutShims(t *testing.T) {
 	})
 }
 
-// Many clients together must not take a member's CPU, whatever becomes of its shim.
-func TestManyClientsReadLess(t *testing.T) {
-	var s shims
-	probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
-		others, leave := context.WithCancel(t.Context())
-		defer leave()
-		for _, m := range c.Members[:3] {
-			conn, err := p.config.connect(m.Address, "")
-			if err != nil {
-				t.Fatal(err)
+// Users that share a prober get the checks that the busiest of them needs.
+func TestChecksFollowTheUseOfAllUsers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := fakemember.New("a:2379", "b:2379")
+		defer c.Close()
+		config := Config{Endpoints: []Endpoint{{Address: "a:2379"}, {Address: "b:2379"}}, Dial: c.Dial, Identity: "test"}
+		first, second := Open(config), Open(config)
+		defer first.Close()
+		expectChecks := func(when string, least, most int) {
+			t.Helper()
+			time.Sleep(time.Second)
+			before := c.Members[1].Requests("Range")
+			time.Sleep(time.Minute)
+			if n := c.Members[1].Requests("Range") - before; n < least || n > most {
+				t.Errorf("%s: %d checks in a minute, want %d to %d", when, n, least, most)
 			}
-			defer conn.Close()
-			for range 300 {
-				go healthsvc.Follow(others, conn, func(membership.Report, time.Duration) {})
-			}
 		}
-		time.Sleep(2 * time.Second)
-		c.Set(func() { c.Members[1].Silent = true })
-		time.Sleep(10 * time.Second)
-		before := reads(c)
-		time.Sleep(20 * time.Second)
-		if n := reads(c) - before; n < 15 || n > 20 {
-			t.Errorf("a member whose shim is silent was read %d times in 20 s, want one a second", n)
-		}
-		expect(t, p, "the shim of b is silent", "hhh")
-		c.Set(func() { c.Members[1].Lost = true })
-		time.Sleep(2 * time.Second)
-		expect(t, p, "b is lost as well", "huh")
-		c.Set(func() { c.Members[1].Lost = false })
-		leave()
-		time.Sleep(time.Minute)
-		before = reads(c)
-		time.Sleep(10 * time.Second)
-		if n := reads(c) - before; n < 35 {
-			t.Errorf("b was read %d times in 10 s after the other clients had ended, want four a second", n)
-		}
+		first.SetUse(nil)
+		expectChecks("while one user reports nothing", 239, 241)
+		second.SetUse(map[Endpoint]Usage{config.Endpoints[1]: Quiet})
+		expectChecks("while one has a stream", 119, 121)
+		second.Close()
+		expectChecks("at rest", 2, 4)
 	})
 }
 

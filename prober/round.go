@@ -23,6 +23,7 @@ type round struct {
 	started   time.Time
 	deadlines map[serial]time.Time // The members whose answer the round still waits for.
 	passed    map[serial]bool
+	spared    map[serial]bool // The members that pass without a check, see isSpared.
 }
 
 // end is when the last deadline expires.
@@ -101,21 +102,28 @@ func (m *machine) nextRoundAt() time.Time {
 
 // nextInterval is short while a verdict is pending, and long where checks are expensive or futile.
 func (m *machine) nextInterval(now time.Time) time.Duration {
-	if m.anyVoter(func(mem *member) bool { return mem.health.state == Suspect }) {
+	if m.anyVoter(func(mem *member) bool { return isSuspect(mem) && !m.defersVerdict(now, mem) }) {
 		return minRoundInterval
 	}
 	interval := rttsPerRound * m.clusterRTT(now)
 	if !m.quorum.holds {
 		interval = m.quorum.outage(now) / outageBackoffDivisor
 	}
-	return min(max(interval, roundInterval), maxRoundInterval)
+	return max(min(max(interval, roundInterval), maxRoundInterval), m.restInterval())
 }
 
 func (m *machine) startRound(now time.Time) {
-	m.round = &round{started: now, deadlines: make(map[serial]time.Time), passed: make(map[serial]bool)}
+	m.round = &round{started: now, deadlines: make(map[serial]time.Time), passed: make(map[serial]bool), spared: make(map[serial]bool)}
 	m.schedule.lastStart = now
+	if m.use.followed && m.quorum.holds { // The time without checks is no part of an outage.
+		m.quorum.lastSeen = now.Add(-min(now.Sub(m.quorum.lastSeen), roundInterval))
+	}
 	for _, mem := range m.members {
 		m.round.passed[mem.serial] = mem.shim.vouches(now)
+		if m.isSpared(now, mem) {
+			m.round.spared[mem.serial] = !mem.checks.lastSuccess.IsZero()
+			continue
+		}
 		cause, deadline := m.planCheck(now, mem), m.checkDeadline(now, mem)
 		if cause != noCheck {
 			mem.checks.lastSent = now
@@ -136,7 +144,7 @@ func (m *machine) finishRound(now time.Time) {
 			mem.checks.expire()
 		}
 	}
-	m.updateClaims(now)
+	m.updateClaims(now, r)
 	m.resolveConflicts(now)
 	m.shareLeader()
 	m.updateExclusions(now)
@@ -145,11 +153,14 @@ func (m *machine) finishRound(now time.Time) {
 	// speaks for a member but never against others.
 	counts := m.anyVoter(func(mem *member) bool { return r.passed[mem.serial] })
 	passes := func(mem *member) bool {
-		return r.passed[mem.serial] || m.hasCredit(r.started, mem) || mem.shim.vouches(now)
+		return r.passed[mem.serial] || r.spared[mem.serial] || m.hasCredit(r.started, mem) || mem.shim.vouches(now)
 	}
 	m.updateQuorum(r, counts, passes)
 	if !m.abstains {
 		m.updateHealth(now, counts, passes)
+	}
+	for _, mem := range m.members {
+		mem.missedAlone = !counts && len(r.spared) > 0 && !passes(mem)
 	}
 	m.forgetHealthAfterOutage(now)
 	m.expireLeader(now)
@@ -161,6 +172,23 @@ func (m *machine) finishRound(now time.Time) {
 	m.checkSlowly(now)
 	m.updateWarnings(now)
 	m.schedule.interval = m.nextInterval(now)
+	if !m.quorum.holds && len(r.spared) > 0 {
+		m.schedule.hurry() // The members that were spared have to show whether it is an outage.
+	}
+}
+
+// admitFirstMajority lets a new client's writes begin before a host that is down has missed the first round.
+func (m *machine) admitFirstMajority(now time.Time) {
+	passed := func(mem *member) bool { return m.round.passed[mem.serial] && m.find(mem.disagrees) == nil }
+	if m.round == nil || m.quorum.holds || !m.isMajority(passed) {
+		return
+	}
+	for _, mem := range m.members {
+		if passed(mem) && mem.health.since.IsZero() {
+			mem.health.pass(now, true)
+			m.stale = true
+		}
+	}
 }
 
 // updateQuorum sees a quorum in a round that counts. Credit alone is enough only while no member has newly failed,
@@ -203,9 +231,9 @@ func (m *machine) mayBeReconnecting(now time.Time, mem *member) bool {
 // missWeight says how much a member's miss in this round counts.
 func (m *machine) missWeight(now time.Time, mem *member) missWeight {
 	switch {
-	case m.leader.excusesDelay(m.schedule.lastStart, mem.facts.id), m.mayBeReconnecting(now, mem):
+	case m.leader.excusesDelay(m.schedule.lastStart, mem.facts.id), m.mayBeReconnecting(now, mem), m.defersVerdict(now, mem):
 		return missExcused
-	case mem.shim.accuses(now):
+	case mem.shim.accuses(now), mem.missedAlone:
 		return missReported
 	}
 	return missPlain

@@ -33,6 +33,9 @@ type answer struct {
 
 func (e *rttEstimator) known() bool { return e.mean > 0 }
 
+// isTimelyWithoutSamples reports whether the only answer was in time although it included the handshakes.
+func (e *rttEstimator) isTimelyWithoutSamples() bool { return !e.known() && e.connected && e.lateSince.IsZero() }
+
 // record keeps only the fastest answer per round, because a member that resumes answers all pending checks at once.
 func (e *rttEstimator) record(now time.Time, a answer) {
 	if e.isSample(a) {
@@ -53,8 +56,10 @@ func (e *rttEstimator) isSample(a answer) bool {
 	switch {
 	case !e.connected:
 		return false // The first answer includes the handshakes.
-	case a.inTime || !e.known():
+	case a.inTime:
 		return true
+	case !e.known() && !e.lateSince.IsZero() && a.sent.After(e.lateSince):
+		return true // It has never been in time, so it is far away. A single late answer can be a stall.
 	case a.hasShim:
 		return false // It is checked only when something is wrong, so no later sample would correct the estimate.
 	case a.peerPassed:
@@ -109,7 +114,11 @@ func (m *machine) clusterRTT(now time.Time) time.Duration {
 func (m *machine) fastest(latency func(*rttEstimator) time.Duration) time.Duration {
 	var least time.Duration
 	for _, mem := range m.members {
-		if mem.isUsable() && mem.rtt.known() {
+		switch {
+		case !mem.isUsable():
+		case mem.rtt.isTimelyWithoutSamples():
+			return 0
+		case mem.rtt.known():
 			least = min(cmp.Or(least, latency(&mem.rtt)), latency(&mem.rtt))
 		}
 	}

@@ -90,6 +90,9 @@ func (r *transcript) addChanges(now time.Time, before *Snapshot, out output) {
 	if lost := !after.Lost.IsZero(); lost == before.Lost.IsZero() {
 		r.add(now, map[bool]string{true: "quorum is lost", false: "quorum holds"}[lost])
 	}
+	if after.Resting != before.Resting {
+		r.add(now, map[bool]string{true: "rests", false: "is awake"}[after.Resting])
+	}
 	for _, member := range after.Members {
 		logged := slices.ContainsFunc(out.transitions, func(t transition) bool { return t.to == member })
 		changed := slices.ContainsFunc(before.Members, func(old Member) bool {

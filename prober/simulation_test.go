@@ -97,6 +97,11 @@ func (s *simulation) change(words []string) {
 		}
 		s.machine.setEndpoints(endpoints)
 		s.wakeAt = s.now
+	case "use": // For example: use a=busy b=quiet
+		s.machine.setUse(s.now, true, func(e Endpoint) Usage {
+			return map[bool]Usage{true: Quiet}[slices.Contains(words, e.Address+"=quiet")] + map[bool]Usage{true: Busy}[slices.Contains(words, e.Address+"=busy")]
+		})
+		s.wakeAt = s.now
 	case "slow-checks":
 		s.machine.slowChecks = true
 	case "fork":

@@ -14,6 +14,9 @@ type Snapshot struct {
 	Leader   Leader
 	Lost     time.Time // Since when no member has shown a quorum. Zero while one does.
 	Warnings []Warning
+	// Resting is set while Leader may be out of date because no member is in use, see [Handle.SetUse]. It
+	// ends one check after a member is.
+	Resting bool
 }
 
 // Member is one endpoint in a [Snapshot].
@@ -40,7 +43,7 @@ func (s *Snapshot) Judged() bool {
 }
 
 func (s *Snapshot) equal(other *Snapshot) bool {
-	sameCluster := s.Leader == other.Leader && s.Lost.Equal(other.Lost)
+	sameCluster := s.Leader == other.Leader && s.Lost.Equal(other.Lost) && s.Resting == other.Resting
 	return sameCluster && slices.Equal(s.Members, other.Members) && slices.Equal(s.Warnings, other.Warnings)
 }
 
@@ -66,7 +69,7 @@ func (m *machine) emitSnapshot(now time.Time, out *output) {
 }
 
 func (m *machine) snapshot(now time.Time) *Snapshot {
-	s := &Snapshot{Leader: m.leader.current, Warnings: m.raisedWarnings(now)}
+	s := &Snapshot{Leader: m.leader.current, Warnings: m.raisedWarnings(now), Resting: m.isResting(now)}
 	if !m.quorum.holds {
 		s.Lost = m.quorum.lastSeen
 	}

@@ -13,6 +13,7 @@ import (
 // lead to one etcd member.
 type Conn struct {
 	Address string
+	OnUse   func() // It is called when [Conn.Use] has risen, and must not block. It may be nil.
 
 	inFlight      [kinds]atomic.Int32
 	readLatency   atomic.Int64                // of point reads, smoothed, in nanoseconds
@@ -23,6 +24,7 @@ type Conn struct {
 	socket        atomic.Pointer[dial.Socket] // the newest
 
 	mu     sync.Mutex
+	usage  usage
 	newest *send // the head of the list of calls in flight
 }
 

@@ -1,8 +1,8 @@
 // Package route places, tracks and ends the calls of one client.
 //
 // The rules are pure functions: request.go classifies calls, routes.go says where they go, eject.go
-// when they are ended, slow.go what a slow leader keeps, and spread.go when watches return to a member.
-// loop.go applies the rules, picker.go assigns each call, and inflight.go tracks it. The scripts in
+// when they are ended, slow.go what a slow leader keeps, and spread.go when watches return to a member,
+// and use.go what the prober is told. loop.go applies the rules, picker.go assigns each call, and inflight.go tracks it. The scripts in
 // testdata show the rules with exact times; script_test.go describes them.
 package route
 

@@ -146,6 +146,7 @@ func (m *Conn) track(c *call, p placement) func(balancer.DoneInfo) {
 		s.older.newer = s
 	}
 	m.newest = s
+	m.noteCallLocked(p.started, c.use())
 	return s.done
 }
 

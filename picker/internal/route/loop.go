@@ -33,6 +33,7 @@ type Loop struct {
 	conns      map[*Conn]*connRecord // includes removed endpoints until they are closed
 	leadership leadership
 	spreading  spreading
+	waking     waking
 	turns      *turns
 }
 
@@ -65,11 +66,12 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 		m.runningSince.Store(running)
 	}
 	r, next := planRoutes(now, t.Snapshot, all, t.Nearest)
+	wake := &Schedule{now: now, Next: next}
+	r.resting = l.waking.holdsWrites(t, wake)
 	l.publish(balancer.State{
 		ConnectivityState: t.Overall.ConnectivityState,
-		Picker:            &picker{routes: r, created: now, snapshot: t.Snapshot, child: t.Overall.Picker, turns: l.turns},
+		Picker:            &picker{routes: r, all: all, created: now, snapshot: t.Snapshot, child: t.Overall.Picker, turns: l.turns},
 	})
-	wake := &Schedule{now: now, Next: next}
 	for _, c := range all {
 		traffic := c.conn.traffic()
 		if !r.needsBarrier {

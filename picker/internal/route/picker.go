@@ -31,6 +31,7 @@ var (
 // picker assigns calls to members by one set of routes.
 type picker struct {
 	routes
+	all      []candidate
 	created  time.Time
 	snapshot *prober.Snapshot
 	child    balancer.Picker // reports connection errors while no member is connected
@@ -47,6 +48,9 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 		c = untracked
 	}
 	if c.kind == query {
+		for _, member := range p.all {
+			member.conn.NoteInterest(time.Now())
+		}
 		c.snapshot.Store(p.snapshot)
 		c.end(nil) // An interceptor that retries stops here.
 		return balancer.PickResult{}, errAnswered
@@ -102,6 +106,10 @@ func (p *picker) choose(now time.Time, c *call) (*candidate, error) {
 }
 
 func (p *picker) chooseForWrite(now time.Time) (*candidate, error) {
+	if p.resting {
+		p.calls[max(p.leader, 0)].conn.noteWaitingWrite(now)
+		return nil, balancer.ErrNoSubConnAvailable
+	}
 	// A leader that still commits keeps the writes. Holding them would add to its latency, and raft
 	// silently drops forwarded writes while a slow leader is being replaced.
 	for i := range p.leaders {

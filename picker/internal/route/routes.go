@@ -89,6 +89,7 @@ type routes struct {
 	leader  int         // the index in calls, or -1
 
 	needsBarrier bool // a write goes only to a member that has just answered a barrier read
+	resting      bool // a write wakes the prober, and waits
 	starting     bool // streams and logins wait
 }
 
@@ -102,7 +103,7 @@ func planRoutes(now time.Time, s *prober.Snapshot, all []candidate, nearestOnly 
 		r.local = nearest(r.calls)
 	}
 	for _, c := range all {
-		if !c.attempted && expiry.WaitUntil(c.downSince.Add(startupWait)) {
+		if !c.attempted && expiry.WaitUntil(c.downSince.Add(connectionWait(c, r.calls))) {
 			r.starting = true
 		}
 	}
@@ -117,6 +118,19 @@ func planRoutes(now time.Time, s *prober.Snapshot, all []candidate, nearestOnly 
 		r.writes = r.calls
 	}
 	return r, expiry.Next
+}
+
+// connectionWait gives a first connection as long again as another one took, and a little for the
+// scheduler. A host that is down then costs a new client next to nothing.
+func connectionWait(pending candidate, connected []candidate) time.Duration {
+	const slack = 2 * time.Millisecond
+	wait := startupWait
+	for _, c := range connected {
+		if took := c.upSince.Sub(pending.downSince); took >= 0 && c.rank() != rankFallback {
+			wait = min(wait, 2*took+slack)
+		}
+	}
+	return wait
 }
 
 func leads(c candidate) bool { return c.health.Leads }
@@ -148,6 +162,9 @@ func leaderMayBeLost(s *prober.Snapshot) bool { return s.Leader.ID != 0 && !s.Lo
 // forwarded, is never answered and cannot be repeated, so a short wait is cheaper.
 func writesHeldUntil(s *prober.Snapshot, all []candidate) time.Time {
 	if s.Leader.ID == 0 {
+		if !slices.ContainsFunc(bestRanked(all), func(c candidate) bool { return c.health.State != prober.Healthy }) {
+			return time.Time{} // The first round only waits for members that get no calls anyway.
+		}
 		return s.Lost.Add(startupWait)
 	}
 	until := s.Lost.Add(leaderWait)
