@@ -16,6 +16,7 @@ import (
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/servershim/internal/connect"
+	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
 func listen(t *testing.T) (net.Listener, endpoint.Endpoint) {
@@ -28,9 +29,7 @@ func listen(t *testing.T) (net.Listener, endpoint.Endpoint) {
 }
 
 func closedPort(t *testing.T) endpoint.Endpoint {
-	lis, e := listen(t)
-	lis.Close()
-	return e
+	return endpoints(t, "127.0.0.1:"+testport.Free(t))[0]
 }
 
 // startMember serves a cluster whose only member has the ID 1.

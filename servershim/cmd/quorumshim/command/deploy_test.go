@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
 // deployed are the files that start a shim or a gateway, or show what they export.
@@ -87,7 +89,7 @@ func TestImageHoldsWhatIsBuilt(t *testing.T) {
 }
 
 func TestDeployedMetricsExist(t *testing.T) {
-	member, shim, gateway := listen(t, "", "", nil), free(t), free(t)
+	member, shim, gateway := listen(t, "", "", nil), testport.Free(t), testport.Free(t)
 	start(t, "serve", "--etcd-endpoint", member, "--listen", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+shim, "--drain-time", "0")
 	log, _ := start(t, "gateway", "--endpoints", member, "--listen-addr", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+gateway)
 	says(t, log, "etcd member is healthy")

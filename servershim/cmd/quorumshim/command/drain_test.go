@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
+	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
 func TestAFailedCommandTellsWhetherTheMemberIsBack(t *testing.T) {
@@ -33,7 +34,7 @@ func TestAFailedCommandTellsWhetherTheMemberIsBack(t *testing.T) {
 	}
 	log := new(output)
 	cmd := newCommand()
-	cmd.SetArgs([]string{"drain", "2", "--endpoints", addresses[0], "--shim-port", free(t), "--", "sh", "-c", "exit 7"})
+	cmd.SetArgs([]string{"drain", "2", "--endpoints", addresses[0], "--shim-port", testport.Free(t), "--", "sh", "-c", "exit 7"})
 	cmd.SetErr(log)
 	var failed *exec.ExitError
 	if err := cmd.ExecuteContext(t.Context()); !errors.As(err, &failed) || failed.ExitCode() != 7 || !strings.Contains(log.String(), "2 is back") {

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
 // The tests must not pick up the cluster or the credentials in the developer's shell.
@@ -86,16 +88,16 @@ func TestUserAndPasswordSources(t *testing.T) {
 
 func TestUnusablePasswordFile(t *testing.T) {
 	for text, want := range map[string]string{"\r\n": "is empty", "root\nsecret\n": "has several lines", "secret\xe9": "is not UTF-8"} {
-		expectExit(t, 3, "password.txt "+want, "status", "--endpoints", "127.0.0.1:"+free(t), "--user", "a", "--password-file", tempFile(t, "password.txt", text))
+		expectExit(t, 3, "password.txt "+want, "status", "--endpoints", "127.0.0.1:"+testport.Free(t), "--user", "a", "--password-file", tempFile(t, "password.txt", text))
 	}
 }
 
 func TestSpaceAroundAPasswordIsPointedOut(t *testing.T) {
 	expectExit(t, 3, "white space.*\n.*wrong user or password", "status", "--endpoints", startLoginMember(t, 1).address,
-		"--shim-port", free(t), "--user", "a", "--password-file", tempFile(t, "password", "secret \n"))
+		"--shim-port", testport.Free(t), "--user", "a", "--password-file", tempFile(t, "password", "secret \n"))
 }
 
 func TestUnsupportedEtcdctlVariableIsNamed(t *testing.T) {
 	t.Setenv("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", "true")
-	expectExit(t, 2, "ETCDCTL_INSECURE_SKIP_TLS_VERIFY is ignored", "status", "--endpoints", "127.0.0.1:"+free(t), "--shim-port", free(t))
+	expectExit(t, 2, "ETCDCTL_INSECURE_SKIP_TLS_VERIFY is ignored", "status", "--endpoints", "127.0.0.1:"+testport.Free(t), "--shim-port", testport.Free(t))
 }

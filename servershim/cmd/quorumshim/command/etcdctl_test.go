@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
 func TestEtcdctlPasswordForTLSIsNeverSentInPlainText(t *testing.T) {
@@ -21,9 +23,9 @@ func TestEtcdctlPasswordForTLSIsNeverSentInPlainText(t *testing.T) {
 	} {
 		t.Run(tt.variables+" "+tt.args, func(t *testing.T) {
 			m := startLoginMember(t, 1)
-			fill := strings.NewReplacer("MEMBER", m.address, "OTHER", "127.0.0.1:"+free(t), "FILE", filepath.Join(dir, "ca.pem")).Replace
+			fill := strings.NewReplacer("MEMBER", m.address, "OTHER", "127.0.0.1:"+testport.Free(t), "FILE", filepath.Join(dir, "ca.pem")).Replace
 			setVariables(t, fill(tt.variables)+" ETCDCTL_USER=root:secret")
-			expectExit(t, 0, " healthy ", strings.Fields("status --shim-port "+free(t)+" "+fill(tt.args))...)
+			expectExit(t, 0, " healthy ", strings.Fields("status --shim-port "+testport.Free(t)+" "+fill(tt.args))...)
 			if m.logins.Load() != 0 {
 				t.Error("the password was sent")
 			}
@@ -42,8 +44,8 @@ func TestLeftoverEtcdctlVariablesDoNotBreakNamedEndpoints(t *testing.T) {
 		t.Run(variable, func(t *testing.T) {
 			name, value, _ := strings.Cut(variable, "=")
 			t.Setenv(name, strings.ReplaceAll(value, "DIR", dir))
-			t.Setenv("QUORUMSHIM_SHIM_PORT", free(t))
-			for _, own := range []string{"", "127.0.0.1:" + free(t)} {
+			t.Setenv("QUORUMSHIM_SHIM_PORT", testport.Free(t))
+			for _, own := range []string{"", "127.0.0.1:" + testport.Free(t)} {
 				t.Setenv("ETCDCTL_ENDPOINTS", own)
 				expectExit(t, 0, "(?s)warning: ETCDCTL_.* ignored.* healthy ", "status", "--endpoints", m.address)
 				expectExit(t, 0, "m2 is back", "drain", "m2", "--endpoints", m.address, "--", "true")
@@ -53,7 +55,7 @@ func TestLeftoverEtcdctlVariablesDoNotBreakNamedEndpoints(t *testing.T) {
 }
 
 func TestEtcdctlVariablesThatWorkAreUsedForNamedEndpoints(t *testing.T) {
-	setVariables(t, "ETCDCTL_USER=root:secret ETCDCTL_ENDPOINTS=127.0.0.1:"+free(t)+" QUORUMSHIM_SHIM_PORT="+free(t))
+	setVariables(t, "ETCDCTL_USER=root:secret ETCDCTL_ENDPOINTS=127.0.0.1:"+testport.Free(t)+" QUORUMSHIM_SHIM_PORT="+testport.Free(t))
 	m := startLoginMember(t, 1)
 	if expectExit(t, 0, "^MEMBER", "status", "--endpoints", m.address); m.logins.Load() != 1 {
 		t.Errorf("%d logins, want 1", m.logins.Load())
@@ -62,7 +64,7 @@ func TestEtcdctlVariablesThatWorkAreUsedForNamedEndpoints(t *testing.T) {
 	newCA(t, dir, "ca").issue("server", "127.0.0.1", time.Hour)
 	t.Setenv("ETCDCTL_CACERT", filepath.Join(dir, "ca.pem"))
 	expectExit(t, 0, "^MEMBER", "status", "--user=", "--endpoints", listen(t, dir, "server", nil))
-	expectExit(t, 2, "^MEMBER", "status", "--endpoints", "127.0.0.1:"+free(t))
+	expectExit(t, 2, "^MEMBER", "status", "--endpoints", "127.0.0.1:"+testport.Free(t))
 }
 
 func TestDrainComparesEtcdctlsClusterWithTheLocalOne(t *testing.T) {
@@ -71,7 +73,7 @@ func TestDrainComparesEtcdctlsClusterWithTheLocalOne(t *testing.T) {
 	private.issue("server", "127.0.0.1", time.Hour)
 	private.issue("elsewhere", "127.0.0.9", time.Hour)
 	members, other := startStubMembers(t, 3), startLoginMember(t, 0xb)
-	setVariables(t, "ETCDCTL_USER=root:secret ETCDCTL_ENDPOINTS="+members[0].address+" QUORUMSHIM_SHIM_PORT="+free(t))
+	setVariables(t, "ETCDCTL_USER=root:secret ETCDCTL_ENDPOINTS="+members[0].address+" QUORUMSHIM_SHIM_PORT="+testport.Free(t))
 	defer func() { localEndpoint = defaultEndpoint }()
 	for _, tt := range []struct {
 		name, local, args string
@@ -79,7 +81,7 @@ func TestDrainComparesEtcdctlsClusterWithTheLocalOne(t *testing.T) {
 		output            string
 	}{
 		{"same cluster", members[1].address, "drain m2 -- true", 0, `^checking cluster c1 \(m1, m2, m3\) at ` + members[0].address},
-		{"no local member", "127.0.0.1:" + free(t), "drain m2 -- true", 0, "^checking cluster c1"},
+		{"no local member", "127.0.0.1:" + testport.Free(t), "drain m2 -- true", 0, "^checking cluster c1"},
 		{"another cluster", other.address, "drain m2 -- true", 1, "ETCDCTL_ENDPOINTS .*cluster c1.*cluster b.*--endpoints"},
 		{"another CA", listen(t, dir, "server", nil), "drain m2 -- true", 1, "cluster c1.*another CA.*--endpoints"},
 		{"unidentified", listen(t, dir, "elsewhere", nil), "drain m2 -- true", 0, "warning: cannot tell"},

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/quorumwise/quorumwise/e2e/testcert"
+	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
 // ca writes certificates into a directory.
@@ -148,17 +149,6 @@ func await(t *testing.T, want string, args ...string) {
 	}
 }
 
-// free returns a port that nobody listens to.
-func free(t *testing.T) string {
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer lis.Close()
-	_, port, _ := net.SplitHostPort(lis.Addr().String())
-	return port
-}
-
 func TestFaultsTowardsEtcdAreNamedInLogAndStatus(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
@@ -186,7 +176,7 @@ func TestFaultsTowardsEtcdAreNamedInLogAndStatus(t *testing.T) {
 		{"wrong password", "https", "server", append(client("server"), "--user", "a:b"), "wrong user or password"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			address, port := listen(t, dir, tt.server, ours.Cert), free(t)
+			address, port := listen(t, dir, tt.server, ours.Cert), testport.Free(t)
 			log, stop := start(t, append([]string{"serve", "--etcd-endpoint", tt.scheme + "://" + address, "--listen", "127.0.0.1:" + port,
 				"--cert-file", file("server.pem"), "--key-file", file("server.key"), "--drain-time", "0"}, tt.flags...)...)
 			await(t, "yes .*"+tt.why, append(client("server"), "--endpoints", "https://"+address, "--shim-port", port)...)
@@ -201,7 +191,7 @@ func TestAShimWithoutACertificateBesideTLS(t *testing.T) {
 	dir := t.TempDir()
 	ours := newCA(t, dir, "ca")
 	ours.issue("server", "127.0.0.1", time.Hour)
-	address, port := listen(t, dir, "server", nil), free(t)
+	address, port := listen(t, dir, "server", nil), testport.Free(t)
 	log, _ := start(t, "serve", "--etcd-endpoint", "https://"+address, "--listen", "127.0.0.1:"+port, "--drain-time", "0")
 	says(t, log, "level=WARN .*--cert-file and --key-file")
 	await(t, "no: the server speaks plain text, not TLS: start it with --cert-file and --key-file",
@@ -216,7 +206,7 @@ func TestRenewedCertificatesAreUsed(t *testing.T) {
 	ours.issue("client", "127.0.0.1", time.Hour)
 	ours.issue("server", "127.0.0.1", -time.Hour)
 	newCA(t, dir, "roots")
-	address, port := listen(t, dir, "client", ours.Cert), free(t)
+	address, port := listen(t, dir, "client", ours.Cert), testport.Free(t)
 	file := func(name string) string { return filepath.Join(dir, name) }
 	start(t, "serve", "--etcd-endpoint", "https://"+address, "--cacert", file("roots.pem"), "--cert", file("server.pem"), "--key", file("server.key"),
 		"--listen", "127.0.0.1:"+port, "--cert-file", file("server.pem"), "--key-file", file("server.key"), "--drain-time", "0")

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
 func TestGatewayRefusesBadInput(t *testing.T) {
@@ -21,41 +23,41 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
-	port := free(t)
+	port := testport.Free(t)
 	certificate := "--cert " + filepath.Join(dir, "ca.pem") + " --key " + filepath.Join(dir, "ca.key")
 	system := net.DefaultResolver
 	defer func() { net.DefaultResolver = system }()
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }}
 	for args, want := range map[string]string{
-		"--listen-addr localhost:" + port + " --endpoints 127.0.0.1:" + free(t) + ",http://127.0.0.1:" + port: "127.0.0.1:" + port + " is this gateway itself: name members of etcd, or choose another --listen-addr",
-		"--listen-addr :" + port + " --endpoints localhost:" + port:                                           "localhost:" + port + " is this gateway itself",
-		"--endpoints no-such.invalid:2379":                                                                    "--endpoints: no host name resolves, correct them or the DNS: lookup no-such.invalid",
-		"--endpoints unix:///run/etcd.sock":                                                                   "is a Unix socket: want the host and port",
-		"--cluster --no-discovery":                                                                            "--cluster and --no-discovery contradict each other",
-		"--stall-tolerance 1ms":                                                                               "--stall-tolerance 1ms: want",
-		"--max-connections 999999999":                                                                         "--max-connections 999999999: the limit of",
-		"--endpoints http://127.0.0.1:1,127.0.0.1:2,https://127.0.0.1:3":                                      "--endpoints: https://127.0.0.1:3 wants TLS and http://127.0.0.1:1 does not: write the same for all",
-		"--listen-addr 23790":                                                                                 "missing port in address: want a free host:port",
-		"--listen-addr 127.0.0.1:99999":                                                                       "invalid port: want a free host:port",
-		"--endpoints 127.0.0.1:99999":                                                                         `"127.0.0.1:99999": the port is not a number`,
-		"--endpoints=":                                                                                        "--endpoints: name at least one member",
-		"--discovery-srv no-such.invalid":                                                                     "--discovery-srv no-such.invalid: dns lookup errors",
-		"--listen-addr " + taken.Addr().String():                                                              "address already in use: want a free host:port",
-		"--metrics-listen " + taken.Addr().String():                                                           "--metrics-listen: listen tcp",
-		"--cert " + filepath.Join(dir, "ca.pem"):                                                              "--cert and --key belong together: give both or none",
-		"--cert /no/such --key /no/such":                                                                      "--cacert, --cert, --key: open /no/such: no such file",
-		"--cacert " + filepath.Join(dir, "ca.key"):                                                            "--cacert, --cert, --key:",
-		"--cert-file server.pem":                                                                              "--cert-file has no effect on the TCP relay: add --grpc",
-		"--grpc " + certificate:                                                                               "every client would act with this certificate at etcd: add --lend-certificate",
-		"--grpc --lend-certificate --listen-addr :0 " + certificate:                                           "would lend it to everybody who reaches",
-		"--grpc --lend-certificate":                                                                           "there is no certificate to lend",
-		"--grpc --trusted-ca-file ca.pem":                                                                     "it is the CA of the gateway's clients, and needs --cert-file",
-		"--grpc --cert-file server.pem":                                                                       "serving TLS needs both --cert-file and --key-file",
-		"--grpc --advertise-client-url https://gateway:23790":                                                 "want http://HOST:PORT",
-		"--grpc --advertise-client-url http://0.0.0.0:23790":                                                  "want http://HOST:PORT, where clients reach this gateway",
-		"--grpc --max-request-bytes -1":                                                                       "--max-request-bytes -1: want a positive number",
-		"--prefer moon":                                                                                       "--prefer moon: want any, first or leader",
-		"stop":                                                                                                `unexpected argument "stop": name members with --endpoints`,
+		"--listen-addr localhost:" + port + " --endpoints 127.0.0.1:" + testport.Free(t) + ",http://127.0.0.1:" + port: "127.0.0.1:" + port + " is this gateway itself: name members of etcd, or choose another --listen-addr",
+		"--listen-addr :" + port + " --endpoints localhost:" + port:                                                    "localhost:" + port + " is this gateway itself",
+		"--endpoints no-such.invalid:2379":                                                                             "--endpoints: no host name resolves, correct them or the DNS: lookup no-such.invalid",
+		"--endpoints unix:///run/etcd.sock":                                                                            "is a Unix socket: want the host and port",
+		"--cluster --no-discovery":                                                                                     "--cluster and --no-discovery contradict each other",
+		"--stall-tolerance 1ms":                                                                                        "--stall-tolerance 1ms: want",
+		"--max-connections 999999999":                                                                                  "--max-connections 999999999: the limit of",
+		"--endpoints http://127.0.0.1:1,127.0.0.1:2,https://127.0.0.1:3":                                               "--endpoints: https://127.0.0.1:3 wants TLS and http://127.0.0.1:1 does not: write the same for all",
+		"--listen-addr 23790":                                                                                          "missing port in address: want a free host:port",
+		"--listen-addr 127.0.0.1:99999":                                                                                "invalid port: want a free host:port",
+		"--endpoints 127.0.0.1:99999":                                                                                  `"127.0.0.1:99999": the port is not a number`,
+		"--endpoints=":                                                                                                 "--endpoints: name at least one member",
+		"--discovery-srv no-such.invalid":                                                                              "--discovery-srv no-such.invalid: dns lookup errors",
+		"--listen-addr " + taken.Addr().String():                                                                       "address already in use: want a free host:port",
+		"--metrics-listen " + taken.Addr().String():                                                                    "--metrics-listen: listen tcp",
+		"--cert " + filepath.Join(dir, "ca.pem"):                                                                       "--cert and --key belong together: give both or none",
+		"--cert /no/such --key /no/such":                                                                               "--cacert, --cert, --key: open /no/such: no such file",
+		"--cacert " + filepath.Join(dir, "ca.key"):                                                                     "--cacert, --cert, --key:",
+		"--cert-file server.pem":                                                                                       "--cert-file has no effect on the TCP relay: add --grpc",
+		"--grpc " + certificate:                                                                                        "every client would act with this certificate at etcd: add --lend-certificate",
+		"--grpc --lend-certificate --listen-addr :0 " + certificate:                                                    "would lend it to everybody who reaches",
+		"--grpc --lend-certificate":                                                                                    "there is no certificate to lend",
+		"--grpc --trusted-ca-file ca.pem":                                                                              "it is the CA of the gateway's clients, and needs --cert-file",
+		"--grpc --cert-file server.pem":                                                                                "serving TLS needs both --cert-file and --key-file",
+		"--grpc --advertise-client-url https://gateway:23790":                                                          "want http://HOST:PORT",
+		"--grpc --advertise-client-url http://0.0.0.0:23790":                                                           "want http://HOST:PORT, where clients reach this gateway",
+		"--grpc --max-request-bytes -1":                                                                                "--max-request-bytes -1: want a positive number",
+		"--prefer moon":                                                                                                "--prefer moon: want any, first or leader",
+		"stop":                                                                                                         `unexpected argument "stop": name members with --endpoints`,
 	} {
 		if !strings.Contains(args, "--listen-addr") {
 			args += " --listen-addr 127.0.0.1:0"
@@ -102,7 +104,7 @@ func TestGatewayWithOneEndpointWarns(t *testing.T) {
 	members := startStubMembers(t, 2)
 	for flag, warnings := range map[string]int{"--cluster=false": 1, "--no-discovery": 1, "--cluster": 0} {
 		t.Run(flag, func(t *testing.T) {
-			metrics := "127.0.0.1:" + free(t)
+			metrics := "127.0.0.1:" + testport.Free(t)
 			log, stop := start(t, "gateway", "--listen-addr", "127.0.0.1:0", "--metrics-listen", metrics, "--endpoints", members[0].address, flag)
 			if warnings == 0 {
 				awaitPage(t, "http://"+metrics+"/health", members[1].address+" healthy")
@@ -141,7 +143,7 @@ func says(t *testing.T, log *output, want string) {
 }
 
 func TestGatewayTellsItsHealth(t *testing.T) {
-	member, metrics := listen(t, "", "", nil), free(t)
+	member, metrics := listen(t, "", "", nil), testport.Free(t)
 	log, _ := start(t, "gateway", "--listen-addr", "127.0.0.1:0", "--endpoints", member, "--metrics-listen", "127.0.0.1:"+metrics)
 	says(t, log, "etcd member is healthy")
 	client, err := net.Dial("tcp", regexp.MustCompile(`address=(\S+)`).FindStringSubmatch(log.String())[1])

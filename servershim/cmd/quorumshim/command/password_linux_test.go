@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
 func openPseudoTerminal(t *testing.T) (keyboard, terminal *os.File) {
@@ -38,7 +40,7 @@ func echoes(t *testing.T, terminal *os.File) bool {
 }
 
 func TestPasswordPrompt(t *testing.T) {
-	args := []string{"status", "--endpoints", startLoginMember(t, 1).address, "--shim-port", free(t), "--user", "root"}
+	args := []string{"status", "--endpoints", startLoginMember(t, 1).address, "--shim-port", testport.Free(t), "--user", "root"}
 	for _, tt := range []struct {
 		name, typed string
 		code        int

@@ -29,6 +29,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker"
 	"github.com/quorumwise/quorumwise/servershim/internal/admin"
+	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
 // releasedFlag is a flag with its default and another value that it accepts. Its environment
@@ -232,7 +233,7 @@ func awaitPage(t *testing.T, url string, patterns ...string) {
 
 // startStubShim runs a shim until it reports a healthy member, and returns its port and its metrics URL.
 func startStubShim(t *testing.T, m *stubMember) (port, metrics string) {
-	port, address := free(t), "127.0.0.1:"+free(t)
+	port, address := testport.Free(t), "127.0.0.1:"+testport.Free(t)
 	start(t, "serve", "--etcd-endpoint", m.address, "--listen", "127.0.0.1:"+port, "--metrics-listen", address, "--drain-time=0", "--drop-late-writes=false")
 	metrics = "http://" + address + "/metrics"
 	awaitPage(t, metrics, "quorumshim_serving 1", "quorumshim_check_seconds_count [1-9]")
@@ -266,7 +267,7 @@ func TestReleasedShimMetricsAndHealthServices(t *testing.T) {
 
 func TestReleasedGatewayRoutesAndMetrics(t *testing.T) {
 	members := startStubMembers(t, 2)
-	first, address, metrics := members[1].address, "127.0.0.1:"+free(t), "127.0.0.1:"+free(t)
+	first, address, metrics := members[1].address, "127.0.0.1:"+testport.Free(t), "127.0.0.1:"+testport.Free(t)
 	start(t, "gateway", "start", "--endpoints", first+","+members[0].address, "--prefer=first", "--listen-addr", address, "--metrics-listen", metrics)
 	awaitPage(t, "http://"+metrics+"/health", first+" healthy")
 	client, err := net.Dial("tcp", address)
@@ -320,7 +321,7 @@ func TestReleasedStatusJSON(t *testing.T) {
 	var out bytes.Buffer
 	cmd := newCommand()
 	cmd.SetOut(&out)
-	cmd.SetArgs([]string{"status", "-w", "json", "--shim-port", port, "--endpoints", "127.0.0.1:" + free(t) + "," + member.address})
+	cmd.SetArgs([]string{"status", "-w", "json", "--shim-port", port, "--endpoints", "127.0.0.1:" + testport.Free(t) + "," + member.address})
 	if err := cmd.Execute(); err == nil {
 		t.Error("status succeeded although an endpoint is down")
 	}

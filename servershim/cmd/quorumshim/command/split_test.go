@@ -3,12 +3,14 @@ package command
 import (
 	"strings"
 	"testing"
+
+	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
 func TestForcedNewClusterIsOutvoted(t *testing.T) {
 	members := startStubMembers(t, 3)
 	members[2].forcedNewCluster.Store(true)
-	t.Setenv("QUORUMSHIM_SHIM_PORT", free(t))
+	t.Setenv("QUORUMSHIM_SHIM_PORT", testport.Free(t))
 	addresses := strings.NewReplacer("A", members[0].address, "B", members[1].address, "C", members[2].address)
 	const outvoted = `(?s)two leaders.*\[m1, m2, m3\] and \[m3\].*--force-new-cluster.*quorumshim: m3 is unhealthy\n`
 	for _, tt := range []struct {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
 // loginMember is a member that accepts the password "secret", with a shim on the same port.
@@ -100,23 +101,23 @@ func tempFile(t *testing.T, name, text string) string {
 }
 
 func TestOutageIsNotBadInput(t *testing.T) {
-	down, refusing := "127.0.0.1:"+free(t), listen(t, "", "", nil) // The latter has no member list.
+	down, refusing := "127.0.0.1:"+testport.Free(t), listen(t, "", "", nil) // The latter has no member list.
 	for endpoints, want := range map[string]int{down: 2, down + "," + refusing: 3, refusing + "," + down: 3} {
 		expectExit(t, want, "cannot list the members", "status", "--cluster", "--endpoints", endpoints)
 	}
 }
 
 func TestMixedClustersAreRefusedWhileTheFirstEndpointIsDown(t *testing.T) {
-	endpoints := "127.0.0.1:" + free(t) + "," + startLoginMember(t, 0xa).address + "," + startLoginMember(t, 0xb).address
+	endpoints := "127.0.0.1:" + testport.Free(t) + "," + startLoginMember(t, 0xa).address + "," + startLoginMember(t, 0xb).address
 	for _, command := range []string{"status", "status --cluster", "status --without last", "drain last"} {
-		expectExit(t, 3, "different clusters, a and b", append(strings.Fields(command), "--endpoints", endpoints, "--shim-port", free(t))...)
+		expectExit(t, 3, "different clusters, a and b", append(strings.Fields(command), "--endpoints", endpoints, "--shim-port", testport.Free(t))...)
 	}
 }
 
 func TestTokenIsNotSentToTheShim(t *testing.T) {
 	m := startLoginMember(t, 0xc1, startStubMembers(t, 2)[0].roster...)
 	_, ownPort, _ := net.SplitHostPort(m.address)
-	for port, location := range map[string]string{ownPort: " yes ", free(t): " in etcd "} {
+	for port, location := range map[string]string{ownPort: " yes ", testport.Free(t): " in etcd "} {
 		t.Setenv("QUORUMSHIM_SHIM_PORT", port)
 		expectExit(t, 0, location, "status", "--endpoints", m.address, "--user", "root:secret")
 		expectExit(t, 0, "leave last", "drain", "last", "--endpoints", m.address, "--user", "root:secret", "--drain-time=0", "--", "true")
@@ -131,22 +132,22 @@ func TestWrongPasswordIsBadInput(t *testing.T) {
 	t.Setenv("ETCDCTL_ENDPOINTS", address)
 	t.Setenv("ETCDCTL_USER", "root:not-secret")
 	t.Setenv("ETCDCTL_PASSWORD", "other-secret")
-	expectExit(t, 3, `ETCDCTL_USER\n.*--user root:\.\.\.: wrong user or password`, "status", "--endpoints", address, "--shim-port", free(t))
+	expectExit(t, 3, `ETCDCTL_USER\n.*--user root:\.\.\.: wrong user or password`, "status", "--endpoints", address, "--shim-port", testport.Free(t))
 }
 
 func TestEndpointListsAsPeopleTypeThem(t *testing.T) {
 	members := startStubMembers(t, 2)
 	addresses := strings.NewReplacer("A", members[0].address, "B", members[1].address)
 	for _, list := range []string{"A\nB\n", "A/,http://B/,", `"A, B"`, "A,B,http://A", "A,B\r"} {
-		expectExit(t, 0, `WHY\nm1 .*\nm2 .*\n($|\n)`, "status", "--endpoints", addresses.Replace(list), "--shim-port", free(t))
+		expectExit(t, 0, `WHY\nm1 .*\nm2 .*\n($|\n)`, "status", "--endpoints", addresses.Replace(list), "--shim-port", testport.Free(t))
 	}
 }
 
 func TestUnusableCertificateFileIsBadInput(t *testing.T) {
-	member := "127.0.0.1:" + free(t)
+	member := "127.0.0.1:" + testport.Free(t)
 	for contents, want := range map[string]string{"": "ca.crt is empty", string(newCA(t, t.TempDir(), "ca").Cert.Raw): "ca.crt is in DER format"} {
 		file := tempFile(t, "ca.crt", contents)
-		expectExit(t, 3, want, "status", "--endpoints", member, "--shim-port", free(t), "--cacert", file)
+		expectExit(t, 3, want, "status", "--endpoints", member, "--shim-port", testport.Free(t), "--cacert", file)
 		expectExit(t, 3, want, "drain", "m1", "--endpoints", member, "--cacert", file)
 		expectExit(t, 3, want, "serve", "--etcd-endpoint", member, "--cert-file", file, "--key-file", file)
 		expectExit(t, 3, want, "gateway", "--endpoints", member, "--cert", file, "--key", file)
@@ -165,7 +166,7 @@ func TestStatusNamesMissingProtection(t *testing.T) {
 func TestStatusUsesAdvertisedURLsOnlyOnRequest(t *testing.T) {
 	advertised := startLoginMember(t, 1)
 	given := startLoginMember(t, 1, advertised.roster...)
-	status := []string{"status", "--endpoints", given.address, "--user", "root:secret", "--shim-port", free(t)}
+	status := []string{"status", "--endpoints", given.address, "--user", "root:secret", "--shim-port", testport.Free(t)}
 	if expectExit(t, 0, " healthy ", status...); advertised.logins.Load()+advertised.etcdTokens.Load() != 0 {
 		t.Error("an advertised URL was sent credentials")
 	}
