@@ -83,3 +83,25 @@ networkPolicy:
       to:
       - podSelector:
           matchLabels: {app.kubernetes.io/instance: "{{ .Release.Name }}", app.kubernetes.io/component: etcd}
+
+# The chart's PodMonitor scrapes only etcd. This one gives the shims the job name that alerts.yaml expects.
+extraDeploy:
+- |
+  {{- $monitor := .Values.metrics.podMonitor }}
+  {{- if and .Values.metrics.enabled $monitor.enabled }}
+  apiVersion: monitoring.coreos.com/v1
+  kind: PodMonitor
+  metadata:
+    name: {{ include "common.names.fullname" . }}-quorumshim
+    namespace: {{ default (include "common.names.namespace" .) $monitor.namespace }}
+    labels: {{ include "common.tplvalues.render" (dict "value" $monitor.additionalLabels "context" $) | fromYaml | toJson }}
+  spec:
+    namespaceSelector:
+      matchNames: ["{{ include "common.names.namespace" . }}"]
+    selector:
+      matchLabels: {app.kubernetes.io/instance: "{{ .Release.Name }}", app.kubernetes.io/component: etcd}
+    podMetricsEndpoints:
+    - port: shim-metrics
+      relabelings:
+      - {targetLabel: job, replacement: quorumshim}
+  {{- end }}
