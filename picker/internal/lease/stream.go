@@ -139,7 +139,7 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 
 func (s *stream) onEnd(a *attempt, err error) {
 	switch next := s.replacement; {
-	case a == next:
+	case a == next && s.ctx.Err() == nil:
 		s.dropReplacement()
 	case next != nil && next.stream != nil && s.ctx.Err() == nil:
 		s.promote()
