@@ -50,7 +50,7 @@ func (a *attempt) Advise(advice route.Advice) {
 
 func (a *attempt) standing() standing {
 	return standing{
-		advice: a.advice, advised: a.advised, began: a.began, purpose: a.purpose,
+		advice: a.advice, advised: a.advised, began: a.began, purpose: a.purpose, open: a.stream != nil,
 		complete: a.stream != nil && a.state.Complete(), stalled: a.state.Stalled(), needsClientLogin: a.owner.proxied && a.token.refused,
 	}
 }

@@ -47,6 +47,7 @@ type standing struct {
 	advised  time.Time // When the advice last changed.
 	began    time.Time
 	purpose  purpose
+	open     bool
 	complete bool // It is open, carries all watches and has caught up.
 	stalled  bool
 
@@ -80,10 +81,12 @@ func planWithout(now time.Time, current standing, lastOptional time.Time) move {
 func planWith(now time.Time, current, next standing) move {
 	stillUseful := (current.mayMove() || next.purpose == forToken) && now.Sub(next.began) < optionalLifetime
 	needed := current.mustMove() || !current.complete
+	// Without a member that is known to work, such a replacement never opens.
+	outlivedStall := next.purpose == forStall && !next.open && !current.mayMove()
 	switch {
 	case next.mustMove() && needed:
 		return open
-	case next.mustMove():
+	case next.mustMove(), outlivedStall:
 		return drop
 	case next.complete, current.advice == route.Ejected && now.Sub(current.advised) >= next.patience():
 		return promote

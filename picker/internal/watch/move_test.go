@@ -49,6 +49,7 @@ func TestRaceBetweenAStreamAndItsReplacement(t *testing.T) {
 		"both members are ejected":                {on(route.Ejected, 0), on(route.Ejected, 0), open},
 		"only that of the replacement is":         {on(route.Stay, 0), on(route.Ejected, 0), drop},
 		"each has a watch that the other has not": {standing{}, old, wait},
+		"a stall ends before it has opened":       {standing{}, standing{began: now, purpose: forStall}, drop},
 		"it has a new token":                      {on(route.Stay, 0), standing{began: now, purpose: forToken}, wait},
 	} {
 		if got := planWith(now, tt.current, tt.next); got != tt.want {

@@ -67,10 +67,10 @@ func (t token) mayCause(now time.Time, refusal *pb.WatchResponse, of resume.Crea
 	return of == resume.Recreated && t.loggedIn.IsZero()
 }
 
-// successor describes a token that has just been fetched in place of this one.
-func (t token) successor(now time.Time) token {
+// successor describes a token that was fetched at the given time in place of this one.
+func (t token) successor(fetched time.Time) token {
 	if t.loggedIn.IsZero() || t.accepted {
-		return token{loggedIn: now}
+		return token{loggedIn: fetched}
 	}
 	return token{loggedIn: t.loggedIn}
 }
@@ -103,6 +103,14 @@ func (a *attempt) checkForStaleToken(now time.Time) {
 	}
 }
 
+// latestLogin is when the token was fetched that a renewal has just given. That of a proxy's client is as old as its stream.
+func (s *stream) latestLogin() time.Time {
+	if s.proxied {
+		return s.began
+	}
+	return time.Now()
+}
+
 // renewToken logs in and opens a replacement. If the login is refused, so are the watches. A proxy
 // cannot log in, and only tries the same token again.
 func (a *attempt) renewToken() {
@@ -115,7 +123,7 @@ func (a *attempt) renewToken() {
 			err = compat.LogIn(a.ctx, s.conn)
 		}
 		a.update(func() {
-			next := a.token.successor(time.Now())
+			next := a.token.successor(s.latestLogin())
 			if err == nil && a == s.newest() {
 				s.openReplacement(forToken, next)
 			}

@@ -43,6 +43,7 @@ type stream struct {
 	cancel    context.CancelFunc
 	conn      grpc.ClientConnInterface // Calls on it pass clientv3's interceptors, which renew the token.
 	reopen    route.Opener
+	began     time.Time
 	proxied   bool             // The client is that of a proxy, and not clientv3.
 	running   sync.WaitGroup   // RecvMsg waits for it before it fails.
 	injection compat.Injection // Only RecvMsg uses it.
@@ -63,7 +64,7 @@ type stream struct {
 
 func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen route.Opener, proxied bool) (*stream, error) {
 	s := &stream{
-		conn: conn, reopen: reopen, proxied: proxied, session: resume.NewSession(),
+		conn: conn, reopen: reopen, proxied: proxied, began: time.Now(), session: resume.NewSession(),
 		pauses: backoff.NewExponentialBackOff(backoff.WithInitialInterval(minReopenPause), backoff.WithMaxInterval(maxReopenPause), backoff.WithMaxElapsedTime(0)),
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
@@ -71,7 +72,7 @@ func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen
 		s.session.LimitResponses(maxProxiedResponse)
 	}
 	s.readable.L, s.drained.L = &s.mu, &s.mu
-	first := s.newAttempt(forAdvice, token{loggedIn: time.Now()})
+	first := s.newAttempt(forAdvice, token{loggedIn: s.began})
 	s.current = first
 	opened, err := first.open(route.StreamConfig{Open: open})
 	if err != nil {
@@ -183,6 +184,8 @@ func (s *stream) onEnd(a *attempt, err error) {
 		s.fail(err)
 	case a == s.replacement && err == errResumeInClient && s.current.standing().mustMove():
 		s.fail(err)
+	case a == s.replacement && route.CanReopen(err) && !s.current.standing().complete:
+		s.openReplacement(forAdvice, token{}) // It may be the only one that carries some watches.
 	case a == s.replacement:
 		s.dropReplacement()
 	case s.replacement != nil && s.replacement.stream != nil:

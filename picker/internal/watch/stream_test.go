@@ -221,3 +221,22 @@ func TestClientThatDoesNotReadHoldsTheMemberBack(t *testing.T) {
 		}
 	})
 }
+
+// The stream breaks, its token has expired, and the stream with the new token breaks before it has caught up.
+func TestWatchSurvivesABreakOfTheStreamWithTheNewToken(t *testing.T) {
+	withOneWatch(t, func(f fixture) {
+		close(f.first.responses)
+		(<-f.opened).answer(rpctypes.ErrGRPCInvalidAuthToken)
+		renewed := <-f.opened
+		renewed.answer(nil)
+		renewed.sendEvent(12)
+		f.expectEvent(12)
+		close(renewed.responses)
+		synctest.Wait()
+		f.stream.mu.Lock()
+		defer f.stream.mu.Unlock()
+		if r, ok := f.stream.session.TakeResponse(); ok {
+			f.Errorf("the watch ends: %v", r)
+		}
+	})
+}
