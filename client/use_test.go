@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,13 +39,58 @@ func TestChecksFollowUse(t *testing.T) {
 }
 
 func TestFirstWriteAfterARestAvoidsALeaderThatWasLostMeanwhile(t *testing.T) {
+	for _, away := range []time.Duration{0, 110 * time.Millisecond, 250 * time.Millisecond} {
+		distant := func(c *fakemember.Cluster) {
+			for _, m := range c.Members {
+				m.Away = away
+			}
+		}
+		usingChanged(t, distant, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
+			time.Sleep(25 * time.Second)
+			c.Elect(c.Members[1])
+			c.Set(func() { c.Members[0].Lost = true })
+			time.Sleep(2 * time.Second)
+			if err := putWithin(t, cli, 300*time.Millisecond+4*away); err != nil || c.Members[0].Requests("Put") > 0 {
+				t.Errorf("at %v, the lost leader got %d Puts: %v", away, c.Members[0].Requests("Put"), err)
+			}
+		})
+	}
+}
+
+// keepAliveAtAFollower opens a stream, and returns another member that it has made the leader.
+func keepAliveAtAFollower(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) (leader *fakemember.Member) {
+	_, serving := keepAlive(t, c, cli)
+	leader = c.Members[(slices.Index(c.Members, serving)+1)%len(c.Members)]
+	c.Elect(leader)
+	return leader
+}
+
+// The other members go on naming that leader, so only its own check can tell.
+func TestFirstWriteAfterARestAvoidsALeaderThatOnlyThisClientHasLost(t *testing.T) {
+	for _, withStream := range []bool{false, true} {
+		using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
+			leader := c.Members[0]
+			if withStream {
+				leader = keepAliveAtAFollower(t, c, cli)
+			}
+			time.Sleep(25 * time.Second)
+			c.Set(func() { leader.Lost, leader.Unreachable = true, true })
+			time.Sleep(2 * time.Second)
+			if err := putWithin(t, cli, 2*time.Second); err != nil {
+				t.Errorf("with a stream at a follower: %t: %v", withStream, err)
+			}
+		})
+	}
+}
+
+func TestWriteAfterARestWaitsForNoRound(t *testing.T) {
 	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
-		time.Sleep(25 * time.Second)
-		c.Elect(c.Members[1])
-		c.Set(func() { c.Members[0].Lost = true })
-		time.Sleep(2 * time.Second)
-		if err := putWithin(t, cli, 300*time.Millisecond); err != nil || c.Members[0].Requests("Put") > 0 {
-			t.Errorf("the lost leader got %d Puts: %v", c.Members[0].Requests("Put"), err)
+		keepAliveAtAFollower(t, c, cli)
+		for range 50 {
+			time.Sleep(10*time.Second + 10*time.Millisecond)
+			if err := putWithin(t, cli, time.Millisecond); err != nil {
+				t.Fatal(err)
+			}
 		}
 	})
 }

@@ -111,13 +111,13 @@ func (e *endpointSet) current(now time.Time) view {
 	e.observe(found.Cluster != 0)
 	e.adopt(e.adoption.next(now, found.Cluster, e.slots, wake))
 	e.use(found)
-	inUse := e.reportUse(wake)
+	busy := e.reportUse(wake)
 	snapshot, outdated := e.readProber()
 	e.pin(now, snapshot, wake)
 	e.checkConnections(now, snapshot, wake)
 	e.observeReachability(now, snapshot, wake)
 	t := view{Topology: newTopology(e.slots, e.adoption.offered, snapshot, e.unresolved)}
-	t.Snapshot, t.InUse = e.clientView(*snapshot, found), inUse
+	t.Snapshot, t.Busy = e.clientView(*snapshot, found), busy
 	t.Nearest, t.outdated, t.discovered, t.expires = e.config.Nearest, outdated, discovered, wake.Next
 	if !e.config.targeted {
 		e.report.Store(t.Snapshot)
@@ -256,9 +256,9 @@ func (e *endpointSet) probe(endpoints []prober.Endpoint) {
 	}
 }
 
-// reportUse tells the prober which members the client depends on, and reports whether there are any.
+// reportUse tells the prober which members the client depends on, and reports whether there are calls.
 // A shared endpoint can lead to each of them.
-func (e *endpointSet) reportUse(wake *route.Schedule) (inUse bool) {
+func (e *endpointSet) reportUse(wake *route.Schedule) (busy bool) {
 	uses := make(map[prober.Endpoint]prober.Usage)
 	for _, s := range e.slots {
 		use, members := s.conn.Use(wake), []prober.Endpoint{s.endpoint}
@@ -268,12 +268,12 @@ func (e *endpointSet) reportUse(wake *route.Schedule) (inUse bool) {
 		for _, member := range members {
 			uses[member] = max(uses[member], use)
 		}
-		inUse = inUse || use > prober.Unused
+		busy = busy || use == prober.Busy
 	}
 	if e.probes != nil {
 		e.probes.SetUse(uses)
 	}
-	return inUse
+	return busy
 }
 
 // readProber returns the newest snapshot, and tells discovery about new failures in it.

@@ -84,7 +84,7 @@ func (m *machine) onPassedCheck(now time.Time, mem *member, term uint64) {
 	if !m.leader.isCurrent(mem.facts.cluster, term) {
 		return
 	}
-	m.leader.confirmed, m.stale = now, m.stale || m.emitted.Resting
+	m.leader.confirmed = now
 	if m.leads(mem) {
 		m.restoreQuorum(now)
 	}

@@ -108,7 +108,8 @@ func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) 
 	if result.err != nil {
 		return
 	}
-	mem.lastAnswer = now
+	mem.lastAnswer, mem.outdated = now, false
+	m.stale = m.stale || m.emitted.Resting
 	mem.shim.contradict(now)
 	mem.rtt.record(now, answer{
 		sent: result.sent, inTime: inTime, hasShim: mem.shim.present(now), peerPassed: m.quorum.countedSince(result.sent),

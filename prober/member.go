@@ -28,6 +28,7 @@ type member struct {
 	slow      slowCheckState
 
 	use         Usage
+	outdated    bool      // It has come into use, and has passed no check since a while before that.
 	missedAlone bool      // It missed the latest round, in which the others were spared.
 	lastAnswer  time.Time // When it last passed a check or answered a ping.
 	emitted     State     // Its state in the latest snapshot.

@@ -34,7 +34,9 @@ type answer struct {
 func (e *rttEstimator) known() bool { return e.mean > 0 }
 
 // isTimelyWithoutSamples reports whether the only answer was in time although it included the handshakes.
-func (e *rttEstimator) isTimelyWithoutSamples() bool { return !e.known() && e.connected && e.lateSince.IsZero() }
+func (e *rttEstimator) isTimelyWithoutSamples() bool {
+	return !e.known() && e.connected && e.lateSince.IsZero()
+}
 
 // record keeps only the fastest answer per round, because a member that resumes answers all pending checks at once.
 func (e *rttEstimator) record(now time.Time, a answer) {

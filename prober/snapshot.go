@@ -14,8 +14,8 @@ type Snapshot struct {
 	Leader   Leader
 	Lost     time.Time // Since when no member has shown a quorum. Zero while one does.
 	Warnings []Warning
-	// Resting is set while Leader may be out of date because no member is in use, see [Handle.SetUse]. It
-	// ends one check after a member is.
+	// Resting is set while the member that would get a write has been spared, see [Handle.SetUse]. It ends
+	// one check after there are calls.
 	Resting bool
 }
 

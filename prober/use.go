@@ -10,7 +10,7 @@ const (
 	Unused Usage = iota
 	// Quiet means that it carries streams, or has had a call lately. It is checked twice a second.
 	Quiet
-	// Busy means that it gets calls. It is checked in every round.
+	// Busy means that it gets calls. All members are then checked in every round, as a call can move to any.
 	Busy
 )
 
@@ -19,32 +19,34 @@ const quietInterval, unusedInterval = 500 * time.Millisecond, 20 * time.Second
 // useState says whether checks follow use. They do unless a user of the prober does not report its own.
 type useState struct {
 	followed bool
-	highest  Usage     // Of all members.
-	woke     time.Time // When that last ceased to be Unused.
+	highest  Usage // Of all members.
 }
 
 // setUse takes the highest use of each member among the prober's users.
-func (m *machine) setUse(now time.Time, followed bool, useOf func(Endpoint) Usage) {
-	highest := Unused
+func (m *machine) setUse(now time.Time, followed bool, reported func(Endpoint) Usage) {
+	m.use = useState{followed: followed}
 	for _, mem := range m.members {
-		use := useOf(mem.endpoint)
-		if use > mem.use || m.use.followed && !followed {
+		m.use.highest = max(m.use.highest, reported(mem.endpoint))
+	}
+	woke := false
+	for _, mem := range m.members {
+		use := reported(mem.endpoint)
+		if !followed || m.use.highest == Busy {
+			use = Busy
+		}
+		if use > mem.use {
 			m.schedule.hurry()
 		}
-		mem.use, highest = use, max(highest, use)
+		if mem.use == Unused && use > Unused {
+			mem.outdated = now.Sub(mem.checks.lastSuccess) > quietInterval
+			woke = woke || mem.outdated
+		}
+		mem.use = use
 	}
-	if m.use.highest == Unused && highest > Unused {
-		m.use.woke = now
+	if woke && m.round == nil && m.allIsWell() && m.isResting(now) {
+		m.startRound(now) // A write may be waiting, and only misses need a distance between rounds.
 	}
-	m.use.followed, m.use.highest, m.stale = followed, highest, true
-}
-
-// useOf counts a member that is avoided as busy while there are calls that could go to it.
-func (m *machine) useOf(mem *member) Usage {
-	if !m.use.followed || (m.use.highest == Busy && mem.health.state != Healthy) {
-		return Busy
-	}
-	return mem.use
+	m.stale = true
 }
 
 // useInterval is the time between checks for a use, or zero for every round. A higher stall tolerance
@@ -72,8 +74,7 @@ func (m *machine) isSpared(now time.Time, mem *member) bool {
 		return false // Only the next answer tells a stall from a member that has become slower.
 	}
 	// A shim that has fallen silent is news, because its host may be gone.
-	outdated := latest.Before(m.use.woke) || mem.shim.fellSilentAfter(now, latest)
-	return !outdated && now.Sub(latest) < m.useInterval(m.useOf(mem))-roundInterval/2
+	return !mem.shim.fellSilentAfter(now, latest) && now.Sub(latest) < m.useInterval(mem.use)-roundInterval/2
 }
 
 // needsAllMembers reports whether there is a question that only a comparison of all members can answer.
@@ -93,19 +94,30 @@ func (m *machine) anyShimVouches(now time.Time) bool {
 // nothing to move, so most clients of a fleet need not confirm the report, or look the member up.
 func (m *machine) defersVerdict(now time.Time, mem *member) bool {
 	longSuspect := isSuspect(mem) && now.Sub(mem.health.since) >= unusedInterval
-	return m.useOf(mem) == Unused && mem.shim.trusted(now) && !longSuspect
+	return m.use.followed && mem.use == Unused && mem.shim.trusted(now) && !longSuspect
 }
 
 // restInterval is how long the next round can wait while all is well.
 func (m *machine) restInterval() time.Duration {
-	if !m.quorum.holds || m.anyVoter(func(mem *member) bool { return mem.health.state != Healthy }) {
+	if !m.allIsWell() {
 		return 0
 	}
 	return m.useInterval(m.use.highest)
 }
 
-// isResting reports whether the leader may have changed unnoticed, because no member was in use.
+func (m *machine) allIsWell() bool {
+	return m.quorum.holds && !m.anyVoter(func(mem *member) bool { return mem.health.state != Healthy })
+}
+
+// isResting reports whether a write could go to a member that was lost unnoticed.
 func (m *machine) isResting(now time.Time) bool {
-	unconfirmed := m.use.highest == Unused || m.leader.confirmed.Before(m.use.woke)
-	return m.use.followed && unconfirmed && m.leader.current.ID != 0 && !m.anyShimVouches(now)
+	return m.quorum.holds && m.anyVoter(func(mem *member) bool { return m.holdsWrites(now, mem) })
+}
+
+// holdsWrites reports whether a member would get writes on the strength of an old check.
+func (m *machine) holdsWrites(now time.Time, mem *member) bool {
+	healthyLeader := func(mem *member) bool { return m.leads(mem) && mem.state() == Healthy }
+	getsWrites := healthyLeader(mem) || mem.state() == Healthy && !m.anyVoter(healthyLeader)
+	current := mem.use > Unused && !mem.outdated || mem.shim.vouches(now) || m.hasCredit(now, mem)
+	return m.use.followed && getsWrites && !current
 }

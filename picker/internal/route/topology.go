@@ -10,7 +10,7 @@ import (
 type Topology struct {
 	Conns    []ConnState
 	Overall  balancer.State // It is for calls that find no member connected.
-	InUse    bool           // The prober has been told that some member is.
+	Busy     bool           // The prober has been told that there are calls.
 	Nearest  bool           // Watches and serializable reads go to the nearest members.
 	Snapshot *prober.Snapshot
 }

@@ -67,16 +67,22 @@ func (m *Conn) Use(wake *Schedule) prober.Usage {
 	return u.reported
 }
 
-// waking holds writes for one check after the prober has rested, as it does for a new client.
+// waking holds writes while the prober checks a member that it had spared, for at most leaderWait.
 type waking struct{ since time.Time }
 
 func (w *waking) holdsWrites(t Topology, wake *Schedule) bool {
-	if !t.Snapshot.Resting || !t.InUse {
+	switch {
+	case !t.Snapshot.Resting:
 		w.since = time.Time{}
-		return t.Snapshot.Resting
-	}
-	if w.since.IsZero() {
+		return false
+	case w.since.IsZero() && !t.Busy:
+		return true
+	case w.since.IsZero():
 		w.since = wake.now
 	}
-	return wake.WaitUntil(w.since.Add(startupWait))
+	holds := wake.WaitUntil(w.since.Add(leaderWait))
+	if !holds && !t.Busy {
+		w.since = time.Time{}
+	}
+	return holds
 }
