@@ -1,12 +1,14 @@
 package gateway
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"io"
 	"net"
 	"net/http/httptest"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -183,4 +185,56 @@ func TestGRPCModeRelaysOtherConnectionsAndWarnsOfTLS(t *testing.T) {
 			s.Errorf("%d connections are relayed, and /health says:\n%s", len(s.relays), page)
 		}
 	})
+}
+
+func TestGRPCKeepaliveEndsWithItsClientWhileItIsReopened(t *testing.T) {
+	playGRPC(t, Config{}, func(s *story, conn *grpc.ClientConn) {
+		ctx, leave := context.WithCancel(s.Context())
+		defer leave()
+		stream, err := pb.NewLeaseClient(conn).LeaseKeepAlive(ctx)
+		if err != nil {
+			s.Fatal(err)
+		}
+		stream.Send(&pb.LeaseKeepAliveRequest{ID: 7})
+		r, err := stream.Recv()
+		if err != nil {
+			s.Fatal(err)
+		}
+		s.Members[r.GetHeader().GetMemberId()-1].Stop()
+		time.Sleep(50 * time.Millisecond)
+		leave()
+		time.Sleep(time.Second)
+		if stacks := make([]byte, 1<<22); bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("lease.(*stream).RecvMsg")) {
+			s.Error("the handler is still running")
+		}
+	})
+}
+
+func TestGRPCAcceptsCompressedCalls(t *testing.T) {
+	playGRPC(t, Config{}, func(s *story, conn *grpc.ClientConn) {
+		// Nothing but the gateway links the compressor into this test.
+		if _, err := pb.NewKVClient(conn).Put(s.Context(), &pb.PutRequest{}, grpc.UseCompressor("gzip")); err != nil {
+			s.Error(err)
+		}
+	})
+}
+
+func TestGRPCShowsASimpleTokenToEveryMemberWhileItIsUsed(t *testing.T) {
+	for token, wanted := range map[string]int{"prefix.12": 3, "a.web.token": 0} {
+		playGRPC(t, Config{}, func(s *story, conn *grpc.ClientConn) {
+			ctx := metadata.AppendToOutgoingContext(s.Context(), rpctypes.TokenFieldNameGRPC, token)
+			for range 55 {
+				if _, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{}); err != nil {
+					s.Fatal(err)
+				}
+				time.Sleep(time.Second)
+			}
+			time.Sleep(10 * time.Minute)
+			for _, follower := range s.Members[1:] {
+				if got := follower.Requests("token"); got != wanted {
+					s.Errorf("a follower has seen %q %d times, want %d", token, got, wanted)
+				}
+			}
+		})
+	}
 }

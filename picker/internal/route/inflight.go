@@ -7,19 +7,17 @@ import (
 	"time"
 
 	"google.golang.org/grpc/balancer"
-
-	"github.com/quorumwise/quorumwise/prober"
 )
 
 // call is one attempt of an RPC. It is also the attempt's context, which is how Pick finds it.
 type call struct {
 	context.Context
 	request
-	attempt  int                             // how many came before it
-	end      context.CancelCauseFunc         // any goroutine may call it
-	stream   *streamInfo                     // nil for a unary call
-	required *Conn                           // see SameMember
-	snapshot atomic.Pointer[prober.Snapshot] // the answer to a query
+	attempt  int                     // how many came before it
+	end      context.CancelCauseFunc // any goroutine may call it
+	stream   *streamInfo             // nil for a unary call
+	required *Conn                   // see SameMember
+	answer   atomic.Pointer[picker]  // to a query
 
 	// An interceptor after ours can send a call several times, even concurrently. The usual single
 	// send uses this one, so that Pick does not allocate.

@@ -51,7 +51,7 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 		for _, member := range p.all {
 			member.conn.NoteInterest(time.Now())
 		}
-		c.snapshot.Store(p.snapshot)
+		c.answer.Store(p)
 		c.end(nil) // An interceptor that retries stops here.
 		return balancer.PickResult{}, errAnswered
 	}
@@ -107,7 +107,7 @@ func (p *picker) choose(now time.Time, c *call) (*candidate, error) {
 
 func (p *picker) chooseForWrite(now time.Time) (*candidate, error) {
 	if p.resting {
-		p.calls[max(p.leader, 0)].conn.noteWaitingWrite(now)
+		p.calls[0].conn.noteWaitingWrite(now)
 		return nil, balancer.ErrNoSubConnAvailable
 	}
 	// A leader that still commits keeps the writes. Holding them would add to its latency, and raft

@@ -196,7 +196,7 @@ func TestPickWithoutTracking(t *testing.T) {
 	if r, err := p.Pick(balancer.PickInfo{Ctx: t.Context()}); err != nil || r.SubConn == nil {
 		t.Errorf("a call without our interceptors gets no connection: %v", err)
 	}
-	if c := newCall(t.Context(), request{kind: query}); pick(c, p) == nil || c.snapshot.Load() != p.snapshot {
+	if c := newCall(t.Context(), request{kind: query}); pick(c, p) == nil || c.answer.Load().snapshot != p.snapshot {
 		t.Error("a query is not answered by the picker")
 	}
 	refused := errors.New("connection refused")

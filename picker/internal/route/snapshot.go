@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 
 	"google.golang.org/grpc"
@@ -13,10 +14,15 @@ const snapshotMethod = "/quorumwise/Snapshot"
 
 // Snapshot returns what the policy of conn knows about the members, or nil if conn has another policy.
 func Snapshot(ctx context.Context, conn grpc.ClientConnInterface) *prober.Snapshot {
+	return ask(ctx, conn).snapshot
+}
+
+// ask returns the current picker of conn, or an empty one.
+func ask(ctx context.Context, conn grpc.ClientConnInterface) *picker {
 	c := newCall(ctx, request{kind: query})
 	defer c.end(nil)
 	_ = conn.Invoke(c, snapshotMethod, &emptypb.Empty{}, &emptypb.Empty{})
-	return c.snapshot.Load()
+	return cmp.Or(c.answer.Load(), &picker{})
 }
 
 // AnswerSnapshot reports whether ctx belongs to a call of [Snapshot], and then makes s its result.
@@ -25,6 +31,6 @@ func AnswerSnapshot(ctx context.Context, s *prober.Snapshot) bool {
 	if !tracked || c.kind != query {
 		return false
 	}
-	c.snapshot.Store(s)
+	c.answer.Store(&picker{snapshot: s})
 	return true
 }

@@ -1,0 +1,96 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+)
+
+// startWithTokenTTL starts members whose tokens expire after that many seconds without use.
+func startWithTokenTTL(t *testing.T, members, seconds int) *cluster.Cluster {
+	return start(t, cluster.Config{Members: members, Auth: true, EtcdFlags: []string{"--bcrypt-cost=4", fmt.Sprint("--auth-token-ttl=", seconds)}})
+}
+
+// The stall starts a replacement of the stream, which has no member to go to.
+func TestWatchWithAnExpiredTokenReturnsAfterAStallOfTheOnlyMember(t *testing.T) {
+	t.Parallel()
+	c := startWithTokenTTL(t, 1, 3)
+	cli := newClient(t, c.ClientConfig())
+	<-cli.Watch(t.Context(), "first", clientv3.WithCreatedNotify())
+	time.Sleep(7 * time.Second)
+	m := c.Members()[0]
+	must(t, m.Etcd().Freeze())
+	time.AfterFunc(6500*time.Millisecond, func() { m.Etcd().Thaw() })
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	<-cli.Watch(ctx, "during the stall", clientv3.WithCreatedNotify()) // The official client reports the token here.
+	if r := <-cli.Watch(ctx, "later", clientv3.WithCreatedNotify()); !r.Created || r.Err() != nil {
+		t.Errorf("got %+v, and the context says %v", r, ctx.Err())
+	}
+}
+
+// Some clients log in once, and keep their token alive by using it.
+func TestTokenInUseBehindTheGatewayOutlivesALeaderChange(t *testing.T) {
+	t.Parallel()
+	const ttl = 25
+	c := startWithTokenTTL(t, 3, ttl)
+	g := gatewayStart(t, c, c.Endpoints(), "--grpc")
+	g.awaitHealthy()
+	conn, err := grpc.NewClient(strings.TrimPrefix(g.address, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	must(t, err)
+	defer conn.Close()
+	login, err := pb.NewAuthClient(conn).Authenticate(t.Context(), &pb.AuthenticateRequest{Name: cluster.AppUser, Password: cluster.AppPassword})
+	must(t, err)
+	ctx := metadata.AppendToOutgoingContext(t.Context(), "token", login.GetToken())
+	writeFor := func(seconds int) {
+		for range seconds {
+			_, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("k")})
+			must(t, err)
+			time.Sleep(time.Second)
+		}
+	}
+	writeFor(ttl + 3)
+	must(t, c.Transfer(t.Context(), followersOf(t, c)[0]))
+	writeFor(3)
+}
+
+// The gateway cannot log in, so it must not keep clientv3 from doing that.
+func TestWatchWithAnExpiredTokenBehindTheGatewayLeavesACrashedMemberAtOnce(t *testing.T) {
+	t.Parallel()
+	c := startWithTokenTTL(t, 3, 3)
+	g := gatewayStart(t, c, c.Endpoints(), "--grpc")
+	g.awaitHealthy()
+	cfg := c.ClientConfig()
+	cfg.Endpoints = []string{g.address}
+	events := newOfficialClient(t, cfg).Watch(t.Context(), "quiet", clientv3.WithCreatedNotify())
+	serving := (<-events).Header.GetMemberId()
+	members := c.Members()
+	i := slices.IndexFunc(members, func(m *cluster.Member) bool { return m.ID() == serving })
+	leader := members[(i+1)%len(members)]
+	must(t, c.Transfer(t.Context(), leader))
+	time.Sleep(6 * time.Second)
+	members[i].Etcd().Kill()
+	_, err := leader.Client().Put(t.Context(), "quiet", "")
+	must(t, err)
+	select {
+	case r := <-events:
+		if len(r.Events) != 1 {
+			t.Errorf("got %+v", r)
+		}
+	case <-time.After(1500 * time.Millisecond):
+		t.Error("no event has come")
+	}
+}

@@ -1,0 +1,107 @@
+package route
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+)
+
+const (
+	// tokenRefreshInterval is well below the 5 minutes for which etcd keeps an unused token by default.
+	tokenRefreshInterval = 20 * time.Second
+	// These bound the memory for what only looks like a token, as etcd accepts any while authentication is off.
+	maxSimpleTokenLength, maxRefreshedTokens = 64, 100_000
+)
+
+// TokenRefresher keeps the tokens that the clients of a proxy use alive at every member.
+//
+// A member extends a simple token only when it sees it. A client with one connection can therefore log in
+// once and never again, but behind a proxy the next member would refuse it. The zero value is ready for use.
+type TokenRefresher struct {
+	mu     sync.Mutex
+	recent map[string]struct{}
+}
+
+// Unary is the interceptor for unary calls.
+func (r *TokenRefresher) Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	err := invoke(ctx, method, req, reply, cc, opts...)
+	if err == nil && requiredConn(opts) == nil { // Our own reads are no use by the client.
+		r.noteUse(ctx, cc)
+	}
+	return err
+}
+
+// Stream is the interceptor for streams. etcd looks at the token for each renewal of a lease.
+func (r *TokenRefresher) Stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	s, err := open(ctx, desc, cc, method, opts...)
+	if err != nil || method != pb.Lease_LeaseKeepAlive_FullMethodName {
+		return s, err
+	}
+	return renewalStream{s, func() { r.noteUse(ctx, cc) }}, nil
+}
+
+type renewalStream struct {
+	grpc.ClientStream
+	onRenewal func()
+}
+
+// RecvMsg implements grpc.ClientStream.
+func (s renewalStream) RecvMsg(m any) error {
+	err := s.ClientStream.RecvMsg(m)
+	if err == nil {
+		s.onRenewal()
+	}
+	return err
+}
+
+// noteUse shows the token of an answered call to all usable members, unless that was done lately.
+func (r *TokenRefresher) noteUse(ctx context.Context, cc *grpc.ClientConn) {
+	md, _ := metadata.FromOutgoingContext(ctx)
+	tokens := md[rpctypes.TokenFieldNameGRPC]
+	if len(tokens) == 0 || !isSimpleToken(tokens[0]) || !r.claim(tokens[0]) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(context.Background(), rpctypes.TokenFieldNameGRPC, tokens[0]), tokenRefreshInterval)
+	context.AfterFunc(ctx, func() {
+		cancel()
+		r.release(tokens[0])
+	})
+	go func() {
+		read := &pb.RangeRequest{Key: []byte(Name), CountOnly: true, Serializable: true}
+		for _, member := range ask(ctx, cc).calls {
+			// Even a read that is denied extends the token.
+			go cc.Invoke(ctx, pb.KV_Range_FullMethodName, read, &pb.RangeResponse{}, onConnOption{conn: member.conn})
+		}
+	}()
+}
+
+// isSimpleToken tells "PREFIX.INDEX" from a JWT, which has three parts and a fixed lifetime.
+func isSimpleToken(token string) bool {
+	return len(token) <= maxSimpleTokenLength && strings.Count(token, ".") == 1
+}
+
+// claim reports whether the token is due, and makes it recent.
+func (r *TokenRefresher) claim(token string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, isRecent := r.recent[token]; isRecent || len(r.recent) >= maxRefreshedTokens {
+		return false
+	}
+	if r.recent == nil {
+		r.recent = make(map[string]struct{})
+	}
+	r.recent[token] = struct{}{}
+	return true
+}
+
+func (r *TokenRefresher) release(token string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.recent, token)
+}
