@@ -26,6 +26,7 @@ type remote struct {
 	peerTLS  TLS               // towards other shims
 	shimPort string            // of this shim, and presumably of the others
 
+	checks  quietChecks
 	refused atomic.Bool // the latest quorum check passed by being refused, so authentication is enabled
 }
 
@@ -72,7 +73,7 @@ func (r *remote) Close() {
 // CheckQuorum carries the token. Without it etcd would take the CN of our certificate for the
 // user, and log a stack trace if there is no such user.
 func (r *remote) CheckQuorum(ctx context.Context) (membership.Report, error) {
-	report, err := membership.CheckQuorum(ctx, r.login.TokenConn(r.conn))
+	report, err := r.checks.check(ctx, r.login.TokenConn(r.conn))
 	r.refused.Store(err == nil && report.Member == 0)
 	return report, err
 }
@@ -83,7 +84,9 @@ func (r *remote) CheckRead(ctx context.Context) (membership.Report, error) {
 
 // Status also obtains the token for the checks, which must not wait for a login.
 func (r *remote) Status(ctx context.Context) (membership.Report, error) {
-	return membership.Status(ctx, r.login.Conn(r.conn))
+	report, err := membership.Status(ctx, r.login.Conn(r.conn))
+	r.checks.noteVersion(report.Version)
+	return report, err
 }
 
 func (r *remote) Members(ctx context.Context) (membership.Roster, error) {

@@ -165,26 +165,35 @@ func TestShimMakesNoFailingCallsToALearner(t *testing.T) {
 	}
 }
 
-func TestShimChecksDistantMembersLessOften(t *testing.T) {
+func TestShimChecksDistantMembersQuietly(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	for _, tt := range []struct {
-		threshold string
-		maxRate   float64 // of warnings in all members together
-	}{{"100ms", 5}, {"500ms", 0}} {
-		t.Run(tt.threshold, func(t *testing.T) {
-			c := start(t, cluster.Config{Shims: 3, EtcdFlags: []string{"--warning-apply-duration=" + tt.threshold}})
-			for _, m := range c.Members() {
-				must(t, c.SetPeerFault(m, cluster.Fault{Delay: 30 * time.Millisecond}))
-			}
-			time.Sleep(4 * time.Second)
-			rate := shimLogRate(c, "took too long", 5*time.Second)
-			t.Logf("%.1f slow-request warnings a second", rate)
-			if rate > tt.maxRate {
-				t.Errorf("want at most %v", tt.maxRate)
-			}
-		})
+	c := start(t, cluster.Config{Shims: 3})
+	for _, m := range c.Members() {
+		must(t, c.SetPeerFault(m, cluster.Fault{Delay: 30 * time.Millisecond}))
 	}
+	time.Sleep(4 * time.Second)
+	requireFewWarnings := func(when string) {
+		rate := shimLogRate(c, "took too long", 10*time.Second)
+		if t.Logf("%s: %.1f slow-request warnings a second", when, rate); rate >= 1 {
+			t.Error("want less than one")
+		}
+	}
+	follower := followersOf(t, c)[0]
+	follower.Shim().Kill()
+	must(t, follower.StartShim())
+	requireFewWarnings("with a new shim")
+
+	must(t, c.SetPeerFault(follower, cluster.Fault{Drop: true}))
+	shimAwait(t, c, follower, "it reports the partition", func(s healthsvc.State) bool { return !s.Quorum })
+	must(t, c.SetPeerFault(follower, cluster.Fault{Delay: 30 * time.Millisecond}))
+	shimAwait(t, c, follower, "it serves again", shimServes)
+
+	for _, m := range c.Members() {
+		m.Shim().Kill()
+	}
+	newClient(t, c.ClientConfig())
+	requireFewWarnings("with a new client and no shims")
 }
 
 func TestShimAtItsLimitIsDrainedOnlyByTheNamedCertificate(t *testing.T) {
