@@ -151,6 +151,12 @@ func Spawn(cmd *exec.Cmd, log string) (*Process, error) {
 // Pid is the process ID.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
+// ExitCode waits until the process has ended, and returns its exit code, or -1 if a signal ended it.
+func (p *Process) ExitCode() int {
+	<-p.Done
+	return p.cmd.ProcessState.ExitCode()
+}
+
 // Signal sends a signal to the process.
 func (p *Process) Signal(sig os.Signal) error { return p.cmd.Process.Signal(sig) }
 
