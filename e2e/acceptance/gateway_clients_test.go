@@ -1,0 +1,277 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+)
+
+var foreignGatewayFlags = flag.String("gateway-flags", "--grpc", "flags of the gateway in TestForeignClients; without --grpc they show what the relay costs")
+
+const (
+	// foreignLeaseTTL is shorter than the partition, so the lease expires unless its renewals fail over.
+	foreignLeaseTTL   = 3 * time.Second
+	foreignPartition  = 4 * time.Second
+	foreignMaxSilence = time.Second
+	// foreignPatience outlasts the 5 s for which npm's client fails all calls, so that a failed test shows the whole cost.
+	foreignPatience = 10 * time.Second
+)
+
+// foreignClients prepare the workload of each client that is not written in Go. Once its variable is set,
+// a client that is missing fails the test.
+var foreignClients = map[string]func(*testing.T) *exec.Cmd{
+	"npm": func(t *testing.T) *exec.Cmd {
+		cmd := exec.Command("node", "testdata/workload.js")
+		cmd.Env = append(cmd.Environ(), "NODE_PATH="+foreignSetting(t, "QUORUMWISE_NODE_MODULES"))
+		return cmd
+	},
+	"python": func(t *testing.T) *exec.Cmd {
+		return exec.Command(foreignSetting(t, "QUORUMWISE_PYTHON"), "testdata/workload.py")
+	},
+}
+
+func foreignSetting(t *testing.T, variable string) string {
+	value := os.Getenv(variable)
+	if value == "" {
+		t.Skipf("%s is not set: run .ci/run clients", variable)
+	}
+	return value
+}
+
+// foreignReport is a line that a workload prints: the Unix time in milliseconds, a kind, and a detail.
+//
+//	put, get, renewed   A call has succeeded. Each put writes the key "busy".
+//	busy, quiet         The watch of that prefix has delivered an event. The detail is the key's version.
+//	failed              A call has failed, or a watch or the lease of the key "leased" is lost.
+type foreignReport struct {
+	at     time.Time
+	detail string
+}
+
+// foreignRun is a workload behind a gateway.
+type foreignRun struct {
+	*testing.T
+	cluster  *cluster.Cluster
+	gateway  *gatewayRun
+	workload *cluster.Process
+	quiet    int // How often the test has written the key "quiet".
+}
+
+func TestForeignClientsLoseNothingBehindTheGateway(t *testing.T) {
+	for name, command := range foreignClients {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for _, tt := range []struct {
+				name  string
+				shims int
+				fault func(*foreignRun)
+			}{
+				{"stall", 0, (*foreignRun).stall},
+				{"partition", 0, (*foreignRun).partition},
+				{"drain", 3, (*foreignRun).restartAll},
+			} {
+				t.Run(tt.name, func(t *testing.T) {
+					r := startForeignRun(t, command(t), cluster.Config{Shims: tt.shims})
+					began := time.Now()
+					tt.fault(r)
+					r.writeQuiet()
+					r.verify(began)
+				})
+			}
+		})
+	}
+}
+
+func startForeignRun(t *testing.T, cmd *exec.Cmd, cfg cluster.Config) *foreignRun {
+	c := start(t, cfg)
+	r := &foreignRun{T: t, cluster: c, gateway: gatewayStart(t, c, c.Endpoints(), strings.Fields(*foreignGatewayFlags)...)}
+	r.gateway.awaitHealthy()
+	cmd.Args = append(cmd.Args, r.gateway.address, strconv.Itoa(int(foreignLeaseTTL.Seconds())))
+	cmd.Env = append(cmd.Environ(), "no_grpc_proxy=127.0.0.1") // Both clients would send loopback traffic to a proxy.
+	var err error
+	r.workload, err = cluster.Spawn(cmd, filepath.Join(t.TempDir(), "log"))
+	must(t, err)
+	t.Cleanup(r.workload.Kill)
+	eventually(t, setupTimeout, "the workload runs", func() bool { return r.allReportedSince(time.Time{}) })
+	r.moveLeaderAwayFromStreams()
+	time.Sleep(time.Second) // Nobody is ejected just after an election.
+	return r
+}
+
+// reports returns those of one kind, and ends the test if the workload has exited.
+func (r *foreignRun) reports(kind string) (reports []foreignReport) {
+	select {
+	case <-r.workload.Done:
+		output := r.workload.Output()
+		r.Fatalf("the workload has exited:\n%s", output[max(0, len(output)-2000):])
+	default:
+	}
+	for line := range strings.Lines(r.workload.Output()) {
+		line, complete := strings.CutSuffix(line, "\n")
+		if fields := strings.SplitN(line, " ", 3); complete && len(fields) == 3 && fields[1] == kind {
+			milliseconds, err := strconv.ParseInt(fields[0], 10, 64)
+			must(r, err)
+			reports = append(reports, foreignReport{time.UnixMilli(milliseconds), fields[2]})
+		}
+	}
+	return reports
+}
+
+func (r *foreignRun) allReportedSince(since time.Time) bool {
+	for _, kind := range []string{"put", "get", "busy", "renewed"} {
+		if reports := r.reports(kind); len(reports) == 0 || !reports[len(reports)-1].at.After(since) {
+			return false
+		}
+	}
+	return true
+}
+
+// streams returns how many streams of a method are open at a member. The workload's are the only ones.
+func (r *foreignRun) streams(m *cluster.Member, method string) int {
+	label := `grpc_method="` + method + `"`
+	ended, err := m.Metric(r.Context(), "grpc_server_handled_total", label)
+	must(r, err)
+	started, err := m.Metric(r.Context(), "grpc_server_started_total", label)
+	must(r, err)
+	return int(started - ended)
+}
+
+// moveLeaderAwayFromStreams lets faults of the followers reach both the watch and the keepalive stream, which
+// the gateway puts on different members. A fault of the leader would stop the writes of any client.
+func (r *foreignRun) moveLeaderAwayFromStreams() {
+	eventually(r, setupTimeout, "the leader carries no stream", func() bool {
+		leader := leaderOf(r, r.cluster)
+		if r.streams(leader, "Watch")+r.streams(leader, "LeaseKeepAlive") == 0 {
+			return true
+		}
+		members := r.cluster.Members()
+		must(r, r.cluster.Transfer(r.Context(), members[(slices.Index(members, leader)+1)%len(members)]))
+		return false
+	})
+}
+
+// followers returns the one with the watch stream first.
+func (r *foreignRun) followers() []*cluster.Member {
+	followers := followersOf(r, r.cluster)
+	if r.streams(followers[0], "Watch") == 0 {
+		slices.Reverse(followers)
+	}
+	if r.streams(followers[0], "Watch") == 0 {
+		r.Fatal("no follower carries the watch stream")
+	}
+	return followers
+}
+
+func (r *foreignRun) writeQuiet() {
+	_, err := leaderOf(r, r.cluster).Client().Put(harnessContext(r.T, setupTimeout), "quiet", "")
+	must(r, err)
+	r.quiet++
+}
+
+// stall compacts first, so that no other member can resume the quiet watch from the revision that the client knows.
+func (r *foreignRun) stall() {
+	followers, admin, ctx := r.followers(), leaderOf(r, r.cluster).Client(), harnessContext(r.T, setupTimeout)
+	head, err := admin.Get(ctx, "busy")
+	must(r, err)
+	eventually(r, setupTimeout, "the busy watch is safe from the compaction", func() bool { return int64(len(r.reports("busy"))) >= head.Kvs[0].Version })
+	_, err = admin.Compact(ctx, head.Header.Revision)
+	must(r, err)
+	for _, follower := range followers {
+		must(r, follower.Etcd().Freeze())
+		time.Sleep(time.Second)
+		must(r, follower.Etcd().Thaw())
+		r.gateway.awaitHealthy()
+		time.Sleep(foreignLeaseTTL / 2) // After both stalls, a lease that is no longer renewed has expired.
+	}
+}
+
+func (r *foreignRun) partition() {
+	for _, follower := range r.followers() {
+		must(r, r.cluster.SetPeerFault(follower, cluster.Fault{Drop: true}))
+		r.writeQuiet()
+		time.Sleep(foreignPartition)
+		if len(r.reports("quiet")) < r.quiet {
+			r.Errorf("the quiet watch was silent during the partition of %s", follower.Name)
+		}
+		must(r, r.cluster.SetPeerFault(follower, cluster.Fault{}))
+		r.gateway.awaitHealthy()
+	}
+}
+
+// restartAll drains and restarts each member in turn. That includes the leader, and the member of every stream.
+func (r *foreignRun) restartAll() {
+	for _, m := range r.cluster.Members() {
+		drain := currentBuild.spawn(r.T, r.cluster, "drain", m.Name, "--endpoints", strings.Join(r.cluster.Endpoints(), ","), "--drain-time=1s")
+		eventually(r, setupTimeout, m.Name+" is drained", func() bool { return strings.Contains(drain.Output(), "press Ctrl-C") })
+		m.Etcd().Stop(setupTimeout)
+		must(r, m.Start())
+		must(r, m.Ready(harnessContext(r.T, setupTimeout)))
+		drain.Stop(setupTimeout)
+		r.gateway.awaitHealthy()
+	}
+}
+
+// verify checks all that the workload has reported, and its silences since the fault began.
+func (r *foreignRun) verify(began time.Time) {
+	ended := time.Now()
+	for time.Since(ended) < foreignPatience && !(r.allReportedSince(ended) && len(r.reports("quiet")) >= r.quiet) {
+		time.Sleep(100 * time.Millisecond)
+	}
+	if !r.allReportedSince(ended) {
+		r.Error("the calls, the busy watch or the renewals have not resumed")
+	}
+	if failures := r.reports("failed"); len(failures) > 0 {
+		r.Errorf("%d failures, from %q to %q", len(failures), failures[0].detail, failures[len(failures)-1].detail)
+	}
+	r.verifyEvents()
+	leased, err := leaderOf(r, r.cluster).Client().Get(harnessContext(r.T, setupTimeout), "leased")
+	must(r, err)
+	if leased.Count != 1 {
+		r.Error("the lease has expired")
+	}
+	for _, kind := range []string{"put", "get", "busy"} {
+		silence := longestSilence(r.reports(kind), began, ended).Round(time.Millisecond)
+		r.Logf("longest silence of %s: %v", kind, silence)
+		if silence >= foreignMaxSilence {
+			r.Errorf("want under %v", foreignMaxSilence)
+		}
+	}
+}
+
+func (r *foreignRun) verifyEvents() {
+	for _, kind := range []string{"busy", "quiet"} {
+		for i, event := range r.reports(kind) {
+			if event.detail != strconv.Itoa(i+1) {
+				r.Errorf("event %d of the %s watch has version %s", i+1, kind, event.detail)
+				break
+			}
+		}
+	}
+	if events := len(r.reports("quiet")); events != r.quiet {
+		r.Errorf("the quiet watch got %d events, want %d", events, r.quiet)
+	}
+	// The events are counted first, and the one put in flight may have its event before its response.
+	if events, puts := len(r.reports("busy")), len(r.reports("put")); events > puts+1 {
+		r.Errorf("%d successful puts made %d versions", puts, events)
+	}
+}
+
+// longestSilence returns the longest interval without a report that overlaps the given period.
+func longestSilence(reports []foreignReport, from, to time.Time) (longest time.Duration) {
+	for _, report := range append(reports, foreignReport{at: time.Now()}) {
+		if report.at.After(from) && from.Before(to) {
+			longest, from = max(longest, report.at.Sub(from)), report.at
+		}
+	}
+	return longest
+}
