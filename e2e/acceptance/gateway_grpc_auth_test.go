@@ -242,12 +242,19 @@ func TestGRPCGatewayFailsOverWithPasswords(t *testing.T) {
 			w := watchOnFollower(t, c, newOfficialClient(t, cfg), clientv3.WithPrefix())
 			w.mustDeliver(w.events, "quiet") // Before its first event, clientv3 itself resumes a watch one revision too early.
 			if tt.expired {
-				time.Sleep(tokenTTL + time.Second) // etcd removes expired tokens once a second.
+				// The token expires meanwhile. After the compaction, only the gateway knows where the watch can resume.
+				w.compact(max(watchProgressAge, 2*tokenTTL))
 			} else {
 				defer keepCalling(t, w.app, "busy")()
 			}
 			tt.fault(w)
-			w.mustDeliver(w.events, "quiet")
+			revision, r := w.put("quiet", "new"), w.next(w.events)
+			if tt.streams > 1 && r.IsProgressNotify() {
+				r = w.next(w.events)
+			}
+			if len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
+				t.Fatalf("got %v (%v), want the event of revision %d", r.Events, r.Err(), revision)
+			}
 			_, err := w.app.Put(harnessContext(t, setupTimeout), "key", "value")
 			must(t, err)
 			if n := streams.Load(); n != tt.streams {
