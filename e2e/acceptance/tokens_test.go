@@ -85,12 +85,15 @@ func TestWatchWithAnExpiredTokenBehindTheGatewayLeavesACrashedMemberAtOnce(t *te
 	members[i].Etcd().Kill()
 	_, err := leader.Client().Put(t.Context(), "quiet", "")
 	must(t, err)
-	select {
-	case r := <-events:
-		if len(r.Events) != 1 {
-			t.Errorf("got %+v", r)
+	late := time.After(1500 * time.Millisecond)
+	for delivered := false; !delivered; {
+		select {
+		case r := <-events:
+			if delivered = len(r.Events) == 1; !delivered && !r.IsProgressNotify() {
+				t.Fatalf("got %+v", r)
+			}
+		case <-late:
+			t.Fatal("no event has come")
 		}
-	case <-time.After(1500 * time.Millisecond):
-		t.Error("no event has come")
 	}
 }

@@ -85,6 +85,13 @@ func (s *Session) ConfirmWatches() {
 	}
 }
 
+// ReportProgress queues a progress notification for each watch, so that the client can resume it.
+func (s *Session) ReportProgress() {
+	for _, w := range s.live() {
+		s.respond(Plain, &pb.WatchResponse{Header: s.history.header(w.start()), WatchId: w.clientID})
+	}
+}
+
 // OnRequest takes a request from the client.
 func (s *Session) OnRequest(now time.Time, r *pb.WatchRequest) {
 	switch request := r.GetRequestUnion().(type) {

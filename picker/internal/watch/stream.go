@@ -241,9 +241,15 @@ func (s *stream) RecvMsg(m any) error {
 		}
 		switch {
 		case s.proxied && r.Kind == resume.Refusal && isTokenRefusal(r.WatchResponse):
-			s.update(func() { s.fail(errResumeInClient) }) // Only the client can log in, and does so for a new stream.
-			s.running.Wait()
-			return errResumeInClient
+			// Only the client can log in, and does so for a new stream. It first learns where to resume
+			// each watch, for which this refusal becomes a progress notification too.
+			s.update(func() {
+				s.session.ReportProgress()
+				s.fail(errResumeInClient)
+			})
+			message.Reset()
+			message.Header, message.WatchId = r.GetHeader(), r.GetWatchId()
+			return nil
 		case s.proxied || r.Kind == resume.Plain:
 			// Nothing else refers to the response, so a shallow copy is safe. proto.Merge would copy all values.
 			reflect.ValueOf(message).Elem().Set(reflect.ValueOf(r.WatchResponse).Elem())
