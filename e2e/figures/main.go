@@ -32,6 +32,8 @@ type figure struct {
 var figures = []figure{
 	{"failover", "how long applications wait after a fault", bench.Failover},
 	{"alternatives", "the same for a tuned official client and for HAProxy", bench.Alternatives},
+	{"fleet", "cost and failover of hundreds of client processes", bench.Fleet},
+	{"one-call", "time and connections of a client that lives for one call", bench.OneCall},
 	{"idle", "what idle clients cost the members, with and without shims", bench.Idle},
 	{"watchers", "what idle clients with a watch cost the members", bench.Watchers},
 	{"many-watches", "creation and failover of thousands of watches on one stream", bench.ManyWatches},

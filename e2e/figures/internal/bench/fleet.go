@@ -11,6 +11,7 @@ import (
 	"log"
 	"net"
 	"os"
+	"sync"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -20,51 +21,67 @@ import (
 	"github.com/quorumwise/quorumwise/client"
 )
 
+const (
+	// startInterval makes 200 clients start in a second.
+	startInterval = 5 * time.Millisecond
+	// quietKey is what the clients watch. It is written at most once, to time a failover.
+	quietKey = "/quiet"
+)
+
 // fleet is one process that stands for many idle client processes.
 type fleet struct {
 	Clients   int
 	Official  bool
-	Watch     bool // each client watches a key that never changes
+	Watch     bool // each client watches quietKey
 	Endpoints []string
 	Shims     map[string]string
 }
 
-// fleetMain opens the clients, prints a line when all are ready, and keeps them until its input ends.
+// fleetMain opens the clients and keeps them until its input ends. It prints a line when all are ready, and
+// another when all watches have delivered an event.
 func fleetMain() {
 	var f fleet
 	if err := json.Unmarshal([]byte(os.Args[1]), &f); err != nil {
 		log.Fatal(err)
 	}
-	// Few clients start at once. Otherwise their first checks saturate this process, time out and are repeated.
 	var starting errgroup.Group
-	starting.SetLimit(20)
+	var undelivered sync.WaitGroup
+	undelivered.Add(f.Clients)
+	began := time.Now()
 	for i := range f.Clients {
-		starting.Go(func() error { return f.startClient(fmt.Sprint("/quiet/", i)) })
-		time.Sleep(20 * time.Millisecond)
+		time.Sleep(time.Until(began.Add(time.Duration(i) * startInterval)))
+		starting.Go(func() error { return f.startClient(sync.OnceFunc(undelivered.Done)) })
 	}
 	if err := starting.Wait(); err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println("ready")
+	go func() {
+		undelivered.Wait()
+		fmt.Println("delivered")
+	}()
 	io.Copy(io.Discard, os.Stdin)
 }
 
-func (f fleet) startClient(key string) error {
+func (f fleet) startClient(delivered func()) error {
 	cli, err := f.open()
 	if err != nil {
 		return err
 	}
 	if !f.Watch {
-		// Opening does not wait for a connection, so without a call the limit on starts would have no effect.
-		_, err := cli.Get(context.Background(), key)
+		// Opening does not wait for a connection, so only a call shows that the client is ready.
+		_, err := cli.Get(context.Background(), quietKey)
 		return err
 	}
-	responses := cli.Watch(context.Background(), key, clientv3.WithCreatedNotify())
+	responses := cli.Watch(context.Background(), quietKey, clientv3.WithCreatedNotify())
 	last := <-responses
 	go func() {
 		for last = range responses {
+			if len(last.Events) > 0 {
+				delivered()
+			}
 		}
-		log.Fatalf("the watch of %s ended: %v", key, last.Err())
+		log.Fatalf("a watch ended: %v", last.Err())
 	}()
 	return nil
 }

@@ -89,10 +89,7 @@ func (b *testbed) idleCost(ctx context.Context, clients int, shims shimCount) (c
 		return cost, err
 	}
 	defer p.Kill()
-	cost.steady, err = b.effortDuring(ctx, p, func() error {
-		clock.Sleep(ctx, costWindow)
-		return ctx.Err()
-	})
+	cost.steady, err = b.effortInWindow(ctx, p)
 	if err != nil || shims == 0 {
 		return cost, err
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
-	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -61,10 +60,7 @@ func (r watchersRow) measure(ctx context.Context, c Config) (effort, error) {
 		return effort{}, err
 	}
 	defer p.Kill()
-	return b.effortDuring(ctx, p, func() error {
-		clock.Sleep(ctx, costWindow)
-		return ctx.Err()
-	})
+	return b.effortInWindow(ctx, p)
 }
 
 //go:embed fleet.go

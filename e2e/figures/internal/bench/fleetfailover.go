@@ -1,0 +1,160 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+)
+
+// aftermath is how long ejections are still counted once the last watch has delivered.
+const aftermath = 3 * time.Second
+
+type fleetRow struct {
+	clients int
+	shims   shimCount
+	watch   bool
+
+	maxCalls    float64       // a second per client
+	maxDelivery time.Duration // of the last watch, after the partition
+}
+
+func (r fleetRow) String() string {
+	if !r.watch {
+		return fmt.Sprintf("%d, %v, no watch", r.clients, r.shims)
+	}
+	return fmt.Sprintf("%d, %v", r.clients, r.shims)
+}
+
+// The calls of the rows with shims are the shims' own.
+var fleetRows = []fleetRow{
+	{clients: 100, maxCalls: 0.5},
+	{100, 0, true, 3, time.Second},
+	{300, 0, true, 3, 1500 * time.Millisecond},
+	{300, 3, true, 0.2, 700 * time.Millisecond},
+	{1000, 3, true, 0.1, 1500 * time.Millisecond},
+}
+
+// fleetRun holds the results of one run.
+type fleetRun struct {
+	startUp        time.Duration
+	steady         effort
+	stranded       float64 // watches on the partitioned follower
+	delivery       time.Duration
+	wrongEjections int // of healthy members, since the start
+}
+
+// Fleet measures what many clients cost at rest, and how long it takes until all of their watches have left
+// a partitioned follower. It returns an error if a median exceeds its limit, or a healthy member is ejected.
+func Fleet(ctx context.Context, c Config) error {
+	rows, err := selectRows(c.Only, fleetRows)
+	if err != nil || c.Runs == 0 {
+		return err
+	}
+	fmt.Fprintf(c.Out, "Medians of %d runs; the ejections are their sum.\n\n", c.Runs)
+	printHeader(c.Out, 1, "Clients", "All started after", "Calls a second per client", "CPU of members", "of shims", "of clients",
+		"Watches on the follower", "The last delivers after", "Healthy members ejected")
+	var violations []error
+	for _, row := range rows {
+		runs, err := repeat(ctx, c, row.run)
+		if err != nil {
+			return fmt.Errorf("%s: %w", row, err)
+		}
+		violations = append(violations, row.print(c.Out, runs))
+	}
+	return errors.Join(violations...)
+}
+
+// print writes the row, and returns an error if it exceeds a limit.
+func (r fleetRow) print(out io.Writer, runs []fleetRun) error {
+	cpu := func(of func(effort) time.Duration) string {
+		e := medianBy(runs, func(run fleetRun) time.Duration { return of(run.steady) }).steady
+		return e.ofACore(of(e))
+	}
+	calls := median(runs, func(run fleetRun) float64 { return run.steady.requests / run.steady.elapsed.Seconds() }) / float64(r.clients)
+	delivery := median(runs, func(run fleetRun) time.Duration { return run.delivery })
+	stranded, delivered := "-", "-"
+	if r.watch {
+		stranded = fmt.Sprint(median(runs, func(run fleetRun) float64 { return run.stranded }))
+		delivered = fmt.Sprintf("%.2f s", delivery.Seconds())
+	}
+	ejections := 0
+	for _, run := range runs {
+		ejections += run.wrongEjections
+	}
+	printRow(out, r.String(),
+		fmt.Sprintf("%.1f s", median(runs, func(run fleetRun) time.Duration { return run.startUp }).Seconds()),
+		fmt.Sprintf("%.2f", calls),
+		cpu(func(e effort) time.Duration { return e.etcdCPU }),
+		cpu(func(e effort) time.Duration { return e.shimCPU }),
+		cpu(func(e effort) time.Duration { return e.clientCPU }),
+		stranded, delivered, fmt.Sprint(ejections))
+	if calls > r.maxCalls || delivery > r.maxDelivery || ejections > 0 {
+		return fmt.Errorf("%s: want at most %v calls, delivery within %v and no healthy member ejected", r, r.maxCalls, r.maxDelivery)
+	}
+	return nil
+}
+
+func (r fleetRow) run(ctx context.Context, dir string) (run fleetRun, err error) {
+	b, err := startTestbed(ctx, dir, cluster.Config{Shims: int(r.shims)})
+	if err != nil {
+		return run, err
+	}
+	defer b.close()
+	p, err := b.startFleet(ctx, "", fleet{Clients: r.clients, Watch: r.watch})
+	if err != nil {
+		return run, err
+	}
+	defer p.Kill()
+	run.startUp = p.startUp
+	if run.steady, err = b.effortInWindow(ctx, p); err != nil {
+		return run, err
+	}
+	if run.wrongEjections, err = p.ejections(""); err != nil || !r.watch {
+		return run, err
+	}
+	return run, run.partition(ctx, b, p)
+}
+
+// partition cuts off the follower with the most watches, writes the key, and waits for all of them to deliver.
+func (run *fleetRun) partition(ctx context.Context, b *testbed, p *runningFleet) error {
+	leader, err := b.Leader(ctx)
+	if err != nil {
+		return err
+	}
+	var victim *cluster.Member
+	for _, m := range b.Members() {
+		watches, err := m.Metric(ctx, "etcd_debugging_mvcc_watcher_total")
+		if err != nil {
+			return err
+		}
+		if m != leader && watches >= run.stranded {
+			victim, run.stranded = m, watches
+		}
+	}
+	endpoint := victim.Client().Endpoints()[0]
+	tooEarly, err := p.ejections(endpoint)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	if err := isolate(b, victim); err != nil {
+		return err
+	}
+	if _, err := leader.Client().Put(ctx, quietKey, ""); err != nil {
+		return err
+	}
+	if err := p.awaitLine(ctx, time.Minute); err != nil {
+		return fmt.Errorf("not every watch has delivered: %w", err)
+	}
+	run.delivery = time.Since(began)
+	clock.Sleep(ctx, aftermath)
+	all, errAll := p.ejections("")
+	ofVictim, errVictim := p.ejections(endpoint)
+	run.wrongEjections = all - ofVictim + tooEarly
+	return errors.Join(errAll, errVictim)
+}
