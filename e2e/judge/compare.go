@@ -50,6 +50,9 @@ func Compare(p load.Play, excepted ...Loss) (findings []Finding) {
 	for _, loss := range slices.Sorted(maps.Keys(worse)) {
 		add(Rule(loss), worse[loss])
 	}
+	if slices.Contains(excepted, LostTime) {
+		return findings
+	}
 	if behind := unfinishedWatches(ours, p); len(behind) > 0 && len(unfinishedWatches(official, p)) == 0 {
 		add(catchUpRule, behind[0])
 	}

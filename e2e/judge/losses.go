@@ -19,6 +19,9 @@ const (
 	LostWatches      Loss = "lost watches"
 	LostQuietWatches Loss = "lost quiet watches"
 	LostLeases       Loss = "lost leases"
+
+	// LostTime is a longer wait, or a later end of the watches, than the official client's. Only [Compare] finds it.
+	LostTime Loss = "lost time"
 )
 
 // Losses describes everything that an application lost, from its start to the end of the run.

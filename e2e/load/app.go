@@ -35,6 +35,7 @@ type Config struct {
 	Certs       cluster.Certs // zero: no TLS
 	Auth        bool          // log in as [cluster.AppUser]
 	QuietRanges bool          // also watch a prefix of [QuietKey]
+	GRPC        bool          // the Gateway runs with --grpc, so the connection to it is at no particular member
 	Profile     Profile
 }
 

@@ -44,5 +44,8 @@ func (a *app) open() (*clientv3.Client, error) {
 	return client.New(cfg, opts...)
 }
 
-// maybe reports whether a failed write may have happened.
-func (a *app) maybe(err error) bool { return a.Client == Official || client.OutcomeUnknown(err) }
+// maybe reports whether a failed write may have happened. The errors of the gateway's gRPC mode must be
+// as truthful as those of our client.
+func (a *app) maybe(err error) bool {
+	return a.Client == Official && !a.GRPC || client.OutcomeUnknown(err)
+}

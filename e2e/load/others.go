@@ -42,6 +42,9 @@ func (c Config) other(n cluster.Network, host string) (*exec.Cmd, error) {
 			direct += "," + ip
 		}
 		cmd.Env = append(cmd.Env, "NO_PROXY="+direct, "no_proxy="+direct)
+		if c.Gateway != "" && !c.GRPC {
+			cmd.Env = append(cmd.Env, "BEHIND_RELAY=1")
+		}
 	}
 	return cmd, err
 }

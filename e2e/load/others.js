@@ -7,7 +7,7 @@ const record = (w, k, more, b = new Date()) => console.log(JSON.stringify({ w, k
 const connect = () => new Etcd3({
   hosts,
   defaultCallOptions: call => (call.isStream ? {} : { deadline: Date.now() + 5000 }),
-  faultHandling: hosts.length > 1 ? {} : { host: () => noop }, // as the gateway's guide says
+  faultHandling: process.env.BEHIND_RELAY ? { host: () => noop } : {}, // as the gateway's guide says
 });
 
 async function get(i) {

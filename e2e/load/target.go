@@ -11,7 +11,7 @@ import (
 
 // openAtTarget returns a client that uses [Profile.Target], even if it has only one connection.
 func (a *app) openAtTarget() (*clientv3.Client, error) {
-	oneConnection := a.Client == Official && (a.Shared != "" || a.Gateway != "")
+	oneConnection := a.Client == Official && (a.Shared != "" || a.Gateway != "") && !a.GRPC
 	if a.Profile.Target == 0 || !oneConnection {
 		return a.open()
 	}

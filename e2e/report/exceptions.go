@@ -23,7 +23,7 @@ func (e exceptedLoss) String() string {
 // exceptedLosses leaves out the exceptions that the result did not need.
 func exceptedLosses(r scenario.Result) (all []exceptedLoss) {
 	sc, last := r.Scenario, r.Last()
-	exceptions := slices.Clone(sc.Exceptions)
+	exceptions := slices.Concat(sc.Exceptions, last.Exceptions)
 	if sc.Revoked != "" {
 		exceptions = append(exceptions, scenario.Exception{Loss: judge.LostLeases, Reason: sc.Revoked})
 	}
@@ -36,7 +36,8 @@ func exceptedLosses(r scenario.Result) (all []exceptedLoss) {
 		case judge.FailedWrites:
 			n += len(losses[judge.FailedLocks]) // A lock begins with a write, so the judge excepts it too.
 		}
-		if n > 0 {
+		counted := slices.ContainsFunc(all, func(earlier exceptedLoss) bool { return earlier.Loss == e.Loss })
+		if n > 0 && !counted {
 			all = append(all, exceptedLoss{e, sc.Name, n})
 		}
 	}

@@ -34,7 +34,7 @@ func totalOf(results []scenario.Result, client string) (t total) {
 
 type summaryRow struct{ Label, Ours, Official string }
 
-// group sums up the scenarios of the library or those of the gateway, whose guarantees differ.
+// group sums up the scenarios of the library or those of one mode of the gateway, whose guarantees differ.
 type group struct {
 	Title    string
 	Ours     string // the heading of our column
@@ -44,16 +44,22 @@ type group struct {
 }
 
 func groups(results []scenario.Result) (all []group) {
-	var library, gateway []scenario.Result
+	var library, grpc, gateway []scenario.Result
 	for _, r := range results {
-		if r.Scenario.Gateway != nil {
+		switch {
+		case r.Scenario.GRPC:
+			grpc = append(grpc, r)
+		case r.Scenario.Gateway != nil:
 			gateway = append(gateway, r)
-		} else {
+		default:
 			library = append(library, r)
 		}
 	}
 	if len(library) > 0 {
 		all = append(all, newGroup("Library", load.Ours, library))
+	}
+	if len(grpc) > 0 {
+		all = append(all, newGroup("Gateway with --grpc", "gateway --grpc", grpc))
 	}
 	if len(gateway) > 0 {
 		all = append(all, newGroup("Gateway", "gateway", gateway))
@@ -93,7 +99,7 @@ func tally(results []scenario.Result) string {
 	return strings.Join(parts, ", ")
 }
 
-// Summary compares the library and the gateway with the official client, as one table each for a terminal.
+// Summary compares the library and the gateway's modes with the official client, as one table each for a terminal.
 func Summary(results []scenario.Result) string {
 	var text strings.Builder
 	for _, g := range groups(results) {

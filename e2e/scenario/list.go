@@ -114,6 +114,12 @@ var List = []Scenario{
 		Hits: HitsFollower, Act: cut(follower), For: late, After: late, Gateway: leader, Writers: 40},
 	{Name: "gateway-elections", About: "The leadership moves 20 times while a client uses the gateway.",
 		Act: repeat(20, transfer, 0, 500*time.Millisecond), Gateway: follower, Calm: true},
+	{Name: "gateway-grpc-follower-cut", About: "A follower is partitioned while a client uses the gateway with --grpc.",
+		Hits: HitsFollower, Act: cut(follower), For: long, Gateway: follower, GRPC: true},
+	{Name: "gateway-grpc-leader-cut", About: "The leader is partitioned while a client uses the gateway with --grpc.",
+		Hits: HitsLeader, Act: cut(leader), For: long, Gateway: leader, GRPC: true},
+	{Name: "gateway-grpc-follower-frozen", About: "A follower is frozen while a client uses the gateway with --grpc.",
+		Hits: HitsFollower, Act: freeze(follower), For: long, Gateway: follower, GRPC: true},
 
 	{Name: "application-paused", About: "The applications are frozen for 1 s, ten times.",
 		Act: repeat(10, pause, time.Second, 500*time.Millisecond), Shims: all, Calm: true, Quick: true},

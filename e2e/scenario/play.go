@@ -43,8 +43,7 @@ type run struct {
 	gateway  *cluster.Process // nil unless the scenario has one
 	play     load.Play
 
-	certs       cluster.Certs // of the applications
-	certsExpire time.Time     // zero unless they expire before the fault
+	certsExpire time.Time // zero unless the applications' certificate expires before the fault
 }
 
 // play runs a scenario once: setup, fault and collection.
@@ -56,7 +55,7 @@ func play(ctx context.Context, sc Scenario, o Options) (*run, error) {
 		return &run{}, err
 	}
 	defer stage.Close()
-	r := &run{Stage: stage, scenario: sc, certs: stage.Cluster.Certs()}
+	r := &run{Stage: stage, scenario: sc}
 	defer r.stopWorkload()
 	for _, step := range []func(context.Context) error{r.startWorkload, r.warmUp, r.applyFault, r.collect} {
 		if err := step(ctx); err != nil {

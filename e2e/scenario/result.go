@@ -37,6 +37,8 @@ type Try struct {
 	Why    []string     // one sentence each
 	late   bool         // it failed only in what a machine that is too busy can cause
 	rules  []judge.Rule // that a seed broke
+
+	Exceptions []Exception // A seed has none of its own. These are the ones whose conditions this attempt met.
 }
 
 // Late reports whether the try failed only on timing, which a busy machine can cause.
@@ -84,7 +86,7 @@ func Once(ctx context.Context, sc Scenario, o Options) Try {
 		return Try{Play: r.play, Status: Broken, Why: []string{err.Error()}}
 	}
 	if sc.plan != nil {
-		return sc.judgeSeed(r.play, r.aimed.ID(), r.leaderFailed)
+		return sc.judgeSeed(r.play, r.aimed.ID(), r.exposure)
 	}
 	return sc.judge(r.play)
 }

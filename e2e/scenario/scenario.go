@@ -28,6 +28,7 @@ type Scenario struct {
 	Data    int    // MB that the members hold
 	Gateway Target // ours is the official client behind the gateway, which relays to this member first
 	Client  string // with Gateway: another client instead, one of load.Others
+	GRPC    bool   // with Gateway: it runs with --grpc, and spreads the streams over the members as our client does
 
 	// What must hold, besides safety. Without any of these, nothing of ours waits longer than
 	// Patience from the fault on, and the official client got stuck.
@@ -85,13 +86,16 @@ func (sc Scenario) Supported(o Options) error {
 		return errors.New("needs refused connections, so --network relay")
 	case sc.plan != nil && sc.plan.Topology == cluster.DNS && runtime.GOOS != "linux":
 		return errors.New("needs a loopback address for each member, so Linux")
-	case o.Topology == cluster.OnlyBalancer && (sc.Gateway != nil || sc.Drained || sc.SlowLeader != 0):
+	case o.Topology == cluster.OnlyBalancer && (sc.usesRelay() || sc.Drained || sc.SlowLeader != 0):
 		return errors.New("needs direct connections to the members, so another --topology")
 	case otherLanguage && (o.TLS || o.Auth || o.Topology.Shared()):
 		return fmt.Errorf("the workload for %s needs a list of endpoints without TLS or authentication", sc.Client)
 	}
 	return nil
 }
+
+// usesRelay reports whether our application is behind the gateway's TCP relay.
+func (sc Scenario) usesRelay() bool { return sc.Gateway != nil && !sc.GRPC }
 
 // Patience is how long anything of ours may wait after a fault, not counting an election.
 const Patience = 2 * time.Second

@@ -24,11 +24,8 @@ func FromSeed(seed uint) Scenario {
 	if plan.TargetLeads {
 		sc.Hits, sc.WritesWait = HitsLeader, plan.Faults[0].Kind == draw.Stall
 	}
-	if plan.Entry == draw.Gateway {
-		sc.Gateway = sc.firstMember()
-		if plan.Compacted {
-			sc.Exceptions = gatewayWatches
-		}
+	if plan.Entry == draw.Gateway || plan.Entry == draw.GRPCGateway {
+		sc.Gateway, sc.GRPC = sc.firstMember(), plan.Entry == draw.GRPCGateway
 	}
 	return sc
 }
@@ -37,9 +34,14 @@ func FromSeed(seed uint) Scenario {
 func canFailOver(p draw.Plan) bool {
 	kind := p.Faults[0].Kind
 	oneFails := p.Members > 1 && len(p.Faults) == 1 && (kind == draw.Stall || kind == draw.Partition)
-	// Behind the gateway, clientv3 itself resumes the watches, one per round trip.
-	slowResume := p.Entry == draw.Gateway && p.App.Watches > 10
-	return oneFails && !slowResume && p.Obstacle == draw.NoObstacle && !p.Compacted
+	// Behind the relay, clientv3 itself resumes the watches: one per round trip, and each backlog in one message.
+	hardResume := p.Entry == draw.Gateway && (p.App.Watches > 10 || p.App.MaxReceive > 0)
+	return oneFails && !hardResume && p.Obstacle == draw.NoObstacle && !p.Compacted
+}
+
+// callsCanFailOver reports whether one member is partitioned, and nothing hinders a connection to another.
+func callsCanFailOver(p draw.Plan) bool {
+	return len(p.Faults) == 1 && p.Faults[0].Kind == draw.Partition && !p.Obstacle.PreventsConnections()
 }
 
 func needsNoFailover(p draw.Plan) bool {

@@ -68,7 +68,7 @@ func aimed(_ context.Context, s *Stage) (*cluster.Member, error) { return s.aime
 func failing(m *cluster.Member) Target {
 	return func(ctx context.Context, s *Stage) (*cluster.Member, error) {
 		current, err := leader(ctx, s)
-		s.leaderFailed = s.leaderFailed || current == m
+		s.exposure.leaderFailed = s.exposure.leaderFailed || current == m
 		return m, err
 	}
 }
@@ -84,8 +84,15 @@ func crash(ctx context.Context, s *Stage) (func() error, error) {
 
 func networkGone(rtt time.Duration) Act {
 	return func(ctx context.Context, s *Stage) (func() error, error) {
+		began := time.Now()
 		_, err := clients(nil, drop)(ctx, s)
-		return func() error { return s.setRTT(ctx, rtt) }, err
+		return func() error {
+			err := s.setRTT(ctx, rtt)
+			if s.options.Hosts {
+				s.exposure.packetsDropped = append(s.exposure.packetsDropped, period{began, time.Now()})
+			}
+			return err
+		}, err
 	}
 }
 

@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -26,21 +27,19 @@ const (
 )
 
 // judgeSeed decides how one attempt went. target is the ID of the member that the faults were aimed at.
-func (sc Scenario) judgeSeed(p load.Play, target uint64, leaderFailed bool) Try {
+func (sc Scenario) judgeSeed(p load.Play, target uint64, e exposure) Try {
 	p = withoutLoginRaces(p)
-	if leaderFailed && p.Elections > 0 {
-		sc.Exceptions = slices.Concat(sc.Exceptions, writesAtLostLeader)
-	}
+	sc.Exceptions = slices.Concat(lostLeaderExceptions(p, e), relayExceptions(*sc.plan, p), resetExceptions(*sc.plan, p, e))
 	outlastsLease := func(f draw.Fault) bool { return f.Kind == draw.Stall && f.For > sc.plan.App.TTL }
-	if leaderFailed && slices.ContainsFunc(sc.plan.Faults, outlastsLease) {
+	if e.leaderFailed && slices.ContainsFunc(sc.plan.Faults, outlastsLease) {
 		sc.Revoked = revokes
 	}
 	ours, official := judge.Sum(p.Apps[load.Ours], p, p.Fault), judge.Sum(p.Apps[load.Official], p, p.Fault)
-	t := Try{Play: p, Status: Passed, Sums: map[string]judge.Summary{load.Ours: ours, load.Official: official}}
+	t := Try{Play: p, Status: Passed, Exceptions: sc.Exceptions, Sums: map[string]judge.Summary{load.Ours: ours, load.Official: official}}
 	for _, f := range judge.Compare(p, sc.exceptedLosses()...) {
 		t.fail(f.Rule, f.Text)
 	}
-	t.fail(timingRule, sc.checkTiming(ours, official)...)
+	t.fail(timingRule, sc.checkSeedTiming(ours, official)...)
 	if canFailOver(*sc.plan) {
 		t.fail(guaranteeRule, sc.checkGuarantees(p, ours)...)
 	}
@@ -48,6 +47,20 @@ func (sc Scenario) judgeSeed(p load.Play, target uint64, leaderFailed bool) Try 
 		t.Status, t.Why, t.rules = Inconclusive, append([]string{why}, t.Why...), nil
 	}
 	return t
+}
+
+// checkSeedTiming still requires a failover where lost time is excepted.
+func (sc Scenario) checkSeedTiming(ours, official judge.Summary) []string {
+	switch {
+	case !slices.Contains(sc.exceptedLosses(), judge.LostTime), canFailOver(*sc.plan):
+		return sc.checkTiming(ours, official)
+	case callsCanFailOver(*sc.plan):
+		calls := judge.Summary{Longest: maps.Clone(ours.Longest)}
+		delete(calls.Longest, "watch")
+		delete(calls.Longest, "lock") // It waits for the holder with a watch.
+		return Scenario{}.checkTiming(calls, official)
+	}
+	return nil
 }
 
 // withoutLoginRaces removes the watches that were refused before the fault because a member did not

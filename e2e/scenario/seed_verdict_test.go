@@ -55,7 +55,7 @@ func TestSeedRules(t *testing.T) {
 		p.Apps[load.Ours] = slices.Concat(c.ours, p.Apps[load.Ours])
 		p.Apps[load.Official] = slices.Concat(c.official, p.Apps[load.Official])
 		sc := Scenario{Grey: true, plan: &draw.Plan{Faults: []draw.Fault{{Kind: draw.StallInTurn}}}}
-		got := sc.judgeSeed(p, target, true)
+		got := sc.judgeSeed(p, target, exposure{leaderFailed: true})
 		if why := fmt.Sprint(got.Why); got.Status != c.want || !strings.Contains(why, c.why) {
 			t.Errorf("%s: %s %s, want %s %q", c.name, got.Status, why, c.want, c.why)
 		}

@@ -27,10 +27,12 @@ type Stage struct {
 	PauseApps func(paused bool) error
 
 	options  Options
+	grpc     bool              // see [Scenario.GRPC]
+	certs    cluster.Certs     // of the applications, and of a gateway with --grpc
 	aimed    *cluster.Member   // see Aim
 	affected []*cluster.Member // see Affected
 
-	leaderFailed bool // see failing
+	exposure exposure
 }
 
 // Setup starts the network and the cluster for a scenario, without applications.
@@ -42,10 +44,11 @@ func Setup(ctx context.Context, sc Scenario, o Options) (*Stage, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Stage{Network: n, Apps: map[string]*load.App{}, options: o}
+	s := &Stage{Network: n, Apps: map[string]*load.App{}, options: o, grpc: sc.GRPC}
 	if err := s.startCluster(ctx, sc); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
+	s.certs = s.Cluster.Certs()
 	if err := s.fill(ctx, sc.Data); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -120,17 +123,33 @@ func (s *Stage) fill(ctx context.Context, megabytes int) error {
 }
 
 // StartGateway starts our gateway at a host, with the cluster's endpoints and credentials, and returns
-// its URL. The member given to [Stage.Aim], if any, is its first endpoint.
+// its URL. The member given to [Stage.Aim], if any, is its first endpoint. It runs with --grpc if the
+// scenario says so.
 func (s *Stage) StartGateway(ctx context.Context, host, log string, flags ...string) (*cluster.Process, string, error) {
 	endpoints, err := s.endpoints(host)
 	if err != nil {
 		return nil, "", err
 	}
-	if s.options.hasBalancer() {
-		flags = append(flags, "--cluster") // A relay reaches the members only at their advertised URLs.
-	}
-	p, address, err := cluster.Gateway(ctx, s.Network, host, "shim", endpoints, log, slices.Concat(s.Cluster.ClientFlags(), flags)...)
+	p, address, err := cluster.Gateway(ctx, s.Network, host, "shim", endpoints, log, slices.Concat(s.Cluster.ClientFlags(), s.modeFlags(), flags)...)
 	return p, s.Cluster.URL(address), err
+}
+
+// modeFlags returns what the gateway's mode needs in this deployment.
+func (s *Stage) modeFlags() []string {
+	switch {
+	case s.grpc && s.options.TLS:
+		server := s.Cluster.Members()[0].Certs() // Every member's certificate names the gateway's address too.
+		return []string{
+			"--grpc", "--cert-file", server.Cert, "--key-file", server.Key, "--trusted-ca-file", server.CA,
+			// The gateway lends the applications' certificate, so that its expiry also hinders the gateway.
+			"--cert", s.certs.Cert, "--key", s.certs.Key, "--lend-certificate",
+		}
+	case s.grpc:
+		return []string{"--grpc"}
+	case s.options.hasBalancer():
+		return []string{"--cluster"} // A relay reaches the members only at their advertised URLs.
+	}
+	return nil
 }
 
 func (o Options) hasBalancer() bool { return o.Topology.Shared() && o.Topology != cluster.DNS }

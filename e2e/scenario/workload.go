@@ -57,10 +57,10 @@ func (sc Scenario) firstMember() Target {
 // startBehindOneEndpoint starts the applications in turn, so that the first connection of each goes
 // to the member that the fault will hit.
 func (r *run) startBehindOneEndpoint(ctx context.Context) error {
-	// Discovery opens connections that would disturb the round robin, so ours starts last. A gateway
+	// Discovery opens connections that would disturb the round robin, so ours starts last. A relay
 	// chooses its own member, so it starts first and the fault follows its choice.
 	order := []string{load.Official, load.Ours}
-	if r.scenario.Gateway != nil {
+	if r.scenario.usesRelay() {
 		slices.Reverse(order)
 	}
 	for _, client := range order {
@@ -122,6 +122,7 @@ func (r *run) startApp(ctx context.Context, client string) (err error) {
 		cfg.Client = cmp.Or(sc.Client, load.Official)
 	}
 	if sc.Gateway != nil && client == load.Ours {
+		cfg.GRPC = sc.GRPC
 		if cfg.Gateway, err = r.startGateway(ctx, host); err != nil {
 			return err
 		}
@@ -134,7 +135,7 @@ func (r *run) startApp(ctx context.Context, client string) (err error) {
 }
 
 // startGateway returns the address of a gateway that prefers the scenario's member, or the leader
-// if the scenario is about late writes.
+// if the scenario is about late writes. The preference concerns only relayed connections.
 func (r *run) startGateway(ctx context.Context, host string) (address string, err error) {
 	prefer := "first"
 	if r.scenario.Writers > 0 {

@@ -31,7 +31,7 @@ func TestAHundredSeedsDrawEverything(t *testing.T) {
 	}
 	for _, want := range []string{
 		"cluster of 1", "cluster of 3", "cluster of 5", "topology list", "topology dns", "topology lb", "TLS", "passwords", "shims",
-		" 0 ms", "20 ms", "New", "DialOptions", "gateway", " 1 watch ", "5000 watches", "prefixes", "deletes", "PrevKv", "kB values",
+		" 0 ms", "20 ms", "New", "DialOptions", "gateway.", "--grpc", " 1 watch ", "5000 watches", "prefixes", "deletes", "PrevKv", "kB values",
 		"1.5 s deadlines", "30 s deadlines", "leases", "locks", "interceptors", "refused", "expired", "revoked", "compacted",
 		"target stalls", "in turn", "all members", "network is gone", "drains", "leadership", "partitioned", "crashes",
 	} {

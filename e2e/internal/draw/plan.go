@@ -38,7 +38,8 @@ type Entry string
 const (
 	New         Entry = "client.New"
 	DialOptions Entry = "client.DialOptions"
-	Gateway     Entry = "the gateway"
+	Gateway     Entry = "the gateway" // as a TCP relay
+	GRPCGateway Entry = "the gateway with --grpc"
 )
 
 // Obstacle is harmless until a connection or a watch has to be made again.
@@ -51,6 +52,11 @@ const (
 	CertificateExpired Obstacle = "the client certificate has expired"
 	PermissionRevoked  Obstacle = "the permission for one watch is revoked"
 )
+
+// PreventsConnections reports whether a connection that has ended cannot be made again.
+func (o Obstacle) PreventsConnections() bool {
+	return o == ConnectionsRefused || o == CertificateExpired
+}
 
 // Fault is healed before the next one begins.
 type Fault struct {
@@ -92,7 +98,7 @@ func (p *Plan) drawDeployment(seed uint) {
 	p.Auth = chance(seed, "auth", 0.2)
 	p.Shims = chance(seed, "shims", 0.5)
 	p.RTT = choose(seed, "rtt", weights[time.Duration]{0: 1, ms: 1, 5 * ms: 1, 20 * ms: 1})
-	p.Entry = choose(seed, "entry", weights[Entry]{New: 3, DialOptions: 1, Gateway: 1})
+	p.Entry = choose(seed, "entry", weights[Entry]{New: 3, DialOptions: 1, Gateway: 0.5, GRPCGateway: 2})
 }
 
 // drawLatent also turns on what the obstacle needs.
@@ -107,7 +113,7 @@ func (p *Plan) drawFaults(seed uint) {
 	p.TargetLeads = p.Members == 1 || chance(seed, "target leads", 0.3)
 	kinds := weights[Kind]{Stall: 4, StallInTurn: 2, StallAll: 1, NetworkGone: 2, Drain: 1, LeaderMove: 1, Partition: 2, Restart: 2}
 	// A connection that was given up for good is missed only when the others are gone too.
-	cannotReconnect := p.Obstacle == ConnectionsRefused || p.Obstacle == CertificateExpired
+	cannotReconnect := p.Obstacle.PreventsConnections()
 	if cannotReconnect {
 		kinds[StallInTurn] *= 4
 	}
