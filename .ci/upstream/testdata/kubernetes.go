@@ -3,7 +3,9 @@
 package testserver
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"net/url"
 	"os"
 	"strconv"
@@ -12,19 +14,27 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/client"
+	"github.com/quorumwise/quorumwise/client/gateway"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/kubernetes"
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
 func newClient(t testing.TB, cfg clientv3.Config) (k *kubernetes.Client, err error) {
-	t.Cleanup(func() { // Upstream leaves its clients open.
+	defer func() {
 		if k != nil {
-			k.Close()
+			t.Cleanup(func() { k.Close() }) // Upstream leaves its clients open. This one ends before its gateway.
 		}
-	})
+	}()
 	switch name := os.Getenv("CLIENT"); name {
 	case "official":
+		return kubernetes.New(cfg)
+	case "gateway":
+		address, err := startGateway(t, cfg.Endpoints)
+		if err != nil {
+			return nil, err
+		}
+		cfg.Endpoints = []string{"http://" + address} // Without the scheme, the empty cfg.TLS would turn TLS on.
 		return kubernetes.New(cfg)
 	case "dialoptions":
 		cfg.DialOptions = append(cfg.DialOptions, client.DialOptions()...)
@@ -39,6 +49,37 @@ func newClient(t testing.TB, cfg clientv3.Config) (k *kubernetes.Client, err err
 		return k, nil
 	default:
 		return nil, fmt.Errorf("unknown CLIENT %q", name)
+	}
+}
+
+// startGateway runs the gateway's gRPC mode until the test ends, and returns its address once it listens.
+func startGateway(t testing.TB, endpoints []string) (string, error) {
+	ports, err := getAvailablePorts(1)
+	if err != nil {
+		return "", err
+	}
+	address := fmt.Sprint("127.0.0.1:", ports[0])
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() {
+		ended <- gateway.Run(ctx, gateway.Config{ListenAddr: address, Endpoints: endpoints, GRPC: &gateway.GRPCConfig{}})
+	}()
+	for {
+		select {
+		case err := <-ended:
+			cancel()
+			return "", fmt.Errorf("the gateway ended: %w", err)
+		case <-time.After(10 * time.Millisecond):
+		}
+		if conn, err := net.Dial("tcp", address); err == nil {
+			t.Cleanup(func() {
+				cancel()
+				if err := <-ended; err != nil {
+					t.Errorf("the gateway failed: %v", err)
+				}
+			})
+			return address, conn.Close()
+		}
 	}
 }
 
