@@ -3,7 +3,9 @@
 package robustness
 
 import (
+	"context"
 	"log/slog"
+	"path/filepath"
 	"reflect"
 	"testing"
 	"time"
@@ -18,15 +20,16 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
-// clients makes quorumwise clients whose calls etcd's suite records.
+// clients makes clients whose calls etcd's suite records.
 type clients struct {
-	t       *testing.T
-	set     *recording.ClientSet
-	config  clientv3.Config
-	options []client.Option
+	t      *testing.T
+	set    *recording.ClientSet
+	config clientv3.Config
+	open   func(clientv3.Config) (*clientv3.Client, error)
 }
 
-func newClients(t *testing.T, c *cluster.Cluster) *clients {
+// libraryClients makes quorumwise clients with all endpoints.
+func libraryClients(t *testing.T, c *cluster.Cluster) *clients {
 	config := c.ClientConfig()
 	config.Logger = zap.NewNop()
 	shims := map[string]string{}
@@ -34,15 +37,26 @@ func newClients(t *testing.T, c *cluster.Cluster) *clients {
 		shims[m.Endpoint()] = m.ShimAddress()
 	}
 	logger := slog.New(slog.NewTextHandler(t.Output(), nil))
-	return &clients{
-		t:       t,
-		set:     recording.NewSet(identity.NewIDProvider(), time.Now()),
-		config:  config,
-		options: []client.Option{client.WithShims(shims), client.WithLogger(logger)},
-	}
+	return newClients(t, config, func(config clientv3.Config) (*clientv3.Client, error) {
+		return client.New(config, client.WithShims(shims), client.WithLogger(logger))
+	})
 }
 
-// add returns a new client with all endpoints. RecordingClient takes neither a client nor dial
+// gatewayClients makes official clients that share one gateway with --grpc.
+func gatewayClients(t *testing.T, c *cluster.Cluster, dir string) *clients {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	gateway, address, err := cluster.Gateway(ctx, c.Network(), cluster.ClientHost, "shim", c.Endpoints(), filepath.Join(dir, "gateway.log"), "--grpc")
+	require.NoError(t, err)
+	t.Cleanup(gateway.Kill)
+	return newClients(t, clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()}, clientv3.New)
+}
+
+func newClients(t *testing.T, config clientv3.Config, open func(clientv3.Config) (*clientv3.Client, error)) *clients {
+	return &clients{t: t, set: recording.NewSet(identity.NewIDProvider(), time.Now()), config: config, open: open}
+}
+
+// add returns a new client. RecordingClient takes neither a client nor dial
 // options, so add replaces the client in its private field.
 func (c *clients) add() *recording.RecordingClient {
 	recorder, err := c.set.NewClient(c.config.Endpoints)
@@ -51,7 +65,7 @@ func (c *clients) add() *recording.RecordingClient {
 	if !field.IsValid() || field.Type() != reflect.TypeFor[*clientv3.Client]() {
 		c.t.Fatal("RecordingClient has no field client of type *clientv3.Client; adapt add to this version of etcd")
 	}
-	ours, err := client.New(c.config, c.options...)
+	ours, err := c.open(c.config)
 	require.NoError(c.t, err)
 	inner := (**clientv3.Client)(field.Addr().UnsafePointer())
 	(*inner).Close()

@@ -46,7 +46,17 @@ func TestRobustness(t *testing.T) {
 			t.Run(load.name+"/"+f.name+"/"+checks, func(t *testing.T) {
 				dir := dirKeptOnFailure(t)
 				c := startCluster(t, dir, shims)
-				reports := recordFailover(t, c, load.traffic, f)
+				reports := recordFailover(t, c, libraryClients(t, c), load.traffic, f)
+				validateHistory(t, c, dir, load.traffic, reports)
+			})
+			// To save time, the gateway gets each fault with one kind of traffic, and only one frozen member.
+			if shims > 0 || f.name == "leader-frozen" {
+				continue
+			}
+			t.Run(load.name+"/"+f.name+"/gateway", func(t *testing.T) {
+				dir := dirKeptOnFailure(t)
+				c := startCluster(t, dir, 0)
+				reports := recordFailover(t, c, gatewayClients(t, c, dir), load.traffic, f)
 				validateHistory(t, c, dir, load.traffic, reports)
 			})
 		}
@@ -55,10 +65,9 @@ func TestRobustness(t *testing.T) {
 
 // recordFailover returns what the clients saw before, during and after a fault. It heals the fault
 // only after a watch has left the faulty member and the traffic has continued without it.
-func recordFailover(t *testing.T, c *cluster.Cluster, load traffic.Traffic, f fault) []report.ClientReport {
+func recordFailover(t *testing.T, c *cluster.Cluster, clients *clients, load traffic.Traffic, f fault) []report.ClientReport {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	clients := newClients(t, c)
 	defer clients.set.Close()
 	stopTraffic := startTraffic(ctx, t, clients, load)
 	defer stopTraffic()

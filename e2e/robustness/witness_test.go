@@ -38,7 +38,8 @@ func newWitness(ctx context.Context, t *testing.T, clients *clients) *witness {
 	return w
 }
 
-// newWitnessOn makes clients until one of them happens to watch on the given member.
+// newWitnessOn makes clients until one of them happens to watch on the given member. The others stay open
+// until then, because the gateway gives a new stream to the member with the fewest.
 func newWitnessOn(ctx context.Context, t *testing.T, clients *clients, m *cluster.Member) *witness {
 	const attempts = 100
 	for range attempts {
@@ -46,7 +47,7 @@ func newWitnessOn(ctx context.Context, t *testing.T, clients *clients, m *cluste
 		if w.member == m.ID() {
 			return w
 		}
-		w.client.Close()
+		defer w.client.Close()
 	}
 	t.Fatalf("none of %d clients watches on %s", attempts, m.Name)
 	return nil
