@@ -19,7 +19,8 @@ type route string
 const (
 	allMembers route = "three members"
 	oneMember  route = "one member"
-	viaGateway route = "gateway"
+	viaRelay   route = "gateway"
+	viaGRPC    route = "gateway --grpc"
 )
 
 // fault is what happens to the first member, which is a follower.
@@ -39,11 +40,12 @@ type trial struct {
 var trials = []trial{
 	{allMembers, noFault}, {allMembers, partition},
 	{oneMember, partition}, {oneMember, restart},
-	{viaGateway, partition}, {viaGateway, restart},
+	{viaRelay, partition}, {viaRelay, restart},
+	{viaGRPC, partition}, {viaGRPC, restart},
 }
 
 // Measure runs the kube-apiserver at the path program for 30 s per trial, and prints a table.
-// It fails if an acknowledged write is lost.
+// It fails if an acknowledged write is lost, or if a request fails through the gRPC mode.
 func Measure(ctx context.Context, program, dir string, out io.Writer) error {
 	version, err := versionOf(ctx, program)
 	if err != nil {
@@ -59,6 +61,9 @@ func Measure(ctx context.Context, program, dir string, out io.Writer) error {
 		fmt.Fprintf(out, "| %s | %s | %d | %d | %.1f s | %.1f s | %d |\n", t.route, t.fault, u.answers, u.failed, u.longest.Seconds(), u.silent.Seconds(), u.missing)
 		if u.missing > 0 {
 			return fmt.Errorf("%s, %s: %d acknowledged writes are missing", t.route, t.fault, u.missing)
+		}
+		if t.route == viaGRPC && u.failed > 0 {
+			return fmt.Errorf("%s, %s: %d requests failed, although the leader stayed", t.route, t.fault, u.failed)
 		}
 	}
 	return nil
@@ -103,8 +108,12 @@ func (t trial) run(ctx context.Context, program, dir string) (*user, error) {
 		endpoints = append(endpoints, "http://"+e)
 	}
 	switch t.route {
-	case viaGateway:
-		gateway, address, err := cluster.Gateway(ctx, n, "kubernetes", "shim", endpoints[:1], filepath.Join(dir, "gateway.log"), "--cluster", "--prefer", "first")
+	case viaRelay, viaGRPC:
+		flags := []string{"--cluster", "--prefer", "first"}
+		if t.route == viaGRPC {
+			flags = []string{"--cluster", "--grpc"}
+		}
+		gateway, address, err := cluster.Gateway(ctx, n, "kubernetes", "shim", endpoints[:1], filepath.Join(dir, "gateway.log"), flags...)
 		if err != nil {
 			return nil, err
 		}
