@@ -14,12 +14,16 @@ spec:
     command:
     - /quorumshim
     - gateway
+    - --grpc
     - --endpoints=https://127.0.0.1:2379
-    - --prefer=first
     - --cluster
     - --cacert=/etc/kubernetes/pki/etcd/ca.crt
     - --cert=/etc/kubernetes/pki/etcd/healthcheck-client.crt
     - --key=/etc/kubernetes/pki/etcd/healthcheck-client.key
+    - --lend-certificate
+    - --trusted-ca-file=/etc/kubernetes/pki/etcd/ca.crt # Without it, every process on the host could use etcd.
+    - --cert-file=/etc/kubernetes/pki/etcd/server.crt
+    - --key-file=/etc/kubernetes/pki/etcd/server.key
     - --metrics-listen=127.0.0.1:23791
     resources:
       requests:
@@ -29,6 +33,8 @@ spec:
     - {name: ca-crt, mountPath: /etc/kubernetes/pki/etcd/ca.crt, readOnly: true}
     - {name: healthcheck-client-crt, mountPath: /etc/kubernetes/pki/etcd/healthcheck-client.crt, readOnly: true}
     - {name: healthcheck-client-key, mountPath: /etc/kubernetes/pki/etcd/healthcheck-client.key, readOnly: true}
+    - {name: server-crt, mountPath: /etc/kubernetes/pki/etcd/server.crt, readOnly: true}
+    - {name: server-key, mountPath: /etc/kubernetes/pki/etcd/server.key, readOnly: true}
   volumes:
   - name: ca-crt
     hostPath: {path: /etc/kubernetes/pki/etcd/ca.crt, type: File}
@@ -36,3 +42,7 @@ spec:
     hostPath: {path: /etc/kubernetes/pki/etcd/healthcheck-client.crt, type: File}
   - name: healthcheck-client-key
     hostPath: {path: /etc/kubernetes/pki/etcd/healthcheck-client.key, type: File}
+  - name: server-crt
+    hostPath: {path: /etc/kubernetes/pki/etcd/server.crt, type: File}
+  - name: server-key
+    hostPath: {path: /etc/kubernetes/pki/etcd/server.key, type: File}
