@@ -1,0 +1,329 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+)
+
+// route is a way from the official client to a member.
+type route struct {
+	name    string
+	role    string   // of the proxy, for [cluster.Role]; "" is a direct connection
+	command []string // of the proxy
+}
+
+// The indexes of the routes that are compared.
+const (
+	direct = iota
+	grpcProxy
+	grpcMode
+)
+
+var routes = []route{
+	direct:    {name: "Direct"},
+	grpcProxy: {"`etcd grpc-proxy`", "etcd", []string{"grpc-proxy", "start"}},
+	grpcMode:  {"`--grpc`", "shim", []string{"gateway", "--grpc"}},
+	{"Relay", "shim", []string{"gateway"}},
+	{"`etcd gateway`", "etcd", []string{"gateway", "start"}},
+}
+
+const (
+	// routeTurn is long enough for several of the largest lists.
+	routeTurn = 500 * time.Millisecond
+
+	listPrefix    = "/list/"
+	listKeys      = 10_000
+	listValueSize = 1000
+)
+
+// costRow is a call and how many of them are in flight.
+type costRow struct {
+	name       string
+	concurrent int
+	op         func() clientv3.Op
+}
+
+func (r costRow) String() string { return fmt.Sprintf("%s, %d concurrent", r.name, r.concurrent) }
+
+var costRows = []costRow{
+	{"Get", 1, get.randomOp}, {"Get", 64, get.randomOp},
+	{"Put", 1, put.randomOp}, {"Put", 64, put.randomOp},
+	{"1 MB list", 1, listOf(1000)}, {"1 MB list", 8, listOf(1000)}, {"10 MB list", 1, listOf(listKeys)},
+}
+
+func listKey(i int) string { return fmt.Sprintf("%s%05d", listPrefix, i) }
+
+func listOf(keys int) func() clientv3.Op {
+	return func() clientv3.Op { return clientv3.OpGet(listKey(0), clientv3.WithRange(listKey(keys))) }
+}
+
+// memoryRow selects the table of the proxies' memory with --only.
+var memoryRow = costRow{name: "memory", concurrent: watchers}
+
+// GatewayCost compares the routes to a cluster of one member, so that none of them can gain by its choice
+// of member. The routes take turns, so that other load on the machine affects all of them alike.
+func GatewayCost(ctx context.Context, c Config) error {
+	if c.Runs < 1 {
+		return fmt.Errorf("--runs %d: gateway-cost needs at least 1", c.Runs)
+	}
+	rows, err := selectRows(c.Only, append(slices.Clip(costRows), memoryRow))
+	if err != nil {
+		return err
+	}
+	b, err := startTestbed(ctx, c.Dir, cluster.Config{Members: 1})
+	if err != nil {
+		return err
+	}
+	defer b.close()
+	if rows[len(rows)-1].name != memoryRow.name {
+		return b.printCallRates(ctx, c, rows)
+	}
+	if err := b.printCallRates(ctx, c, rows[:len(rows)-1]); err != nil {
+		return err
+	}
+	return b.printProxyMemory(ctx, c)
+}
+
+// openRoute returns the address for clients, and the proxy, which is nil for a direct connection.
+func (b *testbed) openRoute(ctx context.Context, r route) (address string, proxy *cluster.Process, err error) {
+	if r.role == "" {
+		return b.endpoints[0], nil, nil
+	}
+	dir, err := os.MkdirTemp(b.dir, "proxy-")
+	if err != nil {
+		return "", nil, err
+	}
+	host := filepath.Base(dir)
+	if address, err = b.network.Listen(host, cluster.GatewayPort); err != nil {
+		return "", nil, err
+	}
+	cmd, err := cluster.Role(b.network, host, r.role, slices.Concat(r.command, []string{"--listen-addr", address, "--endpoints", b.endpoints[0]})...)
+	if err != nil {
+		return "", nil, err
+	}
+	cmd.Dir = dir // grpc-proxy keeps its data in the working directory.
+	if proxy, err = cluster.Spawn(cmd, filepath.Join(dir, "log")); err != nil {
+		return "", nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for clock.Sleep(ctx, 20*time.Millisecond) {
+		if conn, err := net.Dial("tcp", address); err == nil {
+			conn.Close()
+			return address, proxy, nil
+		}
+	}
+	proxy.Kill()
+	return "", nil, fmt.Errorf("%s does not listen: %s", r.name, proxy.Output())
+}
+
+func officialClient(address string) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()})
+}
+
+func (b *testbed) printCallRates(ctx context.Context, c Config, rows []costRow) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	columns := []string{"Call"}
+	var clients []*clientv3.Client
+	for _, r := range routes {
+		address, proxy, err := b.openRoute(ctx, r)
+		if err != nil {
+			return err
+		}
+		if proxy != nil {
+			defer proxy.Kill()
+		}
+		cli, err := officialClient(address)
+		if err != nil {
+			return err
+		}
+		defer cli.Close()
+		columns, clients = append(columns, r.name), append(clients, cli)
+	}
+	if err := writeKeys(ctx, clients[direct]); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.Out, "Calls a second in %d rounds of turns: medians, and for ratios also (lowest-highest).\n\n", c.Runs)
+	printHeader(c.Out, 1, append(columns, "`--grpc` / grpc-proxy", "`--grpc` / direct")...)
+	for _, row := range rows {
+		rounds, err := b.measureRounds(ctx, row, clients, c.Runs)
+		if err != nil {
+			return fmt.Errorf("%s: %w", row, err)
+		}
+		cells := []string{row.String()}
+		for i := range routes {
+			cells = append(cells, fmt.Sprintf("%.0f", median(rounds, func(r round) float64 { return r[i] })))
+		}
+		printRow(c.Out, append(cells, ratioTo(grpcProxy, rounds), ratioTo(direct, rounds))...)
+	}
+	fmt.Fprintln(c.Out)
+	return nil
+}
+
+// writeKeys writes what the Gets and the lists read.
+func writeKeys(ctx context.Context, cli *clientv3.Client) error {
+	var puts []clientv3.Op
+	for i := range listKeys {
+		puts = append(puts, clientv3.OpPut(listKey(i), strings.Repeat("v", listValueSize)))
+	}
+	for i := range 1000 { // These are the keys of [callKind.randomOp].
+		puts = append(puts, clientv3.OpPut(fmt.Sprint("/speed/", i), value))
+	}
+	const opsPerTxn = 100
+	for batch := range slices.Chunk(puts, opsPerTxn) {
+		if _, err := cli.Txn(ctx).Then(batch...).Commit(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// round holds the call rate of each route.
+type round []float64
+
+// measureRounds begins each round with another route, because a turn pays for the garbage of the one before.
+func (b *testbed) measureRounds(ctx context.Context, row costRow, clients []*clientv3.Client, runs int) ([]round, error) {
+	callers := make([]caller, len(clients))
+	for i, cli := range clients {
+		callers[i] = func(ctx context.Context) error { _, err := cli.Do(ctx, row.op()); return err }
+		if err := b.warmUp(ctx, row.concurrent, callers[i]); err != nil {
+			return nil, fmt.Errorf("%s: %w", routes[i].name, err)
+		}
+	}
+	rounds := make([]round, runs)
+	for run := range rounds {
+		rounds[run] = make(round, len(callers))
+		for turn := range callers {
+			i := (run + turn) % len(callers)
+			got, err := measureTurn(routeTurn, row.concurrent, callers[i])
+			if err = errors.Join(err, ctx.Err()); err != nil {
+				return nil, fmt.Errorf("%s: %w", routes[i].name, err)
+			}
+			rounds[run][i] = got.rate
+		}
+	}
+	return rounds, nil
+}
+
+// warmUp also proves that every call reaches the member. grpc-proxy would answer serializable reads from its cache.
+func (b *testbed) warmUp(ctx context.Context, concurrent int, call caller) error {
+	received := func() (float64, error) {
+		return b.Members()[0].Metric(ctx, "grpc_server_started_total", `grpc_service="etcdserverpb.KV"`)
+	}
+	before, err := received()
+	if err != nil {
+		return err
+	}
+	var sent atomic.Int64
+	if _, err := measureTurn(routeTurn, concurrent, func(ctx context.Context) error { sent.Add(1); return call(ctx) }); err != nil {
+		return err
+	}
+	after, err := received()
+	if err == nil && int64(after-before) < sent.Load() {
+		return fmt.Errorf("only %.0f of %d calls reached the member, so a cache answered the others", after-before, sent.Load())
+	}
+	return err
+}
+
+// ratioTo compares the gRPC mode with another route within each round.
+func ratioTo(other int, rounds []round) string {
+	var ratios []float64
+	for _, r := range rounds {
+		ratios = append(ratios, r[grpcMode]/r[other])
+	}
+	slices.Sort(ratios)
+	return fmt.Sprintf("%.2f (%.2f-%.2f)", ratios[len(ratios)/2], ratios[0], ratios[len(ratios)-1])
+}
+
+func (b *testbed) printProxyMemory(ctx context.Context, c Config) error {
+	if runtime.GOOS != "linux" {
+		fmt.Fprintln(c.Out, "Memory is left out, because it needs Linux.")
+		return nil
+	}
+	fmt.Fprintf(c.Out, "Resident memory with %d clients, each with a connection and a watch. The program file includes etcd here.\n\n", watchers)
+	printHeader(c.Out, 1, "Proxy", "Resident", "Without the program file")
+	for _, r := range routes[direct+1:] {
+		status, err := b.statusWithWatchers(ctx, r)
+		if err != nil {
+			return fmt.Errorf("%s: %w", r.name, err)
+		}
+		cells := []string{r.name}
+		for _, field := range []string{"VmRSS:", "RssAnon:"} {
+			var kibibytes float64
+			_, rest, _ := strings.Cut(status, field)
+			if _, err := fmt.Sscan(rest, &kibibytes); err != nil {
+				return fmt.Errorf("%s of %s: %w", field, r.name, err)
+			}
+			cells = append(cells, fmt.Sprintf("%.0f MB", kibibytes*1024/1e6))
+		}
+		printRow(c.Out, cells...)
+	}
+	return nil
+}
+
+// statusWithWatchers returns the kernel's status file of a new proxy, after events have reached all its clients.
+func (b *testbed) statusWithWatchers(ctx context.Context, r route) (string, error) {
+	const key, events = "/watched", 20
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	address, proxy, err := b.openRoute(ctx, r)
+	if err != nil {
+		return "", err
+	}
+	defer proxy.Kill()
+	watches := make([]clientv3.WatchChan, watchers)
+	var opening errgroup.Group
+	opening.SetLimit(20)
+	for i := range watches {
+		cli, err := officialClient(address)
+		if err != nil {
+			return "", errors.Join(err, opening.Wait())
+		}
+		defer cli.Close()
+		opening.Go(func() error {
+			watches[i] = cli.Watch(ctx, key, clientv3.WithCreatedNotify())
+			return receive(watches[i])
+		})
+	}
+	if err := opening.Wait(); err != nil {
+		return "", err
+	}
+	for range events {
+		if _, err := b.Members()[0].Client().Put(ctx, key, value); err != nil {
+			return "", err
+		}
+		for _, watch := range watches {
+			if err := receive(watch); err != nil {
+				return "", err
+			}
+		}
+	}
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", proxy.Pid()))
+	return string(status), err
+}
+
+func receive(watch clientv3.WatchChan) error {
+	response, open := <-watch
+	if !open {
+		return errors.New("a watch ended or timed out")
+	}
+	return response.Err()
+}
