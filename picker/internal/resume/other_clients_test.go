@@ -76,9 +76,12 @@ func TestAnswersKeepTheirOrderWhileARefusalIsHeld(t *testing.T) {
 }
 
 func TestReplayIsSplitForAClientWithALimit(t *testing.T) {
-	for fragment, want := range map[bool]string{false: "3 for 0 at 2, 2 for 0 at 4", true: "2 for 0 at 4..., 2 for 0 at 4..., 1 for 0 at 4"} {
+	for fragment, want := range map[bool]string{
+		false: "3 for 0 at 2, 1 for 0 at 3, 1 for 0 at 4",
+		true:  "2 for 0 at 2..., 1 for 0 at 2, 1 for 0 at 3, 1 for 0 at 4",
+	} {
 		w := newWorld()
-		w.session.LimitResponses(2*eventOverhead + 10)
+		w.session.SplitResponses(2*eventOverhead + 10)
 		w.exchange(create(&pb.WatchCreateRequest{Key: []byte("a"), RangeEnd: []byte("z"), Fragment: fragment}))
 		for _, keys := range [][]string{{"a", "b", "c"}, {"a"}, {"a"}} {
 			w.store.write(mvccpb.Event_PUT, keys...)

@@ -16,10 +16,10 @@ type Session struct {
 	nextID  int64
 	streams []*Stream // Oldest first. Each has a subscription for every watch that has not ended.
 
-	history   Position
-	told      int64 // The highest revision of an event or notification for the client.
-	responses []Response
-	maxSize   int // See LimitResponses.
+	history      Position
+	told         int64 // The highest revision of an event or notification for the client.
+	responses    []Response
+	fragmentSize int // See SplitResponses.
 }
 
 // Response is a message for the client.

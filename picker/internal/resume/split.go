@@ -9,21 +9,21 @@ import (
 // eventOverhead is more than an event with its previous value needs besides keys and values.
 const eventOverhead = 128
 
-// LimitResponses has responses of more than about maxSize bytes split. It is for a client at the other
-// end of a network, whose limit on the size of a message a replay could exceed.
-func (s *Session) LimitResponses(maxSize int) { s.maxSize = maxSize }
+// SplitResponses has each revision sent by itself, as etcd does for a watch that has caught up, and in
+// fragments of about fragmentSize if the watch has asked for that. It is for a client at the other end of a
+// network, whose limit on the size of a message a replay could exceed.
+func (s *Session) SplitResponses(fragmentSize int) { s.fragmentSize = fragmentSize }
 
-// respondInParts sends fragments if the watch has asked for them, and otherwise whole revisions.
 func (s *Session) respondInParts(w *watch, r *pb.WatchResponse) {
-	fragments := w.request.GetFragment()
-	for s.maxSize > 0 {
-		n := fitting(r.GetEvents(), s.maxSize, fragments)
+	for s.fragmentSize > 0 {
+		n := s.firstPart(w, r.GetEvents())
 		if n == len(r.GetEvents()) {
 			break
 		}
-		part := &pb.WatchResponse{Header: proto.CloneOf(r.GetHeader()), WatchId: r.GetWatchId(), Events: r.Events[:n:n], Fragment: fragments}
-		if !fragments && part.Header != nil {
-			part.Header.Revision = revisionOf(part.Events[n-1]) // Some clients resume from the header.
+		revision := revisionOf(r.Events[0])
+		part := &pb.WatchResponse{Header: proto.CloneOf(r.GetHeader()), WatchId: r.GetWatchId(), Events: r.Events[:n:n], Fragment: revisionOf(r.Events[n]) == revision}
+		if part.Header != nil {
+			part.Header.Revision = revision // Some clients resume from the header.
 		}
 		s.respond(Plain, part)
 		r.Events = r.Events[n:]
@@ -31,16 +31,14 @@ func (s *Session) respondInParts(w *watch, r *pb.WatchResponse) {
 	s.respond(Plain, r)
 }
 
-// fitting returns how many events go into the first part, which is empty only if there are none.
-func fitting(events []*mvccpb.Event, maxSize int, splitsRevisions bool) (n int) {
+// firstPart returns how many events go into the first part, which is empty only if there are none.
+func (s *Session) firstPart(w *watch, events []*mvccpb.Event) int {
 	size := 0
 	for i, e := range events {
-		if i > 0 && (splitsRevisions || revisionOf(e) != revisionOf(events[i-1])) {
-			n = i
-		}
 		size += eventOverhead + 2*len(e.GetKv().GetKey()) + len(e.GetKv().GetValue()) + len(e.GetPrevKv().GetValue())
-		if size > maxSize && n > 0 {
-			return n
+		isFull := w.request.GetFragment() && size > s.fragmentSize
+		if i > 0 && (isFull || revisionOf(e) != revisionOf(events[0])) {
+			return i
 		}
 	}
 	return len(events)

@@ -28,8 +28,8 @@ const (
 	// refusalBackstop ends a refused watch without its error, in case clientv3 has not dispatched that.
 	refusalBackstop = 10 * time.Second
 
-	// maxProxiedResponse is well below the 4 MiB that gRPC clients accept by default.
-	maxProxiedResponse = 1 << 20
+	// proxiedFragment is well below the 4 MiB that gRPC clients accept by default.
+	proxiedFragment = 1 << 20
 	// maxProxiedBacklog stops the requests of a client that does not read the answers.
 	maxProxiedBacklog = 1024
 )
@@ -69,7 +69,7 @@ func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	if proxied {
-		s.session.LimitResponses(maxProxiedResponse)
+		s.session.SplitResponses(proxiedFragment)
 	}
 	s.readable.L, s.drained.L = &s.mu, &s.mu
 	first := s.newAttempt(forAdvice, token{loggedIn: s.began})
