@@ -33,7 +33,8 @@ func lostLeaderExceptions(p load.Play, e exposure) []Exception {
 }
 
 // relayExceptions apply if the TCP relay has closed the application's connection in a fault that called for
-// a failover. Failed calls are excepted only if every one of them was in flight at such a moment.
+// a failover. Failed calls are excepted only if every one of them was in flight at such a moment, or if
+// the connection cannot be made again.
 func relayExceptions(plan draw.Plan, p load.Play) []Exception {
 	closed := disconnects(plan, p, period{p.Fault, p.Ended})
 	if plan.Entry != draw.Gateway || needsNoFailover(plan) || len(closed) == 0 {
@@ -43,7 +44,10 @@ func relayExceptions(plan draw.Plan, p load.Play) []Exception {
 		return slices.ContainsFunc(closed, period{call.Begin, call.End.Add(recordLag)}.contains)
 	}
 	losses := []judge.Loss{judge.LostWatches, judge.LostQuietWatches, judge.LostTime}
-	if allFailedCalls(p, inFlight) {
+	switch {
+	case plan.Obstacle.PreventsConnections():
+		losses = append(losses, judge.FailedReads, judge.FailedWrites, judge.LostLeases)
+	case allFailedCalls(p, inFlight):
 		losses = append(losses, judge.FailedReads, judge.FailedWrites)
 	}
 	return except("the TCP relay fails over by closing the connection", losses...)

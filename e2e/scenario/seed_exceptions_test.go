@@ -35,8 +35,10 @@ func TestSeedExceptionsNeedTheirConditions(t *testing.T) {
 	}{
 		{"the relay closes the connection", relay, exposure{}, []load.Record{closed, inFlight}, slices.Concat(watchesAndTime, calls)},
 		{"a later call fails too", relay, exposure{}, []load.Record{closed, inFlight, later}, watchesAndTime},
-		{"a refused connection explains no call", plan(draw.Gateway, draw.Stall, draw.CertificateExpired), exposure{},
-			[]load.Record{closed, later, {What: load.Disconnected, Begin: at(5), End: at(5)}}, watchesAndTime},
+		{"the client cannot connect again", plan(draw.Gateway, draw.Stall, draw.CertificateExpired), exposure{},
+			[]load.Record{closed, later}, slices.Concat(watchesAndTime, calls, []judge.Loss{judge.LostLeases})},
+		{"a refused connection is no closed one", plan(draw.Gateway, draw.Stall, draw.CertificateExpired), exposure{},
+			[]load.Record{later, {What: load.Disconnected, Begin: at(5), End: at(5)}}, nil},
 		{"the relay closes nothing", relay, exposure{}, []load.Record{inFlight}, nil},
 		{"no failover was needed", plan(draw.Gateway, draw.StallAll, ""), exposure{}, []load.Record{closed, inFlight}, nil},
 		{"the gRPC mode closes the connection", plan(draw.GRPCGateway, draw.Stall, ""), exposure{}, []load.Record{closed, inFlight}, nil},
