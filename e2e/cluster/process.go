@@ -197,7 +197,13 @@ func (p *Process) CPU() (d time.Duration) {
 }
 
 // Freeze stops the process where it is: its connections stay open and answer nothing.
-func (p *Process) Freeze() error { return freeze(p.cmd.Process) }
+func (p *Process) Freeze() error {
+	if err := freeze(p.cmd.Process); err != nil {
+		return err
+	}
+	awaitStop(p.cmd.Process.Pid)
+	return nil
+}
 
 // Thaw lets a frozen process go on.
 func (p *Process) Thaw() error { return thaw(p.cmd.Process) }
