@@ -66,12 +66,23 @@ func (s standing) patience() time.Duration {
 	return maxEjectedStay
 }
 
-// planWithout decides while there is no replacement. lastOptional is when one was last considered that was optional.
-func planWithout(now time.Time, current standing, lastOptional time.Time) move {
+// optionalMoves says when optional replacements were last considered. Spreading is kept apart, so that it
+// does not delay the next failover.
+type optionalMoves struct{ spreading, suspicion time.Time }
+
+func (o *optionalMoves) latest(current standing) *time.Time {
+	if current.advice == route.Spread {
+		return &o.spreading
+	}
+	return &o.suspicion
+}
+
+// planWithout decides while there is no replacement.
+func planWithout(now time.Time, current standing, optional optionalMoves) move {
 	switch {
 	case current.mustMove():
 		return open
-	case current.mayMove() && now.Sub(lastOptional) >= optionalInterval:
+	case current.mayMove() && now.Sub(*optional.latest(current)) >= optionalInterval:
 		return openOptional
 	}
 	return wait

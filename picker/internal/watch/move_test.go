@@ -23,9 +23,19 @@ func TestWhenAReplacementIsOpened(t *testing.T) {
 		"spreading":           {standing{advice: route.Spread}, time.Hour, openOptional},
 		"no progress reply":   {standing{stalled: true}, time.Hour, openOptional},
 	} {
-		if got := planWithout(now, tt.current, now.Add(-tt.sinceOptional)); got != tt.want {
+		optional := optionalMoves{spreading: now, suspicion: now}
+		*optional.latest(tt.current) = now.Add(-tt.sinceOptional)
+		if got := planWithout(now, tt.current, optional); got != tt.want {
 			t.Errorf("%s: move %d, want %d", name, got, tt.want)
 		}
+	}
+}
+
+func TestSpreadingDoesNotDelayAFailover(t *testing.T) {
+	var optional optionalMoves
+	*optional.latest(standing{advice: route.Spread}) = now
+	if got := planWithout(now, standing{advice: route.Hedge}, optional); got != openOptional {
+		t.Errorf("a suspicion just after spreading: move %d, want %d", got, openOptional)
 	}
 }
 

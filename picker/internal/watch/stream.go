@@ -54,12 +54,12 @@ type stream struct {
 	session  *resume.Session
 	err      error
 
-	current      *attempt
-	replacement  *attempt      // May be nil.
-	latestOpen   *route.Stream // For the header and trailer.
-	lastOptional time.Time
-	lastOpened   time.Time
-	pauses       backoff.BackOff
+	current     *attempt
+	replacement *attempt      // May be nil.
+	latestOpen  *route.Stream // For the header and trailer.
+	optional    optionalMoves
+	lastOpened  time.Time
+	pauses      backoff.BackOff
 }
 
 func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen route.Opener, proxied bool) (*stream, error) {
@@ -112,7 +112,7 @@ func (s *stream) move() bool {
 		return false // This is the path of nearly every event.
 	}
 	now, current := time.Now(), s.current.standing()
-	decision := planWithout(now, current, s.lastOptional)
+	decision := planWithout(now, current, s.optional)
 	if s.replacement != nil {
 		decision = planWith(now, current, s.replacement.standing())
 	}
@@ -120,7 +120,7 @@ func (s *stream) move() bool {
 	case open:
 		s.openReplacement(forAdvice, token{})
 	case openOptional:
-		s.lastOptional = now
+		*s.optional.latest(current) = now
 		if s.session.Resumable() && s.session.Replay() <= maxHarmlessReplay {
 			s.openReplacement(optionalPurpose(current), token{})
 		}
