@@ -198,6 +198,21 @@ func TestFailureStartsNoSurveyOfAListOfMembers(t *testing.T) {
 	})
 }
 
+func TestSurveyOfAListWaitsBrieflyForAQuorum(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		h := n.open(t, discovery.Config{Endpoints: endpoints("m1", "m2", "m3")})
+		h.Observe(&prober.Snapshot{Lost: time.Now()})
+		time.Sleep(4500 * time.Millisecond)
+		if calls := n.Members[0].Requests("MemberList"); calls != 0 {
+			t.Errorf("%d calls before there was a quorum", calls)
+		}
+		time.Sleep(time.Second)
+		if n.Members[0].Requests("MemberList") == 0 {
+			t.Error("the survey still waits after 5 s")
+		}
+	})
+}
+
 func TestOtherEndpointsKeepTheirMeaning(t *testing.T) {
 	runTopologies(t, []topologyCase{
 		{name: "one member", config: discovery.Config{Endpoints: endpoints("m2")}, want: "m2 !single_endpoint", logs: "WithDiscovery", never: "m1:2379"},

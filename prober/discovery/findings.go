@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
@@ -12,8 +13,9 @@ import (
 // answer is what one connection reported.
 type answer struct {
 	cluster, member membership.ID
-	members         roster // nil if etcd refused to list them
-	proxy           bool   // a gRPC proxy answered instead of a member
+	members         roster        // nil if etcd refused to list them
+	proxy           bool          // a gRPC proxy answered instead of a member
+	took            time.Duration // with the handshakes
 }
 
 // roster holds the client URLs of the voting members that have started.

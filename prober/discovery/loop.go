@@ -19,6 +19,8 @@ type loop struct {
 	running   sync.WaitGroup
 	refresh   chan struct{}
 	published atomic.Pointer[publication] // written only by run
+	// quorumIsLost postpones the first survey of a list, because the cause may be a fleet that is starting.
+	quorumIsLost atomic.Bool
 }
 
 // publication is an immutable state of a loop.
@@ -42,7 +44,7 @@ func (l *loop) run(ctx context.Context, current plan) {
 		l.publish(current, unsurveyedWarnings(l.config), nil)
 		return
 	}
-	pace := newPace()
+	pace, began := newPace(), time.Now()
 	due := time.NewTimer(l.config.firstSurveyDelay(current))
 	defer due.Stop()
 	for {
@@ -54,6 +56,10 @@ func (l *loop) run(ctx context.Context, current plan) {
 				due.Reset(wait)
 			}
 		case <-due.C:
+			if l.config.canWait(current) && l.quorumIsLost.Load() && time.Since(began) < maxQuorumWait {
+				due.Reset(minInterval)
+				continue
+			}
 			found := survey(ctx, l.config, current, pace.settled)
 			if ctx.Err() != nil {
 				return
