@@ -102,7 +102,8 @@ func (m *machine) handle(now time.Time, from serial, e event) {
 }
 
 func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) {
-	inTime := m.round != nil && m.round.record(now, mem, result)
+	passed := m.round != nil && m.round.record(now, mem, result)
+	inTime := passed && (!m.reusesCheck(mem) || now.Sub(result.sent) <= m.checkDeadline(now, mem))
 	mem.checks.record(now, result)
 	mem.facts.onCheck(result, mem.shim.present(now))
 	if result.err != nil {
@@ -114,6 +115,9 @@ func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) 
 	mem.rtt.record(now, answer{
 		sent: result.sent, inTime: inTime, hasShim: mem.shim.present(now), peerPassed: m.quorum.countedSince(result.sent),
 	})
+	if mem.shim.vouches(now) {
+		mem.rtt.correct(now.Sub(result.sent))
+	}
 	mem.claim.renew(now, result.sent, result.report.Term, 0)
 	m.admitFirstMajority(now)
 	m.onPassedCheck(now, mem, result.report.Term)

@@ -19,6 +19,8 @@ const (
 	checkOutage checkCause = "outage"
 	// checkEjected finds a member that has recovered although its shim does not say so.
 	checkEjected checkCause = "ejected"
+	// checkRemeasure corrects a high estimate of the RTT.
+	checkRemeasure checkCause = "remeasure"
 )
 
 const (
@@ -42,6 +44,8 @@ func (c checkCause) isAwaited() bool {
 // planCheck says whether a member gets a quorum check in the round that starts now, and why.
 func (m *machine) planCheck(now time.Time, mem *member) checkCause {
 	switch {
+	case mem.shim.vouches(now) && mem.rtt.needsRemeasuring(now.Sub(mem.checks.lastSent)):
+		return checkRemeasure
 	case mem.shim.vouches(now):
 		return noCheck
 	case mem.facts.learner:

@@ -141,7 +141,22 @@ func (p *Prober) updatePeers(ctx context.Context, peers map[serial]*peer, endpoi
 		peer := newPeer(ctx, p.config, e)
 		peers[id] = peer
 		p.running.Go(func() { peer.conn.maintain(peer.ctx) })
-		p.running.Go(func() { followShim(peer.ctx, peer.conn, func(ev event) { p.deliver(id, ev) }) })
+		p.running.Go(func() {
+			p.awaitQuorum(peer.ctx)
+			followShim(peer.ctx, peer.conn, func(ev event) { p.deliver(id, ev) })
+		})
+	}
+}
+
+// awaitQuorum holds back the search for shims. Their heartbeats are of no use before checks have been answered, and
+// would take the CPU from those where a fleet is starting.
+func (p *Prober) awaitQuorum(ctx context.Context) {
+	for snapshot, changed := p.Snapshot(); !snapshot.Lost.IsZero(); snapshot, changed = p.Snapshot() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 

@@ -125,6 +125,10 @@ func (m *machine) startRound(now time.Time) {
 			continue
 		}
 		cause, deadline := m.planCheck(now, mem), m.checkDeadline(now, mem)
+		if cause.isAwaited() && m.reusesCheck(mem) {
+			m.round.deadlines[mem.serial] = now.Add(deadline)
+			continue
+		}
 		if cause != noCheck {
 			mem.checks.lastSent = now
 			m.send(now, mem, request{rpc: rpcCheck, timeout: m.checkTimeout(now, deadline), cause: cause})

@@ -12,6 +12,8 @@ const (
 	// The bounds of the time after which a check is cancelled, unless its deadline is later.
 	minCheckTimeout = time.Second
 	maxCheckTimeout = 5 * time.Second
+	// The bounds of the time between two checks that only correct a high estimate.
+	minRemeasureInterval, maxRemeasureInterval = 4 * time.Second, time.Hour
 )
 
 // rttEstimator keeps the smoothed mean and deviation of a member's check latency, as TCP does (RFC 6298).
@@ -21,6 +23,8 @@ type rttEstimator struct {
 	pending         time.Duration // The best sample since the last round ended, or zero.
 	connected       bool          // A check has succeeded.
 	lateSince       time.Time     // When the first of an unbroken series of late answers arrived.
+
+	remeasureInterval time.Duration // Zero before the first correction.
 }
 
 // answer describes a successful check.
@@ -83,6 +87,20 @@ func (e *rttEstimator) commitSample() {
 		e.mean, e.deviation = sample, sample/2
 	}
 	e.latest, e.pending = sample, 0
+}
+
+// needsRemeasuring reports whether a check is due although a shim vouches. Heartbeats leave the estimate as it was,
+// and one from an overload, as when a fleet starts, would delay every later ejection.
+func (e *rttEstimator) needsRemeasuring(sinceCheck time.Duration) bool {
+	return e.upperBound() > minCheckDeadline && sinceCheck >= max(e.remeasureInterval, minRemeasureInterval)
+}
+
+// correct takes in a check that passed while the shim vouches.
+func (e *rttEstimator) correct(took time.Duration) {
+	e.remeasureInterval = doubled(e.remeasureInterval, 2*minRemeasureInterval, maxRemeasureInterval)
+	if took = max(took, time.Nanosecond); 3*took < e.upperBound() {
+		e.mean, e.deviation = took, took/2
+	}
 }
 
 // upperBound is the longest that an answer is expected to take.

@@ -77,6 +77,12 @@ func (m *machine) isSpared(now time.Time, mem *member) bool {
 	return !mem.shim.fellSilentAfter(now, latest) && now.Sub(latest) < m.useInterval(mem.use)-roundInterval/2
 }
 
+// reusesCheck reports whether a round waits for the check in flight instead of sending another. Without calls, a
+// member that answers late is good enough, and more checks from a whole fleet would only make it slower.
+func (m *machine) reusesCheck(mem *member) bool {
+	return m.useInterval(mem.use) > 0 && mem.checks.inFlight()
+}
+
 // needsAllMembers reports whether there is a question that only a comparison of all members can answer.
 func (m *machine) needsAllMembers(now time.Time) bool {
 	disagrees := func(mem *member) bool { return m.find(mem.disagrees) != nil }
