@@ -59,6 +59,7 @@ func main() {
 	c := bench.Config{Out: os.Stdout}
 	flag.IntVar(&c.Runs, "runs", 5, "runs per row, of which the median is shown; 0 skips the faults")
 	flag.IntVar(&c.Parallel, "parallel", 1, "fault runs at the same time; they share the CPUs")
+	flag.IntVar(&c.StartRate, "start-rate", 200, "clients that start in a second, for fleet, idle and watchers")
 	flag.IntVar(&c.Clients, "clients", 1000, "number of clients for idle and watchers")
 	flag.StringVar(&c.Baseline, "baseline", "", "`directory` of another checkout, whose client watchers measures too")
 	flag.Func("only", "measure only the rows that match this `regexp`, such as leader-cut or '^0 ms'", func(text string) (err error) {
@@ -97,6 +98,9 @@ func usage() {
 }
 
 func run(ctx context.Context, c bench.Config, names []string) error {
+	if c.StartRate < 1 {
+		return fmt.Errorf("--start-rate %d: want at least 1", c.StartRate)
+	}
 	if c.Runs < 0 || c.Clients < 0 || c.Parallel < 1 {
 		return fmt.Errorf("--runs %d --clients %d --parallel %d: want at least 0, 0 and 1", c.Runs, c.Clients, c.Parallel)
 	}

@@ -21,13 +21,14 @@ import (
 
 // Config holds the settings that all figures share.
 type Config struct {
-	Runs     int            // runs per row, of which the median is shown
-	Parallel int            // fault runs at the same time
-	Clients  int            // the largest number of idle clients
-	Only     *regexp.Regexp // selects rows by name; nil selects all
-	Baseline string         // another checkout whose client Watchers measures too
-	Dir      string         // for data and logs
-	Out      io.Writer
+	Runs      int            // runs per row, of which the median is shown
+	Parallel  int            // fault runs at the same time
+	Clients   int            // the largest number of idle clients
+	StartRate int            // clients of a fleet that start in a second
+	Only      *regexp.Regexp // selects rows by name; nil selects all
+	Baseline  string         // another checkout whose client Watchers measures too
+	Dir       string         // for data and logs
+	Out       io.Writer
 }
 
 // Roles returns the child processes of the benchmarks, for cluster.Main.

@@ -70,8 +70,8 @@ func (b *testbed) startFleet(ctx context.Context, program string, f fleet) (*run
 	if p.Process, err = cluster.Spawn(cmd, filepath.Join(b.dir, "fleet.log")); err != nil {
 		return nil, err
 	}
-	if err := p.awaitLine(ctx, 30*time.Second+time.Duration(f.Clients)*30*time.Millisecond); err != nil {
-		return nil, fmt.Errorf("%d clients did not become ready; use an idle machine or fewer --clients: %w", f.Clients, err)
+	if err := p.awaitLine(ctx, time.Minute+f.startTime(f.Clients)); err != nil {
+		return nil, fmt.Errorf("%d clients did not become ready; use an idle machine or a lower --start-rate: %w", f.Clients, err)
 	}
 	p.startUp = time.Since(began)
 	clock.Sleep(ctx, settleTime)

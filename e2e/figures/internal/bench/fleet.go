@@ -21,16 +21,13 @@ import (
 	"github.com/quorumwise/quorumwise/client"
 )
 
-const (
-	// startInterval makes 200 clients start in a second.
-	startInterval = 5 * time.Millisecond
-	// quietKey is what the clients watch. It is written at most once, to time a failover.
-	quietKey = "/quiet"
-)
+// quietKey is what the clients watch. It is written at most once, to time a failover.
+const quietKey = "/quiet"
 
 // fleet is one process that stands for many idle client processes.
 type fleet struct {
 	Clients   int
+	StartRate int // clients a second
 	Official  bool
 	Watch     bool // each client watches quietKey
 	Endpoints []string
@@ -49,7 +46,7 @@ func fleetMain() {
 	undelivered.Add(f.Clients)
 	began := time.Now()
 	for i := range f.Clients {
-		time.Sleep(time.Until(began.Add(time.Duration(i) * startInterval)))
+		time.Sleep(time.Until(began.Add(f.startTime(i))))
 		starting.Go(func() error { return f.startClient(sync.OnceFunc(undelivered.Done)) })
 	}
 	if err := starting.Wait(); err != nil {
@@ -61,6 +58,11 @@ func fleetMain() {
 		fmt.Println("delivered")
 	}()
 	io.Copy(io.Discard, os.Stdin)
+}
+
+// startTime is how long it takes to start a number of clients, if the machine keeps up.
+func (f fleet) startTime(clients int) time.Duration {
+	return time.Duration(clients) * time.Second / time.Duration(f.StartRate)
 }
 
 func (f fleet) startClient(delivered func()) error {

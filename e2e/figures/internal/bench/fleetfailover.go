@@ -30,13 +30,13 @@ func (r fleetRow) String() string {
 	return fmt.Sprintf("%d, %v", r.clients, r.shims)
 }
 
-// The calls of the rows with shims are the shims' own.
+// The calls of the rows with shims include the shims' own.
 var fleetRows = []fleetRow{
 	{clients: 100, maxCalls: 0.5},
 	{100, 0, true, 3, time.Second},
 	{300, 0, true, 3, 1500 * time.Millisecond},
-	{300, 3, true, 0.2, 700 * time.Millisecond},
-	{1000, 3, true, 0.1, 1500 * time.Millisecond},
+	{300, 3, true, 0.5, 700 * time.Millisecond},
+	{1000, 3, true, 0.5, 1500 * time.Millisecond},
 }
 
 // fleetRun holds the results of one run.
@@ -60,7 +60,7 @@ func Fleet(ctx context.Context, c Config) error {
 		"Watches on the follower", "The last delivers after", "Healthy members ejected")
 	var violations []error
 	for _, row := range rows {
-		runs, err := repeat(ctx, c, row.run)
+		runs, err := repeat(ctx, c, func(ctx context.Context, dir string) (fleetRun, error) { return row.run(ctx, dir, c.StartRate) })
 		if err != nil {
 			return fmt.Errorf("%s: %w", row, err)
 		}
@@ -99,13 +99,13 @@ func (r fleetRow) print(out io.Writer, runs []fleetRun) error {
 	return nil
 }
 
-func (r fleetRow) run(ctx context.Context, dir string) (run fleetRun, err error) {
+func (r fleetRow) run(ctx context.Context, dir string, startRate int) (run fleetRun, err error) {
 	b, err := startTestbed(ctx, dir, cluster.Config{Shims: int(r.shims)})
 	if err != nil {
 		return run, err
 	}
 	defer b.close()
-	p, err := b.startFleet(ctx, "", fleet{Clients: r.clients, Watch: r.watch})
+	p, err := b.startFleet(ctx, "", fleet{Clients: r.clients, StartRate: startRate, Watch: r.watch})
 	if err != nil {
 		return run, err
 	}

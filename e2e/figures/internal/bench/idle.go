@@ -54,7 +54,7 @@ func idleRows(ctx context.Context, c Config, shims shimCount) error {
 	var noClients idleCost
 	var violations []error
 	for _, clients := range slices.Compact([]int{0, 1, max(1, c.Clients/10), c.Clients}) {
-		cost, err := b.idleCost(ctx, clients, shims)
+		cost, err := b.idleCost(ctx, fleet{Clients: clients, StartRate: c.StartRate}, shims)
 		if err != nil {
 			return err
 		}
@@ -79,12 +79,12 @@ func idleRows(ctx context.Context, c Config, shims shimCount) error {
 // idleCost is the effort in one window without elections and, with shims, in one with elections.
 type idleCost struct{ steady, elections effort }
 
-func (b *testbed) idleCost(ctx context.Context, clients int, shims shimCount) (cost idleCost, err error) {
+func (b *testbed) idleCost(ctx context.Context, clients fleet, shims shimCount) (cost idleCost, err error) {
 	members := b.Members()
 	if err := b.Transfer(ctx, members[0]); err != nil {
 		return cost, err
 	}
-	p, err := b.startFleet(ctx, "", fleet{Clients: clients})
+	p, err := b.startFleet(ctx, "", clients)
 	if err != nil {
 		return cost, err
 	}
