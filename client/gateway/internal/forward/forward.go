@@ -32,6 +32,8 @@ const (
 
 	// readBuffer is small because each client connection keeps its own. Larger frames bypass it.
 	readBuffer = 4 << 10
+	// writeBuffer is held by every connection at once when all clients get an event.
+	writeBuffer = 8 << 10
 	// workers keep their grown stacks from one call to the next. Further calls get a new goroutine.
 	workers = 256
 )
@@ -61,7 +63,7 @@ func NewServer(c Config) *grpc.Server {
 		grpc.MaxConcurrentStreams(2*MaxCalls), // At this limit clients would wait. It bounds the refusals that they do not read.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.StaticStreamWindowSize(StreamWindow), grpc.StaticConnWindowSize(ConnWindow),
-		grpc.ReadBufferSize(readBuffer),
+		grpc.ReadBufferSize(readBuffer), grpc.WriteBufferSize(writeBuffer),
 		grpc.NumStreamWorkers(workers),
 	)
 }

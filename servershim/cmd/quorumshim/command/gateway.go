@@ -119,6 +119,9 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	c.User, c.Password, c.DialTimeout = o.connection.user, o.connection.password, o.connection.dialTimeout
+	if c.GRPC != nil {
+		defer tuneHeap()()
+	}
 	return gateway.Run(cmd.Context(), c)
 }
 

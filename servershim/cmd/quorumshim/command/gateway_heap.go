@@ -1,0 +1,25 @@
+package command
+
+import (
+	"os"
+	"runtime"
+	"runtime/debug"
+)
+
+// A gateway with few clients has a heap of a few megabytes, and by default spends a quarter of its CPU time on
+// collecting it. One with many clients would double its memory. The ballast is never touched, and so not
+// resident. With it, the heap grows by 16 MiB plus a quarter between two collections.
+const gcPercent, ballastBytes = 25, 64 << 20
+
+// tuneHeap leaves the settings of the operator alone. The result restores the previous ones.
+func tuneHeap() (restore func()) {
+	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
+		return func() {}
+	}
+	ballast := make([]byte, ballastBytes)
+	previous := debug.SetGCPercent(gcPercent)
+	return func() {
+		debug.SetGCPercent(previous)
+		runtime.KeepAlive(ballast)
+	}
+}
