@@ -182,9 +182,10 @@ func (m *machine) finishRound(now time.Time) {
 }
 
 // admitFirstMajority lets a new client's writes begin before a host that is down has missed the first round.
+// Users that place whole connections wait for the round, or those would stay away from a preferred member that is slower.
 func (m *machine) admitFirstMajority(now time.Time) {
 	passed := func(mem *member) bool { return m.round.passed[mem.serial] && m.find(mem.disagrees) == nil }
-	if m.round == nil || m.quorum.holds || !m.isMajority(passed) {
+	if !m.use.followed || m.round == nil || m.quorum.holds || !m.isMajority(passed) {
 		return
 	}
 	for _, mem := range m.members {
