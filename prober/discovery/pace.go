@@ -24,8 +24,9 @@ const (
 	// maxQuorumWait is how long the first survey of a list waits for a quorum. The endpoints can be load
 	// balancers that have all led to a partitioned member, and then only the survey finds the others.
 	maxQuorumWait = 5 * time.Second
-	// See samplingDelay. The factor makes it a tenth of a second in a local network.
-	samplingDelayFactor, maxSamplingDelay = 50, time.Minute
+	// See samplingDelay. The factor makes it a tenth of a second in a local network. The limit is
+	// short, because a list of load balancers is not protected before the survey has ended.
+	samplingDelayFactor, maxSamplingDelay = 50, 5 * time.Second
 )
 
 // pace decides when the next survey starts, and whether it may end early.

@@ -34,8 +34,8 @@ func TestOnlyANewFailureCausesASurvey(t *testing.T) {
 func TestSamplingWaitsAfterSlowAnswers(t *testing.T) {
 	for _, tt := range []struct{ fastest, want time.Duration }{
 		{2 * time.Millisecond, 100 * time.Millisecond},
-		{400 * time.Millisecond, 20 * time.Second},
-		{askTimeout, maxSamplingDelay},
+		{40 * time.Millisecond, 2 * time.Second},
+		{askTimeout, 5 * time.Second},
 	} {
 		if got := samplingDelay([]answer{{took: askTimeout}, {took: tt.fastest}}); got != tt.want {
 			t.Errorf("after an answer in %v: %v, want %v", tt.fastest, got, tt.want)
