@@ -61,6 +61,7 @@ func (m *machine) fork() *machine {
 	for _, mem := range m.members {
 		copied := *mem
 		copied.status.inFlight, copied.slow.inFlight, copied.rtt.connected = false, false, false
+		copied.checks.lastAnswered = copied.checks.lastSent
 		copied.shim.distrust()
 		forked.members = append(forked.members, &copied)
 	}
@@ -102,8 +103,8 @@ func (m *machine) handle(now time.Time, from serial, e event) {
 }
 
 func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) {
-	passed := m.round != nil && m.round.record(now, mem, result)
-	inTime := passed && (!m.reusesCheck(mem) || now.Sub(result.sent) <= m.checkDeadline(now, mem))
+	late := m.reusesCheck(mem) && now.Sub(result.sent) > m.checkDeadline(now, mem)
+	inTime := m.round != nil && m.round.record(now, mem, result, late)
 	mem.checks.record(now, result)
 	mem.facts.onCheck(result, mem.shim.present(now))
 	if result.err != nil {

@@ -23,6 +23,7 @@ type round struct {
 	started   time.Time
 	deadlines map[serial]time.Time // The members whose answer the round still waits for.
 	passed    map[serial]bool
+	late      map[serial]bool // The members that pass with an earlier round's check, which speaks against no other.
 	spared    map[serial]bool // The members that pass without a check, see isSpared.
 }
 
@@ -37,15 +38,19 @@ func (r *round) end() time.Time {
 	return end
 }
 
-// record takes in the result of a check, and reports whether the member passed the round with it. Only the member's
+// record takes in the result of a check, and reports whether the member passed the round with it in time. Only the member's
 // newest check counts: an older one says nothing about this moment.
-func (r *round) record(now time.Time, mem *member, result checkResult) (passed bool) {
+func (r *round) record(now time.Time, mem *member, result checkResult, late bool) (inTime bool) {
 	if !result.sent.Equal(mem.checks.lastSent) {
 		return false
 	}
 	deadline := r.deadlines[mem.serial]
 	delete(r.deadlines, mem.serial)
 	if result.err != nil || now.After(deadline) {
+		return false
+	}
+	if late {
+		r.late[mem.serial] = true
 		return false
 	}
 	r.passed[mem.serial] = true
@@ -113,7 +118,10 @@ func (m *machine) nextInterval(now time.Time) time.Duration {
 }
 
 func (m *machine) startRound(now time.Time) {
-	m.round = &round{started: now, deadlines: make(map[serial]time.Time), passed: make(map[serial]bool), spared: make(map[serial]bool)}
+	m.round = &round{
+		started: now, deadlines: make(map[serial]time.Time),
+		passed: make(map[serial]bool), late: make(map[serial]bool), spared: make(map[serial]bool),
+	}
 	m.schedule.lastStart = now
 	if m.use.followed && m.quorum.holds { // The time without checks is no part of an outage.
 		m.quorum.lastSeen = now.Add(-min(now.Sub(m.quorum.lastSeen), roundInterval))
@@ -157,7 +165,7 @@ func (m *machine) finishRound(now time.Time) {
 	// speaks for a member but never against others.
 	counts := m.anyVoter(func(mem *member) bool { return r.passed[mem.serial] })
 	passes := func(mem *member) bool {
-		return r.passed[mem.serial] || r.spared[mem.serial] || m.hasCredit(r.started, mem) || mem.shim.vouches(now)
+		return r.passed[mem.serial] || r.late[mem.serial] || r.spared[mem.serial] || m.hasCredit(r.started, mem) || mem.shim.vouches(now)
 	}
 	m.updateQuorum(r, counts, passes)
 	if !m.abstains {
