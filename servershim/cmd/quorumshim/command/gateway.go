@@ -90,6 +90,9 @@ func applyGatewayEnvironment(cmd *cobra.Command, args []string) error {
 }
 
 func (o *gatewayOptions) run(cmd *cobra.Command) error {
+	if o.grpc.enabled {
+		defer tuneHeap()() // This comes first: Go would clear the ballast if it overlapped memory that has been freed.
+	}
 	log, err := o.logs.logger(cmd.ErrOrStderr())
 	if err != nil {
 		return err
@@ -119,9 +122,6 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	c.User, c.Password, c.DialTimeout = o.connection.user, o.connection.password, o.connection.dialTimeout
-	if c.GRPC != nil {
-		defer tuneHeap()()
-	}
 	return gateway.Run(cmd.Context(), c)
 }
 
