@@ -162,8 +162,8 @@ func (m *machine) finishRound(now time.Time) {
 	m.updateExclusions(now)
 
 	// A round counts only if a member passed it at this very moment. Credit, or a heartbeat that came during the round,
-	// speaks for a member but never against others.
-	counts := m.anyVoter(func(mem *member) bool { return r.passed[mem.serial] })
+	// speaks for a member but never against others. Nor does a heartbeat that its shim has taken back meanwhile.
+	counts := m.anyVoter(func(mem *member) bool { return r.passed[mem.serial] && !mem.shim.accuses(now) })
 	passes := func(mem *member) bool {
 		return r.passed[mem.serial] || r.late[mem.serial] || r.spared[mem.serial] || m.hasCredit(r.started, mem) || mem.shim.vouches(now)
 	}
