@@ -3,8 +3,10 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -49,12 +51,7 @@ func TestFaults(t *testing.T) {
 	onNetworks(t, func(t *testing.T, n Network) {
 		c := start(t, Config{Network: n})
 		leader, follower := roleOf(t, c)
-		for _, test := range []struct {
-			name         string
-			in, out      Fault // of what the follower receives, and sends
-			small, large bool  // whether it takes such writes
-			hears, sends bool  // whether the leader's writes reach it, and its own the leader
-		}{
+		for _, test := range []faultCase{
 			{name: "none", small: true, large: true, hears: true, sends: true},
 			{name: "cut off", in: drop, out: drop},
 			{name: "hears nothing", in: drop, sends: true},
@@ -62,22 +59,50 @@ func TestFaults(t *testing.T) {
 			{name: "large packets", in: large, out: large, small: true, hears: true, sends: true},
 		} {
 			t.Run(test.name, func(t *testing.T) {
-				between(t, n, c, follower, test.in, test.out)
-				check := func(what string, got, want bool) {
-					if got != want {
-						t.Errorf("%s: %v, not %v", what, got, want)
+				var wrong []string
+				for attempt := range test.attempts() {
+					between(t, n, c, follower, test.in, test.out)
+					wrong = test.observe(t, leader, follower, fmt.Sprint(test.name, attempt))
+					between(t, n, c, follower, Fault{}, Fault{})
+					if takes(t, follower); len(wrong) == 0 {
+						return
 					}
 				}
-				check("the others take a write", put(leader, test.name+" leader", 1, soon) == nil, true)
-				check("the follower takes a small write", takesWrite(follower, test.name+" small", 1, test.small), test.small)
-				check("the follower has the leader's write", has(t, follower, test.name+" leader", test.hears), test.hears)
-				check("the leader has the follower's write", has(t, leader, test.name+" small", test.sends), test.sends)
-				check("the follower takes a large write", takesWrite(follower, test.name+" large", 10*largePacket, test.large), test.large)
-				between(t, n, c, follower, Fault{}, Fault{})
-				takes(t, follower)
+				t.Error(strings.Join(wrong, "\n"))
 			})
 		}
 	})
+}
+
+type faultCase struct {
+	name         string
+	in, out      Fault // of what the follower receives, and sends
+	small, large bool  // whether it takes such writes
+	hears, sends bool  // whether the leader's writes reach it, and its own the leader
+}
+
+// attempts allows for TCP: without acknowledgements it sends new data only until its first timeout, after
+// about 200 ms. On a busy machine, the write that should pass one way can come later than that.
+func (f faultCase) attempts() int {
+	if f.in != f.out {
+		return 3
+	}
+	return 1
+}
+
+// observe returns what differs from the case.
+func (f faultCase) observe(t *testing.T, leader, follower *Member, key string) (wrong []string) {
+	check := func(what string, got, want bool) {
+		if got != want {
+			wrong = append(wrong, fmt.Sprintf("%s: %v, not %v", what, got, want))
+		}
+	}
+	check("the others take a write", put(leader, key+" leader", 1, soon) == nil, true)
+	check("the follower takes a small write", takesWrite(follower, key+" small", 1, f.small), f.small)
+	check("the follower has the leader's write", has(t, follower, key+" leader", f.hears), f.hears)
+	check("the leader has the follower's write", has(t, leader, key+" small", f.sends), f.sends)
+	check("the follower takes a large write", takesWrite(follower, key+" large", 10*largePacket, f.large), f.large)
+	return wrong
 }
 
 // between sets the faults between one member and all others.
