@@ -1,6 +1,7 @@
 package servershim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 )
 
 const (
-	peerScanInterval    = 250 * time.Millisecond // between two looks at the peer connections
+	peerScanInterval    = 250 * time.Millisecond // the least time between two looks at the peer connections
 	peerRefreshInterval = 10 * time.Second       // between two member lists
 	minPeerSilence      = 2 * time.Second        // Healthy peers are silent for up to 1.7 s.
 )
@@ -37,8 +38,19 @@ func (s *Shim) dropLateWrites(ctx context.Context, etcd *remote) {
 	silence := max(s.member.longestElection(), minPeerSilence)
 	refresh := newRetrySchedule(peerScanInterval, peerRefreshInterval)
 	var known peers
+	var nextScan time.Time
 	every(ctx, peerScanInterval, func() {
-		count, scanErr := known.resetLost(silence)
+		began := time.Now()
+		if began.Before(nextScan) {
+			return
+		}
+		accepted, scanErr := known.scan()
+		count, resetErr := known.resetLost(accepted, silence)
+		scanErr = cmp.Or(scanErr, resetErr)
+		if len(known.accepted) > 0 {
+			// A scan walks all sockets of the host, so the next one waits until a peer could have become lost.
+			nextScan = began.Add(timeUntilLost(accepted, silence))
+		}
 		if count > 0 {
 			s.log.Info("peers are cut off: their connections are reset, late writes dropped", "connections", count)
 		}
@@ -115,15 +127,20 @@ func listPeers(ctx context.Context, etcd *remote, timeout time.Duration) (peers,
 	return p, nil
 }
 
-// resetLost resets all connections to peers that have been silent for longer than limit.
-func (p peers) resetLost(limit time.Duration) (count int, err error) {
+// scan returns the connections that the member has accepted from its peers.
+func (p peers) scan() ([]sockdiag.Conn, error) {
 	accepted, err := sockdiag.List(p.accepted...)
 	if err == nil && len(accepted) == 0 && len(p.dialled) > 0 {
-		return 0, errNoPeers
+		return nil, errNoPeers
 	}
+	return accepted, err
+}
+
+// resetLost resets all connections to the peers that a scan shows to be silent for longer than limit.
+func (p peers) resetLost(accepted []sockdiag.Conn, limit time.Duration) (count int, err error) {
 	hosts := lost(accepted, limit)
 	if len(hosts) == 0 {
-		return 0, err
+		return 0, nil
 	}
 	dialled, err := sockdiag.List(p.dialled...)
 	for _, c := range append(accepted, dialled...) {
@@ -145,4 +162,19 @@ func lost(accepted []sockdiag.Conn, limit time.Duration) (hosts []netip.Addr) {
 		}
 	}
 	return hosts
+}
+
+// timeUntilLost is how long it takes at least until lost returns a host.
+func timeUntilLost(accepted []sockdiag.Conn, limit time.Duration) time.Duration {
+	silences := make(map[netip.Addr]time.Duration)
+	for _, c := range accepted {
+		if silent, known := silences[c.Host]; !known || c.Silent < silent {
+			silences[c.Host] = c.Silent
+		}
+	}
+	wait := limit
+	for _, silent := range silences {
+		wait = min(wait, limit-silent)
+	}
+	return wait
 }

@@ -28,6 +28,19 @@ func TestLostPeers(t *testing.T) {
 	}
 }
 
+func TestNextScanWaitsUntilAPeerCouldBeLost(t *testing.T) {
+	at := func(host string, silent time.Duration) sockdiag.Conn {
+		return sockdiag.Conn{Host: netip.MustParseAddr(host), Silent: silent}
+	}
+	accepted := []sockdiag.Conn{at("10.0.0.1", time.Minute), at("10.0.0.1", 0), at("10.0.0.2", 1500*time.Millisecond), at("10.0.0.2", time.Minute)}
+	if got := timeUntilLost(accepted, 2*time.Second); got != 500*time.Millisecond {
+		t.Errorf("%v, want the half second that is left to the second host", got)
+	}
+	if got := timeUntilLost(nil, 2*time.Second); got != 2*time.Second {
+		t.Errorf("%v without connections, want the whole limit", got)
+	}
+}
+
 // A shim in a container of its own does not see the connections of etcd.
 func TestPeersThatAreNotSeenAreAnError(t *testing.T) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
@@ -37,7 +50,7 @@ func TestPeersThatAreNotSeenAreAnError(t *testing.T) {
 	defer lis.Close()
 	here := []sockdiag.Ports{{Local: uint16(lis.Addr().(*net.TCPAddr).Port)}}
 	see := func(p peers) error {
-		_, err := p.resetLost(time.Minute)
+		_, err := p.scan()
 		return err
 	}
 	if err := see(peers{accepted: here}); err != nil {
@@ -80,7 +93,7 @@ func TestConnectionWithUnsentDataWaits(t *testing.T) {
 	if err := sockdiag.CheckReset(); err != nil {
 		t.Skipf("connections cannot be reset here: %v", err)
 	}
-	if n, err := (peers{accepted: there}).resetLost(0); n != 1 || err != nil {
+	if n, err := (peers{accepted: there}).resetLost(found, 0); n != 1 || err != nil {
 		t.Errorf("%d connections were reset, %v, want the one that waits", n, err)
 	}
 	conn.SetWriteDeadline(time.Now().Add(time.Second))
