@@ -5,6 +5,10 @@ import "time"
 // IdleRefresh is how long the loop sleeps when no rule waits for a deadline.
 const IdleRefresh = time.Hour
 
+// minSleep keeps the loop from spinning on a deadline that follows the kernel's coarse clock, as that of the last
+// received byte does.
+const minSleep = time.Millisecond
+
 // Schedule collects the earliest moment at which a pure decision could turn out differently.
 type Schedule struct{ now, Next time.Time }
 
@@ -15,7 +19,7 @@ func (s *Schedule) WaitUntil(deadline time.Time) bool {
 	if !deadline.After(s.now) {
 		return false
 	}
-	s.Next = earlier(s.Next, deadline)
+	s.Next = earlier(s.Next, later(deadline, s.now.Add(minSleep)))
 	return true
 }
 
