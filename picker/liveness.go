@@ -38,21 +38,25 @@ func (l *liveness) reset() {
 	*l = liveness{}
 }
 
+// silentSince is when the connection last received a byte, or the latest ping was sent.
+func (l *liveness) silentSince(conn *route.Conn) time.Time {
+	if received := conn.LastReceived(); received.After(l.sent) {
+		return received
+	}
+	return l.sent
+}
+
 // advance reports whether to send a ping now. One goes out with each ejection too: after an outage,
 // TCP's backoff can keep the connection silent for long after its member has passed a check.
 func (l *liveness) advance(now time.Time, conn *route.Conn, failing bool, wake *route.Schedule) (ping bool) {
-	silentSince := conn.LastReceived()
-	if l.sent.After(silentSince) {
-		silentSince = l.sent
-	}
 	ejected := failing && !l.failing
 	l.failing = failing
 	if l.awaitsAnswer() {
-		l.unresponsive = !wake.WaitUntil(silentSince.Add(pingTimeout))
+		l.unresponsive = !wake.WaitUntil(l.silentSince(conn).Add(pingTimeout))
 		return false
 	}
 	l.unresponsive = false
-	if silent := !wake.WaitUntil(silentSince.Add(pingAfter)); !ejected && !(silent && conn.Busy()) {
+	if silent := conn.Busy() && !wake.WaitUntil(l.silentSince(conn).Add(pingAfter)); !ejected && !silent {
 		wake.WaitUntil(now.Add(pingAfter)) // New calls do not wake the policy.
 		return false
 	}

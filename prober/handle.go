@@ -72,13 +72,15 @@ func (h *Handle) Retarget(endpoints []Endpoint, login *membership.Login) {
 // SetUse says how much this user depends on each member. Only the Address and Member of the keys count, and a
 // member that is missing is [Unused]. Until every user of a prober has called it, all members are checked in every round.
 func (h *Handle) SetUse(uses map[Endpoint]Usage) {
-	next := report{uses: make(map[Endpoint]Usage, len(uses))}
+	merged := make(map[Endpoint]Usage) // It stays on the stack, and most calls change nothing.
 	for e, use := range uses {
-		next.uses[useKey(e)] = min(max(use, next.uses[useKey(e)]), Busy)
+		merged[useKey(e)] = min(max(use, merged[useKey(e)]), Busy)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.closed && (h.report.silent || !maps.Equal(next.uses, h.report.uses)) {
+	if !h.closed && (h.report.silent || !maps.Equal(merged, h.report.uses)) {
+		next := report{uses: make(map[Endpoint]Usage, len(merged))}
+		maps.Copy(next.uses, merged)
 		h.shared.Value.changeUse(h.report, next)
 		h.report = next
 	}

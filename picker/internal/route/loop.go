@@ -242,9 +242,9 @@ func (e leftError) Error() string {
 // restarts every member that takes part in it, so a healthy member's connection cannot outlast one.
 func runningSince(all []candidate) *time.Time {
 	var since *time.Time
-	for _, c := range filter(all, candidate.hasQuorum) {
-		if since == nil || c.upSince.Before(*since) {
-			since = &c.upSince
+	for _, c := range all {
+		if c.hasQuorum() && (since == nil || c.upSince.Before(*since)) {
+			since = new(c.upSince)
 		}
 	}
 	return since

@@ -135,8 +135,18 @@ func connectionWait(pending candidate, connected []candidate) time.Duration {
 
 func leads(c candidate) bool { return c.health.Leads }
 
+// filter allocates only if it has to leave some out, so its result must not be modified.
 func filter(all []candidate, keep func(candidate) bool) []candidate {
-	return slices.DeleteFunc(slices.Clone(all), func(c candidate) bool { return !keep(c) })
+	if !slices.ContainsFunc(all, func(c candidate) bool { return !keep(c) }) {
+		return slices.Clip(all)
+	}
+	var kept []candidate
+	for _, c := range all {
+		if keep(c) {
+			kept = append(kept, c)
+		}
+	}
+	return kept
 }
 
 func bestRanked(all []candidate) []candidate {
@@ -198,5 +208,5 @@ func inDoubtSince(leader candidate) time.Time {
 // the best of the others. States stand still without a quorum, so a failing leader is tried too.
 func barrierOrder(all []candidate) []candidate {
 	first := func(c candidate) bool { return leads(c) && c.connected() && c.rank() != rankExcluded }
-	return append(filter(all, first), slices.DeleteFunc(bestRanked(all), first)...)
+	return slices.Concat(filter(all, first), filter(bestRanked(all), func(c candidate) bool { return !first(c) }))
 }
