@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -38,6 +39,12 @@ func Follow(ctx context.Context, conn grpc.ClientConnInterface, each func(r memb
 		}
 		each(r, interval)
 	}
+}
+
+// FollowSparsely is like [Follow], for a caller that can learn late that the shim has fallen silent. Changes still
+// arrive at once, but heartbeats are more than a second apart. Older shims send them at the usual interval.
+func FollowSparsely(ctx context.Context, conn grpc.ClientConnInterface, each func(r membership.Report, interval time.Duration)) error {
+	return Follow(metadata.AppendToOutgoingContext(ctx, headerSparse, "1"), conn, each)
 }
 
 // noShim finds out whether err says that the server has no such service.

@@ -114,3 +114,9 @@ func interval(listeners int) time.Duration {
 	}
 	return time.Second
 }
+
+// sparseInterval replaces that for a listener whose request has headerSparse. It is longer than any other.
+const sparseInterval = 2 * time.Second
+
+// headerSparse is 1 in a Watch request of a client that does not depend on the member at the moment.
+const headerSparse = "etcd-sparse-heartbeats"

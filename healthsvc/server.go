@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
 
@@ -79,19 +81,22 @@ func (s *Server) Publish(state State) {
 	defer s.mu.Unlock()
 	s.state, s.published, s.heartbeat = state, now, heartbeat
 	every := interval(len(s.listeners))
-	changes := maxChanges
+	var urgent, patient []*listener // They have a change to learn, and no heartbeat due.
 	for l := range s.listeners {
-		due := l.service == Quorum && !now.Before(l.next)
-		if due {
-			l.next = l.after(now, every)
-		}
 		changed := state.status(l.service) != l.last || l.service == Quorum && l.heartbeat != heartbeat
-		if changed && !due {
-			changes--
-		}
-		if due || changed && changes >= 0 {
+		switch {
+		case l.service == Quorum && !now.Before(l.next):
+			l.next = l.after(now, l.interval(every))
 			s.tell(l, every)
+		case changed && l.sparse:
+			patient = append(patient, l)
+		case changed:
+			urgent = append(urgent, l)
 		}
+	}
+	waiting := append(urgent, patient...)
+	for _, l := range waiting[:min(len(waiting), maxChanges)] {
+		s.tell(l, every)
 	}
 }
 
@@ -106,6 +111,15 @@ type listener struct {
 	heartbeat string        // newest that it was told
 	next      time.Time     // when its next heartbeat is due
 	phase     time.Duration // random, so that the heartbeats of all are spread over the interval
+	sparse    bool          // see headerSparse
+}
+
+// interval is the time between its heartbeats, where that of other listeners is usual.
+func (l *listener) interval(usual time.Duration) time.Duration {
+	if l.sparse {
+		return sparseInterval
+	}
+	return usual
 }
 
 // after is when the heartbeat after one at now is due, at most every later.
@@ -119,7 +133,7 @@ func (s *Server) tell(l *listener, every time.Duration) {
 	l.last, l.heartbeat = s.state.status(l.service), s.heartbeat
 	answer := &healthpb.HealthCheckResponse{Status: l.last}
 	if l.service == Quorum {
-		fields := appendUint([]byte(s.heartbeat), fieldInterval, uint64(every.Milliseconds()))
+		fields := appendUint([]byte(s.heartbeat), fieldInterval, uint64(l.interval(every).Milliseconds()))
 		answer.ProtoReflect().SetUnknown(fields)
 	}
 	select {
@@ -140,8 +154,9 @@ func (s *Server) expire(now time.Time) {
 
 // Watch implements the health protocol.
 func (s *Server) Watch(req *healthpb.HealthCheckRequest, stream healthpb.Health_WatchServer) error {
-	l := &listener{service: name(req), answers: make(chan *healthpb.HealthCheckResponse, 1), phase: rand.N(time.Second)}
+	l := &listener{service: name(req), answers: make(chan *healthpb.HealthCheckResponse, 1), phase: rand.N(sparseInterval)}
 	l.caller = callerOf(stream.Context())
+	l.sparse = slices.Contains(metadata.ValueFromIncomingContext(stream.Context(), headerSparse), "1")
 	if l.service == Drain {
 		end, err := s.beginDrain(l.caller)
 		if err != nil {
@@ -178,7 +193,7 @@ func (s *Server) enter(l *listener, stream healthpb.Health_WatchServer) error {
 	s.listeners[l] = struct{}{}
 	s.watches.add(l.caller, l.service, 1)
 	every := interval(len(s.listeners))
-	l.next = l.after(now, every)
+	l.next = l.after(now, l.interval(every))
 	s.tell(l, every)
 	return stream.SetHeader(s.state.headers(now))
 }

@@ -161,6 +161,62 @@ func TestHeartbeatsOfManyAreRarerAndSpread(t *testing.T) {
 	})
 }
 
+func TestSparseListenersGetFewHeartbeatsAndEveryChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := NewServer()
+		srv.Publish(healthy)
+		got := make(chan membership.Report, 1000)
+		go FollowSparsely(t.Context(), serve(t, srv), func(r membership.Report, interval time.Duration) {
+			if interval != 2*time.Second {
+				t.Errorf("interval %v", interval)
+			}
+			got <- r
+		})
+		synctest.Wait()
+		<-got
+		for range 20 * time.Second / Beat {
+			time.Sleep(Beat)
+			srv.Publish(healthy)
+		}
+		if synctest.Wait(); len(got) != 10 {
+			t.Errorf("%d heartbeats in 20 s, want 10", len(got))
+		}
+		for len(got) > 0 {
+			<-got
+		}
+		lost := healthy
+		lost.Quorum = false
+		srv.Publish(lost)
+		if synctest.Wait(); len(got) != 1 || (<-got).Quorum {
+			t.Error("the loss of the quorum was not told at once")
+		}
+	})
+}
+
+func TestSparseListenersLearnOfAChangeLast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := NewServer()
+		srv.Publish(healthy)
+		sparse := metadata.NewIncomingContext(t.Context(), metadata.Pairs(headerSparse, "1"))
+		toRegular, toSparse := make(chan struct{}, 1000), make(chan struct{}, 1000)
+		for range maxChanges {
+			go srv.Watch(&healthpb.HealthCheckRequest{Service: Quorum}, &fakeStream{ctx: sparse, sent: toSparse})
+			go srv.Watch(&healthpb.HealthCheckRequest{Service: Quorum}, &fakeStream{ctx: t.Context(), sent: toRegular})
+		}
+		lost := healthy
+		lost.Quorum = false
+		for _, wantSparse := range []int{0, maxChanges} {
+			synctest.Wait()
+			srv.Publish(lost)
+			synctest.Wait()
+			// Each has had a first heartbeat.
+			if regular, sparse := len(toRegular)-maxChanges, len(toSparse)-maxChanges; regular != maxChanges || sparse != wantSparse {
+				t.Errorf("%d regular and %d sparse listeners know, want %d and %d", regular, sparse, maxChanges, wantSparse)
+			}
+		}
+	})
+}
+
 // Else nobody gets a heartbeat for as long as the clock is set back, as after a boot.
 func TestHeartbeatsDoNotFollowTheWallClock(t *testing.T) {
 	l := listener{phase: 300 * time.Millisecond}
