@@ -86,14 +86,12 @@ func (a *asker) askOnce(ctx context.Context, target prober.Endpoint, ask questio
 	ctx, cancel := context.WithCancel(ctx)
 	timeout := time.AfterFunc(askTimeout, cancel)
 	defer timeout.Stop()
-	began := time.Now()
 	conn, err := a.connect(target, a.lookupTrace(timeout))
 	var got answer
 	if err == nil {
 		defer conn.Close()
 		got, err = ask(ctx, conn)
 	}
-	got.took = time.Since(began)
 	replies <- reply{got, err}
 	if err == nil {
 		<-ctx.Done()

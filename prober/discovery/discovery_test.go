@@ -206,9 +206,33 @@ func TestSurveyOfAListWaitsBrieflyForAQuorum(t *testing.T) {
 		if calls := n.Members[0].Requests("MemberList"); calls != 0 {
 			t.Errorf("%d calls before there was a quorum", calls)
 		}
-		time.Sleep(time.Second)
+		time.Sleep(16 * time.Second)
 		if n.Members[0].Requests("MemberList") == 0 {
-			t.Error("the survey still waits after 5 s")
+			t.Error("the survey still waits after 20 s")
+		}
+	})
+}
+
+func TestSurveysOfAFleetWithSlowFirstChecksAreSpread(t *testing.T) {
+	const clients = 40
+	inNetwork(t, func(t *testing.T, n *network) {
+		var fleet []*discovery.Handle
+		for i := range clients {
+			h := n.open(t, discovery.Config{Endpoints: endpoints("m1", "m2", "m3"), Shims: map[string]string{"unshared": fmt.Sprint(i)}})
+			h.Observe(&prober.Snapshot{Lost: time.Now()})
+			fleet = append(fleet, h)
+		}
+		time.Sleep(1500 * time.Millisecond)
+		for _, h := range fleet {
+			h.Observe(&prober.Snapshot{})
+		}
+		time.Sleep(5 * time.Second)
+		if early := n.Dials("m1:2379"); early > clients/2 {
+			t.Errorf("%d of %d clients have begun within 5 s of their first quorum", early, clients)
+		}
+		time.Sleep(75 * time.Second)
+		if all := n.Dials("m1:2379"); all != clients {
+			t.Errorf("%d surveys, want one by each of the %d clients", all, clients)
 		}
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
@@ -13,9 +12,8 @@ import (
 // answer is what one connection reported.
 type answer struct {
 	cluster, member membership.ID
-	members         roster        // nil if etcd refused to list them
-	proxy           bool          // a gRPC proxy answered instead of a member
-	took            time.Duration // with the handshakes
+	members         roster // nil if etcd refused to list them
+	proxy           bool   // a gRPC proxy answered instead of a member
 }
 
 // roster holds the client URLs of the voting members that have started.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -19,8 +20,10 @@ type loop struct {
 	running   sync.WaitGroup
 	refresh   chan struct{}
 	published atomic.Pointer[publication] // written only by run
-	// quorumIsLost postpones the first survey of a list, because the cause may be a fleet that is starting.
-	quorumIsLost atomic.Bool
+
+	began            time.Time
+	quorumIsLost     atomic.Bool
+	firstQuorumAfter atomic.Int64 // in nanoseconds since began; zero until then
 }
 
 // publication is an immutable state of a loop.
@@ -33,7 +36,7 @@ type publication struct {
 
 func startLoop(c Config, initial plan) *loop {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &loop{config: c, cancel: cancel, refresh: make(chan struct{}, 1)}
+	l := &loop{config: c, cancel: cancel, refresh: make(chan struct{}, 1), began: time.Now()}
 	l.published.Store(&publication{plan: initial, result: initial.result(c.Endpoints), outdated: make(chan struct{})})
 	l.running.Go(func() { l.run(ctx, initial) })
 	return l
@@ -44,8 +47,10 @@ func (l *loop) run(ctx context.Context, current plan) {
 		l.publish(current, unsurveyedWarnings(l.config), nil)
 		return
 	}
-	pace, began := newPace(), time.Now()
-	due := time.NewTimer(l.config.firstSurveyDelay(current))
+	if l.config.canWait(current) {
+		l.awaitFirstSurvey(ctx)
+	}
+	pace, due := newPace(), time.NewTimer(0)
 	defer due.Stop()
 	for {
 		select {
@@ -56,18 +61,43 @@ func (l *loop) run(ctx context.Context, current plan) {
 				due.Reset(wait)
 			}
 		case <-due.C:
-			if l.config.canWait(current) && l.quorumIsLost.Load() && time.Since(began) < maxQuorumWait {
-				due.Reset(minInterval)
-				continue
-			}
+			began := time.Now()
 			found := survey(ctx, l.config, current, pace.settled)
 			if ctx.Err() != nil {
 				return
 			}
 			current = found.plan()
 			l.publish(current, found.warnings(), found.notes())
-			due.Reset(pace.onSurvey(found))
+			wait := pace.onSurvey(found)
+			if l.config.canWait(current) {
+				wait += listDelay(time.Since(began))
+			}
+			due.Reset(wait)
 		}
+	}
+}
+
+func (l *loop) observeQuorum(holds bool) {
+	l.quorumIsLost.Store(!holds)
+	if holds {
+		l.firstQuorumAfter.CompareAndSwap(0, int64(time.Since(l.began)))
+	}
+}
+
+// awaitFirstSurvey spares a client that lives for one call the connections, and a fleet that is starting their load.
+func (l *loop) awaitFirstSurvey(ctx context.Context) {
+	pause(ctx, minInterval)
+	limit := minQuorumWait + rand.N(maxQuorumWait-minQuorumWait)
+	for l.quorumIsLost.Load() && time.Since(l.began) < limit && ctx.Err() == nil {
+		pause(ctx, minInterval)
+	}
+	pause(ctx, listDelay(time.Duration(l.firstQuorumAfter.Load())))
+}
+
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
 	}
 }
 

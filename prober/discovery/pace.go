@@ -1,7 +1,7 @@
 package discovery
 
 import (
-	"cmp"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -21,12 +21,11 @@ const (
 	restartEvery = time.Minute
 	// fullSurveyEvery is how often a survey runs to its end although nothing seems to have changed.
 	fullSurveyEvery = 16
-	// maxQuorumWait is how long the first survey of a list waits for a quorum. The endpoints can be load
-	// balancers that have all led to a partitioned member, and then only the survey finds the others.
-	maxQuorumWait = 5 * time.Second
-	// See samplingDelay. The factor makes it a tenth of a second in a local network. The limit is
-	// short, because a list of load balancers is not protected before the survey has ended.
-	samplingDelayFactor, maxSamplingDelay = 50, 5 * time.Second
+	// The first survey of a list waits for a quorum, but only for a random time between these. The endpoints can be
+	// load balancers that have all led to a partitioned member, and then only the survey finds the others.
+	minQuorumWait, maxQuorumWait = 5 * time.Second, 20 * time.Second
+	// See listDelay. The factor makes it a few tenths of a second in a local network.
+	listDelayFactor, maxListDelay = 50, 2 * time.Minute
 )
 
 // pace decides when the next survey starts, and whether it may end early.
@@ -88,20 +87,11 @@ func hasNewFailure(before, after *prober.Snapshot) bool {
 	})
 }
 
-// firstSurveyDelay spares a client that lives for one call the connections.
-func (c Config) firstSurveyDelay(inherited plan) time.Duration {
-	if c.canWait(inherited) {
-		return minInterval
-	}
-	return 0
-}
-
 // canWait reports whether the endpoints are a list that is used as it is, and so protected without a survey.
 func (c Config) canWait(p plan) bool { return len(c.Endpoints) > 1 && c.Mode == Auto && !p.inUse() }
 
-// samplingDelay is how long the survey of a list waits between its first answers and its further connections. Slow
-// answers may mean that a fleet is starting, and these connections would be most of its cost.
-func samplingDelay(answers []answer) time.Duration {
-	fastest := slices.MinFunc(answers, func(a, b answer) int { return cmp.Compare(a.took, b.took) })
-	return min(samplingDelayFactor*fastest.took, maxSamplingDelay)
+// listDelay is a random wait before the survey of a list, after the members have taken some time to answer. Slow
+// answers may mean that a fleet is starting, and connections are most of its cost.
+func listDelay(took time.Duration) time.Duration {
+	return rand.N(1 + min(listDelayFactor*took, maxListDelay))
 }

@@ -31,14 +31,17 @@ func TestOnlyANewFailureCausesASurvey(t *testing.T) {
 	}
 }
 
-func TestSamplingWaitsAfterSlowAnswers(t *testing.T) {
-	for _, tt := range []struct{ fastest, want time.Duration }{
-		{2 * time.Millisecond, 100 * time.Millisecond},
-		{40 * time.Millisecond, 2 * time.Second},
-		{askTimeout, 5 * time.Second},
+func TestSurveysOfAListAreSpreadAfterSlowAnswers(t *testing.T) {
+	for took, limit := range map[time.Duration]time.Duration{
+		0: 0, 2 * time.Millisecond: 100 * time.Millisecond, 40 * time.Millisecond: 2 * time.Second, time.Minute: 2 * time.Minute,
 	} {
-		if got := samplingDelay([]answer{{took: askTimeout}, {took: tt.fastest}}); got != tt.want {
-			t.Errorf("after an answer in %v: %v, want %v", tt.fastest, got, tt.want)
+		shortest, longest := limit, time.Duration(0)
+		for range 1000 {
+			delay := listDelay(took)
+			shortest, longest = min(shortest, delay), max(longest, delay)
+		}
+		if shortest > limit/10 || longest < limit*9/10 || longest > limit {
+			t.Errorf("after answers in %v: %v to %v, want all of the time up to %v", took, shortest, longest, limit)
 		}
 	}
 }

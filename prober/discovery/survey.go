@@ -55,9 +55,6 @@ func survey(ctx context.Context, c Config, previous plan, earlier *findings) *fi
 	if f.clusterWasReplaced() {
 		return survey(ctx, c, plan{}, nil)
 	}
-	if c.canWait(previous) && len(f.possiblyShared()) > 0 {
-		pause(ctx, samplingDelay(f.answersAt(c.Endpoints...)))
-	}
 	// In a list, the endpoints share the samples: a load balancer is unlikely there.
 	s.collect(ctx, f.possiblyShared(), max(contactAttempts, sharingSamples/len(c.Endpoints)))
 	s.ruleOutProxies(ctx)
@@ -69,13 +66,6 @@ func survey(ctx context.Context, c Config, previous plan, earlier *findings) *fi
 	s.collect(ctx, f.recordsToConfirm(), sharingSamples)
 	s.searchBalancers(ctx)
 	return f
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 // step visits the targets concurrently and records what they answered.
