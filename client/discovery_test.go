@@ -158,7 +158,7 @@ func TestClientBehindALeastConnectionsBalancerIsProtectedOrWarns(t *testing.T) {
 func TestNamedShimsAreUsedBehindALoadBalancer(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		n.connect(t, clientv3.Config{}, client.WithShims(map[string]string{"http://m2:2379": "shim2:2378"}))
-		time.Sleep(5 * time.Second)
+		time.Sleep(12 * time.Second) // A client without calls spreads its searches over 10 s.
 		if named, other := n.Dials("shim2:2378"), n.Dials("m1:2378"); named == 0 || other > 0 {
 			t.Errorf("%d connections to the named shim and %d to another, want only the former", named, other)
 		}

@@ -18,9 +18,13 @@ const (
 
 // shimState is what a member's shim has reported.
 type shimState struct {
-	address       string // Where the latest heartbeat came from, whether or not we accepted it.
+	address       string // Where the latest heartbeat came from, accepted or not. Before that, where the search begins.
 	lastHeartbeat time.Time
 	interval      time.Duration
+	overdue       time.Time // When the next heartbeat is too late.
+	pace          pace      // Of the latest heartbeat.
+	asked         pace
+	lastBusy      time.Time // When there last were calls while the member had a shim.
 	quorum        bool      // According to the latest heartbeat.
 	reason        string    // Why not.
 	vouchesUntil  time.Time // When the latest good heartbeat ceases, or has ceased, to replace checks.
@@ -29,7 +33,8 @@ type shimState struct {
 }
 
 func (s *shimState) record(now time.Time, beat heartbeat) {
-	s.lastHeartbeat, s.interval = now, beat.interval
+	s.lastHeartbeat, s.interval, s.pace = now, beat.interval, beat.pace
+	s.overdue = now.Add(s.interval + max(s.interval/2, minHeartbeatSlack))
 	s.quorum, s.reason = beat.report.Quorum, beat.report.Reason
 	if !s.quorum {
 		if s.vouches(now) {
@@ -37,7 +42,7 @@ func (s *shimState) record(now time.Time, beat heartbeat) {
 		}
 		return
 	}
-	s.vouchesUntil, s.distrusted = s.overdueAt(), false
+	s.vouchesUntil, s.distrusted = s.overdue, false
 	if beat.report.Leader != 0 {
 		s.namedLeader = now
 	}
@@ -52,17 +57,13 @@ func (s *shimState) contradict(now time.Time) {
 	}
 }
 
-func (s shimState) overdueAt() time.Time {
-	return s.lastHeartbeat.Add(s.interval + max(s.interval/2, minHeartbeatSlack))
-}
-
 func (s shimState) present(now time.Time) bool { return now.Sub(s.lastHeartbeat) <= shimAbsentAfter }
-func (s shimState) silent(now time.Time) bool  { return !now.Before(s.overdueAt()) }
+func (s shimState) silent(now time.Time) bool  { return !now.Before(s.overdue) }
 
 // fellSilentAfter reports whether the heartbeats stopped later than t. Even from a wrong shim that is news: its host may
 // be gone.
 func (s shimState) fellSilentAfter(now, t time.Time) bool {
-	return s.silent(now) && s.overdueAt().After(t)
+	return s.silent(now) && s.overdue.After(t)
 }
 
 // vouches reports whether a good heartbeat lets the member pass a round without a check.
@@ -82,9 +83,13 @@ func (s shimState) replacesStatus(now time.Time) bool {
 // acceptsHeartbeat reports whether a heartbeat may speak for a member. Several members can run on one host, where
 // port 2378 leads to the shim of only one of them.
 func (m *machine) acceptsHeartbeat(now time.Time, mem *member, beat heartbeat) bool {
+	// An unused member gets no second check, from which its RTT would be known. See needsRemeasuring.
+	firstAnswerSuffices := mem.rtt.isTimelyWithoutSamples() && (beat.pace == sparse || mem.shim.present(now))
 	switch {
-	case !mem.rtt.known():
+	case !mem.rtt.known() && !firstAnswerSuffices:
 		return false // A confirming check will need a deadline that suits this member.
+	case beat.pace == sparse && mem.shim.asked != sparse:
+		return false // It is the last of a stream that is being replaced.
 	case beat.report.Member != 0:
 		return beat.report.Member == mem.facts.id
 	case !beat.report.Quorum && !mem.shim.present(now):
@@ -132,11 +137,14 @@ func (m *machine) hasCredit(at time.Time, mem *member) bool {
 	return at.Sub(mem.checks.lastSuccess) < overrideCredit
 }
 
-// crowdInterval is the longest heartbeat interval. Shims lengthen it as listeners are added, so it is our measure of the
+// crowdInterval is the longest regular heartbeat interval. Shims lengthen it as listeners are added, so it is our measure of the
 // number of clients. The value of a silent shim halves every shimAbsentAfter, as those clients may be gone too.
 func (m *machine) crowdInterval(now time.Time) time.Duration {
 	var longest time.Duration
 	for _, mem := range m.members {
+		if mem.shim.pace == sparse {
+			continue
+		}
 		halvings := max(0, now.Sub(mem.shim.lastHeartbeat)/shimAbsentAfter)
 		longest = max(longest, mem.shim.interval>>halvings)
 	}

@@ -110,7 +110,7 @@ func (m *machine) leaderIsStale(now time.Time, mem *member, term uint64) bool {
 // a member first and remove it later.
 func (m *machine) lookUpMembers(now time.Time) {
 	isDue := func(mem *member) bool {
-		if mem.state() != Unhealthy {
+		if mem.state() != Unhealthy || now.Sub(mem.health.ejected) < m.useInterval(mem.use) {
 			return false
 		}
 		age := m.roster.lastRequest.Sub(mem.health.ejected)

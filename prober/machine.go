@@ -17,6 +17,7 @@ type machine struct {
 	leader     leaderTracker
 	roster     roster
 	use        useState
+	lag        lagState
 	slowChecks bool                     // See Config.
 	abstains   bool                     // The evidence conflicts, and there is no majority to follow.
 	warnings   map[Cause]pendingWarning // Never changed in place.
@@ -44,6 +45,7 @@ func (m *machine) setEndpoints(endpoints []Endpoint) {
 		if mem == nil {
 			m.lastSerial++
 			mem = &member{endpoint: e, serial: m.lastSerial, facts: facts{id: e.Member}, health: health{state: Unknown}, emitted: Unknown}
+			mem.shim.address = shimAddresses(e)[0]
 		}
 		members = append(members, mem)
 		m.pending.endpoints[mem.serial] = e
@@ -57,12 +59,13 @@ func (m *machine) setEndpoints(endpoints []Endpoint) {
 // fork returns a copy for another I/O loop, in which no RPC is in flight and no shim is connected.
 func (m *machine) fork() *machine {
 	forked := *m
-	forked.members, forked.round, forked.pending = nil, nil, output{}
+	forked.members, forked.round, forked.pending, forked.lag = nil, nil, output{}, lagState{}
 	for _, mem := range m.members {
 		copied := *mem
 		copied.status.inFlight, copied.slow.inFlight, copied.rtt.connected = false, false, false
 		copied.checks.lastAnswered = copied.checks.lastSent
 		copied.shim.distrust()
+		copied.shim.asked = regular
 		forked.members = append(forked.members, &copied)
 	}
 	return &forked
@@ -131,6 +134,7 @@ func (m *machine) onHeartbeat(now time.Time, mem *member, beat heartbeat) {
 		return
 	}
 	before := mem.facts
+	m.stale = m.stale || beat.pace != mem.shim.pace // Writes may be waiting.
 	mem.facts.onHeartbeat(beat.report)
 	mem.shim.record(now, beat)
 	if mem.facts != before {
@@ -161,22 +165,35 @@ func (m *machine) onStatus(now time.Time, mem *member, result statusResult) {
 
 // advance starts and finishes rounds as they are due, and returns everything that has come up since its last call.
 func (m *machine) advance(now time.Time) output {
+	m.updatePaces(now)
+	var wakeAt time.Time
+	if m.awaitsCatchUp(now) {
+		wakeAt = m.lag.catchUpUntil
+	} else {
+		wakeAt = m.advanceRounds(now)
+	}
+	out := m.pending
+	out.wakeAt, out.yields = wakeAt, m.mayCatchUp(now)
+	m.lag.due = now.Add(max(wakeAt.Sub(now), 0))
+	if m.stale {
+		m.emitSnapshot(now, &out)
+	}
+	m.pending, m.stale = output{}, false
+	return out
+}
+
+// advanceRounds returns when it has to be called again.
+func (m *machine) advanceRounds(now time.Time) time.Time {
 	if m.round == nil && !now.Before(m.nextRoundAt()) {
 		m.startRound(now)
 	}
 	if m.round != nil && !now.Before(m.round.end()) {
 		m.finishRound(now)
 	}
-	out := m.pending
-	out.wakeAt = m.nextRoundAt()
 	if m.round != nil {
-		out.wakeAt = m.round.end()
+		return m.round.end()
 	}
-	if m.stale {
-		m.emitSnapshot(now, &out)
-	}
-	m.pending, m.stale = output{}, false
-	return out
+	return m.nextRoundAt()
 }
 
 func (m *machine) send(now time.Time, mem *member, req request) {

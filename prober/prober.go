@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"runtime"
 	"sync"
 	"time"
 )
@@ -106,12 +107,20 @@ func (p *Prober) run(ctx context.Context) {
 				p.running.Go(func() { p.deliver(req.member, peer.call(req)) })
 			}
 		}
+		for id, pace := range out.paces {
+			if peer := peers[id]; peer != nil {
+				peer.shim.setPace(pace)
+			}
+		}
 		p.log(ctx, out)
 		timer.Reset(time.Until(out.wakeAt))
 		select {
 		case <-ctx.Done():
 		case <-p.wake:
 		case <-timer.C:
+		}
+		if out.yields && !time.Now().Before(out.wakeAt) {
+			runtime.Gosched()
 		}
 	}
 }
@@ -143,7 +152,7 @@ func (p *Prober) updatePeers(ctx context.Context, peers map[serial]*peer, endpoi
 		p.running.Go(func() { peer.conn.maintain(peer.ctx) })
 		p.running.Go(func() {
 			p.awaitQuorum(peer.ctx)
-			followShim(peer.ctx, peer.conn, func(ev event) { p.deliver(id, ev) })
+			peer.shim.run(peer.ctx, func(ev event) { p.deliver(id, ev) })
 		})
 	}
 }

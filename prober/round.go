@@ -38,6 +38,15 @@ func (r *round) end() time.Time {
 	return end
 }
 
+// extend lets no deadline expire before a time.
+func (r *round) extend(until time.Time) {
+	for id, deadline := range r.deadlines {
+		if deadline.Before(until) {
+			r.deadlines[id] = until
+		}
+	}
+}
+
 // record takes in the result of a check, and reports whether the member passed the round with it in time. Only the member's
 // newest check counts: an older one says nothing about this moment.
 func (r *round) record(now time.Time, mem *member, result checkResult, late bool) (inTime bool) {
@@ -127,7 +136,7 @@ func (m *machine) startRound(now time.Time) {
 		m.quorum.lastSeen = now.Add(-min(now.Sub(m.quorum.lastSeen), roundInterval))
 	}
 	for _, mem := range m.members {
-		m.round.passed[mem.serial] = mem.shim.vouches(now)
+		m.round.passed[mem.serial] = m.shimWitnesses(now, mem)
 		if m.isSpared(now, mem) {
 			m.round.spared[mem.serial] = !mem.checks.lastSuccess.IsZero()
 			continue
@@ -139,7 +148,7 @@ func (m *machine) startRound(now time.Time) {
 		}
 		if cause != noCheck {
 			mem.checks.lastSent = now
-			m.send(now, mem, request{rpc: rpcCheck, timeout: m.checkTimeout(now, deadline), cause: cause})
+			m.send(now, mem, request{rpc: rpcCheck, timeout: m.checkTimeout(now, mem, deadline), cause: cause})
 		}
 		if cause.isAwaited() || m.awaitsConfirmation(now, mem) {
 			m.round.deadlines[mem.serial] = mem.checks.lastSent.Add(deadline)
@@ -164,9 +173,7 @@ func (m *machine) finishRound(now time.Time) {
 	// A round counts only if a member passed it at this very moment. Credit, or a heartbeat that came during the round,
 	// speaks for a member but never against others. Nor does a heartbeat that its shim has taken back meanwhile.
 	counts := m.anyVoter(func(mem *member) bool { return r.passed[mem.serial] && !mem.shim.accuses(now) })
-	passes := func(mem *member) bool {
-		return r.passed[mem.serial] || r.late[mem.serial] || r.spared[mem.serial] || m.hasCredit(r.started, mem) || mem.shim.vouches(now)
-	}
+	passes := func(mem *member) bool { return m.passes(now, r, mem) }
 	m.updateQuorum(r, counts, passes)
 	if !m.abstains {
 		m.updateHealth(now, counts, passes)
@@ -189,11 +196,19 @@ func (m *machine) finishRound(now time.Time) {
 	}
 }
 
+// passes reports whether a round or any other evidence speaks for a member.
+func (m *machine) passes(now time.Time, r *round, mem *member) bool {
+	answered := r.passed[mem.serial] || r.late[mem.serial]
+	covered := m.hasCredit(r.started, mem) || mem.shim.vouches(now)
+	return answered || covered || r.spared[mem.serial]
+}
+
 // admitFirstMajority lets a new client's writes begin before a host that is down has missed the first round.
 // Users that place whole connections wait for the round, or those would stay away from a preferred member that is slower.
 func (m *machine) admitFirstMajority(now time.Time) {
 	passed := func(mem *member) bool { return m.round.passed[mem.serial] && m.find(mem.disagrees) == nil }
-	if !m.use.followed || m.round == nil || m.quorum.holds || !m.isMajority(passed) {
+	awaitsQuorum := m.round != nil && !m.quorum.holds
+	if !m.use.followed || !awaitsQuorum || !m.isMajority(passed) {
 		return
 	}
 	for _, mem := range m.members {

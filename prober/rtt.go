@@ -92,13 +92,14 @@ func (e *rttEstimator) commitSample() {
 // needsRemeasuring reports whether a check is due although a shim vouches. Heartbeats leave the estimate as it was,
 // and one from an overload, as when a fleet starts, would delay every later ejection.
 func (e *rttEstimator) needsRemeasuring(sinceCheck time.Duration) bool {
-	return e.upperBound() > minCheckDeadline && sinceCheck >= max(e.remeasureInterval, minRemeasureInterval)
+	doubtful := !e.known() || e.upperBound() > minCheckDeadline
+	return doubtful && sinceCheck >= max(e.remeasureInterval, minRemeasureInterval)
 }
 
 // correct takes in a check that passed while the shim vouches.
 func (e *rttEstimator) correct(took time.Duration) {
 	e.remeasureInterval = doubled(e.remeasureInterval, 2*minRemeasureInterval, maxRemeasureInterval)
-	if took = max(took, time.Nanosecond); 3*took < e.upperBound() {
+	if took = max(took, time.Nanosecond); !e.known() || 3*took < e.upperBound() {
 		e.mean, e.deviation = took, took/2
 	}
 }
@@ -115,8 +116,11 @@ func (m *machine) checkDeadline(now time.Time, mem *member) time.Duration {
 }
 
 // checkTimeout lets a check outlive its deadline, since a late answer is still evidence. It grows while nobody
-// passes a round, as the cause may be no more than a very slow network.
-func (m *machine) checkTimeout(now time.Time, deadline time.Duration) time.Duration {
+// passes a round, as the cause may be no more than a very slow network. Without calls, it is long from the start.
+func (m *machine) checkTimeout(now time.Time, mem *member, deadline time.Duration) time.Duration {
+	if m.useInterval(mem.use) > 0 {
+		return max(deadline, maxCheckTimeout) // See reusesCheck.
+	}
 	return max(deadline, minCheckTimeout, min(now.Sub(m.quorum.lastCounted), maxCheckTimeout))
 }
 

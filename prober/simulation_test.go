@@ -3,6 +3,7 @@ package prober
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -39,7 +40,7 @@ const (
 	hasShim     trait = "shim"         // Turning it off closes the stream.
 	shimSilent  trait = "shim-silent"
 	shimWrong   trait = "shim-wrong"     // It reports no quorum.
-	shimOld     trait = "shim-old"       // It does not say whom an alarm names.
+	shimOld     trait = "shim-old"       // It does not say whom an alarm names, and has one pace.
 	shimNoLogin trait = "shim-anonymous" // It knows no ID, leader or alarm.
 	draining    trait = "draining"
 )
@@ -57,6 +58,13 @@ type simMember struct {
 	shimOf   string        // Whose shim answers for it.
 }
 
+// simStream is the stream of heartbeats about one endpoint.
+type simStream struct {
+	asked   pace
+	answers time.Time // When its first heartbeat arrives, if the pace has been changed.
+	told    string    // The latest report.
+}
+
 // simulation is a cluster and the I/O loop of a machine, in steps of one millisecond.
 type simulation struct {
 	t        *testing.T
@@ -67,15 +75,17 @@ type simulation struct {
 	term     uint64
 	machine  *machine
 	names    map[serial]string // Of all endpoints that there have been.
+	streams  map[serial]simStream
 	inFlight []request
 	wakeAt   time.Time
+	lag      time.Duration // By which the loop is late for each wake-up time.
 	snapshot *Snapshot
 }
 
 func newSimulation(t *testing.T, tolerance time.Duration) *simulation {
 	s := &simulation{
 		t: t, now: time.Unix(1000, 0), cluster: 7, leader: 0xa, term: 2,
-		members: make(map[string]*simMember), names: make(map[serial]string),
+		members: make(map[string]*simMember), names: make(map[serial]string), streams: make(map[serial]simStream),
 	}
 	for id := membership.ID(0xa); id <= 0xe; id++ {
 		s.members[id.String()] = &simMember{
@@ -102,10 +112,13 @@ func (s *simulation) change(words []string) {
 			return map[bool]Usage{true: Quiet}[slices.Contains(words, e.Address+"=quiet")] + map[bool]Usage{true: Busy}[slices.Contains(words, e.Address+"=busy")]
 		})
 		s.wakeAt = s.now
+	case "lag":
+		s.lag = parseDuration(s.t, words[1])
 	case "slow-checks":
 		s.machine.slowChecks = true
 	case "fork":
 		s.machine, s.inFlight = s.machine.fork(), nil
+		clear(s.streams)
 	case "elect":
 		s.leader, s.term = s.members[words[1]].id, s.term+1
 	case "twin":
@@ -176,6 +189,13 @@ func (s *simulation) advance(record *transcript) {
 		s.snapshot = out.snapshot
 	}
 	var calls []string
+	for _, id := range slices.Sorted(maps.Keys(out.paces)) {
+		member := s.members[s.names[id]]
+		s.streams[id] = simStream{asked: out.paces[id], answers: s.now.Add(member.rtt)}
+		if member.is[hasShim] {
+			calls = append(calls, "follow "+s.names[id]+map[pace]string{sparse: " sparsely"}[out.paces[id]])
+		}
+	}
 	for _, req := range out.requests {
 		call := string(req.rpc) + " " + s.names[req.member]
 		if req.cause != noCheck && req.cause != checkRoutine {
@@ -184,7 +204,7 @@ func (s *simulation) advance(record *transcript) {
 		calls = append(calls, call)
 	}
 	record.addCalls(s.now, calls)
-	s.inFlight, s.wakeAt = append(s.inFlight, out.requests...), out.wakeAt
+	s.inFlight, s.wakeAt = append(s.inFlight, out.requests...), out.wakeAt.Add(s.lag)
 }
 
 func (s *simulation) answerRequests() {
@@ -288,8 +308,8 @@ func (s *simulation) sendHeartbeats() {
 	for _, mem := range s.machine.members {
 		owner := s.members[mem.endpoint.Address].shimOf
 		member := s.members[owner]
-		due := s.now.UnixMilli()%member.interval.Milliseconds() == 10
-		if !due || !member.is[hasShim] || member.is[shimSilent] {
+		stream := s.streams[mem.serial]
+		if !member.is[hasShim] || member.is[shimSilent] || s.now.Before(stream.answers) {
 			continue
 		}
 		r := s.report(member)
@@ -298,6 +318,20 @@ func (s *simulation) sendHeartbeats() {
 		}
 		r.Quorum = !slices.ContainsFunc([]trait{cut, frozen, down, learner, shimWrong}, func(t trait) bool { return member.is[t] })
 		r.Draining, r.Corrupt, r.Reason = member.is[draining], r.Corrupt && !member.is[shimOld], "timeout"
-		s.deliver(mem.serial, heartbeat{shim: owner, report: r, interval: member.interval})
+		beat, report := heartbeat{shim: owner, report: r, interval: member.interval}, fmt.Sprint(r)
+		due := s.isDue(beat.interval)
+		if stream.asked == sparse && !member.is[shimOld] {
+			beat.interval, beat.pace = 2*time.Second, sparse
+			due = s.isDue(beat.interval) || due && report != stream.told
+		}
+		if due || s.now.Equal(stream.answers) {
+			stream.told = report
+			s.streams[mem.serial] = stream
+			s.deliver(mem.serial, beat)
+		}
 	}
+}
+
+func (s *simulation) isDue(interval time.Duration) bool {
+	return s.now.UnixMilli()%interval.Milliseconds() == 10
 }

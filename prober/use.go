@@ -66,8 +66,10 @@ func (m *machine) useInterval(use Usage) time.Duration {
 func (m *machine) isSpared(now time.Time, mem *member) bool {
 	latest := mem.checks.lastSuccess
 	switch {
-	case mem.shim.trusted(now) || m.needsAllMembers(now):
+	case m.needsAllMembers(now):
 		return false
+	case mem.shim.trusted(now):
+		return mem.shim.vouches(now) && !m.shimWitnesses(now, mem)
 	case mem.health.state == Unhealthy:
 		latest = mem.checks.lastSent
 	case !mem.rtt.lateSince.IsZero():
@@ -86,15 +88,14 @@ func (m *machine) reusesCheck(mem *member) bool {
 // needsAllMembers reports whether there is a question that only a comparison of all members can answer.
 func (m *machine) needsAllMembers(now time.Time) bool {
 	disagrees := func(mem *member) bool { return m.find(mem.disagrees) != nil }
-	lacksWitness := m.anyVoter(isSuspect) && !m.anyShimVouches(now)
+	inDoubt := func(mem *member) bool {
+		return isSuspect(mem) || mem.health.state == Healthy && mem.shim.trusted(now) && !mem.shim.vouches(now)
+	}
+	lacksWitness := m.anyVoter(inDoubt) && !m.anyShimWitnesses(now)
 	return !m.quorum.holds || m.abstains || lacksWitness || m.find(disagrees) != nil
 }
 
 func isSuspect(mem *member) bool { return mem.health.state == Suspect }
-
-func (m *machine) anyShimVouches(now time.Time) bool {
-	return m.anyVoter(func(mem *member) bool { return mem.shim.vouches(now) })
-}
 
 // defersVerdict reports whether a member that only its shim speaks against can stay suspect. There is
 // nothing to move, so most clients of a fleet need not confirm the report, or look the member up.
@@ -120,10 +121,13 @@ func (m *machine) isResting(now time.Time) bool {
 	return m.quorum.holds && m.anyVoter(func(mem *member) bool { return m.holdsWrites(now, mem) })
 }
 
-// holdsWrites reports whether a member would get writes on the strength of an old check.
+// holdsWrites reports whether a member would get writes on the strength of an old check or heartbeat.
 func (m *machine) holdsWrites(now time.Time, mem *member) bool {
 	healthyLeader := func(mem *member) bool { return m.leads(mem) && mem.state() == Healthy }
 	getsWrites := healthyLeader(mem) || mem.state() == Healthy && !m.anyVoter(healthyLeader)
-	current := mem.use > Unused && !mem.outdated || mem.shim.vouches(now) || m.hasCredit(now, mem)
+	current := mem.use > Unused && !mem.outdated || m.hasCredit(now, mem)
+	if mem.shim.vouches(now) {
+		current = mem.shim.pace == regular
+	}
 	return m.use.followed && getsWrites && !current
 }
