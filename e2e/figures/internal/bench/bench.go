@@ -109,3 +109,5 @@ func printHeader(out io.Writer, labels int, columns ...string) {
 func printRow(out io.Writer, cells ...string) {
 	fmt.Fprintf(out, "| %s |\n", strings.Join(cells, " | "))
 }
+
+func (c Config) startEvery() time.Duration { return time.Second / time.Duration(c.StartRate) }

@@ -1,13 +1,9 @@
 package bench
 
 import (
-	"bufio"
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"time"
@@ -15,68 +11,6 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
-
-// settleTime is how long after its last client is ready a fleet has to be at rest.
-const settleTime = 7 * time.Second
-
-// runningFleet is the process of a fleet.
-type runningFleet struct {
-	*cluster.Process
-	lines   *bufio.Reader
-	startUp time.Duration // Until the last client was ready.
-}
-
-// awaitLine waits for the next line that the fleet prints. It ends the process if that takes too long.
-func (p *runningFleet) awaitLine(ctx context.Context, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	defer context.AfterFunc(ctx, p.Kill)()
-	if _, err := p.lines.ReadString('\n'); err != nil {
-		p.Kill()
-		return fmt.Errorf("waited up to %v: %w", timeout, endedEarly(p.Process))
-	}
-	return nil
-}
-
-// ejections returns how often the clients have ejected a member whose endpoint starts with prefix.
-func (p *runningFleet) ejections(prefix string) (int, error) {
-	text, err := os.ReadFile(p.Log)
-	return bytes.Count(text, []byte("etcd member is unhealthy endpoint="+prefix)), err
-}
-
-// startFleet starts the clients and waits until their start-up traffic is over. An empty program is this one.
-func (b *testbed) startFleet(ctx context.Context, program string, f fleet) (*runningFleet, error) {
-	f.Endpoints, f.Shims = b.endpoints, b.shims
-	arg, err := json.Marshal(f)
-	if err != nil {
-		return nil, err
-	}
-	cmd, err := cluster.Role(b.network, "application", "fleet", string(arg))
-	if program != "" {
-		cmd, err = b.network.Command("application", program, string(arg))
-	}
-	if err != nil {
-		return nil, err
-	}
-	if _, err := cmd.StdinPipe(); err != nil {
-		return nil, err
-	}
-	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	began := time.Now()
-	p := &runningFleet{lines: bufio.NewReader(stdout)}
-	if p.Process, err = cluster.Spawn(cmd, filepath.Join(b.dir, "fleet.log")); err != nil {
-		return nil, err
-	}
-	if err := p.awaitLine(ctx, time.Minute+f.startTime(f.Clients)); err != nil {
-		return nil, fmt.Errorf("%d clients did not become ready; use an idle machine or a lower --start-rate: %w", f.Clients, err)
-	}
-	p.startUp = time.Since(began)
-	clock.Sleep(ctx, settleTime)
-	return p, nil
-}
 
 func endedEarly(p *cluster.Process) error {
 	text, _ := os.ReadFile(p.Log)
@@ -128,10 +62,8 @@ func (b *testbed) effortInWindow(ctx context.Context, clients *runningFleet) (ef
 var counters = regexp.MustCompile(`(?m)^grpc_server_(started|msg_received)_total{.*} (\S+)$`)
 
 func (b *testbed) totalEffort(ctx context.Context, clients *runningFleet) (e effort, err error) {
-	select {
-	case <-clients.Done:
-		return e, endedEarly(clients.Process)
-	default:
+	if err := clients.checkRunning(); err != nil {
+		return e, err
 	}
 	for _, m := range b.Members() {
 		e.etcdCPU += m.Etcd().CPU()
@@ -151,7 +83,7 @@ func (b *testbed) totalEffort(ctx context.Context, clients *runningFleet) (e eff
 			}
 		}
 	}
-	e.clientCPU = clients.CPU()
+	e.clientCPU = clients.cpu()
 	e.ejections, err = clients.ejections("")
 	return e, err
 }

@@ -24,14 +24,14 @@ import (
 // quietKey is what the clients watch. It is written at most once, to time a failover.
 const quietKey = "/quiet"
 
-// fleet is one process that stands for many idle client processes.
+// fleet is a number of clients that each stand for an idle process.
 type fleet struct {
-	Clients   int
-	StartRate int // clients a second
-	Official  bool
-	Watch     bool // each client watches quietKey
-	Endpoints []string
-	Shims     map[string]string
+	Clients    int
+	StartEvery time.Duration // between two clients
+	Official   bool
+	Watch      bool // each client watches quietKey
+	Endpoints  []string
+	Shims      map[string]string
 }
 
 // fleetMain opens the clients and keeps them until its input ends. It prints a line when all are ready, and
@@ -46,7 +46,7 @@ func fleetMain() {
 	undelivered.Add(f.Clients)
 	began := time.Now()
 	for i := range f.Clients {
-		time.Sleep(time.Until(began.Add(f.startTime(i))))
+		time.Sleep(time.Until(began.Add(time.Duration(i) * f.StartEvery)))
 		starting.Go(func() error { return f.startClient(sync.OnceFunc(undelivered.Done)) })
 	}
 	if err := starting.Wait(); err != nil {
@@ -58,11 +58,6 @@ func fleetMain() {
 		fmt.Println("delivered")
 	}()
 	io.Copy(io.Discard, os.Stdin)
-}
-
-// startTime is how long it takes to start a number of clients, if the machine keeps up.
-func (f fleet) startTime(clients int) time.Duration {
-	return time.Duration(clients) * time.Second / time.Duration(f.StartRate)
 }
 
 func (f fleet) startClient(delivered func()) error {

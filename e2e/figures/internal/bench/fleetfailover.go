@@ -60,7 +60,7 @@ func Fleet(ctx context.Context, c Config) error {
 		"Watches on the follower", "The last delivers after", "Healthy members ejected")
 	var violations []error
 	for _, row := range rows {
-		runs, err := repeat(ctx, c, func(ctx context.Context, dir string) (fleetRun, error) { return row.run(ctx, dir, c.StartRate) })
+		runs, err := repeat(ctx, c, func(ctx context.Context, dir string) (fleetRun, error) { return row.run(ctx, dir, c.startEvery()) })
 		if err != nil {
 			return fmt.Errorf("%s: %w", row, err)
 		}
@@ -99,17 +99,17 @@ func (r fleetRow) print(out io.Writer, runs []fleetRun) error {
 	return nil
 }
 
-func (r fleetRow) run(ctx context.Context, dir string, startRate int) (run fleetRun, err error) {
+func (r fleetRow) run(ctx context.Context, dir string, startEvery time.Duration) (run fleetRun, err error) {
 	b, err := startTestbed(ctx, dir, cluster.Config{Shims: int(r.shims)})
 	if err != nil {
 		return run, err
 	}
 	defer b.close()
-	p, err := b.startFleet(ctx, "", fleet{Clients: r.clients, StartRate: startRate, Watch: r.watch})
+	p, err := b.startFleet(ctx, "", fleet{Clients: r.clients, StartEvery: startEvery, Watch: r.watch})
 	if err != nil {
 		return run, err
 	}
-	defer p.Kill()
+	defer p.kill()
 	run.startUp = p.startUp
 	if run.steady, err = b.effortInWindow(ctx, p); err != nil {
 		return run, err
@@ -148,7 +148,7 @@ func (run *fleetRun) partition(ctx context.Context, b *testbed, p *runningFleet)
 	if _, err := leader.Client().Put(ctx, quietKey, ""); err != nil {
 		return err
 	}
-	if err := p.awaitLine(ctx, time.Minute); err != nil {
+	if err := p.awaitLines(ctx, time.Minute); err != nil {
 		return fmt.Errorf("not every watch has delivered: %w", err)
 	}
 	run.delivery = time.Since(began)

@@ -54,7 +54,7 @@ func idleRows(ctx context.Context, c Config, shims shimCount) error {
 	var noClients idleCost
 	var violations []error
 	for _, clients := range slices.Compact([]int{0, 1, max(1, c.Clients/10), c.Clients}) {
-		cost, err := b.idleCost(ctx, fleet{Clients: clients, StartRate: c.StartRate}, shims)
+		cost, err := b.idleCost(ctx, fleet{Clients: clients, StartEvery: c.startEvery()}, shims)
 		if err != nil {
 			return err
 		}
@@ -88,7 +88,7 @@ func (b *testbed) idleCost(ctx context.Context, clients fleet, shims shimCount) 
 	if err != nil {
 		return cost, err
 	}
-	defer p.Kill()
+	defer p.kill()
 	cost.steady, err = b.effortInWindow(ctx, p)
 	if err != nil || shims == 0 {
 		return cost, err

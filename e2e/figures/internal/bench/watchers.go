@@ -55,11 +55,11 @@ func (r watchersRow) measure(ctx context.Context, c Config) (effort, error) {
 	defer b.close()
 	// The revision has to advance: only then does a quiet watch fall behind and need progress requests.
 	defer startBeats(ctx, b.Members()[0], 100*time.Millisecond)()
-	p, err := b.startFleet(ctx, r.program, fleet{Clients: c.Clients, StartRate: c.StartRate, Official: r.client == load.Official, Watch: true})
+	p, err := b.startFleet(ctx, r.program, fleet{Clients: c.Clients, StartEvery: c.startEvery(), Official: r.client == load.Official, Watch: true})
 	if err != nil {
 		return effort{}, err
 	}
-	defer p.Kill()
+	defer p.kill()
 	return b.effortInWindow(ctx, p)
 }
 

@@ -1,0 +1,141 @@
+package bench
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+)
+
+const (
+	// settleTime is how long after its last client is ready a fleet has to be at rest.
+	settleTime = 7 * time.Second
+	// clientsPerProcess keeps the heaps small. Collecting that of a thousand clients would stall them all together for
+	// seconds, which a real fleet does not suffer.
+	clientsPerProcess = 100
+)
+
+// runningFleet is the processes of a fleet.
+type runningFleet struct {
+	processes []fleetProcess
+	startUp   time.Duration // Until the last client was ready.
+}
+
+type fleetProcess struct {
+	*cluster.Process
+	lines *bufio.Reader
+}
+
+// startFleet starts the clients and waits until their start-up traffic is over. An empty program is this one.
+func (b *testbed) startFleet(ctx context.Context, program string, f fleet) (*runningFleet, error) {
+	f.Endpoints, f.Shims = b.endpoints, b.shims
+	running, began := &runningFleet{}, time.Now()
+	count := (f.Clients + clientsPerProcess - 1) / clientsPerProcess
+	for i := range count {
+		share := f
+		share.Clients, share.StartEvery = (f.Clients+i)/count, f.StartEvery*time.Duration(count)
+		p, err := b.spawnFleet(program, share, fmt.Sprintf("fleet-%d.log", i))
+		if err != nil {
+			running.kill()
+			return nil, err
+		}
+		running.processes = append(running.processes, p)
+	}
+	if err := running.awaitLines(ctx, time.Minute+time.Duration(f.Clients)*f.StartEvery); err != nil {
+		return nil, fmt.Errorf("%d clients did not become ready; use an idle machine or a lower --start-rate: %w", f.Clients, err)
+	}
+	running.startUp = time.Since(began)
+	clock.Sleep(ctx, settleTime)
+	return running, nil
+}
+
+func (b *testbed) spawnFleet(program string, f fleet, log string) (p fleetProcess, err error) {
+	arg, err := json.Marshal(f)
+	if err != nil {
+		return p, err
+	}
+	cmd, err := cluster.Role(b.network, "application", "fleet", string(arg))
+	if program != "" {
+		cmd, err = b.network.Command("application", program, string(arg))
+	}
+	if err != nil {
+		return p, err
+	}
+	lowerPriority(cmd)
+	cmd.Env = append(cmd.Environ(), "GOMAXPROCS=1") // Idle threads of so many processes would spin for work.
+	if _, err := cmd.StdinPipe(); err != nil {
+		return p, err
+	}
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		return p, err
+	}
+	p.lines = bufio.NewReader(stdout)
+	p.Process, err = cluster.Spawn(cmd, filepath.Join(b.dir, log))
+	return p, err
+}
+
+// lowerPriority keeps the clients from taking the CPU from the members, which would have hosts of their own.
+func lowerPriority(cmd *exec.Cmd) {
+	if nice, err := exec.LookPath("nice"); err == nil {
+		cmd.Path, cmd.Args = nice, append([]string{"nice", "-n", "10", cmd.Path}, cmd.Args[1:]...)
+	}
+}
+
+// awaitLines waits for the next line of each process. It ends the fleet if that takes too long.
+func (f *runningFleet) awaitLines(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, f.kill)()
+	for _, p := range f.processes {
+		if _, err := p.lines.ReadString('\n'); err != nil {
+			f.kill()
+			return fmt.Errorf("waited up to %v: %w", timeout, endedEarly(p.Process))
+		}
+	}
+	return nil
+}
+
+func (f *runningFleet) checkRunning() error {
+	for _, p := range f.processes {
+		select {
+		case <-p.Done:
+			return endedEarly(p.Process)
+		default:
+		}
+	}
+	return nil
+}
+
+// ejections returns how often the clients have ejected a member whose endpoint starts with prefix.
+func (f *runningFleet) ejections(prefix string) (count int, err error) {
+	for _, p := range f.processes {
+		text, err := os.ReadFile(p.Log)
+		if err != nil {
+			return 0, err
+		}
+		count += bytes.Count(text, []byte("etcd member is unhealthy endpoint="+prefix))
+	}
+	return count, nil
+}
+
+func (f *runningFleet) cpu() (total time.Duration) {
+	for _, p := range f.processes {
+		total += p.CPU()
+	}
+	return total
+}
+
+func (f *runningFleet) kill() {
+	for _, p := range f.processes {
+		p.Kill()
+	}
+}
