@@ -206,12 +206,14 @@ func TestSurveyOfAListWaitsBrieflyForAQuorum(t *testing.T) {
 		if calls := n.Members[0].Requests("MemberList"); calls != 0 {
 			t.Errorf("%d calls before there was a quorum", calls)
 		}
-		time.Sleep(16 * time.Second)
+		time.Sleep(3 * time.Second)
 		if n.Members[0].Requests("MemberList") == 0 {
-			t.Error("the survey still waits after 20 s")
+			t.Error("the survey still waits after 7 s")
 		}
 	})
 }
+
+var threeMembers = []prober.Member{{ID: 1}, {ID: 2}, {ID: 3}}
 
 func TestSurveysOfAFleetWithSlowFirstChecksAreSpread(t *testing.T) {
 	const clients = 40
@@ -219,20 +221,40 @@ func TestSurveysOfAFleetWithSlowFirstChecksAreSpread(t *testing.T) {
 		var fleet []*discovery.Handle
 		for i := range clients {
 			h := n.open(t, discovery.Config{Endpoints: endpoints("m1", "m2", "m3"), Shims: map[string]string{"unshared": fmt.Sprint(i)}})
-			h.Observe(&prober.Snapshot{Lost: time.Now()})
+			h.Observe(&prober.Snapshot{Members: threeMembers, Lost: time.Now()})
 			fleet = append(fleet, h)
 		}
 		time.Sleep(1500 * time.Millisecond)
 		for _, h := range fleet {
-			h.Observe(&prober.Snapshot{})
+			h.Observe(&prober.Snapshot{Members: threeMembers})
 		}
-		time.Sleep(5 * time.Second)
+		time.Sleep(6 * time.Second)
 		if early := n.Dials("m1:2379"); early > clients/2 {
-			t.Errorf("%d of %d clients have begun within 5 s of their first quorum", early, clients)
+			t.Errorf("%d of %d clients have begun within 6 s of their first quorum", early, clients)
 		}
-		time.Sleep(75 * time.Second)
+		time.Sleep(55 * time.Second)
 		if all := n.Dials("m1:2379"); all != clients {
 			t.Errorf("%d surveys, want one by each of the %d clients", all, clients)
+		}
+	})
+}
+
+func TestSurveysOfAListThatTimeOutAreRepeatedSlowly(t *testing.T) {
+	const clients = 20
+	inNetwork(t, func(t *testing.T, n *network) {
+		n.Set(func() {
+			for _, m := range n.Members {
+				m.Unreachable = true
+			}
+		})
+		for i := range clients {
+			h := n.open(t, discovery.Config{Endpoints: endpoints("m1", "m2", "m3"), Shims: map[string]string{"unshared": fmt.Sprint(i)}})
+			h.Observe(&prober.Snapshot{Members: threeMembers})
+		}
+		// The first survey makes three attempts, and has ended after 10 s. Without a delay, a third would be under way by now.
+		time.Sleep(20 * time.Second)
+		if dials := n.Dials("m1:2379"); dials < 3*clients || dials > 6*clients {
+			t.Errorf("%d connections of %d clients, want those of one survey each, and less than two", dials, clients)
 		}
 	})
 }

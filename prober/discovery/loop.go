@@ -22,8 +22,8 @@ type loop struct {
 	published atomic.Pointer[publication] // written only by run
 
 	began            time.Time
-	quorumIsLost     atomic.Bool
-	firstQuorumAfter atomic.Int64 // in nanoseconds since began; zero until then
+	health           atomic.Pointer[prober.Snapshot] // the latest that a user has observed
+	firstQuorumAfter atomic.Int64                    // in nanoseconds since began; zero until then
 }
 
 // publication is an immutable state of a loop.
@@ -38,6 +38,7 @@ func startLoop(c Config, initial plan) *loop {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &loop{config: c, cancel: cancel, refresh: make(chan struct{}, 1), began: time.Now()}
 	l.published.Store(&publication{plan: initial, result: initial.result(c.Endpoints), outdated: make(chan struct{})})
+	l.health.Store(&prober.Snapshot{})
 	l.running.Go(func() { l.run(ctx, initial) })
 	return l
 }
@@ -70,16 +71,16 @@ func (l *loop) run(ctx context.Context, current plan) {
 			l.publish(current, found.warnings(), found.notes())
 			wait := pace.onSurvey(found)
 			if l.config.canWait(current) {
-				wait += listDelay(time.Since(began))
+				wait += listDelay(time.Since(began), patience(l.health.Load()))
 			}
 			due.Reset(wait)
 		}
 	}
 }
 
-func (l *loop) observeQuorum(holds bool) {
-	l.quorumIsLost.Store(!holds)
-	if holds {
+func (l *loop) observe(s *prober.Snapshot) {
+	l.health.Store(s)
+	if s.Lost.IsZero() {
 		l.firstQuorumAfter.CompareAndSwap(0, int64(time.Since(l.began)))
 	}
 }
@@ -87,11 +88,11 @@ func (l *loop) observeQuorum(holds bool) {
 // awaitFirstSurvey spares a client that lives for one call the connections, and a fleet that is starting their load.
 func (l *loop) awaitFirstSurvey(ctx context.Context) {
 	pause(ctx, minInterval)
-	limit := minQuorumWait + rand.N(maxQuorumWait-minQuorumWait)
-	for l.quorumIsLost.Load() && time.Since(l.began) < limit && ctx.Err() == nil {
+	limit := minQuorumWait + rand.N(patience(l.health.Load())/4)
+	for !l.health.Load().Lost.IsZero() && time.Since(l.began) < limit && ctx.Err() == nil {
 		pause(ctx, minInterval)
 	}
-	pause(ctx, listDelay(time.Duration(l.firstQuorumAfter.Load())))
+	pause(ctx, listDelay(time.Duration(l.firstQuorumAfter.Load()), patience(l.health.Load())))
 }
 
 func pause(ctx context.Context, d time.Duration) {
