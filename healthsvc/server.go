@@ -114,12 +114,12 @@ type listener struct {
 	sparse    bool          // see headerSparse
 }
 
-// interval is the time between its heartbeats, where that of other listeners is usual.
-func (l *listener) interval(usual time.Duration) time.Duration {
+// interval returns sparseInterval for a sparse listener, and regular for the others.
+func (l *listener) interval(regular time.Duration) time.Duration {
 	if l.sparse {
 		return sparseInterval
 	}
-	return usual
+	return regular
 }
 
 // after is when the heartbeat after one at now is due, at most every later.

@@ -13,6 +13,8 @@
 //	round.go     when rounds start, and what their results mean
 //	plan.go      which members get a quorum check in a round
 //	use.go       which are spared, because little depends on them
+//	pace.go      which shims send sparse heartbeats, and when those count
+//	lag.go       when rounds wait for a process that is short of CPU
 //	rtt.go       the deadlines of checks, and which answers are RTT samples
 //	evidence.go  what heartbeats and earlier checks say about a member
 //	health.go    suspicion, ejection and readmission

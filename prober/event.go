@@ -40,7 +40,9 @@ type output struct {
 	raised      []Warning // Warnings that the previous snapshot did not have.
 	snapshot    *Snapshot // Nil if nothing has changed.
 	wakeAt      time.Time // When to call advance again, unless an event comes first.
-	yields      bool      // At wakeAt, the other work of the process goes first. A timer would jump its queue, and hide it.
+	// yields has the loop let other goroutines run first at wakeAt. Go runs one that a timer wakes ahead of the
+	// others, which would hide the lag.
+	yields bool
 }
 
 // transition is a change of a member's state.

@@ -23,7 +23,7 @@ type shimState struct {
 	interval      time.Duration
 	overdue       time.Time // When the next heartbeat is too late.
 	pace          pace      // Of the latest heartbeat.
-	asked         pace
+	asked         pace      // What the current stream was asked for.
 	lastBusy      time.Time // When there last were calls while the member had a shim.
 	quorum        bool      // According to the latest heartbeat.
 	reason        string    // Why not.
@@ -49,6 +49,15 @@ func (s *shimState) record(now time.Time, beat heartbeat) {
 }
 
 func (s *shimState) distrust() { s.distrusted = true }
+
+// disconnect is for a new I/O loop, which begins with the regular pace.
+func (s *shimState) disconnect() {
+	s.distrust()
+	s.asked = regular
+	if s.pace == sparse {
+		s.vouchesUntil = time.Time{}
+	}
+}
 
 // contradict takes in a successful check. Before the first heartbeat it counts too: a shim can be wrong from the start.
 func (s *shimState) contradict(now time.Time) {
@@ -84,7 +93,7 @@ func (s shimState) replacesStatus(now time.Time) bool {
 // port 2378 leads to the shim of only one of them.
 func (m *machine) acceptsHeartbeat(now time.Time, mem *member, beat heartbeat) bool {
 	// An unused member gets no second check, from which its RTT would be known. See needsRemeasuring.
-	firstAnswerSuffices := mem.rtt.isTimelyWithoutSamples() && (beat.pace == sparse || mem.shim.present(now))
+	firstAnswerSuffices := mem.shim.present(now) || beat.pace == sparse && mem.rtt.isTimelyWithoutSamples()
 	switch {
 	case !mem.rtt.known() && !firstAnswerSuffices:
 		return false // A confirming check will need a deadline that suits this member.

@@ -31,6 +31,7 @@ func newMachine(now time.Time, c Config) *machine {
 	return &machine{
 		quorum:     quorumState{lastSeen: now, lastCounted: now},
 		ejections:  ejectionPolicy{tolerance: c.StallTolerance},
+		lag:        lagState{began: now, due: now},
 		slowChecks: c.SlowChecks,
 		emitted:    &Snapshot{},
 	}
@@ -59,13 +60,12 @@ func (m *machine) setEndpoints(endpoints []Endpoint) {
 // fork returns a copy for another I/O loop, in which no RPC is in flight and no shim is connected.
 func (m *machine) fork() *machine {
 	forked := *m
-	forked.members, forked.round, forked.pending, forked.lag = nil, nil, output{}, lagState{}
+	forked.members, forked.round, forked.pending = nil, nil, output{}
 	for _, mem := range m.members {
 		copied := *mem
 		copied.status.inFlight, copied.slow.inFlight, copied.rtt.connected = false, false, false
 		copied.checks.lastAnswered = copied.checks.lastSent
-		copied.shim.distrust()
-		copied.shim.asked = regular
+		copied.shim.disconnect()
 		forked.members = append(forked.members, &copied)
 	}
 	return &forked
@@ -107,6 +107,9 @@ func (m *machine) handle(now time.Time, from serial, e event) {
 
 func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) {
 	late := m.reusesCheck(mem) && now.Sub(result.sent) > m.checkDeadline(now, mem)
+	if m.round != nil && m.awaitsCatchUp(now) {
+		m.round.extend(mem, now)
+	}
 	inTime := m.round != nil && m.round.record(now, mem, result, late)
 	mem.checks.record(now, result)
 	mem.facts.onCheck(result, mem.shim.present(now))
@@ -166,6 +169,7 @@ func (m *machine) onStatus(now time.Time, mem *member, result statusResult) {
 // advance starts and finishes rounds as they are due, and returns everything that has come up since its last call.
 func (m *machine) advance(now time.Time) output {
 	m.updatePaces(now)
+	m.noteLag(now)
 	var wakeAt time.Time
 	if m.awaitsCatchUp(now) {
 		wakeAt = m.lag.catchUpUntil
@@ -173,8 +177,8 @@ func (m *machine) advance(now time.Time) output {
 		wakeAt = m.advanceRounds(now)
 	}
 	out := m.pending
-	out.wakeAt, out.yields = wakeAt, m.mayCatchUp(now)
 	m.lag.due = now.Add(max(wakeAt.Sub(now), 0))
+	out.wakeAt, out.yields = wakeAt, m.mayBeginCatchUp(now)
 	if m.stale {
 		m.emitSnapshot(now, &out)
 	}

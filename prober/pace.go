@@ -18,7 +18,7 @@ const maxRegularInterval = time.Second
 func (m *machine) updatePaces(now time.Time) {
 	for _, mem := range m.members {
 		used := !m.use.followed || mem.use > Unused
-		if mem.use == Busy && mem.shim.present(now) {
+		if mem.use == Busy && mem.shim.present(now) { // Every prober is busy at its start, until the use is reported.
 			mem.shim.lastBusy = now
 		}
 		want := regular
@@ -38,7 +38,8 @@ func (m *machine) updatePaces(now time.Time) {
 
 // ask takes in that the stream is opened anew. Its first heartbeat has to come within the deadline of a check.
 func (s *shimState) ask(now time.Time, want pace, deadline time.Duration) {
-	s.asked, s.interval = want, min(s.interval, deadline)
+	s.asked = want
+	s.interval = min(s.interval, deadline) // Checks are paced by it, and must not stay rare if the shim is silent.
 	if s.vouches(now) {
 		s.vouchesUntil = now.Add(deadline)
 	}

@@ -38,12 +38,10 @@ func (r *round) end() time.Time {
 	return end
 }
 
-// extend lets no deadline expire before a time.
-func (r *round) extend(until time.Time) {
-	for id, deadline := range r.deadlines {
-		if deadline.Before(until) {
-			r.deadlines[id] = until
-		}
+// extend lets a member's answer count although its deadline may have passed.
+func (r *round) extend(mem *member, until time.Time) {
+	if deadline, awaited := r.deadlines[mem.serial]; awaited && deadline.Before(until) {
+		r.deadlines[mem.serial] = until
 	}
 }
 

@@ -49,7 +49,7 @@ type shimFollower struct {
 
 	mu      sync.Mutex // Guards the following.
 	pace    pace
-	endPace context.CancelFunc // Ends the latest context of currentPace. May be nil.
+	endPace context.CancelFunc // Ends the latest context of beginPace. May be nil.
 }
 
 // setPace has the stream opened anew, on the same connection.
@@ -62,8 +62,8 @@ func (f *shimFollower) setPace(p pace) {
 	}
 }
 
-// currentPace returns the pace to ask for, and a context that ends when it changes.
-func (f *shimFollower) currentPace(ctx context.Context) (context.Context, pace) {
+// beginPace returns the pace to ask for, and a context that ends when it changes. It ends the previous one.
+func (f *shimFollower) beginPace(ctx context.Context) (context.Context, pace) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.endPace != nil {
@@ -89,7 +89,7 @@ func (f *shimFollower) run(ctx context.Context, deliver func(event)) {
 // starting fleet costs. It reports false if ctx has ended.
 func (f *shimFollower) awaitSearch(ctx context.Context) bool {
 	sleep(ctx, shimSearchDelay)
-	if untilUsed, asked := f.currentPace(ctx); asked == sparse {
+	if untilUsed, asked := f.beginPace(ctx); asked == sparse {
 		sleep(untilUsed, rand.N(shimSearchSpread))
 	}
 	return ctx.Err() == nil
@@ -117,7 +117,7 @@ func (f *shimFollower) listen(ctx context.Context, address string, deliver func(
 	silence := time.AfterFunc(firstHeartbeatTimeout, cancel)
 	defer silence.Stop()
 	for {
-		stream, asked := f.currentPace(ctx)
+		stream, asked := f.beginPace(ctx)
 		follow := healthsvc.Follow
 		if asked == sparse {
 			follow = healthsvc.FollowSparsely

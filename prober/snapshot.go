@@ -14,8 +14,8 @@ type Snapshot struct {
 	Leader   Leader
 	Lost     time.Time // Since when no member has shown a quorum. Zero while one does.
 	Warnings []Warning
-	// Resting is set while the member that would get a write has been spared, see [Handle.SetUse]. It ends
-	// one check after there are calls.
+	// Resting is set while the member that would get a write has been spared or has sparse heartbeats, see
+	// [Handle.SetUse]. It ends one check or regular heartbeat after there are calls.
 	Resting bool
 }
 

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// settleTime is how long after its last client is ready a fleet has to be at rest.
+	// settleTime is how long after its last client is ready a fleet is measured. Some searches for shims and some
+	// surveys are still to come then.
 	settleTime = 7 * time.Second
 	// clientsPerProcess keeps the heaps small. Collecting that of a thousand clients would stall them all together for
 	// seconds, which a real fleet does not suffer.
@@ -34,7 +35,7 @@ type fleetProcess struct {
 	lines *bufio.Reader
 }
 
-// startFleet starts the clients and waits until their start-up traffic is over. An empty program is this one.
+// startFleet starts the clients and lets them settle. An empty program is this one.
 func (b *testbed) startFleet(ctx context.Context, program string, f fleet) (*runningFleet, error) {
 	f.Endpoints, f.Shims = b.endpoints, b.shims
 	running, began := &runningFleet{}, time.Now()
