@@ -1,6 +1,10 @@
 package prober
 
-import "time"
+import (
+	"time"
+
+	"github.com/quorumwise/quorumwise/healthsvc"
+)
 
 const (
 	// minLag is how late the machine has to be run for its process to count as short of CPU.
@@ -8,7 +12,7 @@ const (
 	// The process then gets catchUpFactor times as long, up to maxCatchUp.
 	catchUpFactor, maxCatchUp = 3, time.Second
 	// Waits are catchUpSpacing apart, so that a process which is always busy still finds a failure soon. They are not
-	// during startPeriod, when a whole fleet may be connecting.
+	// during startPeriod, when a whole fleet may be connecting, or while the shims show that there is a fleet.
 	catchUpSpacing, startPeriod = 5 * time.Second, 10 * time.Second
 )
 
@@ -31,7 +35,7 @@ func (m *machine) mayCatchUp(now time.Time) bool {
 // wait starts no new one, or rounds would never run.
 func (m *machine) mayBeginCatchUp(now time.Time) bool {
 	l, spacing := m.lag, catchUpSpacing
-	if l.due.Sub(l.began) < startPeriod {
+	if l.due.Sub(l.began) < startPeriod || m.crowdInterval(now) > healthsvc.ShortestInterval {
 		spacing = 0
 	}
 	return l.due.Sub(l.catchUpUntil) > spacing && m.mayCatchUp(now)
