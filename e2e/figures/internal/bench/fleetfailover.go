@@ -153,6 +153,7 @@ func (run *fleetRun) partition(ctx context.Context, b *testbed, p *runningFleet)
 	}
 	run.delivery = time.Since(began)
 	clock.Sleep(ctx, aftermath)
+	p.kill() // The two counts must see the same logs.
 	all, errAll := p.ejections("")
 	ofVictim, errVictim := p.ejections(endpoint)
 	run.wrongEjections = all - ofVictim + tooEarly
