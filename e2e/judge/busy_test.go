@@ -83,8 +83,11 @@ func TestBusyPlays(t *testing.T) {
 }
 
 func TestSearchGivesUpLoudly(t *testing.T) {
-	s := busy(1, 4000)
-	got := search(steps(s.app, s.Play)["/k0"], s.Play, time.Nanosecond)
+	// One read fits nowhere, so the search would have to try all subsets of the others. It cannot win the race with its timer.
+	reads := slices.Repeat([]load.Record{{What: load.Get, Key: "/k0", Begin: at(0), End: at(10)}}, 64)
+	reads[0].Rev, reads[0].Value = 5, "never written"
+	play := load.Play{Began: at(0)}
+	got := search(steps(reads, play)["/k0"], play, time.Nanosecond)
 	if !strings.HasSuffix(got, "is not known: the search took more than 1ns") {
 		t.Errorf("got %q", got)
 	}
