@@ -130,7 +130,8 @@ func TestOutageOfTheClientsNetworkFailsNoCall(t *testing.T) {
 // The freeze outlasts the time in which the client leaves a dead connection.
 func TestOutageOfTheOnlyMemberFailsNoCall(t *testing.T) {
 	t.Parallel()
-	c := start(t, cluster.Config{Members: 1})
+	// etcd itself fails a write that it holds for 5 s and two election timeouts, as when the freeze catches one.
+	c := start(t, cluster.Config{Members: 1, ElectionTimeout: 15 * time.Second})
 	etcd := c.Members()[0].Etcd()
 	outageFailsNoCall(t, c, 30*time.Second, func() {
 		must(t, etcd.Freeze())
