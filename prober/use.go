@@ -88,11 +88,14 @@ func (m *machine) reusesCheck(mem *member) bool {
 // needsAllMembers reports whether there is a question that only a comparison of all members can answer.
 func (m *machine) needsAllMembers(now time.Time) bool {
 	disagrees := func(mem *member) bool { return m.find(mem.disagrees) != nil }
-	inDoubt := func(mem *member) bool {
-		return isSuspect(mem) || mem.health.state == Healthy && mem.shim.trusted(now) && !mem.shim.vouches(now)
-	}
+	inDoubt := func(mem *member) bool { return isSuspect(mem) || isAboutToMiss(now, mem) }
 	lacksWitness := m.anyVoter(inDoubt) && !m.anyShimWitnesses(now)
 	return !m.quorum.holds || m.abstains || lacksWitness || m.find(disagrees) != nil
+}
+
+// isAboutToMiss reports whether the trusted shim of a healthy member has ceased to vouch for it.
+func isAboutToMiss(now time.Time, mem *member) bool {
+	return mem.health.state == Healthy && mem.shim.trusted(now) && !mem.shim.vouches(now)
 }
 
 func isSuspect(mem *member) bool { return mem.health.state == Suspect }
