@@ -126,7 +126,6 @@ func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) 
 		mem.rtt.correct(now.Sub(result.sent))
 	}
 	mem.claim.renew(now, result.sent, result.report.Term, 0)
-	m.admitFirstMajority(now)
 	m.onPassedCheck(now, mem, result.report.Term)
 	m.lookUpStatus(now, mem, result.report.Term)
 }
@@ -170,6 +169,7 @@ func (m *machine) onStatus(now time.Time, mem *member, result statusResult) {
 func (m *machine) advance(now time.Time) output {
 	m.updatePaces(now)
 	m.noteLag(now)
+	m.admitFirstMajority(now)
 	var wakeAt time.Time
 	if m.awaitsCatchUp(now) {
 		wakeAt = m.lag.catchUpUntil

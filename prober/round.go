@@ -210,9 +210,13 @@ func (m *machine) admitFirstMajority(now time.Time) {
 		return
 	}
 	for _, mem := range m.members {
-		if passed(mem) && mem.health.since.IsZero() {
-			mem.health.pass(now, true)
-			m.stale = true
+		if !passed(mem) || !mem.health.since.IsZero() {
+			continue
+		}
+		mem.health.pass(now, true)
+		m.stale = true
+		if m.leads(mem) {
+			m.restoreQuorum(now)
 		}
 	}
 }
