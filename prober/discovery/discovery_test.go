@@ -383,6 +383,9 @@ func TestSyncKeepsTheMembers(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		h := n.open(t, discovery.Config{})
 		expect(t, h, time.Second, pinned)
+		for _, m := range n.Members {
+			n.Set(func() { m.Away = time.Millisecond }) // Otherwise the next survey can end before the first look.
+		}
 		h.SetEndpoints(endpoints("m1", "etcd", "m2", "etcd"))
 		expect(t, h, 0, "etcd#1 etcd#2 etcd#3 m1 m2 (etcd)")
 		expect(t, h, time.Second, "etcd#3 m1 m2 (etcd)")
