@@ -32,7 +32,8 @@ func probing(t *testing.T, change func(*fakemember.Cluster), test func(t *testin
 		}
 		p, release := use(config)
 		defer release()
-		time.Sleep(2 * time.Second)
+		// The microsecond keeps a test's changes apart from the ticks of shims and rounds, which could come first or second.
+		time.Sleep(2*time.Second + time.Microsecond)
 		test(t, c, p)
 	})
 }
