@@ -57,6 +57,30 @@ func TestFirstWriteAfterARestAvoidsALeaderThatWasLostMeanwhile(t *testing.T) {
 	}
 }
 
+// The shims of unused members are found at random times, so that of the leader can be the only one.
+func TestFirstWriteAvoidsALeaderThatWasLostBeforeItsShimWasFound(t *testing.T) {
+	for range 30 {
+		synctest.Test(t, func(t *testing.T) {
+			c := fakemember.New(threeMembers...)
+			defer c.Close()
+			c.AddShims()
+			cli, err := client.New(clientv3.Config{Endpoints: threeMembers, Logger: zap.NewNop()}, client.WithDialer(c.Dial))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer cli.Close()
+			time.Sleep(700 * time.Millisecond)
+			c.Set(func() { c.Members[0].Lost = true })
+			time.Sleep(time.Second)
+			c.Elect(c.Members[1])
+			time.Sleep(300 * time.Millisecond)
+			if err := putWithin(t, cli, time.Second); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
 // keepAliveAtAFollower opens a stream, and returns another member that it has made the leader.
 func keepAliveAtAFollower(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) (leader *fakemember.Member) {
 	_, serving := keepAlive(t, c, cli)

@@ -74,7 +74,7 @@ func (m *machine) planDirectCheck(now time.Time, mem *member) checkCause {
 		return noCheck
 	case m.isStarting(mem) && mem.checks.inFlight():
 		return noCheck
-	case !m.hasCredit(now, mem):
+	case !m.hasCredit(now, mem), mem.outdated:
 		return checkRoutine
 	case m.needsWitness(now):
 		return checkWitness
@@ -108,12 +108,17 @@ func (m *machine) planShimCheck(now time.Time, mem *member) checkCause {
 		if recheckDue {
 			return checkEjected
 		}
-	case m.ejections.missesLeft(mem.health) <= confirmAhead:
+	case m.ejections.missesLeft(mem.health) <= confirmAhead, m.silenceDelaysWrites(now, mem):
 		if recheckDue || mem.checks.lastSent.Before(mem.shim.vouchesUntil) {
 			return checkConfirm
 		}
 	}
 	return noCheck
+}
+
+// silenceDelaysWrites reports whether calls may be waiting for a leader against which only a missing heartbeat speaks.
+func (m *machine) silenceDelaysWrites(now time.Time, mem *member) bool {
+	return m.use.highest == Busy && m.leads(mem) && mem.shim.silent(now)
 }
 
 // doubtsOutage reports whether a shim might fail to tell us that its member has a quorum again. With two

@@ -128,7 +128,7 @@ func (m *machine) isResting(now time.Time) bool {
 func (m *machine) holdsWrites(now time.Time, mem *member) bool {
 	healthyLeader := func(mem *member) bool { return m.leads(mem) && mem.state() == Healthy }
 	getsWrites := healthyLeader(mem) || mem.state() == Healthy && !m.anyVoter(healthyLeader)
-	current := mem.use > Unused && !mem.outdated || m.hasCredit(now, mem)
+	current := mem.use > Unused && !mem.outdated
 	if mem.shim.vouches(now) {
 		current = mem.shim.pace == regular
 	}
