@@ -12,8 +12,11 @@ import (
 )
 
 const (
-	// costWindow is the time over which CPU and requests are averaged.
-	costWindow = 10 * time.Second
+	// costWindow is the time over which CPU and requests are averaged. A shorter one could fall between two checks of
+	// the unused members.
+	costWindow = 20 * time.Second
+	// surveyPeriod is the time over which the clients of a fleet spread their first survey of the endpoints.
+	surveyPeriod = time.Minute
 	// requestSlack allows for the shims' own checks at the edges of the window.
 	requestSlack = 100
 	elections    = 5
@@ -89,6 +92,9 @@ func (b *testbed) idleCost(ctx context.Context, clients fleet, shims shimCount) 
 		return cost, err
 	}
 	defer p.kill()
+	if clients.Clients > 1 {
+		clock.Sleep(ctx, surveyPeriod) // That is a cost of starting, which the figure "fleet" includes.
+	}
 	cost.steady, err = b.effortInWindow(ctx, p)
 	if err != nil || shims == 0 {
 		return cost, err
