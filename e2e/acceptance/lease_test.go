@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/client/v3/concurrency"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
@@ -40,7 +42,9 @@ func TestLeasesSurviveAFollowerThatCannotForwardRenewals(t *testing.T) {
 
 	must(t, c.Network().Set(follower.Name, leader.Name, cluster.Fault{DropRequests: true}))
 	expiry := time.After((ttl + 2) * time.Second) // An election extends leases by a second.
-	if _, err := follower.Client().KeepAliveOnce(harnessContext(t, time.Second), sessions[0].Lease()); !errors.Is(err, context.DeadlineExceeded) {
+	_, err = follower.Client().KeepAliveOnce(harnessContext(t, time.Second), sessions[0].Lease())
+	// clientv3 leaves gRPC's status as it is if the member sees the deadline before the context does.
+	if !errors.Is(err, context.DeadlineExceeded) && status.Code(err) != codes.DeadlineExceeded {
 		t.Fatalf("a renewal through the follower returned %v, want no answer", err)
 	}
 	<-expiry
