@@ -93,7 +93,7 @@ func (b *testbed) idleCost(ctx context.Context, clients fleet, shims shimCount) 
 	}
 	defer p.kill()
 	if clients.Clients > 1 {
-		clock.Sleep(ctx, surveyPeriod) // That is a cost of starting, which the figure "fleet" includes.
+		clock.Sleep(ctx, surveyPeriod) // The first survey is a cost of starting, not of being idle.
 	}
 	cost.steady, err = b.effortInWindow(ctx, p)
 	if err != nil || shims == 0 {
