@@ -17,7 +17,11 @@ type Config struct {
 	User         string // of etcd's authentication; it needs no role, except root for MoveSlowLeader
 	Password     string
 
-	Listen        string // host:port
+	// Listen is a host:port, which further ones may follow after commas. If one of those is taken,
+	// Serve only logs a warning. One that is written as http://host:port serves plain text whatever
+	// Server says, and accepts no drain.
+	Listen string
+
 	Server        TLS    // towards clients; files as etcd's --trusted-ca-file, --cert-file, --key-file
 	MetricsListen string // host:port; empty: no metrics
 

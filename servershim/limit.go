@@ -2,7 +2,6 @@ package servershim
 
 import (
 	"log/slog"
-	"net"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,14 +15,14 @@ import (
 	"github.com/quorumwise/quorumwise/servershim/internal/connlimit"
 )
 
-// limitConnections applies limits to lis, and reports refusals in the log and in metrics.
-func limitConnections(lis net.Listener, limits connlimit.Limits, log *slog.Logger, registerer prometheus.Registerer) *connlimit.Listener {
+// limitConnections returns a limiter that reports refusals in the log and in metrics.
+func limitConnections(limits connlimit.Limits, log *slog.Logger, registerer prometheus.Registerer) *connlimit.Limiter {
 	factory := promauto.With(registerer)
 	refused := factory.NewCounter(prometheus.CounterOpts{
 		Name: "quorumshim_refused_connections_total", Help: "Connections turned away at the connection limit.",
 	})
 	logLine := rate.Sometimes{Interval: time.Minute}
-	limited := connlimit.NewListener(lis, limits, func() {
+	limited := connlimit.NewLimiter(limits, func() {
 		refused.Inc()
 		logLine.Do(func() {
 			log.Warn("connection limit reached: further clients get no heartbeats and check the member themselves",
@@ -40,7 +39,7 @@ func limitConnections(lis net.Listener, limits connlimit.Limits, log *slog.Logge
 // limitedHealth refuses Watch on connections beyond the limit, except for a drain.
 type limitedHealth struct {
 	*healthsvc.Server
-	connections *connlimit.Listener
+	connections *connlimit.Limiter
 }
 
 func (h limitedHealth) Watch(req *healthpb.HealthCheckRequest, stream healthpb.Health_WatchServer) error {

@@ -38,10 +38,10 @@ func TestFullShimAnswersChecksAndDrains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		lis, health, registry := bufconn.Listen(1<<16), healthsvc.NewServer(), prometheus.NewRegistry()
-		limited := limitConnections(localListener{lis}, connlimit.Limits{Connections: 1, Guests: 3}, slog.New(slog.NewTextHandler(&log, nil)), registry)
+		limited := limitConnections(connlimit.Limits{Connections: 1, Guests: 3}, slog.New(slog.NewTextHandler(&log, nil)), registry)
 		server := newServer(grpc.Creds(insecure.NewCredentials()))
 		healthpb.RegisterHealthServer(server, limitedHealth{health, limited})
-		go server.Serve(limited)
+		go server.Serve(limited.Limit(localListener{lis}))
 		defer server.Stop()
 		dial := func() *grpc.ClientConn {
 			conn, err := grpc.NewClient("passthrough:", grpc.WithTransportCredentials(insecure.NewCredentials()),

@@ -16,7 +16,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/net/netutil"
 	"google.golang.org/grpc"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
@@ -51,12 +50,12 @@ func Serve(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	lis, err := net.Listen("tcp", cfg.Listen)
+	open, err := listen(cfg.Listen, log)
 	if err != nil {
 		return fmt.Errorf("--listen: %w: want a free host:port", err)
 	}
-	defer lis.Close()
-	etcd.shimPort = strconv.Itoa(lis.Addr().(*net.TCPAddr).Port)
+	defer open.close()
+	etcd.shimPort = strconv.Itoa(open[0].Addr().(*net.TCPAddr).Port)
 	metrics, err := serveMetrics(cfg.MetricsListen, registry)
 	if err != nil {
 		return fmt.Errorf("--metrics-listen: %w", err)
@@ -64,9 +63,7 @@ func Serve(ctx context.Context, cfg Config) error {
 	defer metrics.Close()
 
 	health := healthsvc.NewServer()
-	server := newServer(grpc.Creds(creds))
-	limited := limitConnections(lis, limits, log, registry)
-	healthpb.RegisterHealthServer(server, limitedHealth{health, limited})
+	all := newServers(open, creds, limitedHealth{health, limitConnections(limits, log, registry)})
 	shim := New(etcd, health, opts)
 	stop := shim.startBeside(context.WithoutCancel(ctx), etcd, cfg)
 	defer stop()
@@ -74,11 +71,13 @@ func Serve(ctx context.Context, cfg Config) error {
 		log.Info("draining", "for", cfg.DrainTime)
 		shim.drainFor(cfg.DrainTime)
 		health.Stop()
-		defer time.AfterFunc(time.Second, server.Stop).Stop() // for clients that do not leave
-		server.GracefulStop()
+		defer time.AfterFunc(time.Second, all.stop).Stop() // for clients that do not leave
+		all.stopGracefully()
 	})()
-	log.Info("listening", "address", lis.Addr().String(), "etcd", etcd.conn.Target(), "max_connections", limits.Connections)
-	return server.Serve(connlimit.Paced{Listener: limited})
+	for _, lis := range open {
+		log.Info("listening", "address", lis.Addr().String(), "etcd", etcd.conn.Target(), "max_connections", limits.Connections)
+	}
+	return all.serve()
 }
 
 // startBeside runs the shim with the tasks that it has beside a separate etcd process, until stop is called.

@@ -18,9 +18,8 @@ import (
 // guestLifetime is enough for a TLS handshake and a health check across continents.
 const guestLifetime = 3 * time.Second
 
-// Listener enforces [Limits] on the connections that it accepts.
-type Listener struct {
-	net.Listener
+// Limiter enforces [Limits] on the connections of all its listeners together.
+type Limiter struct {
 	limits   Limits
 	onRefuse func()
 
@@ -29,17 +28,25 @@ type Listener struct {
 	guests   []*conn // connections beyond it, oldest first
 }
 
-// NewListener wraps lis. It calls onRefuse once for each connection that it turns away.
-func NewListener(lis net.Listener, limits Limits, onRefuse func()) *Listener {
-	return &Listener{Listener: lis, limits: limits, onRefuse: onRefuse}
+// NewLimiter returns a Limiter that calls onRefuse once for each connection that it turns away.
+func NewLimiter(limits Limits, onRefuse func()) *Limiter {
+	return &Limiter{limits: limits, onRefuse: onRefuse}
+}
+
+// Limit wraps lis, so that its connections count towards the limits.
+func (l *Limiter) Limit(lis net.Listener) net.Listener { return listener{lis, l} }
+
+type listener struct {
+	net.Listener
+	limiter *Limiter
 }
 
 type conn struct {
 	net.Conn
-	listener *Listener
-	refusal  sync.Once
+	limiter *Limiter
+	refusal sync.Once
 
-	// The listener's mutex guards these.
+	// The limiter's mutex guards these.
 	admitted bool
 	closed   bool
 	holds    int         // drains in progress
@@ -55,19 +62,19 @@ type localAddr struct {
 func (c *conn) LocalAddr() net.Addr { return localAddr{c.Conn.LocalAddr(), c} }
 
 // Accept never waits for a free slot. When there are too many guests, the oldest one makes room.
-func (l *Listener) Accept() (net.Conn, error) {
+func (l listener) Accept() (net.Conn, error) {
 	raw, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{Conn: raw, listener: l}
-	if evicted := l.enter(c); evicted != nil {
+	c := &conn{Conn: raw, limiter: l.limiter}
+	if evicted := l.limiter.enter(c); evicted != nil {
 		evicted.turnAway()
 	}
 	return c, nil
 }
 
-func (l *Listener) enter(c *conn) (evicted *conn) {
+func (l *Limiter) enter(c *conn) (evicted *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.admit(c) {
@@ -83,7 +90,7 @@ func (l *Listener) enter(c *conn) (evicted *conn) {
 }
 
 // admit gives c a slot if one is free, and reports whether c has one. Callers hold mu.
-func (l *Listener) admit(c *conn) bool {
+func (l *Limiter) admit(c *conn) bool {
 	if !c.admitted && !c.closed && l.admitted < l.limits.Connections {
 		c.admitted = true
 		l.admitted++
@@ -92,7 +99,7 @@ func (l *Listener) admit(c *conn) bool {
 	return c.admitted
 }
 
-func (l *Listener) removeGuest(c *conn) {
+func (l *Limiter) removeGuest(c *conn) {
 	if c.expiry != nil {
 		c.expiry.Stop()
 		l.guests = slices.DeleteFunc(l.guests, func(g *conn) bool { return g == c })
@@ -100,14 +107,14 @@ func (l *Listener) removeGuest(c *conn) {
 }
 
 // Open returns the number of open connections, including guests.
-func (l *Listener) Open() int {
+func (l *Limiter) Open() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.admitted + len(l.guests)
 }
 
 // Admit reports whether the connection of a gRPC call is within the limit, and so may stay.
-func (l *Listener) Admit(ctx context.Context) bool {
+func (l *Limiter) Admit(ctx context.Context) bool {
 	c := connOf(ctx)
 	l.mu.Lock()
 	admitted := l.admit(c)
@@ -119,7 +126,7 @@ func (l *Listener) Admit(ctx context.Context) bool {
 }
 
 // Hold keeps the connection of a gRPC call open beyond the limit, until release is called.
-func (l *Listener) Hold(ctx context.Context) (release func()) {
+func (l *Limiter) Hold(ctx context.Context) (release func()) {
 	c := connOf(ctx)
 	add := func(n int) {
 		l.mu.Lock()
@@ -130,14 +137,14 @@ func (l *Listener) Hold(ctx context.Context) (release func()) {
 	return func() { add(-1) }
 }
 
-// connOf requires a call that came through a Listener.
+// connOf requires a call that came through [Limiter.Limit].
 func connOf(ctx context.Context) *conn {
 	p, _ := peer.FromContext(ctx)
 	return p.LocalAddr.(localAddr).conn
 }
 
 func (c *conn) expire() {
-	l := c.listener
+	l := c.limiter
 	l.mu.Lock()
 	isGuest := !c.closed && !l.admit(c)
 	held := c.holds > 0
@@ -152,11 +159,11 @@ func (c *conn) expire() {
 
 func (c *conn) turnAway() {
 	c.Close()
-	c.refusal.Do(c.listener.onRefuse)
+	c.refusal.Do(c.limiter.onRefuse)
 }
 
 func (c *conn) Close() error {
-	l := c.listener
+	l := c.limiter
 	l.mu.Lock()
 	if c.admitted && !c.closed {
 		l.admitted--

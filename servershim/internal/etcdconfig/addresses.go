@@ -42,23 +42,6 @@ func (c Config) MetricsURL() (string, error) {
 	return c.reach(listeners).String(), nil
 }
 
-// ShimAddress returns the shim port on the address at which clients reach the member, or "" if
-// it listens only on Unix sockets. The shim is exposed on no interface on which etcd is not.
-func (c Config) ShimAddress() (string, error) {
-	listeners, err := c.clientListeners()
-	if err != nil {
-		return "", err
-	}
-	switch public := c.publicListener(listeners); {
-	case public.IsSocket():
-		return "", nil
-	case isWildcard(public):
-		return ":" + endpoint.ShimPort, nil
-	default:
-		return public.WithPort(endpoint.ShimPort).Address(), nil
-	}
-}
-
 // publicListener returns the listener that other hosts are most likely to use.
 func (c Config) publicListener(listeners []endpoint.Endpoint) endpoint.Endpoint {
 	advertised := c.advertised()

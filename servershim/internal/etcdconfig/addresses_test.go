@@ -13,9 +13,9 @@ func TestAddresses(t *testing.T) {
 		{"http://0.0.0.0:1", "http://m1:1", "m1", "http://127.0.0.1:1", ":2378"},
 		{"https://[::]:1", "https://m1:1", "localhost", "https://localhost:1", ":2378"},
 		{"https://0.0.0.0:1", "https://other:9,https://m1:9", "m1", "https://m1:1", ":2378"},
-		{"http://127.0.0.1:1,https://10.0.0.1:1,", "", "", "https://10.0.0.1:1", "10.0.0.1:2378"},
+		{"http://127.0.0.1:1,https://10.0.0.1:1,", "", "", "https://10.0.0.1:1", "10.0.0.1:2378,http://127.0.0.1:2378"},
 		{"http://10.0.0.1:1,https://10.0.0.1:1", "", "", "https://10.0.0.1:1", "10.0.0.1:2378"},
-		{"http://127.0.0.1:1,http://10.0.0.1:1,http://10.1.0.1:1", "http://10.1.0.1:1", "", "http://127.0.0.1:1", "10.1.0.1:2378"},
+		{"http://127.0.0.1:1,http://10.0.0.1:1,http://10.1.0.1:1", "http://10.1.0.1:1", "", "http://127.0.0.1:1", "10.1.0.1:2378,127.0.0.1:2378,10.0.0.1:2378"},
 		{"unix:///run/etcd", "", "", "unix:///run/etcd", ""},
 	} {
 		c := Config{ListenClientURLs: tt.listen, AdvertiseClientURLs: tt.advertise}
@@ -25,7 +25,7 @@ func TestAddresses(t *testing.T) {
 		if got, err := c.Endpoint(); err != nil || got.String() != tt.endpoint {
 			t.Errorf("%+v: the endpoint is %v, %v", tt, got, err)
 		}
-		if got, err := c.ShimAddress(); err != nil || got != tt.shim {
+		if got, _, err := c.ShimListen(Transports{TLS: c.ServesTLS(), PlainText: true}); err != nil || got != tt.shim {
 			t.Errorf("%+v: the shim address is %v, %v", tt, got, err)
 		}
 	}

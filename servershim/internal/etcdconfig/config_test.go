@@ -143,7 +143,7 @@ func FuzzParse(f *testing.F) {
 		}
 		c.Security = Security{} // The fuzzer must not choose files to open.
 		member, err := c.Endpoint()
-		if _, shimErr := c.ShimAddress(); (err == nil) != (shimErr == nil) || isWildcard(member) {
+		if _, _, shimErr := c.ShimListen(Transports{PlainText: true}); (err == nil) != (shimErr == nil) || isWildcard(member) {
 			t.Errorf("%+v gives the endpoint %v, %v; the shim address: %v", c, member, err, shimErr)
 		}
 	})

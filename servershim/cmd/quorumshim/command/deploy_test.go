@@ -72,6 +72,16 @@ func TestDeployedShimsListenWithIPv6(t *testing.T) {
 	}
 }
 
+// The gateway's manifest reaches etcd at 127.0.0.1, and other hosts reach it at another address.
+func TestDeployedShimsListenOnEveryAddress(t *testing.T) {
+	for name, text := range deployed(t) {
+		startsShim := strings.Contains(text, "- serve\n") || strings.Contains(text, "bin/quorumshim serve")
+		if startsShim && !regexp.MustCompile(`--listen[= ]:2378\s`).MatchString(text) {
+			t.Errorf("%s lacks --listen :2378, so some clients would not be told of a drain", name)
+		}
+	}
+}
+
 func TestImageHoldsWhatIsBuilt(t *testing.T) {
 	text := deployed(t)["Dockerfile"]
 	words := regexp.MustCompile(`go build -o bin/ (\S+)\n.* -f (\S+) .* bin\n(?s:.*)COPY (\S+) /\nENTRYPOINT \["/(\S+)"\]`).FindStringSubmatch(text)

@@ -22,11 +22,17 @@ func applyEtcdConfig(c *servershim.Config, path string, flags *pflag.FlagSet) er
 	if etcd.IsEmpty() {
 		c.Logger.Warn("etcd's configuration has only comments, so its defaults are assumed: if its systemd unit has settings, give that file", "file", path)
 	}
-	if err := applyAddresses(c, etcd, flags); err != nil {
+	if err := applyEtcdURLs(c, etcd, flags); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
+	flagsRequireTLS := c.Server != servershim.TLS{}
 	if err := applyCertificates(c, etcd, flags); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
+	}
+	if !flags.Changed("listen") {
+		if err := applyListen(c, etcd, etcdconfig.Transports{TLS: c.Server.Cert != "", PlainText: !flagsRequireTLS}); err != nil {
+			return fmt.Errorf("%s: %w, or give --listen", path, err)
+		}
 	}
 	if c.Server.Cert != "" {
 		if c.ServerRestrictions, err = etcd.Restrictions(c.Server.CA != ""); err != nil {
@@ -44,7 +50,7 @@ func applyEtcdConfig(c *servershim.Config, path string, flags *pflag.FlagSet) er
 	return nil
 }
 
-func applyAddresses(c *servershim.Config, etcd etcdconfig.Config, flags *pflag.FlagSet) (err error) {
+func applyEtcdURLs(c *servershim.Config, etcd etcdconfig.Config, flags *pflag.FlagSet) (err error) {
 	if !flags.Changed("etcd-endpoint") {
 		member, err := etcd.Endpoint()
 		if err != nil {
@@ -52,17 +58,23 @@ func applyAddresses(c *servershim.Config, etcd etcdconfig.Config, flags *pflag.F
 		}
 		c.EtcdEndpoint = member.String()
 	}
-	if !flags.Changed("listen") {
-		address, err := etcd.ShimAddress()
-		if err != nil {
-			return fmt.Errorf("%w, or give --listen", err)
-		}
-		c.Listen = cmp.Or(address, c.Listen)
-	}
 	if !flags.Changed("etcd-metrics-url") {
 		c.EtcdMetricsURL, err = etcd.MetricsURL()
 	}
 	return err
+}
+
+func applyListen(c *servershim.Config, etcd etcdconfig.Config, offered etcdconfig.Transports) error {
+	list, leftOut, err := etcd.ShimListen(offered)
+	if err != nil {
+		return err
+	}
+	c.Listen = cmp.Or(list, c.Listen)
+	for _, url := range leftOut {
+		c.Logger.Warn("clients of this URL of etcd cannot reach the shim, so they are not told of a drain", "url", url.String(),
+			"remedy", "give those clients another of etcd's URLs, or choose the shim's addresses with --listen")
+	}
+	return nil
 }
 
 // applyCertificates reports the missing files of both directions at once.

@@ -34,9 +34,9 @@ func newServeCommand() *cobra.Command {
 		Long: `Run beside one etcd member and publish its health over the gRPC health protocol.
 
 With --etcd-config, the shim takes the endpoint, certificates, election timeout and metrics URL from
-etcd's own configuration, and listens on port 2378 of etcd's client address. Other flags override it.
-It also applies etcd's CRL, allowed names, cipher suites and TLS versions to its own clients. The file
-is etcd's YAML, an environment file, a systemd unit or drop-in, or a pod manifest.
+etcd's own configuration, and listens on port 2378 of each of etcd's client addresses. Other flags
+override it. It also applies etcd's CRL, allowed names, cipher suites and TLS versions to its own clients.
+The file is etcd's YAML, an environment file, a systemd unit or drop-in, or a pod manifest.
 
 If etcd has authentication enabled, give --user so that the shim can learn the leader, the members and
 alarms. The user needs no role, except root for --move-slow-leader.
@@ -73,7 +73,7 @@ func (o *serveOptions) register(f *pflag.FlagSet) {
 	f.StringVar(&c.EtcdMetricsURL, "etcd-metrics-url", "", "`URL` of the member's metrics, for its disk latency (default: --etcd-endpoint)")
 	f.StringVar(&o.electionTimeout, "election-timeout", "1000", "etcd's election timeout, in milliseconds or as a `duration` such as 1s")
 
-	f.StringVar(&c.Listen, "listen", "localhost:"+endpoint.ShimPort, "`host:port` to serve health checks on")
+	f.StringVar(&c.Listen, "listen", "localhost:"+endpoint.ShimPort, "`host:port` to serve health checks on; further ones may follow after commas")
 	f.StringVar(&c.Server.Cert, "cert-file", "", "serve TLS with this certificate `file` (default: plain text)")
 	f.StringVar(&c.Server.Key, "key-file", "", "private key `file` for --cert-file")
 	f.StringVar(&c.Server.CA, "trusted-ca-file", "", "require client certificates signed by a CA in this `file`")
