@@ -93,12 +93,20 @@ func localNames(listener endpoint.Endpoint) []endpoint.Endpoint {
 	return names
 }
 
-func (c Config) clientListeners() ([]endpoint.Endpoint, error) {
-	fallback := defaultClientURL
-	if c.ServesTLS() {
-		fallback = defaultTLSClientURL
+// AssumedURL returns what stands in for etcd's client URLs, or "" if the configuration has them.
+func (c Config) AssumedURL() string {
+	switch {
+	case c.ListenClientURLs != "":
+		return ""
+	case c.ServesTLS():
+		return defaultTLSClientURL
+	default:
+		return defaultClientURL
 	}
-	return parseListeners("listen-client-urls", cmp.Or(c.ListenClientURLs, fallback))
+}
+
+func (c Config) clientListeners() ([]endpoint.Endpoint, error) {
+	return parseListeners("listen-client-urls", cmp.Or(c.ListenClientURLs, c.AssumedURL()))
 }
 
 // advertised only guides the choice among listeners, so an invalid value counts as none.

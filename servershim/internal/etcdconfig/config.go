@@ -32,8 +32,14 @@ type Config struct {
 	Name    string `json:"name"`
 	DataDir string `json:"data-dir"`
 
-	configFile string // ETCD_CONFIG_FILE, which makes etcd ignore all other variables.
-	workingDir string // That of etcd, if a unit or a pod names it.
+	Origin Origin `json:"-"`
+}
+
+// Origin says where the settings come from, besides the file that [Load] was given.
+type Origin struct {
+	ConfigFile  string   // ETCD_CONFIG_FILE, which makes etcd ignore all other variables.
+	AbsentFiles []string // The optional environment files of a unit that do not exist.
+	workingDir  string   // That of etcd, if a unit or a pod names it.
 }
 
 // Security names the TLS files of etcd's client port, and the clients that it admits.
@@ -72,17 +78,18 @@ func Load(path string) (c Config, err error) {
 		}
 		return err
 	})
-	workingDir := c.workingDir
-	if err == nil && c.configFile != "" {
-		path = locate(c.configFile, workingDir, filepath.Dir(path))
+	origin := c.Origin
+	if err == nil && origin.ConfigFile != "" {
+		path = locate(origin.ConfigFile, origin.workingDir, filepath.Dir(path))
 		err = readFile(path, func(text string) (err error) {
 			c, err = parseYAML(text)
 			return err
 		})
+		c.Origin = Origin{ConfigFile: path}
 	}
 	s := &c.Security
 	for _, file := range []*string{&s.CertFile, &s.KeyFile, &s.ClientCertFile, &s.ClientKeyFile, &s.TrustedCAFile, &c.ClientTLSInfo.CRLFile} {
-		*file = locate(*file, workingDir, filepath.Dir(path))
+		*file = locate(*file, origin.workingDir, filepath.Dir(path))
 	}
 	return c, err
 }
@@ -121,7 +128,7 @@ func locate(path, workingDir, configDir string) string {
 func parse(text string) (Config, error) {
 	switch {
 	case onlyComments.MatchString(text):
-		return Config{}, nil
+		return Config{}, nil // The comments may mention a pod.
 	case podKind.MatchString(text):
 		return parsePod(text)
 	case activeVariable.MatchString(text):
@@ -131,14 +138,10 @@ func parse(text string) (Config, error) {
 	}
 }
 
-var errNoSettings = errors.New("it contains no etcd settings that the shim uses: want the YAML file, environment file, systemd unit or pod manifest with etcd's client URLs")
+var errNoSettings = errors.New("it contains no etcd settings: want the YAML file, environment file, systemd unit or pod manifest with etcd's client URLs")
 
-// IsEmpty reports whether nothing is set.
-func (c Config) IsEmpty() bool { return reflect.ValueOf(c).IsZero() }
-
-func requireSettings(c Config) (Config, error) {
-	if c.IsEmpty() {
-		return c, errNoSettings
-	}
-	return c, nil
+// IsEmpty reports whether etcd has none of the settings that the shim reads.
+func (c Config) IsEmpty() bool {
+	c.Origin = Origin{}
+	return reflect.ValueOf(c).IsZero()
 }

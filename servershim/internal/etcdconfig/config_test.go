@@ -1,9 +1,11 @@
 package etcdconfig
 
 import (
+	"net"
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf16"
@@ -85,7 +87,10 @@ func TestUnusableFileIsExplained(t *testing.T) {
 		strings.Repeat("#", 5<<20):     "larger than 4 MiB",
 		strings.Repeat("ETCD_A=$ETCD_A$ETCD_A\n", 99): "expand to more than 1 MiB",
 
-		"ETCD_UNKNOWN=secret":                 "no etcd settings",
+		"apiVersion: v1\ncurrent-context: secret":                      "no etcd settings",
+		"services: {etcd: {image: secret}}":                            "no etcd settings",
+		"kind: Pod\nspec: {containers: [{name: web, args: [secret]}]}": "no etcd settings",
+
 		"[Service]\nNice=1":                   "no etcd settings",
 		"[Service]\nEnvironment=A=secret":     "no etcd settings",
 		"[Service]\nEnvironment='A=secret":    "a quote is not closed",
@@ -121,7 +126,7 @@ func TestConfigFileVariableOverridesTheOthers(t *testing.T) {
 	dir := t.TempDir()
 	writeFile(t, filepath.Join(dir, "etcd.yaml"), "client-transport-security: {cert-file: server.pem}")
 	got, err := Load(writeFile(t, filepath.Join(dir, "etcd.env"), "ETCD_ELECTION_TIMEOUT=5000\nETCD_CONFIG_FILE=etcd.yaml"))
-	if want := (Config{Security: Security{CertFile: filepath.Join(dir, "server.pem")}}); err != nil || !reflect.DeepEqual(got, want) {
+	if want := (Config{Origin: Origin{ConfigFile: filepath.Join(dir, "etcd.yaml")}, Security: Security{CertFile: filepath.Join(dir, "server.pem")}}); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }
@@ -136,17 +141,48 @@ func FuzzParse(f *testing.F) {
 	for _, text := range equivalentFiles {
 		f.Add(text)
 	}
+	f.Add("auto-compaction-retention: 1")
+	f.Add("ETCD_LISTEN_CLIENT_URLS=http://localhost:1,https://[::1]:2,unix:///a,https://10.0.0.1:3,http://0.0.0.0:4")
 	f.Fuzz(func(t *testing.T, text string) {
-		c, err := parse(text)
-		if err != nil {
-			return
-		}
-		c.Security = Security{} // The fuzzer must not choose files to open.
-		member, err := c.Endpoint()
-		if _, _, shimErr := c.ShimListen(Transports{PlainText: true}); (err == nil) != (shimErr == nil) || isWildcard(member) {
-			t.Errorf("%+v gives the endpoint %v, %v; the shim address: %v", c, member, err, shimErr)
+		if c, err := parse(text); err == nil {
+			checkAddresses(t, c)
 		}
 	})
+}
+
+// checkAddresses holds the rules for the addresses that follow from any accepted file.
+func checkAddresses(t *testing.T, c Config) {
+	c.Security = Security{} // The fuzzer must not choose files to open.
+	member, err := c.Endpoint()
+	list, leftOut, shimErr := c.ShimListen(Transports{TLS: c.ServesTLS(), PlainText: true})
+	if (err == nil) != (shimErr == nil) || isWildcard(member) {
+		t.Errorf("%+v gives the endpoint %v, %v; the shim address: %v", c, member, err, shimErr)
+	}
+	if (c.ListenClientURLs == "") != (c.AssumedURL() != "") {
+		t.Errorf("%+v assumes %q", c, c.AssumedURL())
+	}
+	if list == "" {
+		return
+	}
+	var addresses []shimAddress
+	for i, entry := range strings.Split(list, ",") {
+		entry, plainText := strings.CutPrefix(entry, "http://")
+		host, port, err := net.SplitHostPort(entry)
+		address := shimAddress{host: host, tls: c.ServesTLS() && !plainText}
+		if err != nil || port != "2378" || plainText && i == 0 || slices.ContainsFunc(addresses, address.isWithin) {
+			t.Errorf("%q has a malformed or repeated entry: %v", list, err)
+		}
+		addresses = append(addresses, address)
+	}
+	listeners, _ := c.clientListeners()
+	for _, listener := range listeners {
+		served := !listener.IsSocket() && slices.ContainsFunc(addresses, func(a shimAddress) bool {
+			return a.tls == usesTLS(listener) && shimAddressOf(listener).isWithin(a)
+		})
+		if !served && !slices.Contains(leftOut, listener) {
+			t.Errorf("%s is neither served by %q nor reported", listener, list)
+		}
+	}
 }
 
 func FuzzQuotedValue(f *testing.F) {

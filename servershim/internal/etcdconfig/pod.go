@@ -61,6 +61,10 @@ func (c container) config() (Config, error) {
 		p.arguments = append(p.arguments, podReference.ReplaceAllStringFunc(word, p.expand))
 	}
 	config, err := p.config()
-	config.workingDir = c.WorkingDir
+	config.Origin.workingDir = c.WorkingDir
+	isEtcd := c.Name == "etcd" || len(c.Command) > 0 || p.hasEtcdVariable()
+	if err == nil && !isEtcd && config.IsEmpty() && config.Origin.ConfigFile == "" {
+		return Config{}, errNoSettings
+	}
 	return config, err
 }

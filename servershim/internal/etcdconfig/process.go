@@ -23,9 +23,10 @@ var errExpansion = errors.New("variables expand to more than 1 MiB")
 
 // process is how etcd is started, according to an environment file, a unit or a pod.
 type process struct {
-	variables map[string]string
-	arguments []string
-	expanded  int // Bytes that references have added.
+	variables   map[string]string
+	arguments   []string
+	expanded    int      // Bytes that references have added.
+	absentFiles []string // Optional environment files that do not exist.
 }
 
 func newProcess() *process { return &process{variables: make(map[string]string)} }
@@ -70,8 +71,8 @@ func (p *process) config() (Config, error) {
 	if p.expanded > maxExpansion {
 		return Config{}, errExpansion
 	}
-	return requireSettings(Config{
-		configFile:           p.setting("config-file"),
+	return Config{
+		Origin:               Origin{ConfigFile: p.setting("config-file"), AbsentFiles: p.absentFiles},
 		Name:                 p.setting("name"),
 		DataDir:              p.setting("data-dir"),
 		ListenClientURLs:     p.setting("listen-client-urls"),
@@ -92,7 +93,17 @@ func (p *process) config() (Config, error) {
 			ClientCertAuth:   p.setting("client-cert-auth"),
 			AllowedHostnames: p.list("client-cert-allowed-hostname"),
 		},
-	})
+	}, nil
+}
+
+// hasEtcdVariable reports whether the environment is meant for etcd, whatever it sets.
+func (p *process) hasEtcdVariable() bool {
+	for name := range p.variables {
+		if strings.HasPrefix(name, "ETCD_") || flagVariable.MatchString(name) {
+			return true
+		}
+	}
+	return false
 }
 
 // setting returns the last value of a flag, or else that of its ETCD_* variable.

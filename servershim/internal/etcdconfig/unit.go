@@ -19,6 +19,7 @@ var (
 	unitDirective   = regexp.MustCompile(`(?m)^\s*(Environment|EnvironmentFile|ExecStart)\s*=`)
 	unitComment     = regexp.MustCompile(`(?m)^[ \t]*[#;].*\n?`)
 	wordReference   = regexp.MustCompile(`^\$\w+$`)
+	soleReference   = regexp.MustCompile(`^\$(\w+|\{\w+\})$`)
 	bracedReference = regexp.MustCompile(`\$\{\w+\}`)
 )
 
@@ -120,9 +121,17 @@ func (s service) config() (Config, error) {
 	if err := s.setArguments(p); err != nil {
 		return Config{}, err
 	}
+	// A unit without a command is a drop-in, and only its environment can show that it is etcd's.
+	if len(s[execStart]) == 0 && len(p.absentFiles) == 0 && !p.hasEtcdVariable() {
+		return Config{}, errNoSettings
+	}
 	c, err := p.config()
+	// The absent file is where the variable would be set, so the URLs are as unknown as without the flag.
+	if len(p.absentFiles) > 0 && soleReference.MatchString(c.ListenClientURLs) {
+		c.ListenClientURLs = ""
+	}
 	for _, dir := range s[workingDirectory] {
-		c.workingDir = strings.TrimPrefix(dir, "-")
+		c.Origin.workingDir = strings.TrimPrefix(dir, "-")
 	}
 	return c, err
 }
@@ -144,8 +153,9 @@ func (s service) setVariables(p *process) error {
 		if strings.ContainsAny(file, "%*?[") {
 			return fmt.Errorf("%s: %s has a wildcard or an unsupported specifier: give that file itself", environmentFile, file)
 		}
-		err := readFile(file, p.addVariables)
-		if err != nil && !(optional && errors.Is(err, fs.ErrNotExist)) {
+		if err := readFile(file, p.addVariables); optional && errors.Is(err, fs.ErrNotExist) {
+			p.absentFiles = append(p.absentFiles, file)
+		} else if err != nil {
 			return fmt.Errorf("%s: %w", environmentFile, err)
 		}
 	}

@@ -34,8 +34,8 @@ func FuzzUnit(f *testing.F) {
 			return
 		}
 		delete(s, environmentFile) // The fuzzer must not choose files to open.
-		if c, err := s.config(); err == nil && c.IsEmpty() {
-			t.Error("a unit without settings is accepted")
+		if c, err := s.config(); err == nil {
+			checkAddresses(t, c)
 		}
 	})
 }
@@ -47,7 +47,8 @@ func TestUnitIsReadWithItsDropInsAndEnvironmentFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFile(t, "etcd.env", "ETCD_ELECTION_TIMEOUT=5000\nMORE=--key-file '\"/a b\"'\nETCD_ARGS=--name=unused")
-	want := Config{workingDir: "/srv", Name: "100%", ElectionTimeout: "5000", Security: Security{CertFile: filepath.Join("/srv", "new"), KeyFile: "/a b"}}
+	origin := Origin{workingDir: "/srv", AbsentFiles: []string{dir + "/missing"}}
+	want := Config{Origin: origin, Name: "100%", ElectionTimeout: "5000", Security: Security{CertFile: filepath.Join("/srv", "new"), KeyFile: "/a b"}}
 	for _, path := range []string{
 		writeFile(t, "etcd.service", "[Service]\nEnvironmentFile="+dir+"/%p.env\nEnvironmentFile=-"+dir+"/missing\nExecStart=/bin/etcd --data-dir=old"),
 		writeFile(t, "etcd.service.d/1.conf", "[Service]\nEnvironment=ETCD_ELECTION_TIMEOUT=1 ETCD_CERT_FILE=old\nWorkingDirectory=/srv"),

@@ -4,6 +4,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
 
 	yamltree "go.yaml.in/yaml/v3"
 	"sigs.k8s.io/yaml"
@@ -17,12 +21,26 @@ var (
 	errLargeYAML     = errors.New("with its aliases expanded, the YAML is larger than 1 MiB: remove what etcd does not need")
 )
 
+// Keys of etcd's YAML are named after its flags. Those of manifests and of most other programs
+// have capitals or underscores, or are all single words.
+var flagName = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
+
 func parseYAML(text string) (Config, error) {
 	c, err := decodeYAML[Config](text)
-	if err != nil {
-		return Config{}, err
+	if err != nil || !c.IsEmpty() || onlyComments.MatchString(text) {
+		return c, err
 	}
-	return requireSettings(c)
+	settings, err := decodeYAML[map[string]json.RawMessage](text)
+	if err != nil || !resembleFlags(slices.Collect(maps.Keys(settings))) {
+		return Config{}, errNoSettings
+	}
+	return c, nil
+}
+
+// resembleFlags tells etcd's YAML from a wrong file, when it has no key that the shim reads.
+func resembleFlags(keys []string) bool {
+	hasOtherKey := slices.ContainsFunc(keys, func(key string) bool { return !flagName.MatchString(key) })
+	return !hasOtherKey && slices.ContainsFunc(keys, func(key string) bool { return strings.Contains(key, "-") })
 }
 
 // decodeYAML uses the same library as etcd. That one copies the value of every alias, so the

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -19,9 +21,7 @@ func applyEtcdConfig(c *servershim.Config, path string, flags *pflag.FlagSet) er
 	if err != nil {
 		return err
 	}
-	if etcd.IsEmpty() {
-		c.Logger.Warn("etcd's configuration has only comments, so its defaults are assumed: if its systemd unit has settings, give that file", "file", path)
-	}
+	warnOfAssumptions(c.Logger.With("file", path), etcd, flags)
 	if err := applyEtcdURLs(c, etcd, flags); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
@@ -48,6 +48,26 @@ func applyEtcdConfig(c *servershim.Config, path string, flags *pflag.FlagSet) er
 		"election-timeout", c.ElectionTimeout, "cacert", c.Client.CA, "cert", c.Client.Cert, "key", c.Client.Key,
 		"cert-file", c.Server.Cert, "key-file", c.Server.Key, "trusted-ca-file", c.Server.CA, "tls-restrictions", c.ServerRestrictions != nil)
 	return nil
+}
+
+// warnOfAssumptions reports a file that lacks what the shim takes from it. Defaults may be right,
+// but etcd may as well get its settings from a command line or a file that the shim does not see.
+func warnOfAssumptions(log *slog.Logger, etcd etcdconfig.Config, flags *pflag.FlagSet) {
+	if file := etcd.Origin.ConfigFile; file != "" {
+		log = log.With("config-file", file)
+	}
+	if files := etcd.Origin.AbsentFiles; len(files) > 0 {
+		log = log.With("absent-environment-files", strings.Join(files, ","))
+	}
+	flagsGiveAddresses := flags.Changed("etcd-endpoint") && flags.Changed("listen")
+	switch url := etcd.AssumedURL(); {
+	case url != "" && !flagsGiveAddresses:
+		log.Warn("etcd's configuration has no listen-client-urls, so they are assumed", "assumed", url,
+			"remedy", "give the file or systemd unit that sets them, or --etcd-endpoint and --listen")
+	case etcd.IsEmpty():
+		log.Warn("etcd's configuration has no setting that the shim uses",
+			"remedy", "give the file or systemd unit with etcd's settings, or omit --etcd-config")
+	}
 }
 
 func applyEtcdURLs(c *servershim.Config, etcd etcdconfig.Config, flags *pflag.FlagSet) (err error) {
