@@ -1,9 +1,10 @@
 package main
 
-// These tests list what scripts written for the releases eba8bf5 and 00099d6 rely on. Entries may
-// be added, but never changed or removed.
+// These tests list what scripts written for the releases eba8bf5, 00099d6 and a1c0de1 rely on.
+// Entries may be added, but never changed or removed.
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -38,6 +39,12 @@ func TestReleasedFlags(t *testing.T) {
 		{"exec", "start-timeout", "30s", "1m"},
 		{"exec", "strict", "false", "true"},
 		{"exec", "warm-up", "1s", "2s"},
+
+		// These came with a1c0de1.
+		{"run", "search", "0s", "10m"},
+		{"run", "seed", "", "2,3"},
+		{"exec", "invariant", "", "true"},
+		{"exec", "report", "", "out"},
 	} {
 		for name := range strings.FieldsSeq(f.commands) {
 			t.Run(name+"/"+f.name, func(t *testing.T) {
@@ -56,6 +63,44 @@ func TestReleasedFlags(t *testing.T) {
 					t.Errorf("the default is %q, want %q", got, f.byDefault)
 				}
 			})
+		}
+	}
+}
+
+// The names on the last line came with a1c0de1.
+func TestReleasedScenarioNames(t *testing.T) {
+	for name := range strings.FieldsSeq(`all quick
+		follower-cut follower-cut-no-shims follower-cut-one-shim follower-cut-of-five follower-deaf follower-mute
+		follower-without-leader follower-large-packets-lost follower-late follower-flaps follower-frozen
+		follower-frozen-no-shims follower-host-frozen follower-disk-hangs follower-unreachable leader-cut leader-cut-no-shims
+		leader-cut-of-five leader-deaf leader-mute leader-frozen leader-frozen-no-shims leader-host-frozen leader-disk-hangs
+		leader-unreachable leader-flaps two-followers-cut leader-and-follower-cut one-cut-one-frozen second-cut-later
+		late-writes-follower late-writes-leader late-writes-dropped-follower late-writes-dropped-leader late-writes-compared
+		gateway-follower-cut gateway-leader-cut gateway-follower-frozen gateway-late-writes gateway-elections application-paused
+		leadership-transferred leaders-killed follower-killed rolling-restart rolling-restart-drained rolling-defragmentation
+		rolling-defragmentation-drained member-added follower-replaced leader-replaced everybody-slow machine-busy answers-late
+		shim-frozen shim-killed all-unreachable shims-terminated follower-slow-disk follower-low-bandwidth follower-packet-loss
+		leader-slow-disk leader-low-bandwidth leader-packet-loss client-low-bandwidth client-packet-loss quiet-watches-stall
+		quiet-watches-cut quiet-watches-crash slow-leader-moved slow-leader-all-slow slow-leader-spike slow-leader-cpu-overload
+		slow-leader-fast-learner slow-leader-others-drain
+		gateway-grpc-follower-cut gateway-grpc-leader-cut gateway-grpc-follower-frozen`) {
+		if _, err := choose([]string{name}); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// A report keeps the recorded calls of a failed attempt in play.json. The last three fields came with a1c0de1.
+func TestReleasedRecordJSON(t *testing.T) {
+	text, err := json.Marshal(load.Record{
+		Key: "k", Value: "v", Rev: 2, Expect: 1, Other: true, Delete: true, Err: "late", Maybe: true, Member: 1, PrevKV: true, PrevRev: 1,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for field := range strings.FieldsSeq("w k b e key v rev expect other delete err maybe member prevKV prevRev") {
+		if !strings.Contains(string(text), `"`+field+`":`) {
+			t.Errorf("a record in play.json has no field %s", field)
 		}
 	}
 }

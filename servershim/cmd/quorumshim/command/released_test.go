@@ -1,7 +1,7 @@
 package command
 
-// These tests list what scripts, dashboards and health checkers written for the releases eba8bf5 and
-// 00099d6 rely on. Entries may be added, but never changed or removed.
+// These tests list what scripts, dashboards and health checkers written for the releases eba8bf5,
+// 00099d6 and a1c0de1 rely on. Entries may be added, but never changed or removed.
 // `.ci/run api` checks the Go API.
 
 import (
@@ -84,6 +84,14 @@ var releasedFlags = []releasedFlag{
 	{"gateway", "no-discovery", "false", "true"},
 	{"gateway", "stall-tolerance", "400ms", "2s"},
 	{"gateway", "user", "", "name:secret"},
+
+	// These came with a1c0de1.
+	{"gateway", "advertise-client-url", "", "http://gateway:23790"},
+	{"gateway", "cert-file", "", "server.pem"},
+	{"gateway", "grpc", "false", "true"},
+	{"gateway", "key-file", "", "server.key"},
+	{"gateway", "lend-certificate", "false", "true"},
+	{"gateway", "max-request-bytes", "0", "1024"},
 }
 
 // parsedFlag returns the value that a command would run with.
@@ -149,9 +157,21 @@ func TestReleasedWarningCauses(t *testing.T) {
 	causes := findInSource(t, `\bCause = "(\w+)"`)
 	for cause := range strings.FieldsSeq(`no_shim slow_disk no_tls no_login certificate_user late_writes late_writes_off
 		no_metrics leader_transfer checks_fail single_endpoint single_member same_member members_unreachable mixed_clusters
-		grpc_proxy discovery_failed leader_unknown leader_not_listed unknown_user policy_replaced`) {
+		grpc_proxy discovery_failed leader_unknown leader_not_listed unknown_user policy_replaced cannot_connect tls_relayed`) {
 		if !slices.Contains(causes, cause) {
 			t.Errorf("the cause %s is gone", cause)
+		}
+	}
+}
+
+// Clients in other languages spell these out. The last two are request headers, and came with a1c0de1.
+func TestReleasedHealthHeaders(t *testing.T) {
+	headers := findInSource(t, `\bheader\w+ += "([a-z-]+)"`)
+	for header := range strings.FieldsSeq(`etcd-cluster-id etcd-member-id etcd-leader-id etcd-raft-term etcd-alarm etcd-health-reason
+		etcd-proof-age-ms etcd-proof-rtt-us etcd-health-age-ms etcd-draining etcd-learner etcd-corrupt etcd-disk-latency-us
+		etcd-leader-moved-age-ms etcd-shim-warning etcd-hold-drain etcd-sparse-heartbeats`) {
+		if !slices.Contains(headers, header) {
+			t.Errorf("the header %s is gone", header)
 		}
 	}
 }
@@ -283,6 +303,26 @@ func TestReleasedGatewayRoutesAndMetrics(t *testing.T) {
 		`quorumwise_gateway_refused_connections_total \d`)
 	members[1].partitioned.Store(true)
 	awaitPage(t, "http://"+metrics+"/metrics", `quorumwise_gateway_disconnects_total{endpoint="`+first+`",state="unhealthy"} 1`)
+}
+
+// The gRPC mode came with a1c0de1.
+func TestReleasedGRPCGatewayRoutesAndMetrics(t *testing.T) {
+	members := startStubMembers(t, 2)
+	first, address, metrics := members[0].address, "127.0.0.1:"+testport.Free(t), "127.0.0.1:"+testport.Free(t)
+	start(t, "gateway", "--grpc", "--endpoints", first+","+members[1].address, "--listen-addr", address, "--metrics-listen", metrics)
+	awaitPage(t, "http://"+metrics+"/health", first+" healthy")
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if _, err := pb.NewKVClient(conn).Range(t.Context(), &pb.RangeRequest{Key: []byte("key")}); err != nil {
+		t.Fatal(err)
+	}
+	awaitPage(t, "http://"+metrics+"/metrics",
+		"quorumwise_gateway_grpc_connections 1",
+		`quorumwise_gateway_members{endpoint="`+first+`",state="healthy"} 1`,
+		"quorumwise_gateway_connection_limit [1-9]")
 }
 
 // describeClientMetrics returns a line for each metric of the Go client, even if it has no series yet.
