@@ -138,7 +138,7 @@ func TestCommentedOutFileMeansDefaults(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	for _, text := range equivalentFiles {
+	for _, text := range slices.Concat(equivalentFiles, wrappedFiles) {
 		f.Add(text)
 	}
 	f.Add("auto-compaction-retention: 1")

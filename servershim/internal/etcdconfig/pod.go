@@ -9,7 +9,7 @@ import (
 
 var (
 	podKind      = regexp.MustCompile(`(?m)(^\s*|[{,]\s*)["']?kind["']?\s*:\s*["']?Pod\b`)
-	podReference = regexp.MustCompile(`\$\(\w+\)`)
+	podReference = regexp.MustCompile(`\$\$|\$\(\w+\)`)
 )
 
 // container holds the fields of a Kubernetes container that configure its process.
@@ -44,11 +44,6 @@ func (c container) config() (Config, error) {
 	if len(c.EnvFrom) > 0 {
 		return Config{}, errors.New("envFrom takes settings from outside the manifest: give a file with etcd's ETCD_* variables")
 	}
-	if len(c.Command) > 0 {
-		if err := checkProgram(c.Command[0]); err != nil {
-			return Config{}, err
-		}
-	}
 	p := newProcess()
 	for _, variable := range c.Env {
 		p.variables[variable.Name] = podReference.ReplaceAllStringFunc(variable.Value, p.expand)
@@ -60,10 +55,16 @@ func (c container) config() (Config, error) {
 	for _, word := range slices.Concat(c.Command, c.Args) {
 		p.arguments = append(p.arguments, podReference.ReplaceAllStringFunc(word, p.expand))
 	}
+	// Without a command, the arguments go to the entry point of the image.
+	if len(c.Command) > 0 {
+		if err := p.run(p.arguments); err != nil {
+			return Config{}, err
+		}
+	}
 	config, err := p.config()
 	config.Origin.workingDir = c.WorkingDir
-	isEtcd := c.Name == "etcd" || len(c.Command) > 0 || p.hasEtcdVariable()
-	if err == nil && !isEtcd && config.IsEmpty() && config.Origin.ConfigFile == "" {
+	meantForEtcd := c.Name == "etcd" || len(c.Command) > 0 || p.hasEtcdVariable()
+	if err == nil && !meantForEtcd && config.IsEmpty() && config.Origin.ConfigFile == "" {
 		return Config{}, errNoSettings
 	}
 	return config, err

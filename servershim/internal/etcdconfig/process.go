@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -33,6 +32,9 @@ func newProcess() *process { return &process{variables: make(map[string]string)}
 
 // expand leaves a variable that the file does not define as it is, so that a later error names it.
 func (p *process) expand(reference string) string {
+	if reference == "$$" {
+		return "$" // This is how units and pods pass a dollar sign on to a shell.
+	}
 	value, ok := p.variables[strings.Trim(reference, "${}()")]
 	p.expanded += len(value)
 	if !ok || p.expanded > maxExpansion {
@@ -55,14 +57,6 @@ func (p *process) addFlagVariables() error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		p.arguments = append(p.arguments, words...)
-	}
-	return nil
-}
-
-// checkProgram refuses shells and container runtimes, which can add settings that we do not see.
-func checkProgram(program string) error {
-	if !strings.HasPrefix(path.Base(program), "etcd") {
-		return fmt.Errorf("it runs %s instead of etcd: give etcd's YAML or environment file", program)
 	}
 	return nil
 }

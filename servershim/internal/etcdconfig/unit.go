@@ -19,8 +19,7 @@ var (
 	unitDirective   = regexp.MustCompile(`(?m)^\s*(Environment|EnvironmentFile|ExecStart)\s*=`)
 	unitComment     = regexp.MustCompile(`(?m)^[ \t]*[#;].*\n?`)
 	wordReference   = regexp.MustCompile(`^\$\w+$`)
-	soleReference   = regexp.MustCompile(`^\$(\w+|\{\w+\})$`)
-	bracedReference = regexp.MustCompile(`\$\{\w+\}`)
+	bracedReference = regexp.MustCompile(`\$\$|\$\{\w+\}`)
 )
 
 // unitDirs holds systemd's directories for system units, from the lowest priority to the highest.
@@ -127,7 +126,7 @@ func (s service) config() (Config, error) {
 	}
 	c, err := p.config()
 	// The absent file is where the variable would be set, so the URLs are as unknown as without the flag.
-	if len(p.absentFiles) > 0 && soleReference.MatchString(c.ListenClientURLs) {
+	if len(p.absentFiles) > 0 && isVariable(c.ListenClientURLs) {
 		c.ListenClientURLs = ""
 	}
 	for _, dir := range s[workingDirectory] {
@@ -144,8 +143,7 @@ func (s service) setVariables(p *process) error {
 			return fmt.Errorf("%s: %w", environment, err)
 		}
 		for _, word := range words {
-			name, value, _ := strings.Cut(word, "=")
-			p.variables[name] = value
+			p.assign(word)
 		}
 	}
 	for _, file := range s[environmentFile] {
@@ -171,16 +169,17 @@ func (s service) setArguments(p *process) error {
 	if len(words) == 0 {
 		return p.addFlagVariables()
 	}
+	command := words[:1:1]
 	for _, word := range words[1:] {
 		if !wordReference.MatchString(word) {
-			p.arguments = append(p.arguments, bracedReference.ReplaceAllStringFunc(word, p.expand))
+			command = append(command, bracedReference.ReplaceAllStringFunc(word, p.expand))
 		} else if p.variables[word[1:]] != "" {
 			expansion, err := splitWords(p.expand(word))
 			if err != nil {
 				return fmt.Errorf("%s: %w", word, err)
 			}
-			p.arguments = append(p.arguments, expansion...)
+			command = append(command, expansion...)
 		}
 	}
-	return checkProgram(words[0])
+	return p.run(command)
 }

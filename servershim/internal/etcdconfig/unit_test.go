@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"testing"
 )
 
@@ -25,7 +26,7 @@ func TestDropInExtendsThePackagedUnit(t *testing.T) {
 }
 
 func FuzzUnit(f *testing.F) {
-	for _, text := range equivalentFiles {
+	for _, text := range slices.Concat(equivalentFiles, wrappedFiles) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

@@ -12,6 +12,11 @@ import (
 	"github.com/quorumwise/quorumwise/servershim"
 )
 
+const centOSUnit = `[Service]
+EnvironmentFile=-etcd.env
+ExecStart=/bin/bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd --name=\"${ETCD_NAME}\" --listen-client-urls=\"${ETCD_LISTEN_CLIENT_URLS}\""
+`
+
 // directory holds the text of files by their names. That of --etcd-config is named "given".
 type directory map[string]string
 
@@ -41,19 +46,20 @@ func TestAssumedURLsCauseAWarningThatNamesTheFile(t *testing.T) {
 		files directory
 		named string
 	}{
-		"start script":         {directory{"given": "#!/bin/sh\nexport ETCD_NAME=a\nexec etcd --listen-client-urls http://10.0.0.1:2379"}, "given"},
-		"absent file":          {directory{"given": "[Service]\nEnvironment=ETCD_NAME=a\nEnvironmentFile=-etcd.env\nExecStart=/usr/bin/etcd"}, "etcd.env"},
-		"only an absent file":  {directory{"given": "[Service]\nEnvironmentFile=-etcd.env"}, "etcd.env"},
-		"only advertised URLs": {directory{"given": "advertise-client-urls: http://10.0.0.1:2379"}, "given"},
-		"only comments":        {directory{"given": "# ETCD_NAME=a"}, "given"},
-		"unused variable":      {directory{"given": "ETCD_AUTO_COMPACTION_RETENTION=1"}, "given"},
-		"unused flag":          {directory{"given": `DAEMON_ARGS="--auto-compaction-retention=1"`}, "given"},
-		"unused YAML key":      {directory{"given": `auto-compaction-retention: "1"`}, "given"},
-		"unused in a drop-in":  {directory{"given": "[Service]\nEnvironment=ETCD_AUTO_COMPACTION_RETENTION=1"}, "given"},
-		"bare unit":            {directory{"given": "[Service]\nExecStart=/usr/bin/etcd"}, "given"},
-		"bare pod":             {directory{"given": "kind: Pod\nspec: {containers: [{name: etcd}]}"}, "given"},
-		"overriding YAML":      {directory{"given": "ETCD_CONFIG_FILE=etcd.yaml\nETCD_LISTEN_CLIENT_URLS=http://a:1", "etcd.yaml": "name: a"}, "etcd.yaml"},
-		"YAML of comments":     {directory{"given": "ETCD_CONFIG_FILE=etcd.yaml", "etcd.yaml": "# name: a"}, "etcd.yaml"},
+		"start script":          {directory{"given": "#!/bin/sh\nexport ETCD_NAME=a\nexec etcd --listen-client-urls http://10.0.0.1:2379"}, "given"},
+		"absent file":           {directory{"given": "[Service]\nEnvironment=ETCD_NAME=a\nEnvironmentFile=-etcd.env\nExecStart=/usr/bin/etcd"}, "etcd.env"},
+		"only an absent file":   {directory{"given": "[Service]\nEnvironmentFile=-etcd.env"}, "etcd.env"},
+		"CentOS without a file": {directory{"given": centOSUnit}, "etcd.env"},
+		"only advertised URLs":  {directory{"given": "advertise-client-urls: http://10.0.0.1:2379"}, "given"},
+		"only comments":         {directory{"given": "# ETCD_NAME=a"}, "given"},
+		"unused variable":       {directory{"given": "ETCD_AUTO_COMPACTION_RETENTION=1"}, "given"},
+		"unused flag":           {directory{"given": `DAEMON_ARGS="--auto-compaction-retention=1"`}, "given"},
+		"unused YAML key":       {directory{"given": `auto-compaction-retention: "1"`}, "given"},
+		"unused in a drop-in":   {directory{"given": "[Service]\nEnvironment=ETCD_AUTO_COMPACTION_RETENTION=1"}, "given"},
+		"bare unit":             {directory{"given": "[Service]\nExecStart=/usr/bin/etcd"}, "given"},
+		"bare pod":              {directory{"given": "kind: Pod\nspec: {containers: [{name: etcd}]}"}, "given"},
+		"overriding YAML":       {directory{"given": "ETCD_CONFIG_FILE=etcd.yaml\nETCD_LISTEN_CLIENT_URLS=http://a:1", "etcd.yaml": "name: a"}, "etcd.yaml"},
+		"YAML of comments":      {directory{"given": "ETCD_CONFIG_FILE=etcd.yaml", "etcd.yaml": "# name: a"}, "etcd.yaml"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, warnings := tt.files.derive(t)
@@ -82,5 +88,19 @@ func TestFileWithoutEffectCausesAWarningDespiteFlags(t *testing.T) {
 		if _, warnings := (directory{"given": text}).derive(t, "--listen=:1", "--etcd-endpoint=a"); !strings.Contains(warnings, "file=given") {
 			t.Errorf("%s: the warnings are %q", text, warnings)
 		}
+	}
+}
+
+func TestCentOSUnitIsRead(t *testing.T) {
+	for name, unit := range map[string]string{
+		"with flags":    centOSUnit,
+		"without flags": "[Service]\nEnvironmentFile=-etcd.env\nExecStart=/bin/bash -c \"GOMAXPROCS=$(nproc) /usr/bin/etcd\"",
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, warnings := directory{"given": unit, "etcd.env": "ETCD_NAME=a\nETCD_LISTEN_CLIENT_URLS=\"http://10.0.0.1:12379\""}.derive(t)
+			if c.EtcdEndpoint != "http://10.0.0.1:12379" || c.Listen != "10.0.0.1:2378" || warnings != "" {
+				t.Errorf("the endpoint is %s, the address %s, and the warnings are %q", c.EtcdEndpoint, c.Listen, warnings)
+			}
+		})
 	}
 }
