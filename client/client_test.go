@@ -79,7 +79,7 @@ func TestMemberWithoutQuorum(t *testing.T) {
 			}()
 		}
 		time.Sleep(1100 * time.Millisecond) // between two rounds
-		for i := range 200 {                // more than one batch per member
+		for i := range 200 {
 			if i == 10 {
 				c.Set(func() { c.Members[1].Lost, c.Members[2].Lost = true, true })
 			}
