@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 )
 
 const (
@@ -33,10 +32,8 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 		return nil
 	}
 	r := classify(method, req)
-	var id writeID
-	id.request, _ = req.(proto.Message)
-	id.reply, _ = reply.(proto.Message)
-	guarded := id.isValid() && r.mutates()
+	id, identified := writeIDOf(req, reply)
+	guarded := identified && r.mutates()
 	if guarded && !unsettledWrites.begin(id) {
 		return unanswered{errGivenUp}
 	}

@@ -2,6 +2,7 @@ package route
 
 import (
 	"errors"
+	"reflect"
 	"sync"
 	"time"
 
@@ -14,9 +15,20 @@ const resendWindow = 30 * time.Second
 var errGivenUp = errors.New("quorumwise: an interceptor gave up on the write, which is not sent again")
 
 // writeID is equal for all attempts of one call. Generated clients allocate a new reply for each call.
-type writeID struct{ request, reply proto.Message }
+type writeID struct {
+	request uintptr       // Only its address is kept, because a request can be large.
+	reply   proto.Message // It is empty after a failure. Keeping it keeps its address from being used again.
+}
 
-func (id writeID) isValid() bool { return id.request != nil && id.reply != nil }
+// writeIDOf reports false for the encoded messages of a proxy, which clientv3 does not send.
+func writeIDOf(request, reply any) (writeID, bool) {
+	address := reflect.ValueOf(request)
+	message, isMessage := reply.(proto.Message)
+	if !isMessage || address.Kind() != reflect.Pointer {
+		return writeID{}, false
+	}
+	return writeID{request: address.Pointer(), reply: message}, true
+}
 
 // resendGuard keeps clientv3 from resending a write after the timeout of an interceptor before ours.
 // We cannot tell that timeout from the caller's own, which must keep its status code, so it is the
