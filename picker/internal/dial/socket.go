@@ -25,6 +25,8 @@ type tcpState struct {
 // Socket is the network connection underneath a gRPC transport. It is safe for concurrent use.
 type Socket struct {
 	Dialed time.Time
+	// Needed reports whether the end of the connection would do more harm than a late write. It may be nil.
+	Needed func() bool
 
 	conn     net.Conn
 	observed *observedConn // Nil if the kernel answers.
@@ -74,8 +76,7 @@ func (s *Socket) stopLateWrite(isPoll bool) {
 	s.polling = s.polling && !isPoll
 	switch {
 	case !open || state.acked >= min(s.abandonedEnd, state.written):
-	case state.backoffs >= stuckAfter:
-		s.Reset()
+	case state.backoffs >= stuckAfter && s.Reset():
 	case !s.polling:
 		s.polling = true
 		time.AfterFunc(ackPollInterval, func() { s.stopLateWrite(true) })
@@ -97,11 +98,15 @@ func (s *Socket) DiscardOnClose() {
 	}
 }
 
-// Reset ends the connection and discards its unsent bytes. It does not block.
-func (s *Socket) Reset() {
+// Reset ends the connection and discards its unsent bytes, unless it is Needed. It does not block.
+func (s *Socket) Reset() (done bool) {
+	if s.Needed != nil && s.Needed() {
+		return false
+	}
 	s.DiscardOnClose()
 	_ = s.conn.SetDeadline(time.Unix(1, 0))
 	go s.conn.Close() // A connection from the user's dialer may block in Close.
+	return true
 }
 
 type observedConn struct {

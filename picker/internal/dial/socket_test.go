@@ -51,6 +51,19 @@ func TestReceivedBytesAreObserved(t *testing.T) {
 	}
 }
 
+func TestSocketThatIsNeededIsNotReset(t *testing.T) {
+	ours, theirs := socketPair(t)
+	socket, _ := Observe(ours)
+	socket.Needed = func() bool { return true }
+	if socket.Reset() {
+		t.Error("the socket was reset")
+	}
+	_, _ = theirs.Write([]byte{1})
+	if _, err := ours.Read(make([]byte, 1)); err != nil {
+		t.Error(err)
+	}
+}
+
 // The unsent bytes of a connection may contain writes.
 func TestResetDiscardsUnsentBytes(t *testing.T) {
 	ours, theirs := socketPair(t)

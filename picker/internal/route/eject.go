@@ -121,6 +121,8 @@ func newSituation(v verdict, health prober.Member, t traffic, l leadership) situ
 
 func (s situation) stuckAt(c callState) (time.Time, bool) {
 	switch {
+	case c.kind == lock:
+		return time.Time{}, false // Cancelling it can give the lock two holders, see lock.go.
 	case s.verdict == keep, s.health.State == StateFallback:
 		// Nothing is wrong with a shared endpoint, so only what the application cannot notice moves.
 		return time.Time{}, false

@@ -40,7 +40,7 @@ func TestWritesNeverEndLikeAContext(t *testing.T) {
 		{"a write that something on the way cancelled", write, canceled, nil, rpctypes.ErrTimeout},
 		{"a write for a leader that is lost", write, canceled, errLeaderLost, rpctypes.ErrTimeout},
 		{"a write of a client that is closed", write, errClientClosed, nil, errClientClosed},
-		{"a Lock that etcd gave up", blocking, late, nil, rpctypes.ErrTimeout},
+		{"a Lock that etcd gave up", lock, late, nil, rpctypes.ErrTimeout},
 		{"a read that etcd gave up", read, late, nil, late},
 	} {
 		got := ended(t, tt.kind, tt.err, tt.why)

@@ -126,6 +126,9 @@ func (l *Loop) eject(c candidate, v verdict, t traffic, choices int, wake *Sched
 		Departures.WithLabelValues(EndpointLabel(c.health.Endpoint), string(c.health.State)).Inc()
 	}
 	l.apply(c, v, t, leftError{c.health, wake.now}, choices, wake)
+	if v == keep {
+		c.conn.forgetDeletedKeys(c.health.Since, wake)
+	}
 	// A socket that the kernel shows us stops late writes itself.
 	if socket := c.conn.socket.Load(); v == eject && c.unresponsive && socket != nil && socket.MayHideAbandonedWrite() {
 		socket.Reset()
@@ -164,15 +167,20 @@ func (l *Loop) retire(conn *Conn, all []candidate, wake *Schedule) {
 	releaseBarriers(t.calls)
 	v := record.judgeRemoved(all, len(t.calls) > 0, wake)
 	switch {
-	case v >= vacate && len(t.calls) == 0:
-		conn.close(errNoEndpoint)
-	case v >= vacate && record.isDead(t.lastReceived, wake):
-		conn.close(errReplaced)
-	default:
+	case v < vacate || len(t.calls) > 0 && !record.isDead(t.lastReceived, wake):
 		l.apply(candidate{conn: conn, health: prober.Member{Since: record.removed}}, v, t, errNoEndpoint, 0, wake)
-		return
+	case conn.close(record.reasonForClosing()):
+		delete(l.conns, conn)
+	default:
+		wake.WaitUntil(wake.now.Add(maxPoll))
 	}
-	delete(l.conns, conn)
+}
+
+func (r *connRecord) reasonForClosing() error {
+	if r.unresponsive {
+		return errReplaced
+	}
+	return errNoEndpoint
 }
 
 // judgeRemoved gives a removed endpoint some grace, and keeps its calls until another one is connected.

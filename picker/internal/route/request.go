@@ -14,7 +14,8 @@ const (
 	read                  // may be repeated on another member
 	login                 // may be repeated, but passes through raft and costs its member a bcrypt
 	write                 // goes to the leader and is never sent twice
-	blocking              // a write that may then wait for hours, such as Lock
+	blocking              // a write that may then wait for long: a physical compaction
+	lock                  // Lock or Campaign, which wait for as long as it takes; see lock.go
 	handover              // MoveLeader, which only the leader accepts
 	job                   // long work that needs no quorum, such as Defragment
 	download              // a stream that cannot be resumed, such as Snapshot
@@ -32,6 +33,7 @@ type request struct {
 	ranged       bool // a read that can return many keys
 	ofMember     bool // it concerns the member that gets it, such as Status
 	size         int  // how many bytes of values a write carries
+	key          lockKey
 }
 
 const etcdPrefix = "/etcdserverpb."
@@ -47,7 +49,7 @@ func kindOf(method string) kind {
 	case "/v3lockpb.Lock/Unlock", "/v3electionpb.Election/Proclaim", "/v3electionpb.Election/Resign":
 		return write
 	case "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign":
-		return blocking
+		return lock
 	case "Maintenance/MoveLeader":
 		return handover
 	case "Maintenance/Defragment", "Maintenance/Hash", "Maintenance/HashKV":
@@ -82,6 +84,10 @@ func classify(method string, message any) request {
 	case *pb.AlarmRequest:
 		if m.GetAction() == pb.AlarmRequest_GET {
 			return request{kind: read}
+		}
+	case lockRequest:
+		if kindOf(method) == lock {
+			return request{kind: lock, key: lockKey{name: string(m.GetName()), lease: m.GetLease()}}
 		}
 	}
 	return requestOf(method)
@@ -125,7 +131,7 @@ func isRanged(r *pb.RangeRequest) bool { return len(r.GetRangeEnd()) > 0 }
 // isPointRead reports whether most of the request's latency is the wait for the read index.
 func (r request) isPointRead() bool { return r.kind == read && !r.serializable && !r.ranged }
 
-func (r request) mutates() bool { return r.kind == write || r.kind == blocking }
+func (r request) mutates() bool { return r.kind == write || r.kind == blocking || r.kind == lock }
 
 func (r request) repeatable() bool { return r.kind == read || r.kind == login }
 

@@ -50,7 +50,7 @@ func TestKindOf(t *testing.T) {
 		read:      {"KV/Range", "Lease/LeaseTimeToLive", "Lease/LeaseLeases", "Cluster/MemberList", "Maintenance/Status", election + "Leader"},
 		login:     {"Auth/Authenticate"},
 		write:     {"KV/Put", "KV/Txn", "Lease/LeaseGrant", "Cluster/MemberAdd", "Auth/UserAdd", "/v3lockpb.Lock/Unlock", election + "Proclaim", election + "Resign"},
-		blocking:  {"/v3lockpb.Lock/Lock", election + "Campaign"},
+		lock:      {"/v3lockpb.Lock/Lock", election + "Campaign"},
 		job:       {"Maintenance/Defragment", "Maintenance/Hash", "Maintenance/HashKV"},
 		download:  {"KV/RangeStream", "Maintenance/Snapshot"},
 		keepalive: {"Lease/LeaseKeepAlive"},

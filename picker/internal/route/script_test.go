@@ -16,7 +16,9 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
@@ -70,7 +72,8 @@ func TestEveryRuleIsDocumented(t *testing.T) {
 
 var scriptRequests = map[string]request{
 	"read": {kind: read, serializable: true}, "list": {kind: read, ranged: true}, "write": {kind: write}, "login": {kind: login},
-	"lock": {kind: blocking}, "defragment": {kind: job}, "watch": {kind: watch}, "raw-watch": {kind: watch}, "keepalive": {kind: keepalive},
+	"lock": {kind: lock, key: lockKey{"name", 1}}, "other-lock": {kind: lock, key: lockKey{"name", 2}}, "compaction": {kind: blocking},
+	"defragment": {kind: job}, "watch": {kind: watch}, "raw-watch": {kind: watch}, "keepalive": {kind: keepalive},
 }
 
 type scriptCall struct {
@@ -120,6 +123,7 @@ func newSimulation(t *testing.T) *simulation {
 	s := &simulation{t: t, sockets: map[string]net.Conn{}, topology: Topology{Snapshot: &prober.Snapshot{}}}
 	s.loop = NewLoop(func(state balancer.State) { s.picker = state.Picker.(*picker) })
 	s.loop.spreading.jitter = 0
+	s.loop.turns.locks.Store(0)
 	for i, name := range []string{"a", "b", "c"} {
 		conn := &Conn{Address: name}
 		s.sockets[name] = conn.Dialed(scriptSocket{sim: s, name: name})
@@ -154,8 +158,9 @@ func (s *simulation) change(words []string) {
 	case "start":
 		s.step()
 		s.start(words[1], words[2], words[3:])
-	case "finish":
-		s.calls[slices.IndexFunc(s.calls, func(c *scriptCall) bool { return c.name == words[1] })].end(errors.New("finished"))
+	case "finish", "cancel":
+		why := map[string]error{"finish": errors.New("finished"), "cancel": status.Error(codes.Canceled, "by its caller")}[words[0]]
+		s.calls[slices.IndexFunc(s.calls, func(c *scriptCall) bool { return c.name == words[1] })].end(why)
 	case "quorum":
 		s.topology.Snapshot.Lost = map[string]time.Time{"lost": time.Now()}[words[1]]
 	default:

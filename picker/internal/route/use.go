@@ -59,7 +59,7 @@ func (m *Conn) Use(wake *Schedule) prober.Usage {
 		u.reported = prober.Busy
 	case u.reported == prober.Busy && m.count(read, login, write, barrier) > 0:
 		wake.WaitUntil(wake.now.Add(busyAfterCall))
-	case m.newest != nil || wake.WaitUntil(later(u.lastCall, u.lastInterest).Add(quietAfterCall)):
+	case m.newest != nil || len(m.lockKeys) > 0 || wake.WaitUntil(later(u.lastCall, u.lastInterest).Add(quietAfterCall)):
 		u.reported = prober.Quiet
 	default:
 		u.reported = prober.Unused

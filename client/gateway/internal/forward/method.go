@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc"
 )
 
@@ -15,6 +16,13 @@ type method struct {
 	unary                   bool
 	newRequest, newResponse func() message
 }
+
+// lockRequest is the request of Lock or Campaign. A KeyValue begins with fields of the same types, and passes
+// the value of a Campaign on as an unknown field.
+type lockRequest struct{ mvccpb.KeyValue }
+
+func (r *lockRequest) GetName() []byte { return r.Key }
+func (r *lockRequest) GetLease() int64 { return r.CreateRevision }
 
 func newMessage[T any]() message { return new(T) }
 
@@ -40,11 +48,12 @@ func knownMethods() map[string]method {
 		}
 	}
 	// The descriptions of these services are part of the etcd server, which clients must not import.
-	for _, name := range []string{"Lock", "Unlock"} {
-		known["/v3lockpb.Lock/"+name] = rawUnary
+	const locks, elections = "/v3lockpb.Lock/", "/v3electionpb.Election/"
+	for _, name := range []string{locks + "Unlock", elections + "Proclaim", elections + "Leader", elections + "Resign"} {
+		known[name] = rawUnary
 	}
-	for _, name := range []string{"Campaign", "Proclaim", "Leader", "Resign"} {
-		known["/v3electionpb.Election/"+name] = rawUnary
+	for _, name := range []string{locks + "Lock", elections + "Campaign"} {
+		known[name] = method{unary: true, newRequest: newMessage[lockRequest]}
 	}
 	maps.Copy(known, map[string]method{
 		pb.KV_Range_FullMethodName:             {unary: true, newRequest: newMessage[pb.RangeRequest]},
