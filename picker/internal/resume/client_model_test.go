@@ -113,6 +113,9 @@ func (c *client) receive(r *pb.WatchResponse) {
 	case len(r.Events) == 0:
 		w.notified(r)
 	default:
+		if len(w.events) == 0 && w.request.StartRevision == 0 { // It can be older than the creation response.
+			w.first = min(w.first, slices.Concat(c.partial, r.Events)[0].Kv.ModRevision)
+		}
 		w.events = slices.Concat(w.events, c.partial, r.Events)
 		w.revision = r.Events[len(r.Events)-1].Kv.ModRevision + 1
 		w.revisions = append(w.revisions, w.revision-1)

@@ -56,13 +56,23 @@ func (st *Stream) takeCreations() (requests []*pb.WatchRequest) {
 		if !st.isCurrent(sub) {
 			continue
 		}
-		request := sub.watch.createRequest()
+		request := sub.watch.createRequest(st.nextServerID())
 		sub.resumed, sub.start = sub.watch.announced(), request.GetStartRevision()
 		sub.dropBelow, sub.requestsBefore = sub.watch.next, st.progress.requests
 		st.sent = append(st.sent, sub)
 		requests = append(requests, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: request}})
 	}
 	return requests
+}
+
+// nextServerID returns the ID to ask for, or zero to leave the choice to the peer. etcd up to 3.4.21 and 3.5.5
+// gives a refusal the ID of its request, and then holds back the events of the watch with that ID. So only the
+// first request leaves the choice, and all do if the peer is another server, which may not take IDs.
+func (st *Stream) nextServerID() int64 {
+	if st.peer.isEtcd {
+		st.lastServerID++
+	}
+	return st.lastServerID
 }
 
 // recreating reports whether watches that the client knows are still being created on the stream.
@@ -103,7 +113,8 @@ func (st *Stream) onCreated(r *pb.WatchResponse) {
 	}
 	sub := dequeue(&st.sent)
 	w, refused := sub.watch, r.GetCanceled() || r.GetWatchId() == noWatch
-	if !refused { // Old members refuse with ID 0, which may be another watch.
+	st.peer.isEtcd = st.peer.isEtcd || r.GetHeader().GetMemberId() != 0
+	if !refused {
 		sub.serverID, sub.createdAt = r.GetWatchId(), r.GetHeader().GetRevision()
 		st.active[sub.serverID] = sub
 	}
@@ -118,7 +129,7 @@ func (st *Stream) onCreated(r *pb.WatchResponse) {
 	case !w.announced() && !st.session.isNext(w):
 		// The refusal of an earlier watch is being held. This one shares its fate, which keeps the order.
 		st.fail(sub, proto.CloneOf(st.failed[st.session.pending[0]].failure))
-	case !w.announced() && st.session.isTaken(w.chosenID):
+	case !w.announced() && st.session.isTaken(w.chosenID()):
 		r.Canceled, r.CancelReason = true, duplicateID
 		st.fail(sub, r)
 	case !w.announced():

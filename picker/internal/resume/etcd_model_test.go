@@ -51,18 +51,19 @@ func (s *store) get(key []byte) *pb.RangeResponse {
 type server struct {
 	store    *store
 	applied  int64 // A member may lag behind the cluster.
-	old      bool  // Progress replies are sent at once, as before etcd 3.5.13.
+	old      bool  // Progress replies are sent at once, as before etcd 3.5.13, and a refusal has the ID of its request, as before 3.5.6.
 	revoked  map[string]bool
 	watchers []*serverWatcher
-	resumed  func(*serverWatcher) bool // Whether the session chose its start revision.
+	resumed  map[*pb.WatchCreateRequest]bool // The session has chosen its start revision.
 
 	inbox                  []*pb.WatchRequest
+	unconfirmed            *pb.WatchResponse // Its watch is registered, but its revision has not been read yet.
 	control, watched, wire []*pb.WatchResponse
 }
 
 type serverWatcher struct {
 	request                                 *pb.WatchCreateRequest
-	next                                    int64
+	id, next                                int64
 	synced, compacted, cancelled, announced bool
 	pending                                 []*pb.WatchResponse
 }
@@ -74,13 +75,24 @@ func pop[T any](queue *[]*T) (head *T) {
 	return head
 }
 
+func (s *server) watcher(id int64) *serverWatcher {
+	if i := slices.IndexFunc(s.watchers, func(w *serverWatcher) bool { return w.id == id }); i >= 0 {
+		return s.watchers[i]
+	}
+	return nil
+}
+
 func (s *server) receive() {
+	if r := s.unconfirmed; r != nil {
+		r.Header, s.unconfirmed, s.control = header(s.applied), nil, append(s.control, r)
+		return
+	}
 	switch r := pop(&s.inbox); {
 	case r.GetCreateRequest() != nil:
 		s.create(r.GetCreateRequest())
 	case r.GetCancelRequest() != nil:
-		if id := r.GetCancelRequest().WatchId; !s.watchers[id].cancelled {
-			s.watchers[id].cancelled = true
+		if id := r.GetCancelRequest().WatchId; !s.watcher(id).cancelled {
+			s.watcher(id).cancelled = true
 			s.control = append(s.control, &pb.WatchResponse{Header: header(s.applied), WatchId: id, Canceled: true})
 		}
 	case r.GetProgressRequest() != nil:
@@ -89,13 +101,22 @@ func (s *server) receive() {
 }
 
 func (s *server) create(r *pb.WatchCreateRequest) {
-	reply := &pb.WatchResponse{Header: header(s.applied), WatchId: int64(len(s.watchers)), Created: true}
-	s.control = append(s.control, reply)
+	reply := &pb.WatchResponse{WatchId: r.WatchId, Created: true}
+	s.unconfirmed = reply
 	if string(r.Key) == string(r.RangeEnd) || s.revoked[string(r.Key)] {
+		if reply.Canceled = true; !s.old {
+			reply.WatchId = noWatch
+		}
+		return
+	}
+	for r.WatchId == 0 && s.watcher(reply.WatchId) != nil {
+		reply.WatchId++
+	}
+	if s.watcher(reply.WatchId) != nil {
 		reply.WatchId, reply.Canceled = noWatch, true
 		return
 	}
-	w := &serverWatcher{request: r, next: r.StartRevision}
+	w := &serverWatcher{request: r, id: reply.WatchId, next: r.StartRevision}
 	if w.next == 0 {
 		w.next = s.applied + 1
 	}
@@ -128,43 +149,42 @@ func (s *server) isCurrent(w *serverWatcher) bool {
 }
 
 func (s *server) notify() {
-	for id, w := range s.watchers {
+	for _, w := range s.watchers {
 		if w.request.ProgressNotify && !w.cancelled && s.isCurrent(w) {
-			s.watched = append(s.watched, &pb.WatchResponse{Header: header(s.applied), WatchId: int64(id)})
+			s.watched = append(s.watched, &pb.WatchResponse{Header: header(s.applied), WatchId: w.id})
 		}
 	}
 }
 
 func (s *server) apply() {
 	s.applied = min(s.applied+1, s.store.revision)
-	for id, w := range s.watchers {
+	for _, w := range s.watchers {
 		if w.synced && !w.cancelled {
-			s.emit(id, s.applied)
+			s.emit(w, s.applied)
 		}
 	}
 }
 
 // sync sends one batch of history to each watcher that is behind.
 func (s *server) sync() {
-	for id, w := range s.watchers {
+	for _, w := range s.watchers {
 		switch {
 		case w.synced || w.cancelled || w.compacted:
 		case w.next < s.store.compacted:
 			w.compacted = true
-			s.watched = append(s.watched, &pb.WatchResponse{Header: header(0), WatchId: int64(id), Canceled: true, CompactRevision: s.store.compacted})
-		case w.next == s.store.compacted && w.next == w.request.StartRevision && s.resumed(w):
+			s.watched = append(s.watched, &pb.WatchResponse{Header: header(0), WatchId: w.id, Canceled: true, CompactRevision: s.store.compacted})
+		case w.next == s.store.compacted && w.next == w.request.StartRevision && s.resumed[w.request]:
 			w.next++ // The compaction has discarded the deletes and previous values of its own revision.
 		default:
-			s.emit(id, min(w.next+3, s.applied))
+			s.emit(w, min(w.next+3, s.applied))
 			w.synced = w.next > s.applied
 		}
 	}
 }
 
-func (s *server) emit(id int, through int64) {
-	w := s.watchers[id]
+func (s *server) emit(w *serverWatcher, through int64) {
 	if events := s.store.matching(w.request, w.next, through); len(events) > 0 {
-		s.watched = append(s.watched, &pb.WatchResponse{Header: header(s.applied), WatchId: int64(id), Events: events})
+		s.watched = append(s.watched, &pb.WatchResponse{Header: header(s.applied), WatchId: w.id, Events: events})
 	}
 	w.next = max(w.next, through+1)
 }
@@ -175,10 +195,9 @@ func (s *server) sendControl() {
 		return
 	}
 	s.wire = append(s.wire, r)
-	if r.WatchId != noWatch {
-		w := s.watchers[r.WatchId]
+	if w := s.watcher(r.WatchId); w != nil {
 		s.wire = append(s.wire, w.pending...)
-		w.announced, w.pending = r.Created, nil
+		w.announced, w.pending = !r.Canceled, nil
 	}
 }
 
@@ -188,7 +207,7 @@ func (s *server) sendWatched() {
 		return
 	}
 	if r.WatchId != noWatch {
-		w := s.watchers[r.WatchId]
+		w := s.watcher(r.WatchId)
 		if !w.announced {
 			w.pending = append(w.pending, r)
 			return

@@ -41,16 +41,20 @@ func (st *Stream) isHopeless(sub *subscription) bool {
 	return !held && !sub.reading
 }
 
-// settle creates a watch again where it has been cured, and ends it if it has failed on all streams.
+// leavesGap reports whether a subscription begins after the next event of its watch. That revision falls when
+// an event is older than the creation response, whose revision etcd reads last, or than an old member's progress reply.
+func (sub *subscription) leavesGap() bool { return sub.dropBelow > sub.watch.next }
+
+// settle creates a watch again where it has been cured or would leave a gap, and ends it if it has failed on all streams.
 func (s *Session) settle(w *watch) {
 	var newest *subscription
 	lost := 0
 	for _, st := range s.streams {
-		switch sub := st.failed[w]; {
+		switch sub := st.subs[w]; {
 		case sub == nil:
-		case sub.isCured():
+		case sub.isCured(), sub.failure == nil && sub.leavesGap():
 			st.subscribe(w)
-		case st.isHopeless(sub):
+		case sub.failure != nil && st.isHopeless(sub):
 			newest = sub
 			lost++
 		}

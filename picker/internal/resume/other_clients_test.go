@@ -92,3 +92,15 @@ func TestReplayIsSplitForAClientWithALimit(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusalsOfAnOldMemberSilenceNoWatch(t *testing.T) {
+	w := newWorld()
+	w.paths[0].old, w.revoked["r"] = true, true
+	w.exchange(createWithID("k", 0))
+	w.exchange(createWithID("x", 0), createWithID("x", 0)) // These cause the probe.
+	w.exchange(createWithID("r", 9))
+	w.store.write(mvccpb.Event_PUT, "k")
+	if got := w.exchange(); got != "1 for 0 at 2" {
+		t.Errorf("got %q, want the event of the first watch", got)
+	}
+}

@@ -151,7 +151,7 @@ func (st *Stream) onProgressReply(r *pb.WatchResponse) {
 func (st *Stream) advanceAll(revision int64) {
 	st.progress.lastReply = revision
 	for _, sub := range st.active {
-		sub.watch.completeThrough(revision)
+		sub.completeThrough(revision)
 	}
 	st.progress.caughtUp = st.progress.caughtUp || st.repliedSinceRecreation(revision)
 	st.session.settleAll()

@@ -20,10 +20,9 @@ type world struct {
 	store   store
 	session *Session
 	client  client
-	paths   []*path                         // The open streams, oldest first.
-	old     bool                            // See server.
-	revoked map[string]bool                 // The keys of which no new watch is permitted.
-	sent    map[*pb.WatchCreateRequest]bool // The client's own requests.
+	paths   []*path         // The open streams, oldest first.
+	old     bool            // See server.
+	revoked map[string]bool // The keys of which no new watch is permitted.
 
 	keptRunning bool // What key reads may assume.
 }
@@ -35,9 +34,8 @@ type path struct {
 }
 
 func newWorld() *world {
-	w := &world{now: time.Unix(1, 0), store: store{revision: 1}, session: NewSession(), revoked: map[string]bool{}, sent: map[*pb.WatchCreateRequest]bool{}}
+	w := &world{now: time.Unix(1, 0), store: store{revision: 1}, session: NewSession(), revoked: map[string]bool{}}
 	w.client = client{byID: map[int64]*clientWatch{}, send: func(r *pb.WatchRequest) {
-		w.sent[r.GetCreateRequest()] = true
 		w.session.OnRequest(w.now, r)
 	}}
 	w.open(0)
@@ -48,7 +46,7 @@ func newWorld() *world {
 func (w *world) open(lag int64) *path {
 	p := &path{Stream: w.session.Open(), server: server{
 		store: &w.store, applied: max(1, w.store.compacted, w.store.revision-lag), old: w.old, revoked: w.revoked,
-		resumed: func(s *serverWatcher) bool { return !w.sent[s.request] },
+		resumed: map[*pb.WatchCreateRequest]bool{},
 	}}
 	w.paths = append(w.paths, p)
 	w.session.ConfirmWatches()
@@ -86,7 +84,14 @@ func (p *path) steps() []func() {
 	return []func(){p.transmit, p.receive, p.apply, p.sync, p.sendControl, p.sendWatched, p.arrive}
 }
 
-func (p *path) transmit() { p.inbox = append(p.inbox, p.TakeRequests()...) }
+func (p *path) transmit() {
+	requests := p.TakeRequests()
+	creations := slices.DeleteFunc(slices.Clone(requests), func(r *pb.WatchRequest) bool { return r.GetCreateRequest() == nil })
+	for i, r := range creations {
+		p.resumed[r.GetCreateRequest()] = p.sent[len(p.sent)-len(creations)+i].resumed
+	}
+	p.inbox = append(p.inbox, requests...)
+}
 
 func (p *path) arrive() {
 	if r := pop(&p.wire); r != nil {
@@ -97,7 +102,7 @@ func (p *path) arrive() {
 func (p *path) isBusy() bool {
 	behind := func(w *serverWatcher) bool { return !w.synced && !w.compacted && !w.cancelled }
 	queued := len(p.inbox) + len(p.control) + len(p.watched) + len(p.wire)
-	return queued > 0 || p.HasRequests() || p.applied < p.store.revision || slices.ContainsFunc(p.watchers, behind)
+	return queued > 0 || p.unconfirmed != nil || p.HasRequests() || p.applied < p.store.revision || slices.ContainsFunc(p.watchers, behind)
 }
 
 func (w *world) deliver() {

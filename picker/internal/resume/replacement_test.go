@@ -1,6 +1,7 @@
 package resume
 
 import (
+	"slices"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -124,5 +125,60 @@ func TestUnansweredProgressRequestIsAStall(t *testing.T) {
 		if w.tick(); w.paths[0].Stalled() != tt.want {
 			t.Errorf("%s: stalled is %t", name, !tt.want)
 		}
+	}
+}
+
+// etcd reads the revision of a creation response after it has registered the watch.
+func TestEventBelowTheCreationRevisionLeavesNoGap(t *testing.T) {
+	for name, secondIsOpen := range map[string]bool{"both create it": true, "the second recreates it": false} {
+		w := newWorld()
+		for w.store.revision < 10 {
+			w.put("x")
+		}
+		first := w.paths[0]
+		if secondIsOpen {
+			w.open(0)
+		}
+		watch := w.client.watch(keyWatch(0))
+		first.transmit()
+		first.receive()
+		for range 2 {
+			w.store.write(mvccpb.Event_PUT, "k")
+			for _, p := range w.paths {
+				p.apply()
+			}
+		}
+		first.receive()
+		first.sendControl()
+		first.arrive()
+		if !secondIsOpen {
+			w.open(0)
+		}
+		w.settleOn(w.paths[1])
+		first.sendWatched()
+		first.arrive()
+		w.store.write(mvccpb.Event_PUT, "k")
+		if w.settleOn(w.paths[1]); !slices.Equal(watch.events, w.store.matching(watch.request, 11, 13)) {
+			t.Errorf("%s: got %v, want the revisions 11, 12 and 13", name, watch.events)
+		}
+	}
+}
+
+func TestEventBelowTheCreationRevisionDoesNotFollowLaterProgress(t *testing.T) {
+	w := newWorld()
+	first, second := w.paths[0], w.open(0)
+	watch := w.client.watch(&pb.WatchCreateRequest{Key: []byte("k"), ProgressNotify: true})
+	first.transmit()
+	first.receive()
+	w.store.write(mvccpb.Event_PUT, "k")
+	for _, step := range []func(){first.apply, second.apply, first.receive, first.sendControl, first.arrive} {
+		step()
+	}
+	w.store.write(mvccpb.Event_PUT, "x")
+	w.settleOn(second)
+	second.notify()
+	w.settleOn(second)
+	if w.settle(); !slices.Equal(watch.revisions, []int64{3}) {
+		t.Errorf("got the revisions %v, want only the notification", watch.revisions)
 	}
 }

@@ -127,8 +127,8 @@ func (s *Session) announce(w *watch, created *pb.WatchResponse) {
 
 // chooseID follows etcd: zero asks for the next ID that is free.
 func (s *Session) chooseID(w *watch) int64 {
-	if w.chosenID != 0 {
-		return w.chosenID
+	if w.chosenID() != 0 {
+		return w.chosenID()
 	}
 	for s.watches[s.nextID] != nil {
 		s.nextID++
@@ -156,7 +156,7 @@ func (s *Session) nextPending() {
 func (s *Session) cancel(clientID int64) {
 	w := s.watches[clientID]
 	if w == nil {
-		if i := slices.IndexFunc(s.pending, func(w *watch) bool { return w.chosenID == clientID }); i >= 0 && clientID != 0 {
+		if i := slices.IndexFunc(s.pending, func(w *watch) bool { return w.chosenID() == clientID }); i >= 0 && clientID != 0 {
 			s.pending[i].cancelled = true
 		}
 		return

@@ -21,6 +21,7 @@ type Stream struct {
 	failed map[*watch]*subscription
 
 	peer          peer
+	lastServerID  int64
 	holdsRefusals bool
 	keyReads      map[string][]*subscription // The reads that have not been taken yet, by key.
 	outbox        []*pb.WatchRequest         // The requests other than creations.
@@ -33,7 +34,7 @@ type subscription struct {
 	watch          *watch
 	resumed        bool  // The session has chosen its start revision.
 	start          int64 // Zero if it begins with its creation.
-	dropBelow      int64 // The client must not get events below this revision.
+	dropBelow      int64 // The client must not get events below this revision from it.
 	requestsBefore int   // How many progress requests were made before the create request.
 
 	serverID  int64 // It is noWatch unless the member has the watch.
@@ -41,6 +42,12 @@ type subscription struct {
 
 	failure *pb.WatchResponse
 	reading bool // A key read may still cure the failure.
+}
+
+// completeThrough takes in progress that the client may be told. Another stream must not go back before it.
+func (sub *subscription) completeThrough(revision int64) {
+	sub.watch.completeThrough(revision)
+	sub.watch.first = max(sub.watch.first, sub.dropBelow)
 }
 
 func newStream(s *Session, caughtUp bool) *Stream {
@@ -129,7 +136,7 @@ func (st *Stream) onNews(sub *subscription, r *pb.WatchResponse) {
 	} else if revision < w.next-1 {
 		return
 	}
-	w.completeThrough(revision)
+	sub.completeThrough(revision)
 	s.told, r.WatchId = max(s.told, revision), w.clientID
 	s.respondInParts(w, r)
 	s.settle(w)

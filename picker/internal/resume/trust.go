@@ -31,6 +31,7 @@ var proxyProbe = &pb.WatchCreateRequest{Key: []byte{1}, RangeEnd: []byte{1}}
 // peer is what is known about the other end of a stream.
 type peer struct {
 	probed   bool // The probe has been queued.
+	isEtcd   bool // A creation response has named a member, possibly through grpc-proxy.
 	isMember bool // The probe has shown that no grpc-proxy is in between.
 	reliable bool // See HasReliableProgress.
 }

@@ -12,8 +12,7 @@ const noWatch = -1
 // watch is one watch of the client.
 type watch struct {
 	request   *pb.WatchCreateRequest
-	chosenID  int64 // The ID that the client has asked for, or zero. Members choose their own.
-	cancelled bool  // The client has cancelled that ID before the watch was announced.
+	cancelled bool  // The client has cancelled its chosenID before the watch was announced.
 	clientID  int64 // It is noWatch until the client has been told of the creation.
 	ended     bool  // It was cancelled or has failed, and must not be recreated.
 	confirmed bool  // See ConfirmWatches.
@@ -22,16 +21,16 @@ type watch struct {
 	// revision. Zero means unknown.
 	next      int64
 	lastEvent int64
+	// first is where the watch begins at the earliest, once a stream has reported progress from there.
+	first int64
 }
 
 func newWatch(request *pb.WatchCreateRequest) *watch {
-	w := &watch{request: request, chosenID: request.GetWatchId(), clientID: noWatch}
-	if w.chosenID != 0 {
-		w.request = proto.CloneOf(request)
-		w.request.WatchId = 0
-	}
-	return w
+	return &watch{request: request, clientID: noWatch}
 }
+
+// chosenID is the ID that the client has asked for, or zero. Members never see it.
+func (w *watch) chosenID() int64 { return w.request.GetWatchId() }
 
 // announced reports whether the client knows that the watch exists.
 func (w *watch) announced() bool { return w.clientID != noWatch }
@@ -50,24 +49,24 @@ func (w *watch) completeThrough(revision int64) {
 }
 
 // createRequest returns the request that creates or recreates the watch.
-func (w *watch) createRequest() *pb.WatchCreateRequest {
-	if !w.announced() {
-		return w.request
-	}
+func (w *watch) createRequest(serverID int64) *pb.WatchCreateRequest {
 	request := proto.CloneOf(w.request)
-	request.StartRevision = w.start()
+	request.WatchId = serverID
+	if w.announced() {
+		request.StartRevision = w.start()
+	}
 	return request
 }
 
 // accept records events and returns those that the client must get: no earlier or faster stream has had them.
 func (w *watch) accept(events []*mvccpb.Event, dropBelow int64) []*mvccpb.Event {
-	for len(events) > 0 && events[0].GetKv().GetModRevision() < max(dropBelow, w.lastEvent+1) {
+	for len(events) > 0 && events[0].GetKv().GetModRevision() < max(dropBelow, w.first, w.lastEvent+1) {
 		events = events[1:]
 	}
 	if len(events) > 0 {
 		// The header's revision proves nothing: etcd sends history in batches under its current one.
 		w.lastEvent = events[len(events)-1].GetKv().GetModRevision()
-		w.next = w.lastEvent + 1 // This also takes back an old member's premature progress reply.
+		w.next = w.lastEvent + 1 // This can lower it, see leavesGap.
 	}
 	return events
 }
