@@ -14,11 +14,15 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
-// startRevokedWatch adds a watch to the stream, and then leaves the user only the prefix "quiet". etcd checks
-// the permission only when it creates a watch, so the returned one works but cannot be created again.
 func startRevokedWatch(t *testing.T) (*watchTest, clientv3.WatchChan) {
 	c := startWatchCluster(t, cluster.Config{Auth: true})
-	w := watchOnFollower(t, c, newComparedClient(t, c.ClientConfig()), clientv3.WithPrefix())
+	return revokeWatch(t, c, newComparedClient(t, c.ClientConfig()))
+}
+
+// revokeWatch adds a watch to the stream, and then leaves the user only the prefix "quiet". etcd checks
+// the permission only when it creates a watch, so the returned one works but cannot be created again.
+func revokeWatch(t *testing.T, c *cluster.Cluster, app *clientv3.Client) (*watchTest, clientv3.WatchChan) {
+	w := watchOnFollower(t, c, app, clientv3.WithPrefix())
 	revoked := w.app.Watch(t.Context(), "revoked", clientv3.WithPrefix())
 	_, err := w.admin.RoleGrantPermission(t.Context(), cluster.AppUser, "quiet", clientv3.GetPrefixRangeEnd("quiet"), clientv3.PermissionType(clientv3.PermRead))
 	must(t, err)

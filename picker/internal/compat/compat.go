@@ -11,7 +11,9 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 )
 
 // CalledBy reports whether an exported function of clientv3 is on the call stack.
@@ -38,6 +40,12 @@ func IsWatcher(ctx context.Context) bool {
 	}
 	described, ok := ctx.(fmt.Stringer)
 	return ok && strings.HasPrefix(described.String(), "*clientv3.valCtx")
+}
+
+// IsProxiedWatcher reports whether a proxy forwards the stream for clientv3, which names its version in each call.
+func IsProxiedWatcher(ctx context.Context) bool {
+	md, _ := metadata.FromOutgoingContext(ctx)
+	return len(md[rpctypes.MetadataClientAPIVersionKey]) > 0
 }
 
 // LoginOnly marks a stream that is not to be opened. The stream interceptor returns ErrLoggedIn for it.

@@ -1,10 +1,8 @@
 package route
 
 import (
-	"errors"
 	"slices"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -30,7 +28,7 @@ func proxyRetries(c *call, err error) bool {
 	switch {
 	case !c.wasSent():
 		return status.Code(err) == codes.Unavailable
-	case errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken):
+	case TokenFaultOf(err.Error()) == TokenUnknown:
 		return c.attempt+1 < newTokenAttempts
 	}
 	return c.kind == read && isTransient(err)

@@ -1,7 +1,6 @@
 package watch
 
 import (
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -26,7 +25,7 @@ type refusals struct{ since atomic.Int64 }
 
 // again reports whether a watch that was answered with r is to be opened again.
 func (f *refusals) again(now time.Time, r *pb.WatchResponse) bool {
-	if !isTokenRefusal(r) {
+	if tokenFault(r) != route.TokenUnknown {
 		if r.GetCreated() {
 			f.since.Store(0)
 		}
@@ -36,9 +35,7 @@ func (f *refusals) again(now time.Time, r *pb.WatchResponse) bool {
 	return now.Sub(time.Unix(0, f.since.Load())).Abs() < newToken // the clock may be set
 }
 
-func isTokenRefusal(r *pb.WatchResponse) bool {
-	return strings.Contains(r.GetCancelReason(), rpctypes.ErrInvalidAuthToken.Error())
-}
+func tokenFault(r *pb.WatchResponse) route.TokenFault { return route.TokenFaultOf(r.GetCancelReason()) }
 
 var errTokenRefused = status.Error(codes.Unavailable, rpctypes.ErrGRPCInvalidAuthToken.Error())
 
@@ -51,17 +48,20 @@ const staleTokenAfter = 2 * time.Second
 type token struct {
 	loggedIn time.Time // When it, or the first of a series of refused ones, was fetched. Zero if it is reused.
 	accepted bool      // The member has created a watch.
-	refused  bool      // The member has called it invalid.
+	refused  bool      // The member has refused a watch because of it.
 	renewing bool
 }
 
 // mayCause reports whether a new token could turn a refusal into a watch.
 func (t token) mayCause(now time.Time, refusal *pb.WatchResponse, of resume.Creation) bool {
-	switch {
+	mayHaveAged := t.loggedIn.IsZero() || t.accepted
+	switch fault := tokenFault(refusal); {
 	case of == resume.Unwanted:
 		return false
-	case isTokenRefusal(refusal):
-		return t.loggedIn.IsZero() || t.accepted || now.Sub(t.loggedIn) < newToken
+	case fault == route.TokenUnknown:
+		return mayHaveAged || now.Sub(t.loggedIn) < newToken
+	case fault == route.TokenUseless:
+		return mayHaveAged
 	}
 	// Old members give no reason, and the official client would have logged in.
 	return of == resume.Recreated && t.loggedIn.IsZero()
@@ -78,8 +78,9 @@ func (t token) successor(fetched time.Time) token {
 // onRefusal passes a refusal to the session, and keeps it from the client while a new token may help.
 func (a *attempt) onRefusal(r *pb.WatchResponse) (sameCluster bool) {
 	creation := a.state.NextCreation()
-	a.token.refused = a.token.refused || isTokenRefusal(r)
+	a.token.refused = a.token.refused || tokenFault(r) != route.TokenNotAtFault
 	switch {
+	case a.owner.proxied && tokenFault(r) == route.TokenUseless: // Only the client can log in.
 	case a.token.renewing || !a.token.mayCause(time.Now(), r, creation):
 	case a == a.owner.newest():
 		a.renewToken()
@@ -88,6 +89,12 @@ func (a *attempt) onRefusal(r *pb.WatchResponse) (sameCluster bool) {
 		defer a.state.HoldRefusals(false)
 	}
 	return a.state.OnResponse(r)
+}
+
+// isForClientToRecreate reports whether the client of a proxy should create a watch again that we could not. Only it
+// can log in, and clientv3 reports the reason of a refusal only if it has sent the request itself.
+func (s *stream) isForClientToRecreate(refusal *pb.WatchResponse) bool {
+	return tokenFault(refusal) != route.TokenNotAtFault || compat.IsProxiedWatcher(s.ctx)
 }
 
 // checkForStaleToken has the client log in if a new stream is not answered.

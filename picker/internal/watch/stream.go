@@ -25,8 +25,6 @@ const (
 	minReopenPause, maxReopenPause = time.Millisecond, 100 * time.Millisecond
 	// maxUndelivered is how many responses are read ahead. After that, gRPC's flow control takes over.
 	maxUndelivered = 16
-	// refusalBackstop ends a refused watch without its error, in case clientv3 has not dispatched that.
-	refusalBackstop = 10 * time.Second
 
 	// proxiedFragment is well below the 4 MiB that gRPC clients accept by default.
 	proxiedFragment = 1 << 20
@@ -240,9 +238,9 @@ func (s *stream) RecvMsg(m any) error {
 			return err
 		}
 		switch {
-		case s.proxied && r.Kind == resume.Refusal && isTokenRefusal(r.WatchResponse):
-			// Only the client can log in, and does so for a new stream. It first learns where to resume
-			// each watch, for which this refusal becomes a progress notification too.
+		case s.proxied && r.Kind == resume.Refusal && s.isForClientToRecreate(r.WatchResponse):
+			// The client does that on a new stream. It first learns where to resume each watch, for which
+			// this refusal becomes a progress notification too.
 			s.update(func() {
 				s.session.ReportProgress()
 				s.fail(errResumeInClient)
@@ -256,9 +254,6 @@ func (s *stream) RecvMsg(m any) error {
 			return nil
 		case r.Kind == resume.Confirmation:
 			r.Created = true
-		default:
-			cancel := &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: r.GetWatchId()}}
-			time.AfterFunc(refusalBackstop, func() { _ = s.SendMsg(&pb.WatchRequest{RequestUnion: cancel}) })
 		}
 		s.injection = compat.Inject(r.WatchResponse)
 	}

@@ -195,6 +195,28 @@ func TestBrokenStreamIsReopenedWithANewTokenIfItHasTo(t *testing.T) {
 	}
 }
 
+func TestEveryRefusalOfTheTokenCausesALogin(t *testing.T) {
+	for _, refusal := range []error{rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision, rpctypes.ErrGRPCUserEmpty} {
+		withOneWatch(t, func(f fixture) {
+			f.stream.proxied = true
+			close(f.first.responses)
+			go func() {
+				for ctx := f.Context(); ctx.Err() == nil; {
+					select {
+					case replacement := <-f.opened:
+						replacement.answer(refusal)
+					case <-ctx.Done():
+					}
+				}
+			}()
+			resumeAt := f.receive()
+			if err := f.stream.RecvMsg(&pb.WatchResponse{}); resumeAt.Canceled || resumeAt.Header.Revision != 11 || err != errResumeInClient {
+				f.Errorf("%v: the client of a proxy got %v and %v, want to learn its revision and open a new stream", refusal, resumeAt, err)
+			}
+		})
+	}
+}
+
 func TestRestoredClusterIsLeftToClientv3(t *testing.T) {
 	withOneWatch(t, func(f fixture) {
 		f.term.Store(2)
