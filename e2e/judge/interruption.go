@@ -17,7 +17,8 @@ type Interruption struct {
 	For    time.Duration `json:"nanoseconds"` // without the time in which the cluster served nobody
 }
 
-// successes are what each kind of worker is there for.
+// successes are what each kind of worker is there for. Those that call the Lock and Campaign RPCs are left
+// out, because they wait for long holds, and on a partitioned member for the heal.
 var successes = map[string][]load.What{
 	"get": {load.Get}, "put": {load.Put}, "txn": {load.Txn}, "own": {load.Put, load.Txn}, "watch": {load.Event}, "lock": {load.Locked},
 }

@@ -37,6 +37,9 @@ type Config struct {
 	QuietRanges bool          // also watch a prefix of [QuietKey]
 	GRPC        bool          // the Gateway runs with --grpc, so the connection to it is at no particular member
 	Profile     Profile
+
+	LockRPCs     bool          // more workers contend for locks by etcd's Lock and Campaign RPCs
+	LockDeadline time.Duration // they give a call up after so long, and repeat it; 0: they wait
 }
 
 // App is an application that runs.

@@ -101,6 +101,9 @@ func (a *app) everything(workers *sync.WaitGroup) {
 			}
 		}
 	}
+	if a.LockRPCs {
+		a.startContenders(workers)
+	}
 	for i := range n {
 		workers.Go(func() { a.get(i) })
 		workers.Go(func() { a.put(i) })

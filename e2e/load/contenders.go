@@ -1,0 +1,114 @@
+package load
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/client/v3/concurrency"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+)
+
+const (
+	locksPerService   = 2
+	contendersPerLock = 4
+
+	// holdTime puts the heal of the usual fault in the middle of the second hold. That holder was waiting when the
+	// fault began, so if the returning member deletes its key, the lock gets another holder seconds too early.
+	holdTime = 5 * time.Second
+)
+
+// contender is a worker that takes one lock again and again by a [lockService].
+type contender struct {
+	app      *app
+	service  lockService
+	worker   string
+	lock     string
+	acquired func() // It is called each time that the contender gets the lock.
+}
+
+// startContenders returns when every lock has a holder. An application whose calls never succeed thus fails to
+// start, instead of passing with nothing to judge.
+func (a *app) startContenders(workers *sync.WaitGroup) {
+	for _, service := range lockServices {
+		for i := range locksPerService {
+			untilHeld, held := context.WithCancel(a.stop)
+			for j := range contendersPerLock {
+				c := contender{
+					app: a, service: service, acquired: held,
+					worker: fmt.Sprint(service.name, " ", i*contendersPerLock+j), lock: fmt.Sprint(a.Prefix, service.name, "/", i),
+				}
+				workers.Go(c.run)
+			}
+			<-untilHeld.Done()
+			held()
+		}
+	}
+}
+
+// run takes a new lease only when the previous one is lost.
+func (c contender) run() {
+	a := c.app
+	for clock.Sleep(a.stop, pace) {
+		session, err := concurrency.NewSession(a.cli, concurrency.WithTTL(int(a.Profile.TTL/time.Second)))
+		if err != nil {
+			continue
+		}
+		r := Record{Worker: c.worker, Key: c.lock, Value: fmt.Sprintf("%x", session.Lease())}
+		c.takeTurns(session, r)
+		if a.stop.Err() == nil {
+			r.What = Lost
+			a.out.add(r)
+		}
+		session.Close()
+	}
+}
+
+// takeTurns repeats a failed call with the same lease, and so with the same key, as jetcd does. The pause
+// before each call lets a healthy member delete the key of the previous one.
+func (c contender) takeTurns(session *concurrency.Session, r Record) {
+	ctx, cancel := context.WithCancel(session.Ctx())
+	defer cancel()
+	defer context.AfterFunc(c.app.stop, cancel)()
+	for clock.Sleep(ctx, pace) {
+		release, ok := c.acquire(ctx, session, r)
+		if !ok {
+			continue
+		}
+		c.acquired()
+		clock.Sleep(ctx, holdTime)
+		r.What = Unlocked
+		for c.app.call(r, func(ctx context.Context, _ *Record) error { return release(ctx) }) != nil && clock.Sleep(ctx, pace) {
+		}
+	}
+}
+
+// acquire makes one call. It records none that the contender itself gave up, because that is how a wait for
+// a held lock ends, and no loss.
+func (c contender) acquire(ctx context.Context, session *concurrency.Session, r Record) (release releaseFunc, ok bool) {
+	if deadline := c.app.LockDeadline; deadline > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, deadline)
+		defer cancel()
+	}
+	r.What, r.Begin = Locked, time.Now()
+	release, err := c.service.acquire(ctx, c.app.cli.ActiveConnection(), c.lock, session.Lease())
+	if err != nil {
+		if gaveUp(ctx, err) {
+			return nil, false
+		}
+		r.Err = err.Error()
+	}
+	c.app.out.add(r)
+	return release, err == nil
+}
+
+// gaveUp reports whether the caller has ended a failed call. gRPC can report a deadline before the context does.
+func gaveUp(ctx context.Context, err error) bool {
+	_, hasDeadline := ctx.Deadline()
+	return ctx.Err() != nil || hasDeadline && status.Code(err) == codes.DeadlineExceeded
+}
