@@ -104,3 +104,31 @@ func TestRefusalsOfAnOldMemberSilenceNoWatch(t *testing.T) {
 		t.Errorf("got %q, want the event of the first watch", got)
 	}
 }
+
+func TestLaggingMemberDoesNotTakeTheClientBackInTime(t *testing.T) {
+	w := newWorld()
+	lagging := w.paths[0]
+	w.store.write(mvccpb.Event_PUT, "k")
+	w.session.NotBefore(w.store.revision)
+	watch, history := w.client.watch(keyWatch(0)), w.client.watch(keyWatch(1))
+	for range 10 {
+		for _, step := range []func(){lagging.transmit, lagging.receive, lagging.sendControl, lagging.arrive, w.deliver} {
+			step()
+		}
+	}
+	if w.put("k"); watch.first != 3 || !slices.Equal(watch.revisions, []int64{3}) || len(history.events) != 2 {
+		t.Errorf("got %+v and %+v, want the new watch to begin at 3, and the other to have both events", watch, history)
+	}
+
+	w.store.write(mvccpb.Event_PUT, "x")
+	w.session.NotBefore(w.store.revision)
+	w.client.requestProgress()
+	for _, step := range []func(){lagging.transmit, lagging.receive, lagging.sendWatched, lagging.arrive} {
+		step()
+	}
+	w.settle()
+	w.tick()
+	if w.settle(); !slices.Equal(watch.progress, []int64{3, 4}) {
+		t.Errorf("got the progress replies %v, want the member's own and then one at 4", watch.progress)
+	}
+}

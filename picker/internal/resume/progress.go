@@ -37,9 +37,9 @@ type progress struct {
 	stalled    bool // That has lasted until the next tick.
 
 	clientsTurn   bool
-	clientWaits   bool      // The client has had no reply since its last request.
+	clientWaits   bool      // The client has had no sufficient reply since its last request.
 	clientUnsent  int       // Its requests that wait until the stream is complete.
-	clientMissed  bool      // A reply for it was hidden, so the next tick asks again.
+	clientMissed  bool      // A reply for it was hidden or behind, so the next tick asks again.
 	clientReplied bool      // It has had a reply since the last tick.
 	clientActive  time.Time // When it last asked or had a reply.
 }
@@ -62,6 +62,11 @@ func (st *Stream) Tick(now time.Time) time.Duration {
 	}
 	p.interval = min(p.interval+minInterval, maxInterval)
 	return p.interval
+}
+
+// RetryInterval returns how soon to tick after a progress reply, if that has left the client waiting for another.
+func (st *Stream) RetryInterval(r *pb.WatchResponse) (_ time.Duration, retries bool) {
+	return catchUpInterval, st.progress.clientMissed && r.GetWatchId() == noWatch
 }
 
 // Stalled reports whether the member owes a progress reply, and has sent nothing for a whole tick.
@@ -142,7 +147,8 @@ func (st *Stream) onProgressReply(r *pb.WatchResponse) {
 	case !st.Complete() || revision < s.told:
 		p.clientMissed = p.clientWaits
 	default:
-		p.clientWaits, p.clientReplied, s.told = false, true, revision
+		behind := revision < s.seen
+		p.clientWaits, p.clientMissed, p.clientReplied, s.told = behind, behind, true, revision
 		s.respond(Plain, r)
 	}
 }

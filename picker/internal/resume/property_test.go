@@ -193,6 +193,7 @@ func (w *world) randomAction(r *rand.Rand, asksForProgress bool) {
 	case n < 10:
 		w.store.write(mvccpb.Event_EventType(r.IntN(2)), slices.Compact([]string{randomKey(r), randomKey(r)})...)
 	case n < 14:
+		w.session.NotBefore(w.store.revision * int64(n%2))
 		w.client.watch(randomWatch(r, w.store.revision))
 	case n < 16 && len(w.client.all) > 0:
 		w.client.close(w.client.all[r.IntN(len(w.client.all))])

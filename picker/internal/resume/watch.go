@@ -21,12 +21,18 @@ type watch struct {
 	// revision. Zero means unknown.
 	next      int64
 	lastEvent int64
-	// first is where the watch begins at the earliest, once a stream has reported progress from there.
+	// first is where the watch begins at the earliest: after what the client had seen, or where a stream began that has
+	// reported progress.
 	first int64
 }
 
-func newWatch(request *pb.WatchCreateRequest) *watch {
-	return &watch{request: request, clientID: noWatch}
+// newWatch takes the revision that the client may have seen, or zero.
+func newWatch(request *pb.WatchCreateRequest, seen int64) *watch {
+	w := &watch{request: request, clientID: noWatch}
+	if request.GetStartRevision() == 0 && seen > 0 {
+		w.first = seen + 1
+	}
+	return w
 }
 
 // chosenID is the ID that the client has asked for, or zero. Members never see it.

@@ -2,7 +2,8 @@
 //
 // The rules are pure functions: request.go classifies calls, routes.go says where they go, eject.go
 // when they are ended, slow.go what a slow leader keeps, and spread.go when watches return to a member,
-// and use.go what the prober is told. lock.go has the exceptions for Lock and Campaign.
+// and use.go what the prober is told. lock.go has the exceptions for Lock and Campaign, and newest.go keeps
+// time from going back.
 // loop.go applies the rules, picker.go assigns each call, and inflight.go tracks it. The scripts in
 // testdata show the rules with exact times; script_test.go describes them.
 package route

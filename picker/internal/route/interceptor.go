@@ -32,6 +32,9 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 		return nil
 	}
 	r := classify(method, req)
+	if IsProxied(opts) {
+		r = r.forProxy(method)
+	}
 	id, identified := writeIDOf(req, reply)
 	guarded := identified && r.mutates()
 	if guarded && !unsettledWrites.begin(id) {
@@ -52,6 +55,7 @@ func sendAttempts(ctx context.Context, r request, method string, req, reply any,
 		c.attempt, c.required = attempt, requiredConn(opts)
 		err := invoke(c, method, req, reply, cc, opts...)
 		if err == nil {
+			c.observe(reply)
 			c.succeeded()
 			return true, nil
 		}
@@ -69,6 +73,9 @@ func sendAttempts(ctx context.Context, r request, method string, req, reply any,
 			return c.wasSent(), err
 		case moved:
 			RepeatedReads.Inc()
+			continue
+		case r.serializable && !r.atNewest && c.wasSent() && errors.Is(err, rpctypes.ErrGRPCFutureRev):
+			r.atNewest = true // The caller may have that revision from a member that is ahead.
 			continue
 		case IsProxied(opts) && proxyRetries(c, err):
 		case !c.wasSent(), !shouldRetry(method, r, err):

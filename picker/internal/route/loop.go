@@ -35,6 +35,7 @@ type Loop struct {
 	spreading  spreading
 	waking     waking
 	turns      *turns
+	newest     newestSighting
 }
 
 // connRecord is what the loop remembers about a connection between steps.
@@ -70,7 +71,7 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	r.resting = l.waking.holdsWrites(t, wake)
 	l.publish(balancer.State{
 		ConnectivityState: t.Overall.ConnectivityState,
-		Picker:            &picker{routes: r, all: all, created: now, snapshot: t.Snapshot, child: t.Overall.Picker, turns: l.turns},
+		Picker:            &picker{routes: r, all: all, created: now, snapshot: t.Snapshot, child: t.Overall.Picker, turns: l.turns, newest: &l.newest},
 	})
 	for _, c := range all {
 		traffic := c.conn.traffic()
@@ -99,6 +100,7 @@ func (l *Loop) updateLinks(now time.Time, t Topology) []candidate {
 		record.update(now, c.State, c.Conn.socket.Load())
 		record.id, record.unresponsive = c.Health.ID, c.Unresponsive
 		all[i] = candidate{conn: c.Conn, health: c.Health, link: record.link}
+		c.Conn.inCluster.Store(all[i].isInCluster())
 	}
 	return all
 }

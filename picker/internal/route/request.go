@@ -30,6 +30,7 @@ const (
 type request struct {
 	kind         kind
 	serializable bool // a read that a member answers without the others
+	atNewest     bool // it must not be older than an earlier response, see newest.go
 	ranged       bool // a read that can return many keys
 	ofMember     bool // it concerns the member that gets it, such as Status
 	size         int  // how many bytes of values a write carries
@@ -97,6 +98,13 @@ func classify(method string, message any) request {
 func requestOf(method string) request {
 	k := kindOf(method)
 	return request{kind: k, ofMember: k == job || method == pb.Maintenance_Status_FullMethodName || method == pb.Maintenance_Snapshot_FullMethodName}
+}
+
+// forProxy keeps time from going back for a client that was written for one member. That concerns the reads which a
+// member may answer by itself.
+func (r request) forProxy(method string) request {
+	r.atNewest = r.serializable || method == pb.Lease_LeaseLeases_FullMethodName || method == pb.KV_RangeStream_FullMethodName
+	return r
 }
 
 // classifyTxn follows etcd: a Txn is a read if all its operations are ranges, and serializable if

@@ -38,9 +38,10 @@ type Opener func(context.Context) (grpc.ClientStream, error)
 
 // StreamConfig says how to open and place a stream.
 type StreamConfig struct {
-	Method string
-	Open   Opener
-	Mover  Mover // Nil if the policy has to end the stream when it should move.
+	Method  string
+	Open    Opener
+	Proxied bool  // See [IsProxied].
+	Mover   Mover // Nil if the policy has to end the stream when it should move.
 	// Replaces, unless it is nil, is not counted among the streams of its member.
 	Replaces *Stream
 	// Elsewhere waits until some member passes its checks, and prefers another one than that of Replaces.
@@ -64,7 +65,11 @@ type Stream struct {
 
 // OpenStream opens a tracked stream.
 func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
-	c := newCall(ctx, requestOf(config.Method))
+	r := requestOf(config.Method)
+	if config.Proxied {
+		r = r.forProxy(config.Method)
+	}
+	c := newCall(ctx, r)
 	c.stream = &streamInfo{mover: config.Mover, elsewhere: config.Elsewhere}
 	if config.Replaces != nil {
 		c.stream.replaces, _ = config.Replaces.call.latestSend()
@@ -86,6 +91,9 @@ func (s *Stream) RecvMsg(m any) error {
 	}
 	if err := s.ClientStream.RecvMsg(m); err != nil {
 		return s.Fail(err)
+	}
+	if s.call.kind == watch {
+		s.call.observe(m)
 	}
 	return nil
 }

@@ -143,6 +143,9 @@ func (a *attempt) deliver(opened *route.Stream, r *pb.WatchResponse) (ok bool) {
 			fallthrough
 		default:
 			ok = a.state.OnResponse(r)
+			if wait, retries := a.state.RetryInterval(r); retries {
+				a.ticker.Reset(wait)
+			}
 		}
 	})
 	return ok

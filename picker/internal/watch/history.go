@@ -13,8 +13,6 @@ import (
 )
 
 const (
-	// minRestoreTime is less than the restore of any cluster takes.
-	minRestoreTime = time.Second
 	// keyReadConcurrency limits the reads in flight that bridge a compaction.
 	keyReadConcurrency = 64
 	keyReadTimeout     = 10 * time.Second
@@ -52,7 +50,7 @@ func (a *attempt) readKeys(opened *route.Stream, reads []resume.KeyRead) {
 			r, _ := pb.NewKVClient(a.owner.conn).Range(ctx, read.Request, sameMember) // Without it, the compaction stands.
 			a.update(func() {
 				since := opened.RunningSince()
-				a.state.OnKeyRead(read, r, since != nil && since.Sub(a.knownSince) < minRestoreTime)
+				a.state.OnKeyRead(read, r, since != nil && since.Sub(a.knownSince) < route.MinRestoreTime)
 			})
 			return nil
 		})

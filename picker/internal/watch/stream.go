@@ -218,6 +218,9 @@ func (s *stream) SendMsg(m any) error {
 		for s.proxied && s.err == nil && s.session.Backlog() >= maxProxiedBacklog {
 			s.drained.Wait()
 		}
+		if s.proxied {
+			s.session.NotBefore(s.latestOpen.NewestRevision())
+		}
 		if s.err == nil {
 			s.session.OnRequest(time.Now(), request)
 		}

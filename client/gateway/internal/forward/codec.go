@@ -1,9 +1,12 @@
 package forward
 
 import (
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/encoding/protowire"
+	protobuf "google.golang.org/protobuf/proto"
 )
 
 // rawRequest is an encoded message that can be sent several times.
@@ -11,6 +14,20 @@ type rawRequest struct{ data []byte }
 
 // rawResponse is an encoded message in gRPC's own buffers. It can be sent once, without a copy.
 type rawResponse struct{ data mem.BufferSlice }
+
+// maxHeaderField is more than the four numbers of a response header take.
+const maxHeaderField = 64
+
+// GetHeader decodes the first field, which is the header in each of etcd's unary responses. It may return nil.
+func (r *rawResponse) GetHeader() *pb.ResponseHeader {
+	var buffer [maxHeaderField]byte
+	start := buffer[:r.data.CopyTo(buffer[:])]
+	var onlyHeader pb.CompactionResponse
+	if _, _, length := protowire.ConsumeField(start); length < 0 || protobuf.Unmarshal(start[:length], &onlyHeader) != nil {
+		return nil
+	}
+	return onlyHeader.GetHeader()
+}
 
 // codec passes raw messages through, and leaves the others to protobuf.
 type codec struct{ encoding.CodecV2 }
