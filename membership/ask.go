@@ -16,7 +16,7 @@ var probeKey = []byte{0}
 // consensus and so shows that the member reaches a majority. A refusal for lack of permission comes
 // after consensus too and passes, so no credentials are needed; it tells no ids.
 //
-// It returns Cluster, Member, Term and Quorum, and of a learner, which refuses, Learner with the
+// It returns Cluster, Member, Term, Revision and Quorum, and of a learner, which refuses, Learner with the
 // error. A member that knows no leader refuses at once, one that is cut off may be silent for
 // seconds: give ctx a deadline. [Explain] tells what an error means.
 func CheckQuorum(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
@@ -31,7 +31,7 @@ func CheckQuorum(ctx context.Context, conn grpc.ClientConnInterface) (Report, er
 }
 
 // CheckRead completes one read that the member answers by itself, a learner too. It returns Cluster,
-// Member and Term.
+// Member, Term and Revision.
 func CheckRead(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
 	header, err := read(ctx, conn, true)
 	return identity(header), err
@@ -61,7 +61,7 @@ func Status(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) 
 }
 
 func identity(h *pb.ResponseHeader) Report {
-	return Report{Cluster: ID(h.GetClusterId()), Member: ID(h.GetMemberId()), Term: h.GetRaftTerm()}
+	return Report{Cluster: ID(h.GetClusterId()), Member: ID(h.GetMemberId()), Term: h.GetRaftTerm(), Revision: h.GetRevision()}
 }
 
 // refused reports whether etcd found the caller without permission.

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Identify returns Cluster, Member and Term of the member at conn. It needs neither a quorum nor a login.
+// Identify returns Cluster, Member, Term and Revision of the member at conn. It needs neither a quorum nor a login.
 func Identify(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
 	if report, err := CheckRead(ctx, conn); err != nil || report.Member != 0 {
 		return report, err

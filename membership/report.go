@@ -23,5 +23,6 @@ type Report struct {
 	Alarms                  []string // "NOSPACE", "CORRUPT"
 	Reason                  string   // plain words why Quorum is false; "" otherwise
 	Version                 string   // of etcd; a shim does not tell it
+	Revision                int64    // of the member's store when it answered; a shim does not tell it
 	Corrupt                 bool     // A CORRUPT alarm names this member. Alarms lists those of the whole cluster.
 }

@@ -21,6 +21,7 @@ type claim struct {
 	passed   time.Time     // When the member last showed a quorum. Zero if there is no claim.
 	term     uint64        // Zero if it is not known.
 	leader   membership.ID // Likewise.
+	revision int64         // Likewise. Heartbeats leave it as it is.
 	since    time.Time     // When we learned of them.
 	seen     time.Time     // The latest time at which they certainly were the member's.
 	standing standing
@@ -38,26 +39,26 @@ const (
 func (c claim) isLive() bool { return !c.passed.IsZero() }
 
 // record takes in the answer to a question that was asked at the given time.
-func (c *claim) record(now, asked time.Time, term uint64, leader membership.ID) {
-	if !c.isLive() || term == 0 || asked.Before(c.seen) {
+func (c *claim) record(now, asked time.Time, r membership.Report) {
+	if !c.isLive() || r.Term == 0 || asked.Before(c.seen) {
 		return
 	}
-	if term != c.term || differ(leader, c.leader) {
-		c.term, c.leader, c.since = term, 0, now
+	if r.Term != c.term || differ(r.Leader, c.leader) {
+		c.term, c.leader, c.since = r.Term, 0, now
 	}
-	c.leader, c.seen = cmp.Or(leader, c.leader), asked
+	c.leader, c.revision, c.seen = cmp.Or(r.Leader, c.leader), cmp.Or(r.Revision, c.revision), asked
 }
 
 // renew takes in a passed check or a good heartbeat.
-func (c *claim) renew(now, asked time.Time, term uint64, leader membership.ID) {
+func (c *claim) renew(now, asked time.Time, r membership.Report) {
 	c.passed = now
-	c.record(now, asked, term, leader)
+	c.record(now, asked, r)
 }
 
 // differ reports whether two values are both known, and unequal.
 func differ[T ~uint64](a, b T) bool { return a != 0 && b != 0 && a != b }
 
-// disagrees reports whether two members with a quorum name different clusters, terms or leaders.
+// disagrees reports whether two members with a quorum seem to be in different clusters or under different leaders.
 func (mem *member) disagrees(other *member) bool {
 	a, b := mem.claim, other.claim
 	if !a.isLive() || !b.isLive() {
@@ -66,10 +67,24 @@ func (mem *member) disagrees(other *member) bool {
 	return differ(mem.facts.cluster, other.facts.cluster) || a.disputes(b) || b.disputes(a)
 }
 
-// disputes gives an outvoted claim no benefit of the doubt, because the others can reach its term by an election.
+// mayDisagree also holds for two members in different terms whose revisions were equal when they were last asked.
+func (mem *member) mayDisagree(other *member) bool {
+	a, b := mem.claim, other.claim
+	leaderUnknown := a.leader == 0 || b.leader == 0
+	return mem.disagrees(other) || leaderUnknown && differ(a.term, b.term)
+}
+
+// disputes reports whether two claims are about different leaders. Terms only stand in for leaders that are not known: a
+// member that has caught up by snapshot reports its old term until the next write, so while the revisions are equal.
 func (c claim) disputes(other claim) bool {
-	unconfirmed := c.standing == outvoted && c.leader != 0 && other.leader == 0
-	return differ(c.term, other.term) || differ(c.leader, other.leader) || unconfirmed
+	switch {
+	case c.leader != 0 && other.leader != 0:
+		return c.leader != other.leader
+	case c.leader != 0 && c.standing == outvoted:
+		return true // It gets no benefit of the doubt, because the others can reach its term by an election.
+	}
+	sameRevision := c.revision != 0 && c.revision == other.revision
+	return differ(c.term, other.term) && !sameRevision
 }
 
 // contradicts reports whether two members disagree in a way that no election explains. One cluster has one leader per
@@ -112,7 +127,7 @@ func (m *machine) updateClaims(now time.Time, r *round) {
 func (m *machine) isSeconded(mem *member) bool {
 	c := mem.claim
 	complete := c.term != 0 && (c.leader != 0 || mem.status.refusal != "")
-	agrees := func(other *member) bool { return other != mem && other.claim.term == c.term && !mem.disagrees(other) }
+	agrees := func(other *member) bool { return other != mem && other.claim.term != 0 && !mem.disagrees(other) }
 	return complete && m.find(agrees) != nil && !m.majorityDisagrees(mem)
 }
 

@@ -128,7 +128,7 @@ func (m *machine) lookUpIdentities(now time.Time, passes func(*member) bool) {
 		var due bool
 		if passes(mem) {
 			mem.identity.answered = false
-			due = m.find(mem.disagrees) != nil && min(idle, now.Sub(mem.claim.seen)) >= maxRoundInterval
+			due = m.find(mem.mayDisagree) != nil && min(idle, now.Sub(mem.claim.seen)) >= maxRoundInterval
 		} else {
 			failing := now.Sub(mem.claim.passed) >= maxElectionTime-pingTimeout && mem.health.state != Suspect
 			due = failing && (minorityPasses || mem.identity.answered) && idle >= statusInterval
@@ -144,7 +144,7 @@ func (m *machine) onIdentity(now time.Time, mem *member, result identityResult) 
 	mem.identity.answered = result.report.Member != 0
 	mem.facts.identify(result.report)
 	if now.Sub(mem.claim.passed) < maxRoundInterval {
-		mem.claim.record(now, mem.claim.passed, result.report.Term, 0)
+		mem.claim.record(now, mem.claim.passed, result.report)
 	}
 }
 

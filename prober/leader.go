@@ -59,13 +59,20 @@ func (m *machine) leads(mem *member) bool {
 	return mem.facts.id != 0 && mem.facts.id == m.leader.current.ID && mem.exclusion.cause != excludedForeign
 }
 
+// followsInOldTerm reports whether a member names our leader in an earlier term, as after catching up by snapshot. The
+// leader's own term is never stale, so that tells of a restore.
+func (m *machine) followsInOldTerm(mem *member) bool {
+	l := m.leader.current
+	return mem.facts.cluster == l.Cluster && mem.claim.leader == l.ID && mem.claim.term < l.Term && !m.leads(mem)
+}
+
 // onLeaderReport takes in whom a member names as the leader, in a good heartbeat or a Status response.
 func (m *machine) onLeaderReport(now time.Time, mem *member, leader membership.ID, term uint64) {
 	current := m.leader.isCurrent(mem.facts.cluster, term)
 	// The endpoints can come to lead to a cluster with the same ID and term, where nobody names our leader.
 	supplanted := current && leader != m.leader.current.ID && m.find(m.namesLeader) == nil
 	switch {
-	case leader == 0 || !m.speaksForCluster(mem):
+	case leader == 0 || !m.speaksForCluster(mem) || m.followsInOldTerm(mem):
 	case current && !supplanted:
 		m.onPassedCheck(now, mem, term)
 	case supplanted || m.leader.yieldsTo(now, mem, term):

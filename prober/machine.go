@@ -125,7 +125,7 @@ func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) 
 	if mem.shim.vouches(now) {
 		mem.rtt.correct(now.Sub(result.sent))
 	}
-	mem.claim.renew(now, result.sent, result.report.Term, 0)
+	mem.claim.renew(now, result.sent, result.report)
 	m.onPassedCheck(now, mem, result.report.Term)
 	m.lookUpStatus(now, mem, result.report.Term)
 }
@@ -143,11 +143,11 @@ func (m *machine) onHeartbeat(now time.Time, mem *member, beat heartbeat) {
 		m.schedule.hurry()
 	}
 	if beat.report.Quorum {
-		term := beat.report.Term
-		if beat.report.Leader == 0 {
-			term = 0 // A shim that cannot read the status repeats the last term that it knew.
+		claimed := beat.report
+		if claimed.Leader == 0 {
+			claimed.Term = 0 // A shim that cannot read the status repeats the last term that it knew.
 		}
-		mem.claim.renew(now, now.Add(-heartbeatLag), term, beat.report.Leader)
+		mem.claim.renew(now, now.Add(-heartbeatLag), claimed)
 		m.onLeaderReport(now, mem, beat.report.Leader, beat.report.Term)
 		m.lookUpStatus(now, mem, 0)
 	}
@@ -156,7 +156,7 @@ func (m *machine) onHeartbeat(now time.Time, mem *member, beat heartbeat) {
 func (m *machine) onStatus(now time.Time, mem *member, result statusResult) {
 	mem.status.record(now, result)
 	mem.facts.onStatus(result)
-	mem.claim.record(now, mem.claim.passed, result.report.Term, result.report.Leader)
+	mem.claim.record(now, mem.claim.passed, result.report)
 	m.onLeaderReport(now, mem, result.report.Leader, result.report.Term)
 	if m.hasRivals() { // No write may go to the wrong cluster until the next round.
 		m.resolveConflicts(now)

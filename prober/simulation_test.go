@@ -30,6 +30,7 @@ const (
 	removed     trait = "removed"      // The member list lacks it.
 	foreign     trait = "foreign"      // It leads another cluster.
 	stale       trait = "stale"        // It reports that it leads term 1.
+	oldTerm     trait = "old-term"     // It has caught up by snapshot, and names the right leader in term 1.
 	forced      trait = "forced"       // It leads term 3 of a cluster of its own, with the same ID.
 	balancing   trait = "balancing"    // Each call reaches the next member.
 	proxied     trait = "proxied"      // MemberList returns the list of a grpc-proxy.
@@ -47,8 +48,11 @@ const (
 
 var traits = []trait{
 	cut, frozen, down, resetting, slowStatus, learner, corrupt, removed, foreign, stale, proxied, denied, refusing, loggingIn, unknownUser,
-	hasShim, shimSilent, shimWrong, shimOld, shimNoLogin, draining, forced, balancing,
+	hasShim, shimSilent, shimWrong, shimOld, shimNoLogin, draining, forced, balancing, oldTerm,
 }
+
+// forcedAtRevision is where the history of a forced member ends.
+const forcedAtRevision = 10
 
 type simMember struct {
 	id       membership.ID // Printed as the member's name.
@@ -73,6 +77,7 @@ type simulation struct {
 	cluster  membership.ID
 	leader   membership.ID
 	term     uint64
+	revision int64 // Of all members, or zero while a script leaves it unknown.
 	machine  *machine
 	names    map[serial]string // Of all endpoints that there have been.
 	streams  map[serial]simStream
@@ -121,6 +126,8 @@ func (s *simulation) change(words []string) {
 		clear(s.streams)
 	case "elect":
 		s.leader, s.term = s.members[words[1]].id, s.term+1
+	case "revision":
+		s.revision, _ = strconv.ParseInt(words[1], 10, 64)
 	case "twin":
 		s.leader = s.members[words[1]].id
 	case "restore":
@@ -235,7 +242,7 @@ func (s *simulation) answer(member *simMember, req request, err error) event {
 		member.id = 0xa + (member.id-0xa+1)%3
 	}
 	full := s.report(member)
-	header := membership.Report{Cluster: full.Cluster, Member: full.Member, Term: full.Term}
+	header := membership.Report{Cluster: full.Cluster, Member: full.Member, Term: full.Term, Revision: full.Revision}
 	switch req.rpc {
 	case rpcPing:
 		return pingResult{answered: err == nil}
@@ -284,13 +291,16 @@ func (s *simulation) roster(asked *simMember) membership.Roster {
 
 func (s *simulation) report(member *simMember) membership.Report {
 	r := membership.Report{
-		Cluster: s.cluster, Member: member.id, Leader: s.leader, Term: s.term, Learner: member.is[learner], Corrupt: member.is[corrupt],
+		Cluster: s.cluster, Member: member.id, Leader: s.leader, Term: s.term, Revision: s.revision, Learner: member.is[learner], Corrupt: member.is[corrupt],
 	}
 	if member.is[foreign] {
 		r.Cluster, r.Leader, r.Term = 99, member.id, 100
 	}
 	if member.is[forced] {
-		r.Leader, r.Term = member.id, 3
+		r.Leader, r.Term, r.Revision = member.id, 3, min(s.revision, forcedAtRevision)
+	}
+	if member.is[oldTerm] {
+		r.Term = 1
 	}
 	if member.is[stale] {
 		r.Leader, r.Term = member.id, 1
@@ -317,6 +327,7 @@ func (s *simulation) sendHeartbeats() {
 			r = membership.Report{}
 		}
 		r.Quorum = !slices.ContainsFunc([]trait{cut, frozen, down, learner, shimWrong}, func(t trait) bool { return member.is[t] })
+		r.Revision = 0
 		r.Draining, r.Corrupt, r.Reason = member.is[draining], r.Corrupt && !member.is[shimOld], "timeout"
 		beat, report := heartbeat{shim: owner, report: r, interval: member.interval}, fmt.Sprint(r)
 		due := s.isDue(beat.interval)

@@ -23,9 +23,12 @@ func (p *Position) isForeign(h *pb.ResponseHeader) bool {
 }
 
 // LeadsTo reports whether a header can stem from this point of the history or a later one. If that
-// of a linearizable read cannot, the cluster was restored or replaced.
-func (p *Position) LeadsTo(h *pb.ResponseHeader) bool {
-	return !p.isForeign(h) && h.GetRaftTerm() >= p.term && h.GetRevision() >= p.revision
+// of a linearizable read cannot, the cluster was restored or replaced. keptRunning says that it has
+// certainly not been restored since the session last heard from it. A lower term is then that of a member
+// which has caught up by snapshot.
+func (p *Position) LeadsTo(h *pb.ResponseHeader, keptRunning bool) bool {
+	termFits := keptRunning || h.GetRaftTerm() >= p.term
+	return !p.isForeign(h) && termFits && h.GetRevision() >= p.revision
 }
 
 // header is for the responses that the session makes itself.
@@ -98,12 +101,11 @@ func (st *Stream) TakeKeyReads() (reads []KeyRead) {
 	return reads
 }
 
-// OnKeyRead takes the response, which is nil after an error. keptRunning says that the cluster has
-// certainly not been restored since the session last heard from it.
+// OnKeyRead takes the response, which is nil after an error. [Position.LeadsTo] explains keptRunning.
 func (st *Stream) OnKeyRead(read KeyRead, r *pb.RangeResponse, keptRunning bool) {
 	for _, sub := range read.subs {
 		sub.reading = false
-		if len(r.GetKvs()) == 1 && st.origin.LeadsTo(r.GetHeader()) {
+		if len(r.GetKvs()) == 1 && st.origin.LeadsTo(r.GetHeader(), keptRunning) {
 			sub.watch.advanceIfUnchanged(r.GetKvs()[0].GetModRevision(), r.GetHeader().GetRevision(), keptRunning)
 		}
 		st.session.settle(sub.watch)

@@ -201,7 +201,7 @@ func TestRestoredClusterIsRecognized(t *testing.T) {
 		"a lower term":       {ClusterId: 1, RaftTerm: 2, Revision: 9},
 		"a lower revision":   {ClusterId: 1, RaftTerm: 5, Revision: 4},
 	} {
-		if w, _ := quietWorld(); w.open(0).origin.LeadsTo(h) {
+		if w, _ := quietWorld(); w.open(0).origin.LeadsTo(h, false) {
 			t.Errorf("%s is taken for the same history", name)
 		}
 	}

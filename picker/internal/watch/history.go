@@ -22,7 +22,9 @@ const (
 // first header. Only a linearizable read tells a restored member from one that lags.
 func (a *attempt) verifyHistory(opened *route.Stream, first *pb.ResponseHeader) error {
 	origin := a.state.Origin()
-	if origin.LeadsTo(first) {
+	var keptRunning bool
+	a.update(func() { keptRunning = a.clusterKeptRunning(opened) })
+	if origin.LeadsTo(first, keptRunning) {
 		return nil
 	}
 	var check *pb.RangeRequest
@@ -32,10 +34,16 @@ func (a *attempt) verifyHistory(opened *route.Stream, first *pb.ResponseHeader) 
 	switch {
 	case route.CanReopen(err) || route.IsNoLeader(err):
 		return err
-	case err != nil || !origin.LeadsTo(r.GetHeader()):
+	case err != nil || !origin.LeadsTo(r.GetHeader(), keptRunning):
 		return errResumeInClient
 	}
 	return nil
+}
+
+// clusterKeptRunning reports whether the cluster has certainly not been restored since the watches' revisions were learned.
+func (a *attempt) clusterKeptRunning(opened *route.Stream) bool {
+	since := opened.RunningSince()
+	return since != nil && since.Sub(a.knownSince) < route.MinRestoreTime
 }
 
 // readKeys lets compacted watches continue if their keys have not changed.
@@ -48,10 +56,7 @@ func (a *attempt) readKeys(opened *route.Stream, reads []resume.KeyRead) {
 	for _, read := range reads {
 		group.Go(func() error {
 			r, _ := pb.NewKVClient(a.owner.conn).Range(ctx, read.Request, sameMember) // Without it, the compaction stands.
-			a.update(func() {
-				since := opened.RunningSince()
-				a.state.OnKeyRead(read, r, since != nil && since.Sub(a.knownSince) < route.MinRestoreTime)
-			})
+			a.update(func() { a.state.OnKeyRead(read, r, a.clusterKeptRunning(opened)) })
 			return nil
 		})
 	}
