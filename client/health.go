@@ -20,13 +20,16 @@ type Member = prober.Member
 type Warning = prober.Warning
 
 // Health returns what the client knows about its endpoints, sorted by address. An endpoint that
-// several members share is replaced by those members. Health makes no network call. It is empty for
-// a client that is closed, or was made without [New] or [DialOptions].
+// several members share is replaced by those members. It is empty for a client that is closed, or was made
+// without [New] or [DialOptions].
+//
+// The answer is current, because each question keeps all members checked for three minutes. The first one
+// after that waits for a round of checks if the client was idle: usually a round trip, and at most 750 ms.
 func Health(cli *clientv3.Client) []Member { return slices.Clone(snapshot(cli).Members) }
 
 // Warnings returns the reasons why the client is not fully protected, at most one per cause. They
-// are found in the background, so a new client may have none yet. Like [Health], it makes no network
-// call, and is empty for a client that is closed or was made without this package.
+// are found in the background, so a new client may have none yet. Like [Health], it can wait briefly
+// after a rest, and is empty for a client that is closed or was made without this package.
 func Warnings(cli *clientv3.Client) []Warning { return slices.Clone(snapshot(cli).Warnings) }
 
 func snapshot(cli *clientv3.Client) *prober.Snapshot {
@@ -41,4 +44,6 @@ func snapshot(cli *clientv3.Client) *prober.Snapshot {
 // Metrics are to be registered once, for all clients of the process:
 //
 //	prometheus.MustRegister(client.Metrics()...)
+//
+// A scrape counts as a call of [Health] for each client.
 func Metrics() []prometheus.Collector { return picker.Metrics() }

@@ -71,6 +71,8 @@ func (p *policy) run() {
 	defer loop.Close()
 	timer := time.NewTimer(route.IdleRefresh)
 	defer timer.Stop()
+	report, isCounted := newClientReport(), false
+	defer protection.remove(report)
 	var t view
 	for {
 		select {
@@ -82,6 +84,12 @@ func (p *policy) run() {
 		case <-timer.C:
 		}
 		t = p.endpoints.current(time.Now())
+		t.Report = report.current
 		timer.Reset(min(time.Until(loop.Step(time.Now(), t.Topology)), time.Until(t.expires)))
+		report.publish(t.Snapshot, t.probes) // The routes come first, so that calls do what the report says.
+		if !isCounted && !t.targeted {
+			protection.add(report)
+			isCounted = true
+		}
 	}
 }

@@ -107,8 +107,8 @@ func (b *binding) reportReplaced(cc *grpc.ClientConn) {
 		return
 	}
 	b.logOnce.Do(func() { logWarning(b.logger, policyReplaced.Warnings[0]) })
-	report := protection.add()
-	report.Store(policyReplaced)
+	report := &clientReport{snapshot: policyReplaced}
+	protection.add(report)
 	go func() {
 		for state := cc.GetState(); state != connectivity.Shutdown; state = cc.GetState() {
 			cc.WaitForStateChange(context.Background(), state)

@@ -17,6 +17,7 @@
 //	adoption.go      whether the discovered members belong to this client's cluster
 //	liveness.go      when it is pinged and replaced
 //	reachability.go  what Health says while it cannot be made
+//	report.go        how Health and the metrics stay current
 //	binding.go       what dial options pass to the policy; login.go adds the client's login
 //
 // The internal packages do the rest:

@@ -27,8 +27,7 @@ var errNoAddresses = errors.New("quorumwise: the client has no endpoint: give it
 type endpointSet struct {
 	opts      balancer.BuildOptions
 	connector connector
-	changed   func() // tells the policy to call current again
-	report    *clientReport
+	changed   func()         // tells the policy to call current again
 	calling   sync.WaitGroup // identifications and pings
 
 	// mu serializes update and current, including their changes to subchannels: when SetEndpoints
@@ -47,7 +46,7 @@ type endpointSet struct {
 }
 
 func newEndpointSet(opts balancer.BuildOptions, connector connector, changed func()) *endpointSet {
-	e := &endpointSet{opts: opts, connector: connector, changed: changed, unresolved: errNoAddresses, report: protection.add(), config: &channelConfig{}}
+	e := &endpointSet{opts: opts, connector: connector, changed: changed, unresolved: errNoAddresses, config: &channelConfig{}}
 	if opts.CredsBundle != nil {
 		e.opts.DialCreds = opts.CredsBundle.TransportCredentials()
 	}
@@ -119,9 +118,7 @@ func (e *endpointSet) current(now time.Time) view {
 	t := view{Topology: newTopology(e.slots, e.adoption.offered, snapshot, e.unresolved)}
 	t.Snapshot, t.Busy = e.clientView(*snapshot, found), busy
 	t.Nearest, t.outdated, t.discovered, t.expires = e.config.Nearest, outdated, discovered, wake.Next
-	if !e.config.targeted {
-		e.report.Store(t.Snapshot)
-	}
+	t.probes, t.targeted = e.probes, e.config.targeted
 	return t
 }
 
@@ -297,7 +294,6 @@ func (e *endpointSet) closeProber() {
 
 // close is called after the policy's loop has ended.
 func (e *endpointSet) close() {
-	protection.remove(e.report)
 	for _, s := range e.slots {
 		s.close()
 	}

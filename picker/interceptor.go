@@ -47,6 +47,7 @@ func Stream() grpc.StreamClientInterceptor {
 }
 
 // Snapshot returns what the policy of conn knows about the members, or nil if conn has another policy.
+// It counts as [prober.Handle.NoteInterest], and after a rest waits up to 750 ms for a round of checks.
 func Snapshot(ctx context.Context, conn grpc.ClientConnInterface) *prober.Snapshot {
 	return route.Snapshot(ctx, conn)
 }

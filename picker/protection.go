@@ -2,9 +2,11 @@ package picker
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -25,9 +27,6 @@ func logWarning(logger *slog.Logger, w prober.Warning) {
 	cmp.Or(logger, slog.Default()).Warn("quorumwise: "+w.Detail, "cause", w.Cause, "remedy", w.Remedy)
 }
 
-// clientReport holds the newest snapshot of one client.
-type clientReport = atomic.Pointer[prober.Snapshot]
-
 // protectionCollector derives the gauges from the open clients at each scrape, so that no series
 // outlives its client or member.
 type protectionCollector struct {
@@ -37,12 +36,10 @@ type protectionCollector struct {
 
 var protection = &protectionCollector{reports: make(map[*clientReport]bool)}
 
-func (p *protectionCollector) add() *clientReport {
+func (p *protectionCollector) add(report *clientReport) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	report := new(clientReport)
 	p.reports[report] = true
-	return report
 }
 
 func (p *protectionCollector) remove(report *clientReport) {
@@ -51,14 +48,17 @@ func (p *protectionCollector) remove(report *clientReport) {
 	delete(p.reports, report)
 }
 
+// snapshots asks all clients before it waits for any, so that their waits overlap.
 func (p *protectionCollector) snapshots() []*prober.Snapshot {
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	reports := slices.Collect(maps.Keys(p.reports))
+	p.mu.Unlock()
+	for _, report := range reports {
+		report.ask()
+	}
 	var all []*prober.Snapshot
-	for report := range p.reports {
-		if s := report.Load(); s != nil {
-			all = append(all, s)
-		}
+	for _, report := range reports {
+		all = append(all, report.current(context.Background()))
 	}
 	return all
 }

@@ -16,6 +16,8 @@ import (
 // view is the state of an endpointSet at one moment.
 type view struct {
 	route.Topology
+	probes   *prober.Handle // Nil if there is no prober.
+	targeted bool           // See channelConfig.
 	// The view has to be read again when one of these channels is closed, or at expires.
 	outdated, discovered <-chan struct{}
 	expires              time.Time

@@ -13,6 +13,7 @@
 //	round.go     when rounds start, and what their results mean
 //	plan.go      which members get a quorum check in a round
 //	use.go       which are spared, because little depends on them
+//	interest.go  how a reader of the states counts as use
 //	pace.go      which shims send sparse heartbeats, and when those count
 //	lag.go       when rounds wait for a process that is short of CPU
 //	rtt.go       the deadlines of checks, and which answers are RTT samples

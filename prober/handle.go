@@ -86,6 +86,10 @@ func (h *Handle) SetUse(uses map[Endpoint]Usage) {
 	}
 }
 
+// NoteInterest says that the snapshots are shown to someone, as in a health report. All members are then checked at
+// least twice a second for the next three minutes, whatever their use.
+func (h *Handle) NoteInterest() { h.prober().noteInterest() }
+
 // Close releases the prober. The last user stops it and waits for its goroutines, but not for frozen members.
 func (h *Handle) Close() {
 	if unused := h.release(); unused != nil {

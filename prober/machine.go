@@ -117,7 +117,7 @@ func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) 
 		return
 	}
 	mem.lastAnswer, mem.outdated = now, false
-	m.stale = m.stale || m.emitted.Resting
+	m.stale = m.stale || m.emitted.Resting || m.emitted.Outdated
 	mem.shim.contradict(now)
 	mem.rtt.record(now, answer{
 		sent: result.sent, inTime: inTime, hasShim: mem.shim.present(now), peerPassed: m.quorum.countedSince(result.sent),
@@ -143,6 +143,7 @@ func (m *machine) onHeartbeat(now time.Time, mem *member, beat heartbeat) {
 		m.schedule.hurry()
 	}
 	if beat.report.Quorum {
+		mem.outdated = mem.outdated && beat.pace == sparse
 		claimed := beat.report
 		if claimed.Leader == 0 {
 			claimed.Term = 0 // A shim that cannot read the status repeats the last term that it knew.
@@ -167,6 +168,7 @@ func (m *machine) onStatus(now time.Time, mem *member, result statusResult) {
 
 // advance starts and finishes rounds as they are due, and returns everything that has come up since its last call.
 func (m *machine) advance(now time.Time) output {
+	m.expireInterest(now)
 	m.updatePaces(now)
 	m.noteLag(now)
 	m.admitFirstMajority(now)

@@ -65,6 +65,13 @@ func (p *Prober) changeUse(before, after report) {
 	p.wakeLoop()
 }
 
+func (p *Prober) noteInterest() {
+	p.mu.Lock()
+	p.machine.noteInterest(time.Now())
+	p.mu.Unlock()
+	p.wakeLoop()
+}
+
 func (p *Prober) applyUseLocked() { p.machine.setUse(time.Now(), p.uses.silent == 0, p.uses.highest) }
 
 func (p *Prober) forkMachine() *machine {

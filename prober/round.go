@@ -178,6 +178,7 @@ func (m *machine) finishRound(now time.Time) {
 	}
 	for _, mem := range m.members {
 		mem.missedAlone = !counts && len(r.spared) > 0 && !passes(mem)
+		mem.outdated = mem.outdated && mem.health.state == Healthy
 	}
 	m.forgetHealthAfterOutage(now)
 	m.expireLeader(now)

@@ -71,20 +71,21 @@ type simStream struct {
 
 // simulation is a cluster and the I/O loop of a machine, in steps of one millisecond.
 type simulation struct {
-	t        *testing.T
-	now      time.Time
-	members  map[string]*simMember
-	cluster  membership.ID
-	leader   membership.ID
-	term     uint64
-	revision int64 // Of all members, or zero while a script leaves it unknown.
-	machine  *machine
-	names    map[serial]string // Of all endpoints that there have been.
-	streams  map[serial]simStream
-	inFlight []request
-	wakeAt   time.Time
-	lag      time.Duration // By which the loop is late for each wake-up time.
-	snapshot *Snapshot
+	t         *testing.T
+	now       time.Time
+	members   map[string]*simMember
+	cluster   membership.ID
+	leader    membership.ID
+	term      uint64
+	revision  int64 // Of all members, or zero while a script leaves it unknown.
+	machine   *machine
+	names     map[serial]string // Of all endpoints that there have been.
+	streams   map[serial]simStream
+	inFlight  []request
+	wakeAt    time.Time
+	lag       time.Duration // By which the loop is late for each wake-up time.
+	snapshot  *Snapshot
+	hasReader bool // The output shows whether snapshots are outdated.
 }
 
 func newSimulation(t *testing.T, tolerance time.Duration) *simulation {
@@ -117,6 +118,9 @@ func (s *simulation) change(words []string) {
 			return map[bool]Usage{true: Quiet}[slices.Contains(words, e.Address+"=quiet")] + map[bool]Usage{true: Busy}[slices.Contains(words, e.Address+"=busy")]
 		})
 		s.wakeAt = s.now
+	case "read":
+		s.machine.noteInterest(s.now)
+		s.wakeAt, s.hasReader = s.now, true
 	case "lag":
 		s.lag = parseDuration(s.t, words[1])
 	case "slow-checks":
@@ -193,6 +197,9 @@ func (s *simulation) advance(record *transcript) {
 	}
 	if out.snapshot != nil {
 		record.addChanges(s.now, s.snapshot, out)
+		if s.hasReader && out.snapshot.Outdated != s.snapshot.Outdated {
+			record.add(s.now, map[bool]string{true: "is outdated", false: "is current"}[out.snapshot.Outdated])
+		}
 		s.snapshot = out.snapshot
 	}
 	var calls []string

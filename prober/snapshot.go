@@ -17,6 +17,9 @@ type Snapshot struct {
 	// Resting is set while the member that would get a write has been spared or has sparse heartbeats, see
 	// [Handle.SetUse]. It ends one check or regular heartbeat after there are calls.
 	Resting bool
+	// Outdated is set while a state rests on a check or heartbeat that can be seconds old. After [Handle.NoteInterest],
+	// it ends with the first round that a member passes, or when the members become [Unknown].
+	Outdated bool
 }
 
 // Member is one endpoint in a [Snapshot].
@@ -43,8 +46,9 @@ func (s *Snapshot) Judged() bool {
 }
 
 func (s *Snapshot) equal(other *Snapshot) bool {
-	sameCluster := s.Leader == other.Leader && s.Lost.Equal(other.Lost) && s.Resting == other.Resting
-	return sameCluster && slices.Equal(s.Members, other.Members) && slices.Equal(s.Warnings, other.Warnings)
+	sameCluster := s.Leader == other.Leader && s.Lost.Equal(other.Lost)
+	sameAge := s.Resting == other.Resting && s.Outdated == other.Outdated
+	return sameCluster && sameAge && slices.Equal(s.Members, other.Members) && slices.Equal(s.Warnings, other.Warnings)
 }
 
 // emitSnapshot adds the snapshot to the output if it has changed, together with the changes to log.
@@ -69,7 +73,7 @@ func (m *machine) emitSnapshot(now time.Time, out *output) {
 }
 
 func (m *machine) snapshot(now time.Time) *Snapshot {
-	s := &Snapshot{Leader: m.leader.current, Warnings: m.raisedWarnings(now), Resting: m.isResting(now)}
+	s := &Snapshot{Leader: m.leader.current, Warnings: m.raisedWarnings(now), Resting: m.isResting(now), Outdated: m.isOutdated(now)}
 	if !m.quorum.holds {
 		s.Lost = m.quorum.lastSeen
 	}

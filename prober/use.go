@@ -20,18 +20,33 @@ const quietInterval, unusedInterval = 500 * time.Millisecond, 20 * time.Second
 type useState struct {
 	followed bool
 	highest  Usage // Of all members.
+	observed bool  // The snapshots have had a reader lately, see interest.go.
+	lastRead time.Time
 }
 
 // setUse takes the highest use of each member among the prober's users.
 func (m *machine) setUse(now time.Time, followed bool, reported func(Endpoint) Usage) {
-	m.use = useState{followed: followed}
+	m.use.followed = followed
 	for _, mem := range m.members {
-		m.use.highest = max(m.use.highest, reported(mem.endpoint))
+		mem.reportedUse = reported(mem.endpoint)
+	}
+	m.applyUse(now)
+}
+
+// applyUse works out how much depends on each member, and wakes the prober if that has risen.
+func (m *machine) applyUse(now time.Time) {
+	least := Unused
+	if m.use.observed {
+		least = Quiet
+	}
+	m.use.highest = least
+	for _, mem := range m.members {
+		m.use.highest = max(m.use.highest, mem.reportedUse)
 	}
 	woke := false
 	for _, mem := range m.members {
-		use := reported(mem.endpoint)
-		if !followed || m.use.highest == Busy {
+		use := max(mem.reportedUse, least)
+		if !m.use.followed || m.use.highest == Busy {
 			use = Busy
 		}
 		if use > mem.use {
@@ -50,13 +65,15 @@ func (m *machine) setUse(now time.Time, followed bool, reported func(Endpoint) U
 }
 
 // useInterval is the time between checks for a use, or zero for every round. A higher stall tolerance
-// lengthens that for streams in proportion. It does not for calls, which are to avoid a member early.
+// lengthens that for streams in proportion. It does not for calls, which are to avoid a member early, or for a reader.
 func (m *machine) useInterval(use Usage) time.Duration {
 	switch {
 	case !m.use.followed || use == Busy:
 		return 0
 	case use == Unused:
 		return unusedInterval
+	case m.use.observed:
+		return quietInterval
 	}
 	scaled := time.Duration(float64(quietInterval) * float64(m.ejections.tolerance) / float64(DefaultStallTolerance))
 	return min(max(quietInterval, scaled), unusedInterval)

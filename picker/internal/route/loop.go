@@ -71,7 +71,7 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	r.resting = l.waking.holdsWrites(t, wake)
 	l.publish(balancer.State{
 		ConnectivityState: t.Overall.ConnectivityState,
-		Picker:            &picker{routes: r, all: all, created: now, snapshot: t.Snapshot, child: t.Overall.Picker, turns: l.turns, newest: &l.newest},
+		Picker:            &picker{routes: r, all: all, created: now, snapshot: t.Snapshot, report: t.Report, child: t.Overall.Picker, turns: l.turns, newest: &l.newest},
 	})
 	for _, c := range all {
 		traffic := c.conn.traffic()

@@ -12,9 +12,16 @@ import (
 
 const snapshotMethod = "/quorumwise/Snapshot"
 
+// Report returns the snapshot to show to the application. It may wait for a current one.
+type Report func(context.Context) *prober.Snapshot
+
 // Snapshot returns what the policy of conn knows about the members, or nil if conn has another policy.
 func Snapshot(ctx context.Context, conn grpc.ClientConnInterface) *prober.Snapshot {
-	return ask(ctx, conn).snapshot
+	p := ask(ctx, conn)
+	if p.report == nil {
+		return p.snapshot
+	}
+	return p.report(ctx)
 }
 
 // ask returns the current picker of conn, or an empty one.

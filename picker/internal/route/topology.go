@@ -13,6 +13,7 @@ type Topology struct {
 	Busy     bool           // The prober has been told that there are calls.
 	Nearest  bool           // Watches and serializable reads go to the nearest members.
 	Snapshot *prober.Snapshot
+	Report   Report
 }
 
 // ConnState is the state of one connection.

@@ -41,7 +41,7 @@ func (m *Conn) noteWaitingWrite(now time.Time) {
 	m.noteCallLocked(now, prober.Busy)
 }
 
-// NoteInterest keeps the health of the member current for a while, as when the application asks for it.
+// NoteInterest keeps the health of the member current for a while, because streams may be about to move there.
 func (m *Conn) NoteInterest(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

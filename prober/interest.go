@@ -1,0 +1,51 @@
+package prober
+
+import "time"
+
+// interestLasts is how long all members are checked for someone who has read their states. It spans the usual
+// intervals of monitoring, so that only the first question finds old knowledge.
+const interestLasts = 3 * time.Minute
+
+// noteInterest takes in that someone reads the states.
+func (m *machine) noteInterest(now time.Time) {
+	m.use.lastRead = now
+	if m.use.observed {
+		return
+	}
+	for _, mem := range m.members {
+		if m.isCheckedRarely(mem) {
+			mem.outdated = now.Sub(mem.checks.lastSuccess) > quietInterval
+			m.schedule.hurry()
+		}
+	}
+	m.use.observed = true
+	m.applyUse(now)
+}
+
+func (m *machine) expireInterest(now time.Time) {
+	if m.use.observed && now.Sub(m.use.lastRead) >= interestLasts {
+		m.use.observed = false
+		m.applyUse(now)
+	}
+}
+
+func (m *machine) isCheckedRarely(mem *member) bool { return m.useInterval(mem.use) > quietInterval }
+
+// isOutdated reports whether a snapshot may show what is no longer true. Once it does, that lasts until the round has
+// judged the members, and a new leader has been named.
+func (m *machine) isOutdated(now time.Time) bool {
+	asksForLeader := func(mem *member) bool { return mem.status.inFlight && mem.claim.term > m.leader.current.Term }
+	catchesUp := m.emitted.Outdated && (m.round != nil || m.anyVoter(asksForLeader))
+	return catchesUp || m.anyVoter(func(mem *member) bool { return m.hasOldState(now, mem) })
+}
+
+// hasOldState reports whether a member's state rests on a check or heartbeat that can be seconds old.
+func (m *machine) hasOldState(now time.Time, mem *member) bool {
+	switch {
+	case mem.health.state == Unknown:
+		return false
+	case mem.shim.vouches(now):
+		return mem.shim.pace == sparse
+	}
+	return mem.outdated || m.isCheckedRarely(mem)
+}
