@@ -69,6 +69,7 @@ func otherFollower(t *testing.T, c *cluster.Cluster, not *cluster.Member) *clust
 }
 
 func TestMemberThatCaughtUpBySnapshotIsNoConflict(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const gets = 300
 	for name, cfg := range map[string]cluster.Config{"checks": {}, "shims": {Shims: 3}} {
@@ -117,7 +118,7 @@ func TestMemberThatCaughtUpBySnapshotIsNoConflictWithoutALogin(t *testing.T) {
 }
 
 // The lower term of that member must not be taken for a restore, which would end the stream.
-func TestWatchMovesToAMemberThatCaughtUpBySnapshot(t *testing.T) {
+func TestMemberThatCaughtUpBySnapshotTakesAMovingWatch(t *testing.T) {
 	t.Parallel()
 	c := startForCatchUp(t, cluster.Config{})
 	g := grpcGatewayStart(t, c)

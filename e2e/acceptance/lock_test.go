@@ -90,6 +90,7 @@ func throughLibrary(t *testing.T, c *cluster.Cluster) *grpc.ClientConn {
 
 // etcd deletes the key of a cancelled call, and a member that was cut off does so when it returns.
 func TestLockRPCsHaveOneHolder(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		route   lockRoute

@@ -66,6 +66,7 @@ var afterWrites = map[string]afterWrite{
 }
 
 func TestGRPCGatewayShowsAClientItsOwnWrites(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	// Without a login of its own, the gateway cannot find out which member leads.
 	for name, auth := range map[string]bool{"leader known": false, "leader unknown": true} {

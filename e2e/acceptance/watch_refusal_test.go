@@ -104,6 +104,7 @@ func TestGRPCGatewayTellsClientv3OfARevokedPermission(t *testing.T) {
 }
 
 func TestWatchWithARevokedPermissionGivesASlowReaderItsEventsAndTheError(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const events, pause = 50, 15 * time.Second
 	w, revoked := startRevokedWatch(t)
