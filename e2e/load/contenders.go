@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/client/v3/concurrency"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
@@ -98,7 +96,7 @@ func (c contender) acquire(ctx context.Context, session *concurrency.Session, r 
 	r.What, r.Begin = Locked, time.Now()
 	release, err := c.service.acquire(ctx, c.app.cli.ActiveConnection(), c.lock, session.Lease())
 	if err != nil {
-		if gaveUp(ctx, err) {
+		if gaveUp(ctx) {
 			return nil, false
 		}
 		r.Err = err.Error()
@@ -107,8 +105,9 @@ func (c contender) acquire(ctx context.Context, session *concurrency.Session, r 
 	return release, err == nil
 }
 
-// gaveUp reports whether the caller has ended a failed call. gRPC can report a deadline before the context does.
-func gaveUp(ctx context.Context, err error) bool {
-	_, hasDeadline := ctx.Deadline()
-	return ctx.Err() != nil || hasDeadline && status.Code(err) == codes.DeadlineExceeded
+// gaveUp reports whether the caller has stopped waiting. It reads the clock, because the member knows the
+// deadline too, and its error can arrive before the context's timer fires.
+func gaveUp(ctx context.Context) bool {
+	deadline, hasDeadline := ctx.Deadline()
+	return ctx.Err() != nil || hasDeadline && !time.Now().Before(deadline)
 }
