@@ -16,6 +16,11 @@ const (
 	// mildSync also counts as slow. It is for scenarios in which all voters are slow, where slowSync would
 	// bring lock calls so close to their deadline that chance decides which client fails one.
 	mildSync = 80 * time.Millisecond
+
+	// withinHold is shorter than a contender holds a lock, so the others give up their calls and repeat them.
+	withinHold = 2 * time.Second
+	// pastHold is long enough for a member to return, and for a lock to pass to its next holder.
+	pastHold = 8 * time.Second
 )
 
 var (
@@ -120,6 +125,19 @@ var List = []Scenario{
 		Hits: HitsLeader, Act: cut(leader), For: long, Gateway: leader, GRPC: true},
 	{Name: "gateway-grpc-follower-frozen", About: "A follower is frozen while a client uses the gateway with --grpc.",
 		Hits: HitsFollower, Act: freeze(follower), For: long, Gateway: follower, GRPC: true},
+
+	{Name: "lock-rpcs-leader-cut", About: "The leader is partitioned while Lock and Campaign calls wait.",
+		Hits: HitsLeader, Act: cut(leader), For: long, After: pastHold, Shims: all, LockRPCs: true},
+	{Name: "lock-rpcs-follower-cut", About: "A follower is partitioned while Lock and Campaign calls wait.",
+		Hits: HitsFollower, Act: cut(follower), For: long, After: pastHold, Shims: all, LockRPCs: true},
+	{Name: "lock-rpcs-deadline-follower-cut", About: "A follower is partitioned while Lock and Campaign calls time out and are repeated.",
+		Hits: HitsFollower, Act: cut(follower), For: long, After: pastHold, Shims: all, LockRPCs: true, lockDeadline: withinHold},
+	{Name: "gateway-grpc-lock-rpcs-leader-cut", About: "The leader is partitioned while Lock and Campaign calls wait behind the gateway with --grpc.",
+		Hits: HitsLeader, Act: cut(leader), For: long, After: pastHold, Gateway: leader, GRPC: true, LockRPCs: true},
+	{Name: "gateway-grpc-lock-rpcs-follower-cut", About: "A follower is partitioned while Lock and Campaign calls wait behind the gateway with --grpc.",
+		Hits: HitsFollower, Act: cut(follower), For: long, After: pastHold, Gateway: follower, GRPC: true, LockRPCs: true},
+	{Name: "gateway-grpc-lock-rpcs-deadline-follower-cut", About: "A follower is partitioned while Lock and Campaign calls time out and are repeated behind the gateway with --grpc.",
+		Hits: HitsFollower, Act: cut(follower), For: long, After: pastHold, Gateway: follower, GRPC: true, LockRPCs: true, lockDeadline: withinHold},
 
 	{Name: "application-paused", About: "The applications are frozen for 1 s, ten times.",
 		Act: repeat(10, pause, time.Second, 500*time.Millisecond), Shims: all, Calm: true, Quick: true},

@@ -49,6 +49,9 @@ type Scenario struct {
 	SlowLeader SlowLeader    // what --move-slow-leader must do
 	Exceptions []Exception   // to the rule that we are never worse than the official client
 
+	LockRPCs     bool          // the workload also contends for locks by etcd's Lock and Campaign RPCs
+	lockDeadline time.Duration // see [load.Config.LockDeadline]
+
 	plan *draw.Plan // nil unless it comes from FromSeed
 }
 
@@ -88,6 +91,8 @@ func (sc Scenario) Supported(o Options) error {
 		return errors.New("needs a loopback address for each member, so Linux")
 	case o.Topology == cluster.OnlyBalancer && (sc.usesRelay() || sc.Drained || sc.SlowLeader != 0):
 		return errors.New("needs direct connections to the members, so another --topology")
+	case otherLanguage && sc.LockRPCs:
+		return fmt.Errorf("the workload for %s does not call Lock and Campaign", sc.Client)
 	case otherLanguage && (o.TLS || o.Auth || o.Topology.Shared()):
 		return fmt.Errorf("the workload for %s needs a list of endpoints without TLS or authentication", sc.Client)
 	}

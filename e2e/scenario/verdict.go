@@ -23,7 +23,7 @@ func (sc Scenario) judge(p load.Play) Try {
 	}
 	ours, official := t.Sums[load.Ours], t.Sums[load.Official]
 	violations := sc.checkGuarantees(p, ours)
-	t.Why = slices.Concat(violations, sc.checkTiming(ours, official), sc.SlowLeader.checkRecovery(p))
+	t.Why = slices.Concat(violations, sc.checkTiming(ours, official), sc.checkHandovers(p), sc.SlowLeader.checkRecovery(p))
 	switch {
 	case len(t.Why) > 0:
 		t.Status, t.late = Failed, len(violations) == 0
