@@ -25,7 +25,7 @@ func GatewayClients(ctx context.Context, c Config) error {
 	for _, sc := range scenario.List {
 		for _, client := range clients {
 			onlyRelayed := sc.GRPC && client == "JSON over HTTP" // The relay's scenarios measure it.
-			if sc.Gateway != nil && sc.Writers == 0 && !onlyRelayed {
+			if sc.Gateway != nil && sc.Writers == 0 && !sc.LockRPCs && !onlyRelayed {
 				rows = append(rows, failoverRow{scenario: sc.Name, client: client})
 			}
 		}
