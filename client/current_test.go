@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -86,10 +87,11 @@ func setLost(c *fakemember.Cluster, lost bool, members ...*fakemember.Member) {
 	})
 }
 
+// expect takes a regular expression for the whole answer.
 func (s idleSetup) expect(t *testing.T, cli *clientv3.Client, want string, within time.Duration) {
 	t.Helper()
 	began := time.Now()
-	if got := s.ask(t, cli); got != want || time.Since(began) > within {
+	if got := s.ask(t, cli); !regexp.MustCompile("^"+want+"$").MatchString(got) || time.Since(began) > within {
 		t.Errorf("got %q after %v, want %q within %v", got, time.Since(began), want, within)
 	}
 }
@@ -128,9 +130,7 @@ func TestFirstQuestionAfterARestWaitsForOneRound(t *testing.T) {
 		}
 		setLost(c, true, c.Members[1])
 		time.Sleep(time.Second)
-		if got := s.ask(t, cli); got != "healthy suspect healthy" && got != "healthy unhealthy healthy" {
-			t.Errorf("got %q, want the second member to fail", got)
-		}
+		s.expect(t, cli, "healthy (suspect|unhealthy) healthy", oneRound)
 		time.Sleep(rest)
 		setLost(c, false, c.Members[1])
 		time.Sleep(time.Second)
@@ -138,8 +138,9 @@ func TestFirstQuestionAfterARestWaitsForOneRound(t *testing.T) {
 		time.Sleep(rest)
 		setLost(c, true, c.Members...)
 		time.Sleep(time.Second)
-		s.expect(t, cli, "unknown unknown unknown", 750*time.Millisecond)
-		s.expect(t, cli, "unknown unknown unknown", 0)
+		const allLost = "((unknown|suspect) ?){3}" // The first shim that reports the loss makes its member suspect.
+		s.expect(t, cli, allLost, 750*time.Millisecond)
+		s.expect(t, cli, allLost, 0)
 	})
 }
 
@@ -154,6 +155,24 @@ func TestFirstQuestionAfterARestNamesTheCurrentLeader(t *testing.T) {
 		time.Sleep(time.Second)
 		if s := client.Health(cli); !s[2].Leads {
 			t.Errorf("got %+v, want the third member to lead", s)
+		}
+	})
+}
+
+// The round waits for the lost member for longer than a question does.
+func TestFirstQuestionAfterARestShowsTheDistantMembersThatHavePassed(t *testing.T) {
+	distant := func(c *fakemember.Cluster) {
+		for _, m := range c.Members {
+			m.Away = 400 * time.Millisecond
+		}
+	}
+	usingChanged(t, distant, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
+		time.Sleep(62 * time.Second)
+		setLost(c, true, c.Members[1])
+		for _, m := range client.Health(cli) {
+			if healthy := m.State == "healthy"; healthy == (m.Endpoint == "b:2379") {
+				t.Errorf("%s is %s", m.Endpoint, m.State)
+			}
 		}
 	})
 }

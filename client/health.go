@@ -45,5 +45,5 @@ func snapshot(cli *clientv3.Client) *prober.Snapshot {
 //
 //	prometheus.MustRegister(client.Metrics()...)
 //
-// A scrape counts as a call of [Health] for each client.
+// A scrape keeps the members checked, as a call of [Health] does.
 func Metrics() []prometheus.Collector { return picker.Metrics() }

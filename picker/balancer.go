@@ -71,7 +71,7 @@ func (p *policy) run() {
 	defer loop.Close()
 	timer := time.NewTimer(route.IdleRefresh)
 	defer timer.Stop()
-	report, isCounted := newClientReport(), false
+	report, isCounted := &clientReport{}, false
 	defer protection.remove(report)
 	var t view
 	for {

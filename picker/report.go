@@ -23,16 +23,16 @@ type clientReport struct {
 	waitUntil time.Time      // Set by the first question that finds the snapshot outdated.
 }
 
-// newClientReport returns a report that is outdated until the first snapshot.
-func newClientReport() *clientReport {
-	return &clientReport{snapshot: &prober.Snapshot{Outdated: true}}
+// isOutdated also holds before the first snapshot. It requires the lock.
+func (r *clientReport) isOutdated() bool {
+	return r.snapshot == nil || slices.ContainsFunc(r.snapshot.Members, func(m prober.Member) bool { return m.Outdated })
 }
 
 func (r *clientReport) publish(s *prober.Snapshot, probes *prober.Handle) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.snapshot, r.probes = s, probes
-	if !s.Outdated {
+	if !r.isOutdated() {
 		r.waitUntil = time.Time{}
 	}
 	if r.changed != nil {
@@ -44,7 +44,7 @@ func (r *clientReport) publish(s *prober.Snapshot, probes *prober.Handle) {
 // ask has the members checked, and returns until when to wait for the result.
 func (r *clientReport) ask() (waitUntil time.Time) {
 	r.mu.Lock()
-	if r.snapshot.Outdated && r.waitUntil.IsZero() {
+	if r.isOutdated() && r.waitUntil.IsZero() {
 		r.waitUntil = time.Now().Add(maxReportWait)
 	}
 	probes, waitUntil := r.probes, r.waitUntil
@@ -59,7 +59,7 @@ func (r *clientReport) ask() (waitUntil time.Time) {
 func (r *clientReport) latest() (*prober.Snapshot, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.snapshot.Outdated {
+	if !r.isOutdated() {
 		return r.snapshot, nil
 	}
 	if r.changed == nil {
@@ -85,16 +85,20 @@ func (r *clientReport) current(ctx context.Context) *prober.Snapshot {
 		case <-time.After(time.Until(waitUntil)):
 		case <-ctx.Done():
 		}
-		return withoutOldStates(*s, waitUntil.Add(-maxReportWait))
+		return withoutOldStates(s, waitUntil.Add(-maxReportWait))
 	}
 }
 
-// withoutOldStates is the answer if no member has passed a check since the question. For how long none has is not known.
-func withoutOldStates(s prober.Snapshot, asked time.Time) *prober.Snapshot {
+// withoutOldStates calls no member healthy that has passed no check since the question.
+func withoutOldStates(latest *prober.Snapshot, asked time.Time) *prober.Snapshot {
+	if latest == nil {
+		return &prober.Snapshot{}
+	}
+	s := *latest
 	s.Members = slices.Clone(s.Members)
 	for i := range s.Members {
-		if m := &s.Members[i]; m.State != prober.Excluded {
-			m.State, m.Since, m.Reason = prober.Unknown, asked, "no member has passed a quorum check since this client was idle"
+		if m := &s.Members[i]; m.Outdated && m.State == prober.Healthy {
+			m.State, m.Since, m.Reason = prober.Unknown, asked, "no answer to a quorum check since this client was idle"
 		}
 	}
 	return &s

@@ -127,7 +127,7 @@ func (m *machine) updateClaims(now time.Time, r *round) {
 func (m *machine) isSeconded(mem *member) bool {
 	c := mem.claim
 	complete := c.term != 0 && (c.leader != 0 || mem.status.refusal != "")
-	agrees := func(other *member) bool { return other != mem && other.claim.term != 0 && !mem.disagrees(other) }
+	agrees := func(other *member) bool { return other != mem && other.claim.term == c.term && !mem.disagrees(other) }
 	return complete && m.find(agrees) != nil && !m.majorityDisagrees(mem)
 }
 

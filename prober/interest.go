@@ -31,21 +31,22 @@ func (m *machine) expireInterest(now time.Time) {
 
 func (m *machine) isCheckedRarely(mem *member) bool { return m.useInterval(mem.use) > quietInterval }
 
-// isOutdated reports whether a snapshot may show what is no longer true. Once it does, that lasts until the round has
-// judged the members, and a new leader has been named.
-func (m *machine) isOutdated(now time.Time) bool {
-	asksForLeader := func(mem *member) bool { return mem.status.inFlight && mem.claim.term > m.leader.current.Term }
-	catchesUp := m.emitted.Outdated && (m.round != nil || m.anyVoter(asksForLeader))
-	return catchesUp || m.anyVoter(func(mem *member) bool { return m.hasOldState(now, mem) })
-}
-
-// hasOldState reports whether a member's state rests on a check or heartbeat that can be seconds old.
-func (m *machine) hasOldState(now time.Time, mem *member) bool {
+// isOutdated reports whether a member's state rests on a check or heartbeat that can be seconds old.
+func (m *machine) isOutdated(now time.Time, mem *member) bool {
 	switch {
-	case mem.health.state == Unknown:
+	case mem.health.state == Unknown || !mem.isVoter():
 		return false
+	case mem.emittedOutdated && m.isBeingJudged(mem):
+		return true
 	case mem.shim.vouches(now):
 		return mem.shim.pace == sparse
 	}
 	return mem.outdated || m.isCheckedRarely(mem)
+}
+
+// isBeingJudged reports whether a passed check has yet to take effect: a member is readmitted when the round ends, and
+// a new leader is named by Status.
+func (m *machine) isBeingJudged(mem *member) bool {
+	asksForLeader := mem.status.inFlight && mem.claim.term > m.leader.current.Term
+	return asksForLeader || m.round != nil && mem.health.state != Healthy
 }

@@ -117,7 +117,7 @@ func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) 
 		return
 	}
 	mem.lastAnswer, mem.outdated = now, false
-	m.stale = m.stale || m.emitted.Resting || m.emitted.Outdated
+	m.stale = m.stale || m.emitted.Resting || mem.emittedOutdated
 	mem.shim.contradict(now)
 	mem.rtt.record(now, answer{
 		sent: result.sent, inTime: inTime, hasShim: mem.shim.present(now), peerPassed: m.quorum.countedSince(result.sent),

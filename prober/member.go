@@ -27,12 +27,13 @@ type member struct {
 	ping      pingState
 	slow      slowCheckState
 
-	reportedUse Usage // The highest that a user has reported for this member.
-	use         Usage
-	outdated    bool      // It has come into use, and nothing has spoken for or against it since a while before that.
-	missedAlone bool      // It missed the latest round, in which the others were spared.
-	lastAnswer  time.Time // When it last passed a check or answered a ping.
-	emitted     State     // Its state in the latest snapshot.
+	reportedUse     Usage // The highest that a user has reported for this member.
+	use             Usage
+	outdated        bool      // It has come into use, and nothing has spoken for or against it since a while before that.
+	missedAlone     bool      // It missed the latest round, in which the others were spared.
+	lastAnswer      time.Time // When it last passed a check or answered a ping.
+	emitted         State     // Its state in the latest snapshot.
+	emittedOutdated bool      // That was outdated.
 }
 
 // facts are what the member, or its shim, has said about it.

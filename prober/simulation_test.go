@@ -85,7 +85,7 @@ type simulation struct {
 	wakeAt    time.Time
 	lag       time.Duration // By which the loop is late for each wake-up time.
 	snapshot  *Snapshot
-	hasReader bool // The output shows whether snapshots are outdated.
+	hasReader bool // The output shows which members are outdated.
 }
 
 func newSimulation(t *testing.T, tolerance time.Duration) *simulation {
@@ -197,8 +197,8 @@ func (s *simulation) advance(record *transcript) {
 	}
 	if out.snapshot != nil {
 		record.addChanges(s.now, s.snapshot, out)
-		if s.hasReader && out.snapshot.Outdated != s.snapshot.Outdated {
-			record.add(s.now, map[bool]string{true: "is outdated", false: "is current"}[out.snapshot.Outdated])
+		if outdated := outdatedMembers(out.snapshot); s.hasReader && outdated != outdatedMembers(s.snapshot) {
+			record.add(s.now, "outdated: "+outdated)
 		}
 		s.snapshot = out.snapshot
 	}
@@ -219,6 +219,16 @@ func (s *simulation) advance(record *transcript) {
 	}
 	record.addCalls(s.now, calls)
 	s.inFlight, s.wakeAt = append(s.inFlight, out.requests...), out.wakeAt.Add(s.lag)
+}
+
+func outdatedMembers(s *Snapshot) string {
+	var names []string
+	for _, m := range s.Members {
+		if m.Outdated {
+			names = append(names, m.Endpoint)
+		}
+	}
+	return fmt.Sprint(names)
 }
 
 func (s *simulation) answerRequests() {

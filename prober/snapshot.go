@@ -17,9 +17,6 @@ type Snapshot struct {
 	// Resting is set while the member that would get a write has been spared or has sparse heartbeats, see
 	// [Handle.SetUse]. It ends one check or regular heartbeat after there are calls.
 	Resting bool
-	// Outdated is set while a state rests on a check or heartbeat that can be seconds old. After [Handle.NoteInterest],
-	// it ends with the first round that a member passes, or when the members become [Unknown].
-	Outdated bool
 }
 
 // Member is one endpoint in a [Snapshot].
@@ -36,6 +33,8 @@ type Member struct {
 	Unreachable bool
 	// SlowPass is when an unhealthy member last completed a check, however slowly. It needs [Config.SlowChecks].
 	SlowPass time.Time
+	// Outdated is set while State rests on a check or heartbeat that can be seconds old, see [Handle.NoteInterest].
+	Outdated bool
 }
 
 // Judged reports whether any member has been given a state yet.
@@ -46,9 +45,8 @@ func (s *Snapshot) Judged() bool {
 }
 
 func (s *Snapshot) equal(other *Snapshot) bool {
-	sameCluster := s.Leader == other.Leader && s.Lost.Equal(other.Lost)
-	sameAge := s.Resting == other.Resting && s.Outdated == other.Outdated
-	return sameCluster && sameAge && slices.Equal(s.Members, other.Members) && slices.Equal(s.Warnings, other.Warnings)
+	sameCluster := s.Leader == other.Leader && s.Lost.Equal(other.Lost) && s.Resting == other.Resting
+	return sameCluster && slices.Equal(s.Members, other.Members) && slices.Equal(s.Warnings, other.Warnings)
 }
 
 // emitSnapshot adds the snapshot to the output if it has changed, together with the changes to log.
@@ -62,7 +60,7 @@ func (m *machine) emitSnapshot(now time.Time, out *output) {
 		if shown.State != mem.emitted {
 			out.transitions = append(out.transitions, transition{from: mem.emitted, to: shown})
 		}
-		mem.emitted = shown.State
+		mem.emitted, mem.emittedOutdated = shown.State, shown.Outdated
 	}
 	for _, w := range s.Warnings {
 		if !slices.Contains(m.emitted.Warnings, w) {
@@ -73,7 +71,7 @@ func (m *machine) emitSnapshot(now time.Time, out *output) {
 }
 
 func (m *machine) snapshot(now time.Time) *Snapshot {
-	s := &Snapshot{Leader: m.leader.current, Warnings: m.raisedWarnings(now), Resting: m.isResting(now), Outdated: m.isOutdated(now)}
+	s := &Snapshot{Leader: m.leader.current, Warnings: m.raisedWarnings(now), Resting: m.isResting(now)}
 	if !m.quorum.holds {
 		s.Lost = m.quorum.lastSeen
 	}
@@ -84,6 +82,7 @@ func (m *machine) snapshot(now time.Time) *Snapshot {
 			Draining:    mem.exclusion.cause == excludedDraining && mem.health.state != Unhealthy,
 			Unreachable: mem.ping.unanswered && m.isEjectedLeader(mem),
 			SlowPass:    mem.slow.passed,
+			Outdated:    m.isOutdated(now, mem),
 		}
 		if mem.isExcluded() {
 			shown.Since = mem.exclusion.since
