@@ -139,3 +139,24 @@ func TestSTMDoesNotFailAtALaggingFollower(t *testing.T) {
 	_, err := cli.Get(t.Context(), "from", clientv3.WithSerializable(), clientv3.WithRev(1<<40))
 	expectError(t, "a revision that no member has", err, rpctypes.ErrFutureRev)
 }
+
+// The gateway has just seen a higher revision than the cluster of these watches has.
+func TestGRPCGatewayHidesNoEventAfterASwitchOfClusters(t *testing.T) {
+	t.Parallel()
+	before, after := start(t, cluster.Config{}), start(t, cluster.Config{})
+	balancer := newPathBalancer(t, before)
+	closeBalancer := balancer.open(t, before)
+	g := gatewayStart(t, before, []string{balancer.address}, "--grpc")
+	g.awaitHealthy()
+	cli, ctx := newOfficialClient(t, g.plainConfig()), harnessContext(t, setupTimeout)
+	for range 20 {
+		_, err := cli.Put(ctx, "key", "value")
+		must(t, err)
+	}
+	closeBalancer()
+	balancer.open(t, after)
+	w := &watchTest{T: t, admin: leaderOf(t, after).Client()}
+	for range 3 {
+		w.mustDeliver(clientv3.NewWatcher(cli).Watch(ctx, "quiet"), "quiet")
+	}
+}

@@ -133,6 +133,7 @@ func (st *Stream) onCreated(r *pb.WatchResponse) {
 		r.Canceled, r.CancelReason = true, duplicateID
 		st.fail(sub, r)
 	case !w.announced():
+		st.skipSeenRevisions(w, r.GetHeader())
 		st.session.announce(w, r)
 	case sub.start == 0 && sub.createdAt >= w.next:
 		st.subscribe(w) // Another stream has announced the watch at an earlier revision.

@@ -21,6 +21,7 @@
 //	session.go   the client's side
 //	watch.go     what the client has had of one watch
 //	split.go     responses for a client with a limit on their size
+//	seen.go      how a lagging member is kept from taking the client back in time
 //	stream.go    a member's side
 //	create.go    how watches are created on a stream
 //	failure.go   what becomes of a watch that a stream cannot carry

@@ -132,3 +132,35 @@ func TestLaggingMemberDoesNotTakeTheClientBackInTime(t *testing.T) {
 		t.Errorf("got the progress replies %v, want the member's own and then one at 4", watch.progress)
 	}
 }
+
+func TestRevisionOfAnotherClusterHidesNoEvent(t *testing.T) {
+	w := newWorld()
+	w.session.NotBefore(1000)
+	watch := w.client.watch(keyWatch(0))
+	w.settle()
+	w.client.requestProgress()
+	for range 3 * maxProgressRetries {
+		w.settle()
+		w.tick()
+	}
+	if w.put("k"); len(watch.events) != 1 || len(watch.progress) > maxProgressRetries+1 {
+		t.Errorf("got the events %v and %d progress replies, want the event and no endless replies", watch.events, len(watch.progress))
+	}
+}
+
+func TestProgressReplyIsNotOlderThanTheCreationOfAWatch(t *testing.T) {
+	w := newWorld()
+	lagging := w.paths[0]
+	w.store.write(mvccpb.Event_PUT, "x")
+	w.session.NotBefore(w.store.revision)
+	watch := w.client.watch(keyWatch(0))
+	w.client.requestProgress()
+	for range 10 {
+		for _, step := range []func(){lagging.transmit, lagging.receive, lagging.sendControl, lagging.sendWatched, lagging.arrive, w.deliver} {
+			step()
+		}
+	}
+	if len(watch.progress) > 0 {
+		t.Errorf("the watch was created at 2, and got the replies %v", watch.progress)
+	}
+}

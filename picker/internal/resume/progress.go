@@ -40,6 +40,7 @@ type progress struct {
 	clientWaits   bool      // The client has had no sufficient reply since its last request.
 	clientUnsent  int       // Its requests that wait until the stream is complete.
 	clientMissed  bool      // A reply for it was hidden or behind, so the next tick asks again.
+	clientReplies int       // Since its last request.
 	clientReplied bool      // It has had a reply since the last tick.
 	clientActive  time.Time // When it last asked or had a reply.
 }
@@ -108,7 +109,7 @@ func (p *progress) takesClientReplies() bool { return p.clientsTurn && p.clientU
 
 func (st *Stream) onClientProgressRequest(now time.Time) {
 	p := &st.progress
-	p.clientsTurn, p.clientActive = true, now
+	p.clientsTurn, p.clientActive, p.clientReplies = true, now, 0
 	p.clientWaits = len(st.session.watches)+len(st.session.pending) > 0 // etcd does not answer on a stream without watches.
 	p.clientUnsent++
 	if !p.caughtUp {
@@ -147,7 +148,8 @@ func (st *Stream) onProgressReply(r *pb.WatchResponse) {
 	case !st.Complete() || revision < s.told:
 		p.clientMissed = p.clientWaits
 	default:
-		behind := revision < s.seen
+		behind := st.asksAgain(revision)
+		p.clientReplies++
 		p.clientWaits, p.clientMissed, p.clientReplied, s.told = behind, behind, true, revision
 		s.respond(Plain, r)
 	}

@@ -95,6 +95,9 @@ func (p *path) transmit() {
 
 func (p *path) arrive() {
 	if r := pop(&p.wire); r != nil {
+		if r.Created && p.TakeCatchUpRead(r) != nil {
+			p.OnCatchUpRead(r, p.store.get(nil))
+		}
 		p.OnResponse(r)
 	}
 }
@@ -193,7 +196,7 @@ func (w *world) randomAction(r *rand.Rand, asksForProgress bool) {
 	case n < 10:
 		w.store.write(mvccpb.Event_EventType(r.IntN(2)), slices.Compact([]string{randomKey(r), randomKey(r)})...)
 	case n < 14:
-		w.session.NotBefore(w.store.revision * int64(n%2))
+		w.session.NotBefore([]int64{0, 0, w.store.revision, 1000}[n%4]) // The last is of another cluster.
 		w.client.watch(randomWatch(r, w.store.revision))
 	case n < 16 && len(w.client.all) > 0:
 		w.client.close(w.client.all[r.IntN(len(w.client.all))])

@@ -93,10 +93,6 @@ func (s *Session) ReportProgress() {
 	}
 }
 
-// NotBefore says which revision the client may have seen at another member, or zero. The watches of its next requests
-// begin after that revision, and it gets progress replies until one has reached it.
-func (s *Session) NotBefore(revision int64) { s.seen = revision }
-
 // OnRequest takes a request from the client.
 func (s *Session) OnRequest(now time.Time, r *pb.WatchRequest) {
 	switch request := r.GetRequestUnion().(type) {
@@ -120,7 +116,6 @@ func (s *Session) announce(w *watch, created *pb.WatchResponse) {
 	w.clientID = s.chooseID(w)
 	s.watches[w.clientID] = w
 	if w.next = w.request.GetStartRevision(); w.next == 0 {
-		s.skipSeenRevisions(w, created.GetHeader())
 		w.completeThrough(created.GetHeader().GetRevision()) // A watch without a revision begins after its creation.
 	}
 	created.WatchId = w.clientID
@@ -129,14 +124,6 @@ func (s *Session) announce(w *watch, created *pb.WatchResponse) {
 		s.cancel(w.clientID)
 	}
 	s.nextPending()
-}
-
-// skipSeenRevisions has a watch without a revision begin as it would on a member that does not lag.
-func (s *Session) skipSeenRevisions(w *watch, created *pb.ResponseHeader) {
-	if created != nil && created.GetRevision() < w.first-1 {
-		created.Revision = w.first - 1
-		s.told = max(s.told, created.Revision)
-	}
 }
 
 // chooseID follows etcd: zero asks for the next ID that is free.

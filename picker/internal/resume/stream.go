@@ -22,6 +22,8 @@ type Stream struct {
 
 	peer          peer
 	lastServerID  int64
+	reached       int64 // The member has shown this revision.
+	awaited       int64 // A catch-up read has been made for this revision.
 	holdsRefusals bool
 	keyReads      map[string][]*subscription // The reads that have not been taken yet, by key.
 	outbox        []*pb.WatchRequest         // The requests other than creations.

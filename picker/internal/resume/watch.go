@@ -21,6 +21,7 @@ type watch struct {
 	// revision. Zero means unknown.
 	next      int64
 	lastEvent int64
+	seen      int64 // What the client had seen when it asked for a watch without a revision, or zero.
 	// first is where the watch begins at the earliest: after what the client had seen, or where a stream began that has
 	// reported progress.
 	first int64
@@ -29,8 +30,8 @@ type watch struct {
 // newWatch takes the revision that the client may have seen, or zero.
 func newWatch(request *pb.WatchCreateRequest, seen int64) *watch {
 	w := &watch{request: request, clientID: noWatch}
-	if request.GetStartRevision() == 0 && seen > 0 {
-		w.first = seen + 1
+	if request.GetStartRevision() == 0 {
+		w.seen = seen
 	}
 	return w
 }

@@ -50,9 +50,10 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 // sendAttempts makes a call, and reports whether its last attempt was sent to a member.
 func sendAttempts(ctx context.Context, r request, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts []grpc.CallOption) (sent bool, _ error) {
 	var pauses backoff.BackOff
+	var refusedBy *Conn
 	for attempt := 0; ; attempt++ {
 		c := newCall(ctx, r)
-		c.attempt, c.required = attempt, requiredConn(opts)
+		c.attempt, c.required, c.refusedBy = attempt, requiredConn(opts), refusedBy
 		err := invoke(c, method, req, reply, cc, opts...)
 		if err == nil {
 			c.observe(reply)
@@ -78,6 +79,7 @@ func sendAttempts(ctx context.Context, r request, method string, req, reply any,
 			r.atNewest = true // The caller may have that revision from a member that is ahead.
 			continue
 		case IsProxied(opts) && proxyRetries(c, err):
+			refusedBy = tokenRefuser(c, err)
 		case !c.wasSent(), !shouldRetry(method, r, err):
 			return c.wasSent(), err
 		}

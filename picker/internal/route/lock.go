@@ -74,14 +74,17 @@ func (m *Conn) carriesLocks() bool { return m.count(lock) > 0 }
 
 // chooseForLock spreads the calls, so that the restart of one member fails only its share. Like any write, they
 // wait while there may be no leader.
-func (p *picker) chooseForLock(now time.Time, key lockKey) (*candidate, error) {
+func (p *picker) chooseForLock(now time.Time, call *call) (*candidate, error) {
 	for i := range p.all {
-		if c := &p.all[i]; c.connected() && c.rank() != rankExcluded && c.conn.mayDelete(key) {
+		if c := &p.all[i]; c.connected() && c.rank() != rankExcluded && c.conn.mayDelete(call.key) {
 			return c, nil
 		}
 	}
 	if writer, err := p.chooseForWrite(now); err != nil || p.needsBarrier {
 		return writer, err
+	}
+	if call.refusedBy != nil {
+		return nextAfter(p.calls, call.refusedBy), nil
 	}
 	return leastLoaded(p.calls, p.turns.locks.Add(1), func(c *candidate) int32 { return c.conn.count(lock) }), nil
 }

@@ -100,7 +100,6 @@ func (l *Loop) updateLinks(now time.Time, t Topology) []candidate {
 		record.update(now, c.State, c.Conn.socket.Load())
 		record.id, record.unresponsive = c.Health.ID, c.Unresponsive
 		all[i] = candidate{conn: c.Conn, health: c.Health, link: record.link}
-		c.Conn.inCluster.Store(all[i].isInCluster())
 	}
 	return all
 }

@@ -1,18 +1,23 @@
 package route
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/balancer"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/quorumwise/quorumwise/prober"
 )
 
 func answered(p *picker, member int, k kind, revision int64) {
 	c := &call{request: request{kind: k}, conn: p.all[member].conn, placed: placement{newest: p.newest}}
-	c.observe(&pb.RangeResponse{Header: &pb.ResponseHeader{Revision: revision}})
+	c.observe(&pb.RangeResponse{Header: &pb.ResponseHeader{MemberId: 1, Revision: revision}})
 }
 
 func pickerOfAll(members string) *picker {
@@ -22,48 +27,71 @@ func pickerOfAll(members string) *picker {
 	return p
 }
 
+// ahead returns the address of the member that is ahead, or "none".
+func ahead(p *picker) string {
+	if c := p.memberAhead(time.Now()); c != nil {
+		return c.conn.Address
+	}
+	return "none"
+}
+
 func TestReadFollowsTheNewestRevision(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pickerOfAll("H *H H")
-		expect := func(member int, why string) {
+		expect := func(want, why string) {
 			t.Helper()
-			if got := p.chooseNewest(time.Now()); got.conn != p.all[member].conn {
-				t.Errorf("%s: the read goes to %s, want %d", why, got.conn.Address, member)
+			if got := ahead(p); got != want {
+				t.Errorf("%s: %s is ahead, want %s", why, got, want)
 			}
 		}
-		expect(1, "nothing was seen")
+		expect("none", "nothing was seen")
 		answered(p, 2, read, 10)
 		answered(p, 0, read, 10)
 		answered(p, 1, write, 9)
-		expect(2, "a follower was the first to show it")
+		expect("2", "a follower was the first to show it")
 		answered(p, 1, write, 10)
-		expect(1, "a write did not raise it")
-		time.Sleep(MinRestoreTime)
+		p.newest.observe(p.all[0].conn, &pb.ResponseHeader{Revision: 11}, false)
+		expect("1", "a write did not raise it, and a proxy has made up a header")
+		time.Sleep(maxLag)
+		answered(p, 2, read, 10)
+		expect("none", "all have caught up")
 		answered(p, 0, read, 3)
-		expect(0, "the cluster may have been restored")
+		expect("0", "the cluster may have been restored")
 	})
 }
 
-func TestReadFollowsAFailingLeaderOnlyWhileItAnswers(t *testing.T) {
-	p := pickerOfAll("H *S H")
-	answered(p, 1, write, 10)
-	now := p.newest.Load().at
-	if at, later := p.chooseNewest(now), p.chooseNewest(now.Add(firstSilence)); !leads(*at) || leads(*later) {
-		t.Errorf("the reads go to %s and then to %s, want only the first at the leader", at.conn.Address, later.conn.Address)
+func TestReadFollowsALeaderInDoubtOnlyWhileItAnswers(t *testing.T) {
+	for members, s := range map[string]*prober.Snapshot{"H *S H": {}, "H *H H": {Leader: prober.Leader{ID: 1}, Lost: stepTime}} {
+		synctest.Test(t, func(t *testing.T) {
+			p := pickerOfAll(members)
+			p.snapshot = s
+			answered(p, 1, write, 10)
+			first := ahead(p)
+			if time.Sleep(firstSilence); first != "1" || ahead(p) != "none" {
+				t.Errorf("%s: %s is ahead and then %s, want the leader and then none", members, first, ahead(p))
+			}
+		})
 	}
 }
 
-// A watch that began after a revision of another history would lose events.
-func TestNewestRevisionIsOfThisClusterAndRecent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := pickerOfAll("*H H")
-		s := &Stream{call: &call{placed: placement{newest: p.newest}}}
-		answered(p, 0, write, 10)
-		unjudged := s.NewestRevision()
-		p.all[0].conn.inCluster.Store(true)
-		recent := s.NewestRevision()
-		if time.Sleep(MinRestoreTime); unjudged != 0 || recent != 10 || s.NewestRevision() != 0 {
-			t.Errorf("got %d, %d and %d, want 0, 10 and 0", unjudged, recent, s.NewestRevision())
-		}
-	})
+// A member that has restarted knows no earlier token, and has the fewest locks.
+func TestCallWithAnUnknownTokenTriesTheOtherMembers(t *testing.T) {
+	for method, message := range map[string]proto.Message{pb.KV_Range_FullMethodName: &pb.RangeRequest{Serializable: true}, "/v3lockpb.Lock/Lock": nil} {
+		synctest.Test(t, func(t *testing.T) {
+			p := pickerOfAll("*H H H")
+			p.all[0].conn.inFlight[lock].Store(5)
+			p.all[1].conn.inFlight[lock].Store(5)
+			answered(p, 2, login, 10)
+			tried := ""
+			invoke := func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
+				picked, _ := p.Pick(balancer.PickInfo{Ctx: ctx})
+				picked.Done(balancer.DoneInfo{})
+				tried += ctx.(*call).conn.Address
+				return rpctypes.ErrGRPCInvalidAuthToken
+			}
+			if _ = Unary(t.Context(), method, message, nil, nil, invoke, ProxyOption{}); tried != "2012" {
+				t.Errorf("%s has tried the members %s, want 2012", method, tried)
+			}
+		})
+	}
 }

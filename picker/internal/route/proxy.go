@@ -33,3 +33,11 @@ func proxyRetries(c *call, err error) bool {
 	}
 	return c.kind == read && isTransient(err)
 }
+
+// tokenRefuser returns the member that has not known the token of a call, or nil.
+func tokenRefuser(c *call, err error) *Conn {
+	if member, _ := c.latestSend(); TokenFaultOf(err.Error()) == TokenUnknown {
+		return member
+	}
+	return nil
+}

@@ -47,11 +47,6 @@ func (c candidate) hasQuorum() bool {
 	return c.connected() && !c.unresponsive && (c.health.State == prober.Healthy || c.health.Draining)
 }
 
-// isInCluster reports whether the prober has compared the member with the others, and found nothing that excludes it.
-func (c candidate) isInCluster() bool {
-	return c.health.State != prober.Unknown && c.health.State != StateFallback && c.memberRank() != rankExcluded
-}
-
 // rank orders members from best to worst. New calls go to the best rank that has a connection.
 type rank int
 

@@ -119,6 +119,7 @@ func (a *attempt) receive(opened *route.Stream) error {
 			}
 			verified = true
 		}
+		a.awaitCatchUp(opened, r)
 		if !a.deliver(opened, r) {
 			return errResumeInClient
 		}

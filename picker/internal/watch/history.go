@@ -13,6 +13,10 @@ import (
 )
 
 const (
+	// minRestoreTime is less than the restore of any cluster takes.
+	minRestoreTime = time.Second
+	// catchUpTimeout is how long a new watch waits for its member to reach what the client has seen.
+	catchUpTimeout = time.Second
 	// keyReadConcurrency limits the reads in flight that bridge a compaction.
 	keyReadConcurrency = 64
 	keyReadTimeout     = 10 * time.Second
@@ -40,10 +44,27 @@ func (a *attempt) verifyHistory(opened *route.Stream, first *pb.ResponseHeader) 
 	return nil
 }
 
+// awaitCatchUp holds back the creation of a watch while its member is behind what the client of a proxy has seen.
+func (a *attempt) awaitCatchUp(opened *route.Stream, r *pb.WatchResponse) {
+	if !a.owner.proxied || !r.GetCreated() {
+		return
+	}
+	var read *pb.RangeRequest
+	a.update(func() { read = a.state.TakeCatchUpRead(r) })
+	if read == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(a.ctx, catchUpTimeout)
+	defer cancel()
+	sameMember, _ := opened.SameMember()
+	caughtUp, _ := pb.NewKVClient(a.owner.conn).Range(ctx, read, sameMember) // Without it, the watch begins early.
+	a.update(func() { a.state.OnCatchUpRead(r, caughtUp) })
+}
+
 // clusterKeptRunning reports whether the cluster has certainly not been restored since the watches' revisions were learned.
 func (a *attempt) clusterKeptRunning(opened *route.Stream) bool {
 	since := opened.RunningSince()
-	return since != nil && since.Sub(a.knownSince) < route.MinRestoreTime
+	return since != nil && since.Sub(a.knownSince) < minRestoreTime
 }
 
 // readKeys lets compacted watches continue if their keys have not changed.
