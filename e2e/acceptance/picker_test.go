@@ -255,10 +255,6 @@ func TestPickerRoutesByRequest(t *testing.T) {
 	pickerFill(t, c, 5)
 	cli := pickerClient(t, c)
 	t.Run("range reads spread", func(t *testing.T) {
-		for range 300 { // The client learns that the leader is fastest for small reads.
-			_, err := cli.Get(t.Context(), "key")
-			must(t, err)
-		}
 		var mu sync.Mutex
 		served := map[uint64]int{}
 		pickerAllSucceed(t, 30, 0, func() error {
@@ -277,23 +273,23 @@ func TestPickerRoutesByRequest(t *testing.T) {
 			}
 		}
 	})
-	t.Run("locks go to the leader", func(t *testing.T) {
+	t.Run("locks spread, and are released at the leader", func(t *testing.T) {
 		cli := pickerClient(t, c)
 		lease, err := cli.Grant(t.Context(), 60)
 		must(t, err)
-		locks, count := v3lockpb.NewLockClient(cli.ActiveConnection()), 0
+		locks, taken := v3lockpb.NewLockClient(cli.ActiveConnection()), map[uint64]int{}
 		leader := leaderOf(t, c).ID()
 		for range 20 {
 			lock, err := locks.Lock(t.Context(), &v3lockpb.LockRequest{Name: []byte("lock"), Lease: int64(lease.ID)})
 			must(t, err)
 			unlock, err := locks.Unlock(t.Context(), &v3lockpb.UnlockRequest{Key: lock.Key})
 			must(t, err)
-			if lock.Header.MemberId == leader && unlock.Header.MemberId == leader {
-				count++
+			if taken[lock.Header.MemberId]++; unlock.Header.MemberId != leader {
+				t.Errorf("a lock was released at the follower %x", unlock.Header.MemberId)
 			}
 		}
-		if count != 20 {
-			t.Errorf("%d of 20 locks were taken and released at the leader", count)
+		if len(taken) != len(c.Members()) {
+			t.Errorf("the locks were taken at %v, want all members", taken)
 		}
 	})
 	t.Run("a serializable Txn needs no quorum", func(t *testing.T) {
