@@ -75,8 +75,8 @@ func sendAttempts(ctx context.Context, r request, method string, req, reply any,
 		case moved:
 			RepeatedReads.Inc()
 			continue
-		case r.serializable && !r.atNewest && c.wasSent() && errors.Is(err, rpctypes.ErrGRPCFutureRev):
-			r.atNewest = true // The caller may have that revision from a member that is ahead.
+		case c.wasSent() && r.mayBeAheadOfMember(err):
+			r.atNewest = true
 			continue
 		case IsProxied(opts) && proxyRetries(c, err):
 			refusedBy = tokenRefuser(c, err)

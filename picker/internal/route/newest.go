@@ -1,11 +1,13 @@
 package route
 
 import (
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
 // A client on a connection to one member never sees time go back. We spread its calls over members that lag each
@@ -59,6 +61,11 @@ func (s *Stream) NewestRevision() int64 {
 		}
 	}
 	return 0
+}
+
+// mayBeAheadOfMember reports whether a read was refused for a revision that its caller may have from another member.
+func (r request) mayBeAheadOfMember(err error) bool {
+	return r.serializable && !r.atNewest && errors.Is(err, rpctypes.ErrGRPCFutureRev)
 }
 
 // memberAhead returns the member that has shown the newest revision, or nil if the others have had the time to catch
