@@ -164,3 +164,40 @@ func TestProgressReplyIsNotOlderThanTheCreationOfAWatch(t *testing.T) {
 		t.Errorf("the watch was created at 2, and got the replies %v", watch.progress)
 	}
 }
+
+// The client has seen revision 9. In each case something shows that revision, but the watch's member has not reached it.
+func TestOnlyItsOwnMemberLetsAWatchSkipRevisions(t *testing.T) {
+	for name, tt := range map[string]struct{ created, read *pb.ResponseHeader }{
+		"another cluster answers the read": {header(1), &pb.ResponseHeader{ClusterId: 2, MemberId: 1, Revision: 9}},
+		"grpc-proxy makes up the header":   {&pb.ResponseHeader{Revision: 9}, nil},
+	} {
+		w := newWorld()
+		p := w.paths[0]
+		w.session.NotBefore(9)
+		w.session.OnRequest(w.now, createWithID("k", 0))
+		p.TakeRequests()
+		created := &pb.WatchResponse{Header: tt.created, Created: true}
+		p.TakeCatchUpRead(created)
+		p.OnCatchUpRead(created, &pb.RangeResponse{Header: tt.read})
+		p.OnResponse(created)
+		w.store.write(mvccpb.Event_PUT, "k")
+		p.OnResponse(&pb.WatchResponse{Header: header(2), Events: w.store.events})
+		w.session.TakeResponse()
+		if r, _ := w.session.TakeResponse(); len(r.GetEvents()) != 1 {
+			t.Errorf("%s: the event of revision 2 is lost", name)
+		}
+	}
+}
+
+// kine names no member in its headers, and ignores a request that has an ID.
+func TestServerThatIsNotEtcdChoosesAllWatchIDs(t *testing.T) {
+	w := newWorld()
+	p := w.paths[0]
+	for id := range int64(3) {
+		w.session.OnRequest(w.now, createWithID("k", 0))
+		if requests := p.TakeRequests(); len(requests) != 1 || requests[0].GetCreateRequest().GetWatchId() != 0 {
+			t.Fatalf("sent %v, want one request without an ID", requests)
+		}
+		p.OnResponse(&pb.WatchResponse{Header: &pb.ResponseHeader{Revision: 1}, WatchId: id + 1, Created: true})
+	}
+}
