@@ -1,6 +1,6 @@
 // Package load is an application that uses etcd: it reads, writes, watches, keeps leases and
 // takes a lock, through our client or the official one, and records what it sees. Every
-// application is a process of its own.
+// application is a process of its own, except on a simulated network.
 package load
 
 import (
@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os/exec"
 	"slices"
 	"sync"
@@ -45,7 +44,8 @@ type Config struct {
 // App is an application that runs.
 type App struct {
 	*cluster.Process
-	stdin io.Closer
+	finish func() // asks the application to end
+	kill   func() // ends it at once
 
 	mu      sync.Mutex
 	records []Record
@@ -70,16 +70,25 @@ func Start(n cluster.Network, host string, members []*cluster.Member, cfg Config
 			cfg.Shims[m.Endpoint()] = cfg.Shims[endpoint]
 		}
 	}
+	if simulated, ok := n.(simulatedNetwork); ok {
+		return startInProcess(cfg, simulated.Dialer(host), log)
+	}
+	return startProcess(n, host, cfg, log)
+}
+
+func startProcess(n cluster.Network, host string, cfg Config, log string) (*App, error) {
 	cmd, err := cfg.command(n, host)
 	if err != nil {
 		return nil, err
 	}
 	a := &App{}
 	cmd.Stdout = a
-	if a.stdin, err = cmd.StdinPipe(); err != nil {
+	stdin, err := cmd.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	a.Process, err = cluster.Spawn(cmd, log)
+	a.finish, a.kill = func() { stdin.Close() }, a.Process.Kill
 	return a, err
 }
 
@@ -121,9 +130,12 @@ func (a *App) Records() []Record {
 	return slices.Clone(a.records)
 }
 
+// Kill ends the application at once and waits for its end.
+func (a *App) Kill() { a.kill() }
+
 // Stop has the application finish what it does and close its client, and returns all records.
 func (a *App) Stop() ([]Record, error) {
-	a.stdin.Close()
+	a.finish()
 	select {
 	case <-a.Done:
 	case <-time.After(callTimeout + 10*time.Second):

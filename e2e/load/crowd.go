@@ -28,7 +28,9 @@ func (a *app) crowd(ready func()) {
 		return w, created.Header.GetMemberId(), nil
 	})
 	if err != nil {
-		fatal(err)
+		a.fail(err)
+		ready()
+		return
 	}
 	defer watcher.Close()
 	if a.Profile.OutsideWatch {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"runtime"
 	"sync"
@@ -22,12 +23,17 @@ const (
 	stopGrace   = 2 * time.Second // for the calls in flight at the end
 )
 
-// app is the application in its own process.
+// app is the application, in a process of its own or as goroutines of its starter.
 type app struct {
 	Config
-	cli  *clientv3.Client
+	dial dialFunc     // nil: the client's default
+	log  *slog.Logger // of our client; nil: its default
 	out  *recorder
-	stop context.Context // ends when the application is to finish
+
+	cli  *clientv3.Client
+	life context.Context         // ends when the application is killed
+	stop context.Context         // ends when the application is to finish
+	fail context.CancelCauseFunc // kills the application
 }
 
 // main runs the application until its standard input ends.
@@ -36,41 +42,75 @@ func main() {
 	if err := json.Unmarshal([]byte(os.Args[1]), &a.Config); err != nil {
 		fatal(err)
 	}
-	a.Profile = cmp.Or(a.Profile, standardProfile)
 	stop, finish := context.WithCancel(context.Background())
-	a.stop = stop
 	go func() {
 		io.Copy(io.Discard, os.Stdin)
 		finish()
 	}()
 	before := runtime.NumGoroutine()
-	cli, err := a.openAtTarget()
+	closed, err := a.run(context.Background(), stop)
 	if err != nil {
 		fatal(err)
 	}
-	a.cli = cli
-	var workers sync.WaitGroup
-	if a.Writers > 0 {
-		for i := range a.Writers {
-			workers.Go(func() { a.own(i) })
-		}
-	} else {
-		a.everything(&workers)
-	}
-	closeClient := sync.OnceValue(cli.Close)
-	if a.Profile != standardProfile {
-		// A client that cannot reconnect never ends the calls that sessions and locks make without a deadline.
-		context.AfterFunc(stop, func() { time.AfterFunc(stopGrace, func() { closeClient() }) })
-	}
-	workers.Wait()
-	began := time.Now()
-	closeClient()
-	a.out.add(Record{Worker: "client", What: Closed, Begin: began, Value: leftover(before)})
+	closed.Value = leftover(before)
+	a.out.add(closed)
 }
 
 func fatal(err error) {
 	fmt.Fprintln(os.Stderr, err)
 	os.Exit(1)
+}
+
+// run works until stop ends, and returns the [Closed] record for the caller to complete. If life ends first, it gives
+// up all calls and returns an error.
+func (a *app) run(life, stop context.Context) (closed Record, err error) {
+	a.Profile = cmp.Or(a.Profile, standardProfile)
+	a.life, a.fail = context.WithCancelCause(life)
+	defer a.fail(nil)
+	var finish context.CancelFunc
+	a.stop, finish = context.WithCancel(a.life)
+	defer finish()
+	defer context.AfterFunc(stop, finish)()
+	if a.cli, err = a.openAtTarget(); err != nil {
+		return Record{}, err
+	}
+	idle := make(chan struct{})
+	go func() {
+		defer close(idle)
+		a.work()
+	}()
+	a.awaitEnd(idle)
+	closed = Record{Worker: "client", What: Closed, Begin: time.Now()}
+	a.cli.Close()
+	<-idle
+	return closed, context.Cause(a.life)
+}
+
+// work starts the workers and waits for their end.
+func (a *app) work() {
+	var workers sync.WaitGroup
+	for i := range a.Writers {
+		workers.Go(func() { a.own(i) })
+	}
+	if a.Writers == 0 {
+		a.everything(&workers)
+	}
+	workers.Wait()
+}
+
+// awaitEnd returns when the client is to be closed.
+func (a *app) awaitEnd(idle <-chan struct{}) {
+	<-a.stop.Done()
+	var graceOver <-chan time.Time
+	if a.Profile != standardProfile {
+		// A client that cannot reconnect never ends the calls that sessions and locks make without a deadline.
+		graceOver = time.After(stopGrace)
+	}
+	select {
+	case <-idle:
+	case <-graceOver:
+	case <-a.life.Done():
+	}
 }
 
 // everything starts as many workers of each kind as there are members. Streams come first and one after another,
@@ -119,7 +159,7 @@ func (a *app) everything(workers *sync.WaitGroup) {
 
 // do makes a call with the profile's deadline.
 func (a *app) do(call func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), a.Profile.Deadline)
+	ctx, cancel := context.WithTimeout(a.life, a.Profile.Deadline)
 	defer cancel()
 	return call(ctx)
 }

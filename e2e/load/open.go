@@ -13,7 +13,7 @@ import (
 func (a *app) open() (*clientv3.Client, error) {
 	cfg := clientv3.Config{Endpoints: a.Endpoints, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{a.out.option()}}
 	cfg.DialOptions = append(cfg.DialOptions, a.Profile.interceptors()...)
-	cfg.MaxCallRecvMsgSize = a.Profile.MaxReceive
+	cfg.MaxCallRecvMsgSize, cfg.Context = a.Profile.MaxReceive, a.life
 	if a.Certs != (cluster.Certs{}) {
 		var err error
 		if cfg.TLS, err = a.Certs.Config(); err != nil {
@@ -34,7 +34,13 @@ func (a *app) open() (*clientv3.Client, error) {
 	if a.Gateway != "" {
 		cfg.Endpoints = []string{a.Gateway}
 	}
+	if a.dial != nil {
+		opts = append(opts, client.WithDialer(a.dial), client.WithLogger(a.log))
+	}
 	if a.Client == Official {
+		if a.dial != nil {
+			cfg.DialOptions = append(cfg.DialOptions, grpc.WithContextDialer(a.dial))
+		}
 		return clientv3.New(cfg)
 	}
 	if a.Profile.DialOptions {

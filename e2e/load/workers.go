@@ -237,6 +237,7 @@ func (a *app) hold(worker string, s *concurrency.Session) {
 		time.Sleep(pace / 10)
 		r.What = Unlocked
 		for alive() && a.call(r, func(ctx context.Context, _ *Record) error { return m.Unlock(ctx) }) != nil {
+			time.Sleep(pace / 10) // A call that fails at once must not keep virtual time from advancing.
 		}
 	}
 }
