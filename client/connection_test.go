@@ -42,15 +42,20 @@ func ownConfig(options ...[]grpc.DialOption) clientv3.Config {
 }
 
 // failedGets returns how many of 30 Gets fail while a follower has no quorum.
+//
+// It cancels a Get instead of setting a deadline. gRPC would pass that on to the member, where it expires at the same
+// instant of virtual time. If the member is first, clientv3 repeats the Get, which shifts the turns of round robin.
 func failedGets(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) (failed int) {
 	cli.ActiveConnection().Connect()
 	time.Sleep(2 * time.Second)
 	c.Set(func() { c.Members[1].Lost = true })
 	for range 30 {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithCancel(t.Context())
+		timeout := time.AfterFunc(time.Second, cancel)
 		if _, err := cli.Get(ctx, "key", clientv3.WithPrefix()); err != nil {
 			failed++
 		}
+		timeout.Stop()
 		cancel()
 	}
 	return failed
