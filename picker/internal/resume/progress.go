@@ -177,9 +177,11 @@ func (st *Stream) repliedSinceRecreation(revision int64) bool {
 
 // coversAllWatches reports whether the latest reply holds for every watch. etcd queues progress
 // replies and creation responses separately, so a reply can arrive after a watch that it predates.
+// It must then leave that watch where it is: clientv3 resumes after the latest reply, so a higher
+// revision would skip events, and a lower one would repeat them.
 func (st *Stream) coversAllWatches(revision int64) bool {
 	for _, sub := range st.active {
-		if !st.replyFollows(sub, revision) && revision >= sub.watch.next {
+		if !st.replyFollows(sub, revision) && revision != sub.watch.next-1 {
 			return false
 		}
 	}

@@ -252,25 +252,39 @@ func (w *world) randomSteps(r *rand.Rand) {
 	}
 }
 
+// checkRandomHistory plays the history of one seed.
+func checkRandomHistory(t *testing.T, seed uint64) {
+	t.Helper()
+	r := rand.New(rand.NewPCG(seed, 0))
+	w := newWorld()
+	w.old, w.keptRunning = seed%8 == 0, seed%3 == 0
+	w.paths[0].old = w.old
+	for range 120 {
+		w.randomAction(r, seed%2 == 1)
+		w.randomSteps(r)
+	}
+	for _, p := range w.paths {
+		p.HoldRefusals(false)
+	}
+	w.settle()
+	w.session.ConfirmWatches()
+	w.settle()
+	if err := w.check(); err != nil {
+		t.Errorf("seed %d: %v", seed, err)
+	}
+}
+
 func TestEveryEventIsDeliveredOnceAndInOrder(t *testing.T) {
-	for seed := range *seeds {
-		r := rand.New(rand.NewPCG(seed, 0))
-		w := newWorld()
-		w.old, w.keptRunning = seed%8 == 0, seed%3 == 0
-		w.paths[0].old = w.old
-		for range 120 {
-			w.randomAction(r, seed%2 == 1)
-			w.randomSteps(r)
-		}
-		for _, p := range w.paths {
-			p.HoldRefusals(false)
-		}
-		w.settle()
-		w.session.ConfirmWatches()
-		w.settle()
-		if err := w.check(); err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
-		}
+	for seed := uint64(0); seed < *seeds && !t.Failed(); seed++ {
+		checkRandomHistory(t, seed)
+	}
+}
+
+// In these histories, a progress reply arrives after a watch that it predates and that clientv3 has resumed. A change
+// to the models gives a seed another history, so TestOvertakenProgressReplyRepeatsNoEvent spells the case out.
+func TestHistoriesWithAnOvertakenProgressReply(t *testing.T) {
+	for _, seed := range []uint64{8165, 159011} {
+		checkRandomHistory(t, seed)
 	}
 }
 

@@ -128,6 +128,36 @@ func TestClientGetsAReplyAfterResumingAtTheHead(t *testing.T) {
 	}
 }
 
+// clientv3 resumes every watch after the latest progress reply, even if that is older than its last event.
+func TestOvertakenProgressReplyRepeatsNoEvent(t *testing.T) {
+	w := newWorld()
+	w.client.watch(keyWatch(0))
+	busy := w.client.watch(&pb.WatchCreateRequest{Key: []byte("x")})
+	w.settle()
+	w.put("x", "x")
+
+	// clientv3 takes over, and creates one watch after the other on a member that lags. The member makes its reply
+	// at revision 2, while it has only the quiet watch, but sends it after it has created the busy one.
+	p := w.abandon(1)
+	p.transmit()
+	w.client.requestProgress()
+	for range 5 {
+		for _, step := range []func(){p.transmit, p.receive, p.receive, p.sync, p.receive, p.sendControl, p.arrive, w.deliver} {
+			step()
+		}
+	}
+	if len(p.watched) == 0 || busy.id == noWatch {
+		t.Fatalf("the busy watch has the ID %d and %v is queued, want it created before a reply is sent", busy.id, p.watched)
+	}
+	w.settle()
+
+	w.abandon(0)
+	w.settle()
+	if len(busy.events) != 2 {
+		t.Errorf("got %v after the progress replies %v, want those of revisions 2 and 3 once", busy.events, busy.progress)
+	}
+}
+
 func TestWatchIsNotResumedAtTheCompactionRevision(t *testing.T) {
 	w, watch := quietWorld()
 	w.put("k")
