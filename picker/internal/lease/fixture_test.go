@@ -1,0 +1,304 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// fakeMember is its own picker and subchannel, so the result of a pick names it.
+type fakeMember struct {
+	balancer.SubConn
+	conn   route.Conn
+	health prober.Member
+}
+
+func (m *fakeMember) Pick(balancer.PickInfo) (balancer.PickResult, error) {
+	return balancer.PickResult{SubConn: m}, nil
+}
+
+// fakeChannel stands for gRPC. The real routing rules place and advise its streams.
+type fakeChannel struct {
+	mu       sync.Mutex // Guards the following.
+	picker   balancer.Picker
+	rerouted chan struct{} // It is closed when the picker is replaced.
+	refusal  error         // What opening a stream fails with, or nil.
+	refused  int           // How often it has.
+	streams  []*fakeStream // All that were opened, oldest first.
+}
+
+func (c *fakeChannel) updateState(state balancer.State) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	close(c.rerouted)
+	c.picker, c.rerouted = state.Picker, make(chan struct{})
+}
+
+func (c *fakeChannel) refuse(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.refusal = err
+}
+
+func (c *fakeChannel) refusedStreams() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.refused
+}
+
+// pick waits, as gRPC does, until a picker has a member for the stream.
+func (c *fakeChannel) pick(ctx context.Context) (balancer.PickResult, error) {
+	for {
+		c.mu.Lock()
+		picker, rerouted := c.picker, c.rerouted
+		c.mu.Unlock()
+		if result, err := picker.Pick(balancer.PickInfo{Ctx: ctx}); !errors.Is(err, balancer.ErrNoSubConnAvailable) {
+			return result, err
+		}
+		select {
+		case <-rerouted:
+		case <-ctx.Done():
+			return balancer.PickResult{}, status.FromContextError(ctx.Err()).Err()
+		}
+	}
+}
+
+func (c *fakeChannel) open(ctx context.Context) (grpc.ClientStream, error) {
+	picked, err := c.pick(ctx)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { picked.Done(balancer.DoneInfo{}) })
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.refusal != nil {
+		c.refused++
+		return nil, c.refusal
+	}
+	s := &fakeStream{ctx: ctx, member: picked.SubConn.(*fakeMember), answers: make(chan int64, 10), failure: make(chan error, 1)}
+	c.streams = append(c.streams, s)
+	return s, nil
+}
+
+// fakeStream is a gRPC stream on which the test plays the member.
+type fakeStream struct {
+	grpc.ClientStream
+	ctx     context.Context
+	member  *fakeMember
+	answers chan int64
+	failure chan error
+
+	mu         sync.Mutex // Guards the following.
+	renewals   []int64    // The lease IDs that it was sent.
+	halfClosed bool
+}
+
+func (s *fakeStream) SendMsg(m any) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.renewals = append(s.renewals, m.(*pb.LeaseKeepAliveRequest).GetID())
+	return nil
+}
+
+func (s *fakeStream) CloseSend() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.halfClosed = true
+	return nil
+}
+
+func (s *fakeStream) isHalfClosed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.halfClosed
+}
+
+func (s *fakeStream) RecvMsg(m any) error {
+	select {
+	case id := <-s.answers:
+		m.(*pb.LeaseKeepAliveResponse).ID = id
+		return nil
+	case err := <-s.failure:
+		return err
+	case <-s.ctx.Done():
+		return status.FromContextError(s.ctx.Err()).Err()
+	}
+}
+
+func (s *fakeStream) answer(leases ...int64) {
+	for _, id := range leases {
+		s.answers <- id
+	}
+	synctest.Wait()
+}
+
+func (s *fakeStream) fail(err error) {
+	s.failure <- err
+	synctest.Wait()
+}
+
+// fixture is a keepalive stream to a cluster of three healthy members. Its methods return when all goroutines wait.
+type fixture struct {
+	*testing.T
+	channel *fakeChannel
+	members []*fakeMember
+	loop    *route.Loop
+
+	stream grpc.ClientStream
+	cancel context.CancelFunc // Ends the context of the stream.
+	first  *fakeStream
+}
+
+// caller is the kind of client that has opened the stream.
+type caller int
+
+const (
+	officialClient caller = iota
+	gateway
+)
+
+// withStream runs a test in a bubble, which ends well only if the stream leaves no goroutine behind.
+func withStream(t *testing.T, openedBy caller, test func(*fixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixture{T: t, channel: &fakeChannel{rerouted: make(chan struct{})}, members: []*fakeMember{{}, {}, {}}}
+		f.loop = route.NewLoop(f.channel.updateState)
+		f.setHealth(healthy, f.members...)
+		ctx, cancel := context.WithCancel(t.Context())
+		stream, err := Open(ctx, f.channel.open, openedBy == gateway)
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.stream, f.cancel, f.first = stream, cancel, f.newest()
+		test(f)
+	})
+}
+
+var (
+	healthy   = prober.Member{State: prober.Healthy}
+	suspect   = prober.Member{State: prober.Suspect}
+	unhealthy = prober.Member{State: prober.Unhealthy}
+	draining  = prober.Member{State: prober.Excluded, Draining: true}
+)
+
+// setHealth changes some members, and takes a step of the policy.
+func (f *fixture) setHealth(health prober.Member, members ...*fakeMember) {
+	for _, m := range members {
+		m.health = health
+	}
+	topology := route.Topology{Snapshot: &prober.Snapshot{}}
+	for _, m := range f.members {
+		ready := balancer.State{ConnectivityState: connectivity.Ready, Picker: m}
+		topology.Conns = append(topology.Conns, route.ConnState{Conn: &m.conn, State: ready, Health: m.health})
+	}
+	f.loop.Step(time.Now(), topology)
+	synctest.Wait()
+}
+
+func (f *fixture) sleep(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+func (f *fixture) renew(leases ...int64) {
+	f.Helper()
+	for _, id := range leases {
+		if err := f.stream.SendMsg(&pb.LeaseKeepAliveRequest{ID: id}); err != nil {
+			f.Fatalf("renewing lease %d: %v", id, err)
+		}
+	}
+	synctest.Wait()
+}
+
+// startRace leaves renewals unanswered until there is a replacement, and returns that.
+func (f *fixture) startRace(leases ...int64) *fakeStream {
+	f.Helper()
+	f.renew(leases...)
+	return f.expectNewStreamAfter(500 * time.Millisecond)
+}
+
+func (f *fixture) opened() []*fakeStream {
+	f.channel.mu.Lock()
+	defer f.channel.mu.Unlock()
+	return slices.Clone(f.channel.streams)
+}
+
+func (f *fixture) newest() *fakeStream {
+	streams := f.opened()
+	return streams[len(streams)-1]
+}
+
+func (f *fixture) expectNoNewStreamFor(d time.Duration) {
+	f.Helper()
+	before := len(f.opened())
+	if f.sleep(d); len(f.opened()) != before {
+		f.Fatalf("%d streams were opened within %v, want none", len(f.opened())-before, d)
+	}
+}
+
+// expectNewStreamAfter returns the stream that must be opened after exactly that time.
+func (f *fixture) expectNewStreamAfter(d time.Duration) *fakeStream {
+	f.Helper()
+	before := len(f.opened())
+	f.expectNoNewStreamFor(d - time.Nanosecond)
+	if f.sleep(time.Nanosecond); len(f.opened()) != before+1 {
+		f.Fatalf("%d streams were opened after %v, want one", len(f.opened())-before, d)
+	}
+	return f.newest()
+}
+
+// expectOpen fails unless exactly these streams are open.
+func (f *fixture) expectOpen(want ...*fakeStream) {
+	f.Helper()
+	for i, s := range f.opened() {
+		if isOpen := s.ctx.Err() == nil; isOpen != slices.Contains(want, s) {
+			f.Fatalf("stream %d is open: %t, want %t", i, isOpen, !isOpen)
+		}
+	}
+}
+
+func (f *fixture) expectSent(s *fakeStream, leases ...int64) {
+	f.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Equal(s.renewals, leases) {
+		f.Fatalf("the member got renewals of the leases %v, want %v", s.renewals, leases)
+	}
+}
+
+// receive returns the caller's next answer, or ends the stream if there is none within a minute.
+func (f *fixture) receive() (lease int64, _ error) {
+	defer time.AfterFunc(time.Minute, f.cancel).Stop()
+	r := &pb.LeaseKeepAliveResponse{}
+	err := f.stream.RecvMsg(r)
+	return r.GetID(), err
+}
+
+func (f *fixture) expectAnswers(leases ...int64) {
+	f.Helper()
+	for _, want := range leases {
+		if got, err := f.receive(); err != nil || got != want {
+			f.Fatalf("the caller got an answer for lease %d (%v), want %d", got, err, want)
+		}
+	}
+}
+
+func (f *fixture) expectEnd(want error) {
+	f.Helper()
+	if lease, err := f.receive(); !errors.Is(err, want) {
+		f.Fatalf("the caller got an answer for lease %d (%v), want the error %v", lease, err, want)
+	}
+	f.expectOpen()
+}

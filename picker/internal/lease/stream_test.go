@@ -1,0 +1,328 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+var errBroken = status.Error(codes.Unavailable, "the connection broke")
+
+func TestUnansweredRenewalGetsAReplacementAfter500ms(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		f.renew(1)
+		f.expectNoNewStreamFor(300 * time.Millisecond)
+		f.renew(2) // A later renewal does not restart the wait.
+		replacement := f.expectNewStreamAfter(200 * time.Millisecond)
+		f.expectOpen(f.first, replacement)
+	})
+}
+
+func TestAnswersInTimeCauseNoReplacement(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		f.renew(1, 2, 3)
+		for _, lease := range []int64{1, 2, 3} {
+			f.expectNoNewStreamFor(499 * time.Millisecond)
+			f.first.answer(lease)
+		}
+		f.expectNoNewStreamFor(time.Minute)
+		f.expectAnswers(1, 2, 3)
+	})
+}
+
+func TestReplacementGoesToAnotherMember(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		for range 2 { // With a stream on every member, the load speaks for none of them.
+			if _, err := Open(f.Context(), f.channel.open, false); err != nil {
+				f.Fatal(err)
+			}
+		}
+		for range 50 { // Ties between members are broken at random.
+			if f.startRace(1).member == f.first.member {
+				f.Fatal("the replacement is on the member that does not answer")
+			}
+			f.first.answer(1)
+		}
+	})
+}
+
+func TestReplacementWaitsUntilAMemberPassesItsChecks(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		f.setHealth(suspect, f.members...)
+		f.renew(1)
+		f.expectNoNewStreamFor(10 * time.Second)
+		f.setHealth(healthy, f.members...)
+		replacement := f.newest()
+		f.expectSent(replacement, 1)
+		if replacement == f.first {
+			f.Fatal("there is no replacement although the members are healthy")
+		}
+		f.expectNewStreamAfter(500 * time.Millisecond) // The wait has not added to the backoff.
+	})
+}
+
+func TestBothStreamsAreSentTheUnansweredRenewals(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		f.renew(1)
+		f.first.answer(1)
+		replacement := f.startRace(2, 3)
+		f.renew(4)
+		f.expectSent(f.first, 1, 2, 3, 4)
+		f.expectSent(replacement, 2, 3, 4)
+	})
+}
+
+func TestReplacementStaysIfItAnswersFirst(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		replacement := f.startRace(1, 2)
+		replacement.answer(1)
+		f.expectOpen(replacement)
+		f.renew(3)
+		replacement.answer(2, 3)
+		f.expectSent(replacement, 1, 2, 3)
+		f.expectAnswers(1, 2, 3)
+	})
+}
+
+func TestOldStreamStaysIfItAnswersFirst(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		f.startRace(1, 2)
+		f.first.answer(1)
+		f.expectOpen(f.first)
+		f.first.answer(2)
+		f.expectAnswers(1, 2)
+	})
+}
+
+func TestRenewalThatBothStreamsAnswerIsAnsweredOnce(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		for range 50 { // The scheduler decides which answer is first.
+			replacement := f.startRace(1)
+			for _, s := range f.opened() {
+				if s != replacement && s.ctx.Err() == nil {
+					s.answers <- 1
+				}
+			}
+			replacement.answer(1)
+			f.expectAnswers(1)
+		}
+		f.cancel()
+		f.expectEnd(status.FromContextError(context.Canceled).Err())
+	})
+}
+
+func TestReplacementWinsAtOnceOnAnEjectedOrDrainingMember(t *testing.T) {
+	for name, health := range map[string]prober.Member{"ejected": unhealthy, "draining": draining} {
+		t.Run(name, func(t *testing.T) {
+			withStream(t, officialClient, func(f *fixture) {
+				f.renew(1)
+				f.setHealth(health, f.first.member)
+				replacement := f.newest()
+				if replacement.member == f.first.member {
+					f.Fatal("the stream is still on its member")
+				}
+				f.expectOpen(replacement)
+				f.expectSent(replacement, 1)
+				replacement.answer(1)
+				f.expectAnswers(1)
+			})
+		})
+	}
+}
+
+func TestStreamStaysOnASuspectMember(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		f.setHealth(suspect, f.first.member)
+		f.expectNoNewStreamFor(time.Minute)
+		f.expectOpen(f.first)
+	})
+}
+
+func TestStreamStaysOnAnEjectedMemberUntilItsReplacementIsOpen(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		f.channel.refuse(errBroken)
+		f.setHealth(unhealthy, f.first.member)
+		f.renew(1)
+		f.first.answer(1)
+		f.expectAnswers(1)
+		f.expectOpen(f.first)
+		if attempts := f.channel.refusedStreams(); attempts != 1 {
+			f.Errorf("%d attempts to open a replacement, want one: the answer must not start it anew", attempts)
+		}
+		f.channel.refuse(nil)
+		f.expectOpen(f.expectNewStreamAfter(failurePause))
+	})
+}
+
+func TestReplacementOnAnEjectedMemberIsDropped(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		f.setHealth(unhealthy, f.startRace(1).member)
+		f.expectOpen(f.first)
+	})
+}
+
+func TestReplacementsBackOffUntilThereIsAnAnswer(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		f.startRace(1)
+		for _, delay := range []time.Duration{500 * time.Millisecond, time.Second, 2 * time.Second, 4 * time.Second, 4 * time.Second} {
+			f.expectOpen(f.first, f.expectNewStreamAfter(delay))
+		}
+		f.first.answer(1)
+		f.startRace(2)
+	})
+}
+
+func TestReplacementThatCannotBeOpenedIsNotRetriedInATightLoop(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		f.channel.refuse(errBroken)
+		f.setHealth(unhealthy, f.first.member)
+		f.sleep(950 * time.Millisecond)
+		if attempts := f.channel.refusedStreams(); attempts != 10 {
+			f.Errorf("%d attempts in a second, want 10", attempts)
+		}
+	})
+}
+
+func TestEitherStreamOfARaceMayBreak(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		f.startRace(1).fail(errBroken)
+		f.expectOpen(f.first)
+		replacement := f.expectNewStreamAfter(500 * time.Millisecond)
+		f.first.fail(errBroken)
+		f.expectOpen(replacement)
+		replacement.answer(1)
+		f.expectAnswers(1)
+	})
+}
+
+func TestBrokenStreamIsLeftToTheOfficialClient(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		f.renew(1, 2)
+		f.first.answer(1)
+		f.first.fail(errBroken)
+		f.expectNoNewStreamFor(time.Minute)
+		f.expectAnswers(1)
+		f.expectEnd(errBroken)
+		if err := f.stream.SendMsg(&pb.LeaseKeepAliveRequest{}); !errors.Is(err, io.EOF) {
+			f.Errorf("a renewal after the end returned %v, want io.EOF as from gRPC", err)
+		}
+	})
+}
+
+func TestBrokenStreamIsReopenedForTheGateway(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		f.renew(1)
+		f.first.fail(errBroken)
+		f.renew(2)
+		reopened := f.expectNewStreamAfter(100 * time.Millisecond)
+		f.expectOpen(reopened)
+		f.expectSent(reopened, 1, 2)
+		reopened.answer(1, 2)
+		f.expectAnswers(1, 2)
+	})
+}
+
+func TestBrokenStreamIsReopenedWhileNoMemberPassesItsChecks(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		f.setHealth(suspect, f.members...)
+		f.first.fail(errBroken)
+		f.expectOpen(f.expectNewStreamAfter(failurePause))
+	})
+}
+
+// The policy lists the streams before it advises them, so one can break in between.
+func TestLateAdviceDoesNotKeepABrokenStream(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		broken := f.stream.(*stream).current
+		f.channel.refuse(errBroken)
+		f.first.fail(errBroken)
+		broken.Advise(route.Stay)
+		f.sleep(2 * failurePause) // The first attempt to reopen it has failed, and paused before and after that.
+		f.channel.refuse(nil)
+		f.expectOpen(f.expectNewStreamAfter(failurePause))
+	})
+}
+
+func TestFailureToOpenTheFirstStreamIsReturned(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		f.channel.refuse(errBroken)
+		if _, err := Open(f.Context(), f.channel.open, true); !errors.Is(err, errBroken) {
+			f.Errorf("got %v, want %v", err, errBroken)
+		}
+	})
+}
+
+func TestRefusalEndsTheGatewaysStream(t *testing.T) {
+	for _, refusal := range []error{rpctypes.ErrGRPCNoLeader, rpctypes.ErrGRPCInvalidAuthToken} {
+		withStream(t, gateway, func(f *fixture) {
+			f.first.fail(refusal)
+			f.expectEnd(refusal)
+		})
+	}
+}
+
+func TestCancellationEndsAStreamThatIsBeingReopened(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		f.channel.refuse(errBroken)
+		f.first.fail(errBroken)
+		f.sleep(time.Second)
+		f.cancel()
+		f.expectEnd(errBroken)
+	})
+}
+
+func TestHalfCloseFollowsTheRenewalsOnEveryStream(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		f.renew(1)
+		if err := f.stream.CloseSend(); err != nil {
+			f.Fatal(err)
+		}
+		replacement := f.expectNewStreamAfter(500 * time.Millisecond)
+		for _, s := range f.opened() {
+			if f.expectSent(s, 1); !s.isHalfClosed() {
+				f.Error("a member still waits for renewals")
+			}
+		}
+		replacement.answer(1)
+		replacement.fail(io.EOF)
+		f.expectAnswers(1)
+		f.expectEnd(io.EOF)
+	})
+}
+
+func TestSenderWaitsWhileTheBacklogIsFull(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		f.renew(make([]int64, maxBacklog)...)
+		sent := make(chan error, 1)
+		go func() { sent <- f.stream.SendMsg(&pb.LeaseKeepAliveRequest{}) }()
+		if f.first.answer(0); len(sent) > 0 {
+			f.Fatal("the sender went on before the caller had read an answer")
+		}
+		f.expectAnswers(0)
+		if synctest.Wait(); len(sent) == 0 || <-sent != nil {
+			f.Fatal("the renewal was not sent although there is room")
+		}
+	})
+}
+
+func TestMessageOfAnotherTypeIsRejected(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		for _, err := range []error{f.stream.SendMsg(&pb.PutRequest{}), f.stream.RecvMsg(&pb.PutRequest{})} {
+			if err == nil || !strings.Contains(err.Error(), "PutRequest") {
+				f.Errorf("got %v, want an error that names the type", err)
+			}
+		}
+	})
+}
