@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 )
 
 // Role is what a program that starts applications gives to [cluster.Main].
@@ -39,6 +40,8 @@ type Config struct {
 
 	LockRPCs     bool          // more workers contend for locks by etcd's Lock and Campaign RPCs
 	LockDeadline time.Duration // they give a call up after so long, and repeat it; 0: they wait
+
+	Habits habit.Set // for the simulation
 }
 
 // App is an application that runs.

@@ -6,7 +6,9 @@ import (
 	"sync"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
+	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
@@ -56,24 +58,29 @@ func (c contender) run() {
 		if err != nil {
 			continue
 		}
-		r := Record{Worker: c.worker, Key: c.lock, Value: fmt.Sprintf("%x", session.Lease())}
-		c.takeTurns(session, r)
-		if a.stop.Err() == nil {
-			r.What = Lost
-			a.out.add(r)
-		}
+		c.contend(session.Ctx(), a.cli.ActiveConnection(), session.Lease())
 		session.Close()
+	}
+}
+
+// contend takes turns until the application stops, or the end of leased says that the lease is lost.
+func (c contender) contend(leased context.Context, conn *grpc.ClientConn, lease clientv3.LeaseID) {
+	ctx, cancel := context.WithCancel(leased)
+	defer cancel()
+	defer context.AfterFunc(c.app.stop, cancel)()
+	r := Record{Worker: c.worker, Key: c.lock, Value: fmt.Sprintf("%x", lease)}
+	c.takeTurns(ctx, conn, lease, r)
+	if c.app.stop.Err() == nil {
+		r.What = Lost
+		c.app.out.add(r)
 	}
 }
 
 // takeTurns repeats a failed call with the same lease, and so with the same key, as jetcd does. The pause
 // before each call lets a healthy member delete the key of the previous one.
-func (c contender) takeTurns(session *concurrency.Session, r Record) {
-	ctx, cancel := context.WithCancel(session.Ctx())
-	defer cancel()
-	defer context.AfterFunc(c.app.stop, cancel)()
-	for clock.Sleep(ctx, pace) {
-		release, ok := c.acquire(ctx, session, r)
+func (c contender) takeTurns(ctx context.Context, conn *grpc.ClientConn, lease clientv3.LeaseID, r Record) {
+	for c.app.pause(ctx, pace) {
+		release, ok := c.acquire(ctx, conn, lease, r)
 		if !ok {
 			continue
 		}
@@ -87,14 +94,14 @@ func (c contender) takeTurns(session *concurrency.Session, r Record) {
 
 // acquire makes one call. It records none that the contender itself gave up, because that is how a wait for
 // a held lock ends, and no loss.
-func (c contender) acquire(ctx context.Context, session *concurrency.Session, r Record) (release releaseFunc, ok bool) {
+func (c contender) acquire(ctx context.Context, conn *grpc.ClientConn, lease clientv3.LeaseID, r Record) (release releaseFunc, ok bool) {
 	if deadline := c.app.LockDeadline; deadline > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, deadline)
 		defer cancel()
 	}
 	r.What, r.Begin = Locked, time.Now()
-	release, err := c.service.acquire(ctx, c.app.cli.ActiveConnection(), c.lock, session.Lease())
+	release, err := c.service.acquire(ctx, conn, c.lock, lease)
 	if err != nil {
 		if gaveUp(ctx) {
 			return nil, false

@@ -44,7 +44,7 @@ func TestContenderRepeatsWithTheSameLease(t *testing.T) {
 		var out bytes.Buffer
 		a := &app{
 			Config: Config{Profile: standardProfile, LockDeadline: time.Second},
-			cli:    clientv3.NewCtxClient(t.Context()), out: &recorder{json: json.NewEncoder(&out)}, life: t.Context(), stop: stop,
+			cli:    clientv3.NewCtxClient(t.Context()), out: &recorder{json: json.NewEncoder(&out)}, stop: stop,
 		}
 		a.cli.Lease = &countingLeases{}
 		var leases []clientv3.LeaseID

@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 )
 
 // BusyKey is what the busy watches of a [Profile] watch. Whoever starts the applications changes it
@@ -63,7 +65,7 @@ func (a *app) crowdWatch(w clientv3.Watcher, i int, key, prefix string) clientv3
 }
 
 func (a *app) recordBusy(worker string, responses clientv3.WatchChan) {
-	reason := "the channel was closed without an error"
+	reason := habit.ClosedSilently
 	for resp := range responses {
 		if err := resp.Err(); err != nil {
 			reason = err.Error()

@@ -95,6 +95,9 @@ func (a *app) work() {
 	if a.Writers == 0 {
 		a.everything(&workers)
 	}
+	if a.Habits.Pace != nil {
+		workers.Go(a.recordRests)
+	}
 	workers.Wait()
 }
 
@@ -144,6 +147,10 @@ func (a *app) everything(workers *sync.WaitGroup) {
 	if a.LockRPCs {
 		a.startContenders(workers)
 	}
+	if err := a.startHabits(workers); err != nil {
+		a.fail(err)
+		return
+	}
 	for i := range n {
 		workers.Go(func() { a.get(i) })
 		workers.Go(func() { a.put(i) })
@@ -159,7 +166,7 @@ func (a *app) everything(workers *sync.WaitGroup) {
 
 // do makes a call with the profile's deadline.
 func (a *app) do(call func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(a.life, a.Profile.Deadline)
+	ctx, cancel := context.WithTimeout(a.cli.Ctx(), a.Profile.Deadline)
 	defer cancel()
 	return call(ctx)
 }

@@ -1,6 +1,11 @@
 package load
 
 import (
+	"cmp"
+	"encoding/json"
+	"io"
+	"log/slog"
+
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
@@ -35,7 +40,10 @@ func (a *app) open() (*clientv3.Client, error) {
 		cfg.Endpoints = []string{a.Gateway}
 	}
 	if a.dial != nil {
-		opts = append(opts, client.WithDialer(a.dial), client.WithLogger(a.log))
+		opts = append(opts, client.WithDialer(a.dial))
+	}
+	if a.log != nil {
+		opts = append(opts, client.WithLogger(a.log))
 	}
 	if a.Client == Official {
 		if a.dial != nil {
@@ -48,6 +56,14 @@ func (a *app) open() (*clientv3.Client, error) {
 		return clientv3.New(cfg)
 	}
 	return client.New(cfg, opts...)
+}
+
+// openAnother makes a client that shares nothing with the first one. Its connections are not recorded.
+func (a *app) openAnother() (*clientv3.Client, error) {
+	other := *a
+	other.out = &recorder{json: json.NewEncoder(io.Discard)}
+	other.log = slog.New(cmp.Or(a.log, slog.Default()).Handler()) // Clients with the same logger share their checks.
+	return other.open()
 }
 
 // maybe reports whether a failed write may have happened. The errors of the gateway's gRPC mode must be

@@ -1,0 +1,54 @@
+// Package habit describes what the workload of a simulated seed does besides its standard work, and what the judge
+// has to know about that. Package load acts on it, and package judge checks the outcome.
+package habit
+
+import "time"
+
+// Set is the habits of one application. The zero value has none.
+type Set struct {
+	// Pace lets the application rest. Nil keeps it busy. It reaches only an application of the same process.
+	Pace *Pace `json:"-"`
+
+	STM       bool          // transfer between two keys by concurrency.NewSTM
+	Ordering  bool          // read serializably through clientv3/ordering
+	ReadBack  bool          // write, and read serializably at the revision of that write
+	LockRPCs  bool          // contend for locks by the Lock and Campaign RPCs; the Stubs do it if there are any
+	ReadPause time.Duration // one more watch has a reader that pauses for so long, again and again
+
+	Rare   RareCalls
+	Health Questions
+	Stubs  Stubs
+}
+
+// RareCalls are all that one more client does, so that it rests between them.
+type RareCalls struct {
+	Every    time.Duration // 0: there is no such client
+	Deadline time.Duration
+	Writes   bool // Put instead of Get
+}
+
+// Questions are calls of client.Health and client.Warnings. Only the library can be asked.
+type Questions struct {
+	Every time.Duration // 0: nobody asks
+	Idle  bool          // they go to one more client, which makes no calls
+}
+
+// Stubs are clients on raw gRPC stubs, as other languages write them. There is one for each member. It connects to the
+// gateway if the application has one, and otherwise to that member alone. Each logs in once, reads and writes, keeps a
+// lease, and has a stream for each watch.
+type Stubs struct {
+	Header    TokenHeader // "": there are no such clients
+	HalfClose bool        // a watch half-closes its stream after the creation request
+	ReadBack  bool        // serializable reads, new watches and lease lists follow writes
+	Hasty     bool        // cancel and progress requests are sent before the watch has been created
+	Abandoned int         // so many watches of the first client are cancelled, and their streams only half-closed
+}
+
+// TokenHeader is where a client sends its token.
+type TokenHeader string
+
+// The headers that etcd accepts.
+const (
+	Token         TokenHeader = "token"
+	Authorization TokenHeader = "authorization"
+)

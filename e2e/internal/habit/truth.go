@@ -1,0 +1,42 @@
+package habit
+
+import "time"
+
+// Truth is what the harness has really done, against which the judge holds what a client reports and loses.
+type Truth struct {
+	// Disturbed covers every fault and event that can make a call fail or a member look bad.
+	Disturbed []Period
+	// Impaired lists when a member certainly could not serve the client.
+	Impaired []Impairment
+	// Warnings are the causes that the deployment justifies without any fault.
+	Warnings []string
+}
+
+// Period includes both of its ends.
+type Period struct{ From, To time.Time }
+
+// Impairment is a time in which one member was cut off, frozen or down.
+type Impairment struct {
+	Member uint64
+	Period
+}
+
+// Calm reports whether nothing was disturbed during the period, nor in the given time before it.
+func (t Truth) Calm(during Period, settle time.Duration) bool {
+	for _, d := range t.Disturbed {
+		if !d.From.After(during.To) && !d.To.Add(settle).Before(during.From) {
+			return false
+		}
+	}
+	return true
+}
+
+// ImpairedFor returns for how long the member had been impaired at a moment, or zero if it was not.
+func (t Truth) ImpairedFor(member uint64, at time.Time) (longest time.Duration) {
+	for _, i := range t.Impaired {
+		if i.Member == member && !at.After(i.To) {
+			longest = max(longest, at.Sub(i.From))
+		}
+	}
+	return longest
+}

@@ -1,0 +1,46 @@
+package load
+
+import (
+	"sync"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/client"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+)
+
+func (a *app) startQuestions(workers *sync.WaitGroup) error {
+	questions := a.Habits.Health
+	if questions.Every == 0 || a.Client != Ours {
+		return nil
+	}
+	if !questions.Idle {
+		workers.Go(func() { a.ask(a.cli) })
+		return nil
+	}
+	idle, err := a.openAnother()
+	if err != nil {
+		return err
+	}
+	workers.Go(func() {
+		defer idle.Close()
+		a.ask(idle)
+	})
+	return nil
+}
+
+// ask records what the client says about the members and about its own protection.
+func (a *app) ask(cli *clientv3.Client) {
+	worker := habit.Asker.Worker(0)
+	for clock.Sleep(a.stop, a.Habits.Health.Every) {
+		began := time.Now()
+		for _, m := range client.Health(cli) {
+			a.out.add(Record{Worker: worker, What: habit.Reported, Begin: began, Key: m.Endpoint, Member: uint64(m.ID), Value: string(m.State)})
+		}
+		for _, w := range client.Warnings(cli) {
+			a.out.add(Record{Worker: worker, What: habit.Warned, Begin: began, Key: string(w.Cause), Value: w.Detail})
+		}
+	}
+}

@@ -1,0 +1,23 @@
+package load
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+)
+
+// pause is the time between two calls of a worker. It returns false if ctx ends first.
+func (a *app) pause(ctx context.Context, d time.Duration) bool {
+	return clock.Sleep(ctx, d) && a.Habits.Pace.AwaitWork(ctx)
+}
+
+// recordRests lets the judge tell a rest from a wait.
+func (a *app) recordRests() {
+	for a.Habits.Pace.AwaitRest(a.stop) {
+		began := time.Now()
+		a.Habits.Pace.AwaitWork(a.stop)
+		a.out.add(Record{Worker: "client", What: habit.Rested, Begin: began})
+	}
+}
