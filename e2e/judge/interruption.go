@@ -3,9 +3,11 @@ package judge
 import (
 	"maps"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -35,9 +37,16 @@ func Gaps(app []load.Record, p load.Play, least time.Duration) []Interruption {
 	return slices.DeleteFunc(interruptions(app, p, p.Fault), func(i Interruption) bool { return i.For < least })
 }
 
-// interruptions are the times between two successes of each worker, from a moment on until the end
-// of the play.
+// interruptions are the waits without their leaderless time.
 func interruptions(app []load.Record, p load.Play, from time.Time) (all []Interruption) {
+	for _, w := range waitsFrom(app, p, from) {
+		all = append(all, Interruption{w.Kind, w.Worker, w.From, w.For - w.Leaderless})
+	}
+	return all
+}
+
+// waitsFrom are the times between two successes of each worker, from a moment on until the end of the play.
+func waitsFrom(app []load.Record, p load.Play, from time.Time) (all []Wait) {
 	done := map[string][]time.Time{} // by worker; of some there is none
 	for _, r := range app {
 		if what, measured := successes[kind(r.Worker)]; measured {
@@ -48,18 +57,26 @@ func interruptions(app []load.Record, p load.Play, from time.Time) (all []Interr
 			done[r.Worker] = times
 		}
 	}
-	gaps := outages(p)
+	rested, leaderless := rests(app), outages(p)
+	restedWithoutBeats := leaderless.intersect(rested)
 	for _, worker := range slices.Sorted(maps.Keys(done)) {
+		idle := rested
+		if kind(worker) == "watch" {
+			idle = restedWithoutBeats // A watch goes on during a rest, as long as there is something to deliver.
+		}
 		last := from
 		for _, t := range append(done[worker], p.Ended) {
-			all = append(all, Interruption{kind(worker), worker, last, t.Sub(last) - gaps.within(last, t)})
+			all = append(all, Wait{
+				Kind: kind(worker), Worker: worker, From: last, For: t.Sub(last) - idle.within(last, t),
+				Leaderless: leaderless.within(last, t) - restedWithoutBeats.within(last, t),
+			})
 			last = t
 		}
 	}
 	return all
 }
 
-// spans are times from one moment to another.
+// spans are times from one moment to another. They are in order, and do not overlap.
 type spans [][2]time.Time
 
 // outages are the times in which the cluster served nobody: between two beats that are far apart.
@@ -74,10 +91,42 @@ func outages(p load.Play) (all spans) {
 	return all
 }
 
+// rests are the times in which the application was told to make no call.
+func rests(app []load.Record) (all spans) {
+	for _, r := range app {
+		if r.What == habit.Rested {
+			all = append(all, [2]time.Time{r.Begin, r.End})
+		}
+	}
+	return all
+}
+
+// overlapping returns the spans that cover any of a time.
+func (s spans) overlapping(from, to time.Time) spans {
+	s = s[sort.Search(len(s), func(i int) bool { return s[i][1].After(from) }):]
+	return s[:sort.Search(len(s), func(i int) bool { return !s[i][0].Before(to) })]
+}
+
 // within is how much of a time the spans cover.
 func (s spans) within(from, to time.Time) (sum time.Duration) {
-	for _, o := range s {
+	for _, o := range s.overlapping(from, to) {
 		sum += max(0, min(to.Sub(from), o[1].Sub(from))-max(0, o[0].Sub(from)))
 	}
 	return sum
+}
+
+// intersect returns the times that both cover.
+func (s spans) intersect(other spans) (all spans) {
+	for _, o := range other {
+		for _, span := range s.overlapping(o[0], o[1]) {
+			if span[0].Before(o[0]) {
+				span[0] = o[0]
+			}
+			if span[1].After(o[1]) {
+				span[1] = o[1]
+			}
+			all = append(all, span)
+		}
+	}
+	return all
 }

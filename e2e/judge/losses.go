@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -32,13 +33,16 @@ func Losses(app []load.Record, p load.Play) map[Loss][]string {
 		if !lost || !r.Begin.Before(p.Ended) {
 			continue
 		}
-		text := who(p, r) + ": " + r.Err
-		if loss == LostLeases {
-			text = fmt.Sprintf("%s lost lease %s %s", r.Worker, r.Value, when(p, r.End))
-		}
-		losses[loss] = append(losses[loss], text)
+		losses[loss] = append(losses[loss], describeLoss(r, p))
 	}
 	return losses
+}
+
+func describeLoss(r load.Record, p load.Play) string {
+	if r.What == load.Lost {
+		return fmt.Sprintf("%s lost lease %s %s", r.Worker, r.Value, when(p, r.End))
+	}
+	return who(p, r) + ": " + r.Err
 }
 
 func lossOf(r load.Record) (Loss, bool) {
@@ -49,7 +53,7 @@ func lossOf(r load.Record) (Loss, bool) {
 		return LostWatches, r.Err != ""
 	case load.Locked:
 		return FailedLocks, r.Err != ""
-	case load.Get:
+	case load.Get, habit.ReadBack, habit.Exchanged:
 		return FailedReads, r.Err != ""
 	default:
 		return FailedWrites, r.Err != ""

@@ -26,18 +26,7 @@ func (w Wait) String() string {
 }
 
 // Waits returns the waits of all workers from the fault to the end of the run.
-func Waits(app []load.Record, p load.Play) []Wait {
-	leaderless := outages(p)
-	p.Beats = nil // Without beats, interruptions subtracts nothing.
-	var waits []Wait
-	for _, i := range interruptions(app, p, p.Fault) {
-		waits = append(waits, Wait{
-			Kind: i.Kind, Worker: i.Worker, From: i.From, For: i.For,
-			Leaderless: leaderless.within(i.From, i.From.Add(i.For)),
-		})
-	}
-	return waits
-}
+func Waits(app []load.Record, p load.Play) []Wait { return waitsFrom(app, p, p.Fault) }
 
 // LongestWait returns the longest wait of one kind of worker, or of any worker if kind is empty.
 func LongestWait(waits []Wait, kind string) Wait {

@@ -1,0 +1,100 @@
+package judge
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// isLoss leaves out the reads that were ahead of their member, which have a rule of their own.
+func isLoss(r load.Record, p load.Play) bool {
+	_, lost := lossOf(r)
+	return lost && r.Begin.Before(p.Ended) && !isFutureRevision(r)
+}
+
+// hasEqualChances reports whether a fault hits the worker as it hits its reference. With a single stream or a rare call,
+// luck decides who is at the faulty member.
+func hasEqualChances(r load.Record) bool {
+	kind := habit.KindOf(r.Worker)
+	return kind != habit.Rare && kind != habit.SlowReader
+}
+
+// habitLosses applies [NeverWorse] to the workers of habits. Any loss of the official application can excuse them.
+func habitLosses(p load.Play, excepted []Loss) (findings []Finding) {
+	p.Apps = map[string][]load.Record{
+		load.Ours:     keep(p.Apps[load.Ours], func(r load.Record) bool { return habit.Adds(r.Worker) && hasEqualChances(r) && isLoss(r, p) }),
+		load.Official: keep(p.Apps[load.Official], func(r load.Record) bool { return isLoss(r, p) }),
+	}
+	worse := worseLosses(p, excepted)
+	for _, loss := range slices.Sorted(maps.Keys(worse)) {
+		findings = append(findings, Finding{Rule(loss), worse[loss]})
+	}
+	return findings
+}
+
+// group is some workers of one kind, with the first of their records.
+type group struct {
+	first   load.Record
+	workers map[string]bool
+}
+
+func groupByKind(app []load.Record, counts func(load.Record) bool) map[habit.Kind]group {
+	byKind := map[habit.Kind]group{}
+	for _, r := range keep(app, counts) {
+		kind := habit.KindOf(r.Worker)
+		if _, known := byKind[kind]; !known {
+			byKind[kind] = group{first: r, workers: map[string]bool{}}
+		}
+		byKind[kind].workers[r.Worker] = true
+	}
+	return byKind
+}
+
+// compareLosers describes the kinds of worker of which too many of ours have a loss that counts.
+func compareLosers(p load.Play, counts func(load.Record) bool, tooMany func(kind habit.Kind, ours, references int) bool) (bad []string) {
+	ours, references := groupByKind(p.Apps[load.Ours], counts), groupByKind(p.Apps[load.Official], counts)
+	for _, kind := range slices.Sorted(maps.Keys(ours)) {
+		n, reference, first := len(ours[kind].workers), len(references[kind].workers), ours[kind].first
+		if tooMany(kind, n, reference) {
+			bad = append(bad, fmt.Sprintf("%d of our %s workers had losses, and %d of their references; the first: %s", n, kind, reference, describeLoss(first, p)))
+		}
+	}
+	return bad
+}
+
+// calmLosses finds what outlasts a fault, or needs none. No exception applies, and no loss during a fault excuses it.
+func calmLosses(p load.Play, truth habit.Truth) []string {
+	inCalm := func(r load.Record) bool { return isLoss(r, p) && truth.Calm(during(r), settleTime) }
+	return compareLosers(p, inCalm, func(_ habit.Kind, ours, references int) bool { return ours > references })
+}
+
+// spreadLosses finds a fault that costs only the references at its member, but most of our clients.
+func spreadLosses(p load.Play, excepted []Loss) []string {
+	if slices.Contains(excepted, FailedWrites) {
+		excepted = append(slices.Clip(excepted), FailedLocks) // A lock begins with a write.
+	}
+	workers := groupByKind(p.Apps[load.Ours], func(load.Record) bool { return true })
+	counts := func(r load.Record) bool {
+		loss, _ := lossOf(r)
+		return habit.Adds(r.Worker) && isLoss(r, p) && !slices.Contains(excepted, loss)
+	}
+	return compareLosers(p, counts, func(kind habit.Kind, ours, references int) bool {
+		return references > 0 && ours > 2*references && 2*ours > len(workers[kind].workers)
+	})
+}
+
+// silentEnds describes the watches that were closed without an error. clientv3 itself drops the error of a broken stream
+// if the reader is slow, so a reference that does the same excuses them.
+func silentEnds(ours []load.Record, p load.Play) (bad []string) {
+	silent := func(r load.Record) bool { return r.Err == habit.ClosedSilently && habit.Adds(r.Worker) }
+	if slices.ContainsFunc(p.Apps[load.Official], silent) {
+		return nil
+	}
+	for _, r := range keep(ours, silent) {
+		bad = append(bad, describeLoss(r, p))
+	}
+	return bad
+}
