@@ -105,10 +105,10 @@ const maxInterval = 60_000 // ms; a server cannot make a client wait longer
 const ShortestInterval = 100 * time.Millisecond
 
 // interval is the time between two heartbeats to one listener: the shortest at which all of them
-// together get at most 2,500 a second.
+// together get at most 1,000 a second.
 func interval(listeners int) time.Duration {
 	for _, d := range []time.Duration{ShortestInterval, 200 * time.Millisecond, 500 * time.Millisecond} {
-		if time.Duration(listeners) <= 2500*d/time.Second {
+		if time.Duration(listeners) <= 1000*d/time.Second {
 			return d
 		}
 	}

@@ -14,7 +14,6 @@
 //	plan.go      which members get a quorum check in a round
 //	use.go       which are spared, because little depends on them
 //	interest.go  how a reader of the states counts as use
-//	pace.go      which shims send sparse heartbeats, and when those count
 //	lag.go       when rounds wait for a process that is short of CPU
 //	rtt.go       the deadlines of checks, and which answers are RTT samples
 //	evidence.go  what heartbeats and earlier checks say about a member

@@ -35,7 +35,6 @@ type request struct {
 type output struct {
 	endpoints   map[serial]Endpoint // The members to be connected to. Nil if they have not changed.
 	requests    []request
-	paces       map[serial]pace // The members whose shims are to be asked for another pace.
 	transitions []transition
 	raised      []Warning // Warnings that the previous snapshot did not have.
 	snapshot    *Snapshot // Nil if nothing has changed.
@@ -83,7 +82,6 @@ type heartbeat struct {
 	shim     string // The address it came from.
 	report   membership.Report
 	interval time.Duration // When the next one is due.
-	pace     pace          // Older shims keep the regular one, whatever they were asked for.
 }
 
 // shimClosed says that a stream of heartbeats has ended.

@@ -22,9 +22,6 @@ type shimState struct {
 	lastHeartbeat time.Time
 	interval      time.Duration
 	overdue       time.Time // When the next heartbeat is too late.
-	pace          pace      // Of the latest heartbeat.
-	asked         pace      // What the current stream was asked for.
-	lastBusy      time.Time // When there last were calls while the member had a shim.
 	quorum        bool      // According to the latest heartbeat.
 	reason        string    // Why not.
 	vouchesUntil  time.Time // When the latest good heartbeat ceases, or has ceased, to replace checks.
@@ -33,7 +30,7 @@ type shimState struct {
 }
 
 func (s *shimState) record(now time.Time, beat heartbeat) {
-	s.lastHeartbeat, s.interval, s.pace = now, beat.interval, beat.pace
+	s.lastHeartbeat, s.interval = now, beat.interval
 	s.overdue = now.Add(s.interval + max(s.interval/2, minHeartbeatSlack))
 	s.quorum, s.reason = beat.report.Quorum, beat.report.Reason
 	if !s.quorum {
@@ -49,15 +46,6 @@ func (s *shimState) record(now time.Time, beat heartbeat) {
 }
 
 func (s *shimState) distrust() { s.distrusted = true }
-
-// disconnect is for a new I/O loop, which begins with the regular pace.
-func (s *shimState) disconnect() {
-	s.distrust()
-	s.asked = regular
-	if s.pace == sparse {
-		s.vouchesUntil = time.Time{}
-	}
-}
 
 // contradict takes in a successful check. Before the first heartbeat it counts too: a shim can be wrong from the start.
 func (s *shimState) contradict(now time.Time) {
@@ -93,12 +81,10 @@ func (s shimState) replacesStatus(now time.Time) bool {
 // port 2378 leads to the shim of only one of them.
 func (m *machine) acceptsHeartbeat(now time.Time, mem *member, beat heartbeat) bool {
 	// An unused member gets no second check, from which its RTT would be known. See needsRemeasuring.
-	firstAnswerSuffices := mem.shim.present(now) || beat.pace == sparse && mem.rtt.isTimelyWithoutSamples()
+	firstAnswerSuffices := mem.shim.present(now) || m.use.followed && mem.use == Unused && mem.rtt.isTimelyWithoutSamples()
 	switch {
 	case !mem.rtt.known() && !firstAnswerSuffices:
 		return false // A confirming check will need a deadline that suits this member.
-	case beat.pace == sparse && mem.shim.asked != sparse:
-		return false // It is the last of a stream that is being replaced.
 	case beat.report.Member != 0:
 		return beat.report.Member == mem.facts.id
 	case !beat.report.Quorum && !mem.shim.present(now):
@@ -146,14 +132,15 @@ func (m *machine) hasCredit(at time.Time, mem *member) bool {
 	return at.Sub(mem.checks.lastSuccess) < overrideCredit
 }
 
-// crowdInterval is the longest regular heartbeat interval. Shims lengthen it as listeners are added, so it is our measure of the
+func (m *machine) anyShimVouches(now time.Time) bool {
+	return m.anyVoter(func(mem *member) bool { return mem.shim.vouches(now) })
+}
+
+// crowdInterval is the longest heartbeat interval. Shims lengthen it as listeners are added, so it is our measure of the
 // number of clients. The value of a silent shim halves every shimAbsentAfter, as those clients may be gone too.
 func (m *machine) crowdInterval(now time.Time) time.Duration {
 	var longest time.Duration
 	for _, mem := range m.members {
-		if mem.shim.pace == sparse {
-			continue
-		}
 		halvings := max(0, now.Sub(mem.shim.lastHeartbeat)/shimAbsentAfter)
 		longest = max(longest, mem.shim.interval>>halvings)
 	}

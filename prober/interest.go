@@ -31,7 +31,7 @@ func (m *machine) expireInterest(now time.Time) {
 
 func (m *machine) isCheckedRarely(mem *member) bool { return m.useInterval(mem.use) > quietInterval }
 
-// isOutdated reports whether a member's state rests on a check or heartbeat that can be seconds old.
+// isOutdated reports whether a member's state rests on a check that can be seconds old.
 func (m *machine) isOutdated(now time.Time, mem *member) bool {
 	switch {
 	case mem.health.state == Unknown || !mem.isVoter():
@@ -39,7 +39,7 @@ func (m *machine) isOutdated(now time.Time, mem *member) bool {
 	case mem.emittedOutdated && m.isBeingJudged(mem):
 		return true
 	case mem.shim.vouches(now):
-		return mem.shim.pace == sparse
+		return false
 	}
 	return mem.outdated || m.isCheckedRarely(mem)
 }

@@ -65,7 +65,7 @@ func (m *machine) fork() *machine {
 		copied := *mem
 		copied.status.inFlight, copied.slow.inFlight, copied.rtt.connected = false, false, false
 		copied.checks.lastAnswered = copied.checks.lastSent
-		copied.shim.disconnect()
+		copied.shim.distrust()
 		forked.members = append(forked.members, &copied)
 	}
 	return &forked
@@ -136,14 +136,14 @@ func (m *machine) onHeartbeat(now time.Time, mem *member, beat heartbeat) {
 		return
 	}
 	before := mem.facts
-	m.stale = m.stale || beat.pace != mem.shim.pace // Writes may be waiting.
+	m.stale = m.stale || m.emitted.Resting || mem.emittedOutdated // Writes or a reader may be waiting.
 	mem.facts.onHeartbeat(beat.report)
 	mem.shim.record(now, beat)
 	if mem.facts != before {
 		m.schedule.hurry()
 	}
 	if beat.report.Quorum {
-		mem.outdated = mem.outdated && beat.pace == sparse
+		mem.outdated = false
 		claimed := beat.report
 		if claimed.Leader == 0 {
 			claimed.Term = 0 // A shim that cannot read the status repeats the last term that it knew.
@@ -169,7 +169,6 @@ func (m *machine) onStatus(now time.Time, mem *member, result statusResult) {
 // advance starts and finishes rounds as they are due, and returns everything that has come up since its last call.
 func (m *machine) advance(now time.Time) output {
 	m.expireInterest(now)
-	m.updatePaces(now)
 	m.noteLag(now)
 	m.admitFirstMajority(now)
 	var wakeAt time.Time

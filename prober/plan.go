@@ -9,7 +9,7 @@ const (
 	noCheck checkCause = ""
 	// checkRoutine is for a member that has no trusted shim and no credit.
 	checkRoutine checkCause = "routine"
-	// checkWitness is for a member with credit or sparse heartbeats, so that the round can count against another member.
+	// checkWitness is for a member with credit, so that the round can count against another member.
 	checkWitness checkCause = "witness"
 	// checkRenew extends the credit that outweighs a shim before it runs out, so that a slow answer causes no miss.
 	checkRenew checkCause = "renew"
@@ -44,8 +44,6 @@ func (c checkCause) isAwaited() bool {
 // planCheck says whether a member gets a quorum check in the round that starts now, and why.
 func (m *machine) planCheck(now time.Time, mem *member) checkCause {
 	switch {
-	case mem.shim.vouches(now) && !m.shimWitnesses(now, mem):
-		return checkWitness
 	case mem.shim.vouches(now) && m.remeasures(now, mem):
 		return checkRemeasure
 	case mem.shim.vouches(now):
@@ -93,7 +91,7 @@ func (m *machine) needsWitness(now time.Time) bool {
 	inQuestion := func(mem *member) bool {
 		return mem.health.state != Unhealthy && !m.hasCredit(now, mem) && !m.isSpared(now, mem)
 	}
-	return m.anyVoter(inQuestion) && !m.anyShimWitnesses(now)
+	return m.anyVoter(inQuestion) && !m.anyShimVouches(now)
 }
 
 // planShimCheck is for a member whose trusted shim reports no quorum, or has fallen silent.
@@ -135,5 +133,6 @@ func (m *machine) awaitsConfirmation(now time.Time, mem *member) bool {
 
 // remeasures reports whether the RTT of a member in use is to be corrected. That can wait while streams are moving.
 func (m *machine) remeasures(now time.Time, mem *member) bool {
-	return mem.shim.asked == regular && !m.anyVoter(isSuspect) && mem.rtt.needsRemeasuring(now.Sub(mem.checks.lastSent))
+	used := !m.use.followed || mem.use > Unused
+	return used && !m.anyVoter(isSuspect) && mem.rtt.needsRemeasuring(now.Sub(mem.checks.lastSent))
 }

@@ -114,11 +114,6 @@ func (p *Prober) run(ctx context.Context) {
 				p.running.Go(func() { p.deliver(req.member, peer.call(req)) })
 			}
 		}
-		for id, pace := range out.paces {
-			if peer := peers[id]; peer != nil {
-				peer.shim.setPace(pace)
-			}
-		}
 		p.log(ctx, out)
 		timer.Reset(time.Until(out.wakeAt))
 		select {
@@ -159,7 +154,7 @@ func (p *Prober) updatePeers(ctx context.Context, peers map[serial]*peer, endpoi
 		p.running.Go(func() { peer.conn.maintain(peer.ctx) })
 		p.running.Go(func() {
 			p.awaitQuorum(peer.ctx)
-			peer.shim.run(peer.ctx, func(ev event) { p.deliver(id, ev) })
+			peer.conn.followShim(peer.ctx, func(ev event) { p.deliver(id, ev) })
 		})
 	}
 }

@@ -114,7 +114,7 @@ func (m *machine) nextRoundAt() time.Time {
 
 // nextInterval is short while a verdict is pending, and long where checks are expensive or futile.
 func (m *machine) nextInterval(now time.Time) time.Duration {
-	if m.anyVoter(func(mem *member) bool { return isSuspect(mem) && !m.defersVerdict(now, mem) }) {
+	if m.anyVoter(isSuspect) {
 		return minRoundInterval
 	}
 	interval := rttsPerRound * m.clusterRTT(now)
@@ -134,7 +134,7 @@ func (m *machine) startRound(now time.Time) {
 		m.quorum.lastSeen = now.Add(-min(now.Sub(m.quorum.lastSeen), roundInterval))
 	}
 	for _, mem := range m.members {
-		m.round.passed[mem.serial] = m.shimWitnesses(now, mem)
+		m.round.passed[mem.serial] = mem.shim.vouches(now)
 		if m.isSpared(now, mem) {
 			m.round.spared[mem.serial] = !mem.checks.lastSuccess.IsZero()
 			continue
@@ -262,7 +262,7 @@ func (m *machine) mayBeReconnecting(now time.Time, mem *member) bool {
 // missWeight says how much a member's miss in this round counts.
 func (m *machine) missWeight(now time.Time, mem *member) missWeight {
 	switch {
-	case m.leader.excusesDelay(m.schedule.lastStart, mem.facts.id), m.mayBeReconnecting(now, mem), m.defersVerdict(now, mem):
+	case m.leader.excusesDelay(m.schedule.lastStart, mem.facts.id), m.mayBeReconnecting(now, mem):
 		return missExcused
 	case mem.shim.accuses(now), mem.missedAlone:
 		return missReported

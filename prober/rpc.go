@@ -17,7 +17,6 @@ type peer struct {
 	ctx   context.Context // Ends when the member is removed or the prober is closed.
 	stop  context.CancelFunc
 	conn  *memberConn
-	shim  shimFollower
 	login *membership.Login
 
 	denied    atomic.Bool // etcd denied the read of the latest check that passed.
@@ -26,7 +25,6 @@ type peer struct {
 
 func newPeer(ctx context.Context, c Config, e Endpoint) *peer {
 	p := &peer{conn: newMemberConn(c, e), login: c.Login}
-	p.shim.member = p.conn
 	p.ctx, p.stop = context.WithCancel(ctx)
 	return p
 }

@@ -2,9 +2,7 @@ package prober
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/cenkalti/backoff/v4"
@@ -23,8 +21,6 @@ const (
 	maxShimSearch    = time.Minute
 	// shimSearchDelay spares a client that lives for one call the connections.
 	shimSearchDelay = 500 * time.Millisecond
-	// shimSearchSpread is how much longer it can take for a member that is not in use.
-	shimSearchSpread = 10 * time.Second
 	// firstHeartbeatTimeout leaves time for a name lookup whose first DNS server is down.
 	firstHeartbeatTimeout = 15 * time.Second
 )
@@ -43,56 +39,16 @@ func shimAddresses(e Endpoint) []string {
 	return []string{e.Address}
 }
 
-// shimFollower finds and follows the shim of one member.
-type shimFollower struct {
-	member *memberConn
-
-	mu      sync.Mutex // Guards the following.
-	pace    pace
-	endPace context.CancelFunc // Ends the latest context of beginPace. May be nil.
-}
-
-// setPace has the stream opened anew, on the same connection.
-func (f *shimFollower) setPace(p pace) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.pace = p
-	if f.endPace != nil {
-		f.endPace()
-	}
-}
-
-// beginPace returns the pace to ask for, and a context that ends when it changes. It ends the previous one.
-func (f *shimFollower) beginPace(ctx context.Context) (context.Context, pace) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.endPace != nil {
-		f.endPace()
-	}
-	ctx, f.endPace = context.WithCancel(ctx)
-	return ctx, f.pace
-}
-
-// run delivers the heartbeats until ctx ends.
-func (f *shimFollower) run(ctx context.Context, deliver func(event)) {
-	listen := func(address string) bool { return f.listen(ctx, address, deliver) }
-	addresses, retry := shimAddresses(f.member.endpoint), shimBackoff(minShimSearch)
-	for ok := f.awaitSearch(ctx); ok; ok = sleep(ctx, retry.NextBackOff()) {
+// followShim finds the member's shim, and delivers its heartbeats until ctx ends.
+func (c *memberConn) followShim(ctx context.Context, deliver func(event)) {
+	listen := func(address string) bool { return c.listen(ctx, address, deliver) }
+	addresses, retry := shimAddresses(c.endpoint), shimBackoff(minShimSearch)
+	for ok := sleep(ctx, shimSearchDelay); ok; ok = sleep(ctx, retry.NextBackOff()) {
 		if slices.ContainsFunc(addresses, listen) {
 			deliver(shimClosed{})
 			retry = shimBackoff(minShimReconnect)
 		}
 	}
-}
-
-// awaitSearch spreads the searches for the shims of unused members over time, because connections are most of what a
-// starting fleet costs. It reports false if ctx has ended.
-func (f *shimFollower) awaitSearch(ctx context.Context) bool {
-	sleep(ctx, shimSearchDelay)
-	if untilUsed, asked := f.beginPace(ctx); asked == sparse {
-		sleep(untilUsed, rand.N(shimSearchSpread))
-	}
-	return ctx.Err() == nil
 }
 
 func shimBackoff(initial time.Duration) backoff.BackOff {
@@ -101,11 +57,10 @@ func shimBackoff(initial time.Duration) backoff.BackOff {
 }
 
 // listen follows the shim at one address until its stream ends or falls silent. It reports whether there was one.
-func (f *shimFollower) listen(ctx context.Context, address string, deliver func(event)) (heard bool) {
-	member := f.member
-	var conn grpc.ClientConnInterface = member // A shim inside the member shares the connection of the checks.
-	if e := member.endpoint; address != e.Address || e.Shim != "" {
-		l, err := member.config.connect(address, e.ServerName)
+func (c *memberConn) listen(ctx context.Context, address string, deliver func(event)) (heard bool) {
+	var conn grpc.ClientConnInterface = c // A shim inside the member shares the connection of the checks.
+	if e := c.endpoint; address != e.Address || e.Shim != "" {
+		l, err := c.config.connect(address, e.ServerName)
 		if err != nil {
 			return false
 		}
@@ -116,25 +71,12 @@ func (f *shimFollower) listen(ctx context.Context, address string, deliver func(
 	defer cancel()
 	silence := time.AfterFunc(firstHeartbeatTimeout, cancel)
 	defer silence.Stop()
-	for {
-		stream, asked := f.beginPace(ctx)
-		follow := healthsvc.Follow
-		if asked == sparse {
-			follow = healthsvc.FollowSparsely
-		}
-		_ = follow(stream, conn, func(report membership.Report, interval time.Duration) {
-			heard = true
-			silence.Reset(shimAbsentAfter)
-			beat := heartbeat{shim: address, report: report, interval: interval}
-			if interval > maxRegularInterval {
-				beat.pace = asked
-			}
-			deliver(beat)
-		})
-		if paceChanged := stream.Err() != nil && ctx.Err() == nil; !paceChanged {
-			return heard
-		}
-	}
+	_ = healthsvc.Follow(ctx, conn, func(report membership.Report, interval time.Duration) {
+		heard = true
+		silence.Reset(shimAbsentAfter)
+		deliver(heartbeat{shim: address, report: report, interval: interval})
+	})
+	return heard
 }
 
 // sleep reports whether the time has passed before ctx ended.

@@ -41,7 +41,7 @@ const (
 	hasShim     trait = "shim"         // Turning it off closes the stream.
 	shimSilent  trait = "shim-silent"
 	shimWrong   trait = "shim-wrong"     // It reports no quorum.
-	shimOld     trait = "shim-old"       // It does not say whom an alarm names, and has one pace.
+	shimOld     trait = "shim-old"       // It does not say whom an alarm names.
 	shimNoLogin trait = "shim-anonymous" // It knows no ID, leader or alarm.
 	draining    trait = "draining"
 )
@@ -62,13 +62,6 @@ type simMember struct {
 	shimOf   string        // Whose shim answers for it.
 }
 
-// simStream is the stream of heartbeats about one endpoint.
-type simStream struct {
-	asked   pace
-	answers time.Time // When its first heartbeat arrives, if the pace has been changed.
-	told    string    // The latest report.
-}
-
 // simulation is a cluster and the I/O loop of a machine, in steps of one millisecond.
 type simulation struct {
 	t         *testing.T
@@ -80,7 +73,6 @@ type simulation struct {
 	revision  int64 // Of all members, or zero while a script leaves it unknown.
 	machine   *machine
 	names     map[serial]string // Of all endpoints that there have been.
-	streams   map[serial]simStream
 	inFlight  []request
 	wakeAt    time.Time
 	lag       time.Duration // By which the loop is late for each wake-up time.
@@ -91,7 +83,7 @@ type simulation struct {
 func newSimulation(t *testing.T, tolerance time.Duration) *simulation {
 	s := &simulation{
 		t: t, now: time.Unix(1000, 0), cluster: 7, leader: 0xa, term: 2,
-		members: make(map[string]*simMember), names: make(map[serial]string), streams: make(map[serial]simStream),
+		members: make(map[string]*simMember), names: make(map[serial]string),
 	}
 	for id := membership.ID(0xa); id <= 0xe; id++ {
 		s.members[id.String()] = &simMember{
@@ -127,7 +119,6 @@ func (s *simulation) change(words []string) {
 		s.machine.slowChecks = true
 	case "fork":
 		s.machine, s.inFlight = s.machine.fork(), nil
-		clear(s.streams)
 	case "elect":
 		s.leader, s.term = s.members[words[1]].id, s.term+1
 	case "revision":
@@ -203,13 +194,6 @@ func (s *simulation) advance(record *transcript) {
 		s.snapshot = out.snapshot
 	}
 	var calls []string
-	for _, id := range slices.Sorted(maps.Keys(out.paces)) {
-		member := s.members[s.names[id]]
-		s.streams[id] = simStream{asked: out.paces[id], answers: s.now.Add(member.rtt)}
-		if member.is[hasShim] {
-			calls = append(calls, "follow "+s.names[id]+map[pace]string{sparse: " sparsely"}[out.paces[id]])
-		}
-	}
 	for _, req := range out.requests {
 		call := string(req.rpc) + " " + s.names[req.member]
 		if req.cause != noCheck && req.cause != checkRoutine {
@@ -335,8 +319,7 @@ func (s *simulation) sendHeartbeats() {
 	for _, mem := range s.machine.members {
 		owner := s.members[mem.endpoint.Address].shimOf
 		member := s.members[owner]
-		stream := s.streams[mem.serial]
-		if !member.is[hasShim] || member.is[shimSilent] || s.now.Before(stream.answers) {
+		if !member.is[hasShim] || member.is[shimSilent] {
 			continue
 		}
 		r := s.report(member)
@@ -346,16 +329,8 @@ func (s *simulation) sendHeartbeats() {
 		r.Quorum = !slices.ContainsFunc([]trait{cut, frozen, down, learner, shimWrong}, func(t trait) bool { return member.is[t] })
 		r.Revision = 0
 		r.Draining, r.Corrupt, r.Reason = member.is[draining], r.Corrupt && !member.is[shimOld], "timeout"
-		beat, report := heartbeat{shim: owner, report: r, interval: member.interval}, fmt.Sprint(r)
-		due := s.isDue(beat.interval)
-		if stream.asked == sparse && !member.is[shimOld] {
-			beat.interval, beat.pace = 2*time.Second, sparse
-			due = s.isDue(beat.interval) || due && report != stream.told
-		}
-		if due || s.now.Equal(stream.answers) {
-			stream.told = report
-			s.streams[mem.serial] = stream
-			s.deliver(mem.serial, beat)
+		if s.isDue(member.interval) {
+			s.deliver(mem.serial, heartbeat{shim: owner, report: r, interval: member.interval})
 		}
 	}
 }

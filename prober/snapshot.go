@@ -14,8 +14,8 @@ type Snapshot struct {
 	Leader   Leader
 	Lost     time.Time // Since when no member has shown a quorum. Zero while one does.
 	Warnings []Warning
-	// Resting is set while the member that would get a write has been spared or has sparse heartbeats, see
-	// [Handle.SetUse]. It ends one check or regular heartbeat after there are calls.
+	// Resting is set while the member that would get a write has been spared, see
+	// [Handle.SetUse]. It ends one check or heartbeat after there are calls.
 	Resting bool
 }
 
@@ -33,7 +33,7 @@ type Member struct {
 	Unreachable bool
 	// SlowPass is when an unhealthy member last completed a check, however slowly. It needs [Config.SlowChecks].
 	SlowPass time.Time
-	// Outdated is set while State rests on a check or heartbeat that can be seconds old, see [Handle.NoteInterest].
+	// Outdated is set while State rests on a check that can be seconds old, see [Handle.NoteInterest].
 	Outdated bool
 }
 

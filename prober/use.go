@@ -83,10 +83,8 @@ func (m *machine) useInterval(use Usage) time.Duration {
 func (m *machine) isSpared(now time.Time, mem *member) bool {
 	latest := mem.checks.lastSuccess
 	switch {
-	case m.needsAllMembers(now):
+	case m.needsAllMembers(now), mem.shim.trusted(now):
 		return false
-	case mem.shim.trusted(now):
-		return mem.shim.vouches(now) && !m.shimWitnesses(now, mem)
 	case mem.health.state == Unhealthy:
 		latest = mem.checks.lastSent
 	case !mem.rtt.lateSince.IsZero():
@@ -106,7 +104,7 @@ func (m *machine) reusesCheck(mem *member) bool {
 func (m *machine) needsAllMembers(now time.Time) bool {
 	disagrees := func(mem *member) bool { return m.find(mem.disagrees) != nil }
 	inDoubt := func(mem *member) bool { return isSuspect(mem) || isAboutToMiss(now, mem) }
-	lacksWitness := m.anyVoter(inDoubt) && !m.anyShimWitnesses(now)
+	lacksWitness := m.anyVoter(inDoubt) && !m.anyShimVouches(now)
 	return !m.quorum.holds || m.abstains || lacksWitness || m.find(disagrees) != nil
 }
 
@@ -116,13 +114,6 @@ func isAboutToMiss(now time.Time, mem *member) bool {
 }
 
 func isSuspect(mem *member) bool { return mem.health.state == Suspect }
-
-// defersVerdict reports whether a member that only its shim speaks against can stay suspect. There is
-// nothing to move, so most clients of a fleet need not confirm the report, or look the member up.
-func (m *machine) defersVerdict(now time.Time, mem *member) bool {
-	longSuspect := isSuspect(mem) && now.Sub(mem.health.since) >= unusedInterval
-	return m.use.followed && mem.use == Unused && mem.shim.trusted(now) && !longSuspect
-}
 
 // restInterval is how long the next round can wait while all is well.
 func (m *machine) restInterval() time.Duration {
@@ -141,13 +132,10 @@ func (m *machine) isResting(now time.Time) bool {
 	return m.quorum.holds && m.anyVoter(func(mem *member) bool { return m.holdsWrites(now, mem) })
 }
 
-// holdsWrites reports whether a member would get writes on the strength of an old check or heartbeat.
+// holdsWrites reports whether a member would get writes on the strength of an old check.
 func (m *machine) holdsWrites(now time.Time, mem *member) bool {
 	healthyLeader := func(mem *member) bool { return m.leads(mem) && mem.state() == Healthy }
 	getsWrites := healthyLeader(mem) || mem.state() == Healthy && !m.anyVoter(healthyLeader)
-	current := mem.use > Unused && !mem.outdated
-	if mem.shim.vouches(now) {
-		current = mem.shim.pace == regular
-	}
+	current := mem.use > Unused && !mem.outdated || mem.shim.vouches(now)
 	return m.use.followed && getsWrites && !current
 }
