@@ -188,7 +188,7 @@ func TestAddressIsUsedOnlyWhileItsNameResolvesToIt(t *testing.T) {
 func TestFailureStartsNoSurveyOfAListOfMembers(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		h := n.open(t, discovery.Config{Endpoints: endpoints("m1", "m2", "m3")})
-		time.Sleep(2 * time.Second)
+		time.Sleep(6 * time.Second)
 		before := n.Dials("")
 		h.Refresh()
 		time.Sleep(time.Minute)
@@ -198,63 +198,49 @@ func TestFailureStartsNoSurveyOfAListOfMembers(t *testing.T) {
 	})
 }
 
-func TestSurveyOfAListWaitsBrieflyForAQuorum(t *testing.T) {
-	inNetwork(t, func(t *testing.T, n *network) {
-		h := n.open(t, discovery.Config{Endpoints: endpoints("m1", "m2", "m3")})
-		h.Observe(&prober.Snapshot{Lost: time.Now()})
-		time.Sleep(4500 * time.Millisecond)
-		if calls := n.Members[0].Requests("MemberList"); calls != 0 {
-			t.Errorf("%d calls before there was a quorum", calls)
-		}
-		time.Sleep(3 * time.Second)
-		if n.Members[0].Requests("MemberList") == 0 {
-			t.Error("the survey still waits after 7 s")
-		}
-	})
+// openFleet opens clients that share no discovery.
+func (n *network) openFleet(t *testing.T, clients int, hosts ...string) (fleet []*discovery.Handle) {
+	for i := range clients {
+		fleet = append(fleet, n.open(t, discovery.Config{Endpoints: endpoints(hosts...), Shims: map[string]string{"unshared": fmt.Sprint(i)}}))
+	}
+	return fleet
 }
 
-var threeMembers = []prober.Member{{ID: 1}, {ID: 2}, {ID: 3}}
-
-func TestSurveysOfAFleetWithSlowFirstChecksAreSpread(t *testing.T) {
-	const clients = 40
+func TestFirstSurveysOfAListAreSpread(t *testing.T) {
+	const clients = 100
 	inNetwork(t, func(t *testing.T, n *network) {
-		var fleet []*discovery.Handle
-		for i := range clients {
-			h := n.open(t, discovery.Config{Endpoints: endpoints("m1", "m2", "m3"), Shims: map[string]string{"unshared": fmt.Sprint(i)}})
-			h.Observe(&prober.Snapshot{Members: threeMembers, Lost: time.Now()})
-			fleet = append(fleet, h)
+		n.openFleet(t, clients, "m1", "m2", "m3")
+		time.Sleep(3 * time.Second)
+		if early := n.Dials("m1:2379"); early < clients/5 || early > clients*4/5 {
+			t.Errorf("%d of %d clients have begun after 3 s, want about half", early, clients)
 		}
-		time.Sleep(1500 * time.Millisecond)
-		for _, h := range fleet {
-			h.Observe(&prober.Snapshot{Members: threeMembers})
-		}
-		time.Sleep(6 * time.Second)
-		if early := n.Dials("m1:2379"); early > clients/2 {
-			t.Errorf("%d of %d clients have begun within 6 s of their first quorum", early, clients)
-		}
-		time.Sleep(55 * time.Second)
+		time.Sleep(3 * time.Second)
 		if all := n.Dials("m1:2379"); all != clients {
 			t.Errorf("%d surveys, want one by each of the %d clients", all, clients)
 		}
 	})
 }
 
-func TestSurveysOfAListThatTimeOutAreRepeatedSlowly(t *testing.T) {
-	const clients = 20
+// Each load balancer can lead to another member at first, so that the list looks like one of members.
+func TestLoadBalancersAreFoundSoonAfterAStartInAnElection(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
-		n.Set(func() {
-			for _, m := range n.Members {
-				m.Unreachable = true
-			}
-		})
-		for i := range clients {
-			h := n.open(t, discovery.Config{Endpoints: endpoints("m1", "m2", "m3"), Shims: map[string]string{"unshared": fmt.Sprint(i)}})
-			h.Observe(&prober.Snapshot{Members: threeMembers})
+		for _, balancer := range []string{"lb1:2379", "lb2:2379", "lb3:2379"} {
+			n.Routes[balancer] = n.Routes[service]
 		}
-		// The first survey makes three attempts, and has ended after 10 s. Without a delay, a third would be under way by now.
-		time.Sleep(20 * time.Second)
-		if dials := n.Dials("m1:2379"); dials < 3*clients || dials > 6*clients {
-			t.Errorf("%d connections of %d clients, want those of one survey each, and less than two", dials, clients)
+		fleet := n.openFleet(t, 30, "lb1", "lb2", "lb3")
+		observe := func(lost time.Time) {
+			for _, h := range fleet {
+				h.Observe(&prober.Snapshot{Members: []prober.Member{{ID: 1}, {ID: 2}, {ID: 3}}, Lost: lost})
+			}
+		}
+		observe(time.Now())
+		time.Sleep(1500 * time.Millisecond)
+		observe(time.Time{})
+		time.Sleep(4 * time.Second)
+		for i, h := range fleet {
+			if r, _ := h.Result(); len(r.Fallback) == 0 && len(r.Warnings) == 0 {
+				t.Errorf("client %d is neither protected nor warned: %s", i, summary(h))
+			}
 		}
 	})
 }

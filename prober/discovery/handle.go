@@ -75,7 +75,6 @@ func (h *Handle) Observe(s *prober.Snapshot) {
 	h.mu.Lock()
 	before := h.health
 	h.health = s
-	h.shared.Value.observe(s)
 	h.mu.Unlock()
 	if before != nil && hasNewFailure(before, s) {
 		h.Refresh()

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,10 +19,6 @@ type loop struct {
 	running   sync.WaitGroup
 	refresh   chan struct{}
 	published atomic.Pointer[publication] // written only by run
-
-	began            time.Time
-	health           atomic.Pointer[prober.Snapshot] // the latest that a user has observed
-	firstQuorumAfter atomic.Int64                    // in nanoseconds since began; zero until then
 }
 
 // publication is an immutable state of a loop.
@@ -36,9 +31,8 @@ type publication struct {
 
 func startLoop(c Config, initial plan) *loop {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &loop{config: c, cancel: cancel, refresh: make(chan struct{}, 1), began: time.Now()}
+	l := &loop{config: c, cancel: cancel, refresh: make(chan struct{}, 1)}
 	l.published.Store(&publication{plan: initial, result: initial.result(c.Endpoints), outdated: make(chan struct{})})
-	l.health.Store(&prober.Snapshot{})
 	l.running.Go(func() { l.run(ctx, initial) })
 	return l
 }
@@ -48,10 +42,7 @@ func (l *loop) run(ctx context.Context, current plan) {
 		l.publish(current, unsurveyedWarnings(l.config), nil)
 		return
 	}
-	if l.config.canWait(current) {
-		l.awaitFirstSurvey(ctx)
-	}
-	pace, due := newPace(), time.NewTimer(0)
+	pace, due := newPace(), time.NewTimer(l.config.firstDelay(current))
 	defer due.Stop()
 	for {
 		select {
@@ -62,43 +53,14 @@ func (l *loop) run(ctx context.Context, current plan) {
 				due.Reset(wait)
 			}
 		case <-due.C:
-			began := time.Now()
 			found := survey(ctx, l.config, current, pace.settled)
 			if ctx.Err() != nil {
 				return
 			}
 			current = found.plan()
 			l.publish(current, found.warnings(), found.notes())
-			wait := pace.onSurvey(found)
-			if l.config.canWait(current) {
-				wait += listDelay(time.Since(began), patience(l.health.Load()))
-			}
-			due.Reset(wait)
+			due.Reset(pace.onSurvey(found))
 		}
-	}
-}
-
-func (l *loop) observe(s *prober.Snapshot) {
-	l.health.Store(s)
-	if s.Lost.IsZero() {
-		l.firstQuorumAfter.CompareAndSwap(0, int64(time.Since(l.began)))
-	}
-}
-
-// awaitFirstSurvey spares a client that lives for one call the connections, and a fleet that is starting their load.
-func (l *loop) awaitFirstSurvey(ctx context.Context) {
-	pause(ctx, minInterval)
-	limit := minQuorumWait + rand.N(patience(l.health.Load())/4)
-	for !l.health.Load().Lost.IsZero() && time.Since(l.began) < limit && ctx.Err() == nil {
-		pause(ctx, minInterval)
-	}
-	pause(ctx, listDelay(time.Duration(l.firstQuorumAfter.Load()), patience(l.health.Load())))
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/cenkalti/backoff/v4"
 
-	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -22,13 +21,8 @@ const (
 	restartEvery = time.Minute
 	// fullSurveyEvery is how often a survey runs to its end although nothing seems to have changed.
 	fullSurveyEvery = 16
-	// The first survey of a list waits for a quorum, but only for minQuorumWait and a random quarter of its patience. The
-	// endpoints can be load balancers that have all led to a partitioned member, and only the survey finds the others.
-	minQuorumWait = 5 * time.Second
-	// See listDelay. The factor makes it a few tenths of a second in a local network.
-	listDelayFactor = 50
-	// See patience.
-	shortPatience, longPatience = 5 * time.Second, time.Minute
+	// listSpread is the time over which clients that start together spread the first survey of a list.
+	listSpread = 4 * time.Second
 )
 
 // pace decides when the next survey starts, and whether it may end early.
@@ -90,27 +84,11 @@ func hasNewFailure(before, after *prober.Snapshot) bool {
 	})
 }
 
-// canWait reports whether the endpoints are a list that is used as it is, and so protected without a survey.
-func (c Config) canWait(p plan) bool { return len(c.Endpoints) > 1 && c.Mode == Auto && !p.inUse() }
-
-// listDelay is a random wait before the survey of a list, given how long the first quorum or the previous survey
-// took. Slow answers may mean that a fleet is starting, and connections are most of its cost.
-func listDelay(took, patience time.Duration) time.Duration {
-	return rand.N(1 + min(listDelayFactor*took, patience))
-}
-
-// patience limits the waits of a list. Load balancers are not protected before the survey has ended, so it is short
-// for a pair of endpoints, and if two lead to one member.
-func patience(s *prober.Snapshot) time.Duration {
-	seen := make(map[membership.ID]bool)
-	for _, m := range s.Members {
-		if m.ID != 0 && seen[m.ID] {
-			return shortPatience
-		}
-		seen[m.ID] = true
+// firstDelay postpones the survey of a list, which is usually protected without one. That spares a client that lives for
+// one call the connections, and a fleet that is starting their load.
+func (c Config) firstDelay(p plan) time.Duration {
+	if len(c.Endpoints) == 1 || c.Mode != Auto || p.inUse() {
+		return 0
 	}
-	if len(s.Members) < 3 {
-		return shortPatience
-	}
-	return longPatience
+	return minInterval + rand.N(listSpread)
 }

@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -28,42 +27,6 @@ func TestOnlyANewFailureCausesASurvey(t *testing.T) {
 	} {
 		if got := hasNewFailure(&tt.before, &tt.after); got != tt.want {
 			t.Errorf("%s: got %t, want %t", name, got, tt.want)
-		}
-	}
-}
-
-func TestSurveysOfAListAreSpreadAfterSlowAnswers(t *testing.T) {
-	for took, limit := range map[time.Duration]time.Duration{
-		0: 0, 2 * time.Millisecond: 100 * time.Millisecond, 40 * time.Millisecond: 2 * time.Second, time.Hour: time.Minute,
-	} {
-		shortest, longest := limit, time.Duration(0)
-		for range 1000 {
-			delay := listDelay(took, longPatience)
-			shortest, longest = min(shortest, delay), max(longest, delay)
-		}
-		if shortest > limit/10 || longest < limit*9/10 || longest > limit {
-			t.Errorf("after answers in %v: %v to %v, want all of the time up to %v", took, shortest, longest, limit)
-		}
-	}
-}
-
-func TestOnlyAListThatSeemsToBeOfMembersWaitsLong(t *testing.T) {
-	for _, tt := range []struct {
-		members []membership.ID
-		want    time.Duration
-	}{
-		{[]membership.ID{1, 2, 3}, longPatience},
-		{[]membership.ID{1, 0, 0}, longPatience},
-		{[]membership.ID{1, 2, 1}, shortPatience},
-		{[]membership.ID{1, 2}, shortPatience},
-		{nil, shortPatience},
-	} {
-		var s prober.Snapshot
-		for _, id := range tt.members {
-			s.Members = append(s.Members, prober.Member{ID: id})
-		}
-		if got := patience(&s); got != tt.want {
-			t.Errorf("with the members %v: %v, want %v", tt.members, got, tt.want)
 		}
 	}
 }
