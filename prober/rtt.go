@@ -19,10 +19,11 @@ const (
 // rttEstimator keeps the smoothed mean and deviation of a member's check latency, as TCP does (RFC 6298).
 type rttEstimator struct {
 	mean, deviation time.Duration
-	latest          time.Duration // The newest sample.
-	pending         time.Duration // The best sample since the last round ended, or zero.
-	connected       bool          // A check has succeeded.
-	lateSince       time.Time     // When the first of an unbroken series of late answers arrived.
+	latest          time.Duration    // The newest sample.
+	pending         time.Duration    // The best sample since the last round ended, or zero.
+	recent          [3]time.Duration // The newest answers, samples or not.
+	connected       bool             // A check has succeeded.
+	lateSince       time.Time        // When the first of an unbroken series of late answers arrived.
 
 	remeasureInterval time.Duration // Zero before the first correction.
 }
@@ -44,8 +45,9 @@ func (e *rttEstimator) isTimelyWithoutSamples() bool {
 
 // record keeps only the fastest answer per round, because a member that resumes answers all pending checks at once.
 func (e *rttEstimator) record(now time.Time, a answer) {
+	took := max(now.Sub(a.sent), time.Nanosecond)
+	e.recent = [3]time.Duration{took, cmp.Or(e.recent[0], took), cmp.Or(e.recent[1], took)}
 	if e.isSample(a) {
-		took := max(now.Sub(a.sent), time.Nanosecond)
 		e.pending = min(cmp.Or(e.pending, took), took)
 	}
 	e.connected = true
@@ -107,12 +109,21 @@ func (e *rttEstimator) correct(took time.Duration) {
 // upperBound is the longest that an answer is expected to take.
 func (e *rttEstimator) upperBound() time.Duration { return e.mean + 4*e.deviation }
 
+// usualBound is upperBound without the stalls. Distance and overload delay every answer, and an election only some.
+func (e *rttEstimator) usualBound() time.Duration {
+	return min(e.upperBound(), 3*min(e.recent[0], e.recent[1], e.recent[2]))
+}
+
 // checkDeadline is how long a member may take to pass a check. It follows the member's own RTT, within limits. It also
 // follows the fastest member, so that a general overload ejects nobody, and the number of clients, which may all send
 // their checks at once.
 func (m *machine) checkDeadline(now time.Time, mem *member) time.Duration {
 	own := min(max(mem.rtt.upperBound(), minCheckDeadline), maxCheckDeadline)
-	return max(own, 2*m.fastest((*rttEstimator).upperBound), m.crowdInterval(now))
+	bound := (*rttEstimator).upperBound
+	if m.anyVoter(func(mem *member) bool { return mem.shim.present(now) }) {
+		bound = (*rttEstimator).usualBound // Heartbeats would preserve the estimate of a stall.
+	}
+	return max(own, 2*m.fastest(bound), m.crowdInterval(now))
 }
 
 // checkTimeout lets a check outlive its deadline, since a late answer is still evidence. It grows while nobody
