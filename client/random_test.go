@@ -3,7 +3,9 @@ package client_test
 import (
 	"context"
 	"flag"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -18,7 +20,12 @@ var seeds = flag.Int("seeds", 100, "how many sequences of faults TestRandomFault
 
 // Whatever has happened to members, their clients are well 3 s after a majority is. -run 'TestRandomFaults/^7$' plays seed 7.
 func TestRandomFaults(t *testing.T) {
+	// In these, a member with a wrong or silent shim fails.
+	played := map[int]bool{1033: true, 1477: true, 1757: true}
 	for seed := range *seeds {
+		played[seed] = true
+	}
+	for _, seed := range slices.Sorted(maps.Keys(played)) {
 		shims := []func(*fakemember.Cluster){func(*fakemember.Cluster) {}, (*fakemember.Cluster).AddShims}[seed%2]
 		t.Run(strconv.Itoa(seed), func(t *testing.T) { usingChanged(t, shims, faults{rand.New(rand.NewPCG(uint64(seed), 0))}.play) })
 	}

@@ -13,6 +13,8 @@ const (
 	// termOverlap is how long two members of one cluster can seem to have different leaders. A shim vouches for a slow
 	// member for that much longer, and etcd's Status names a new leader before its term.
 	termOverlap = time.Second
+	// maxElectionTime is how long a claim outlasts its member's last quorum.
+	maxElectionTime = 3500 * time.Millisecond
 )
 
 // claim is what a member has said while it had a quorum. It ends when the member fails, because the member can come back

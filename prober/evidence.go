@@ -11,9 +11,6 @@ const (
 	minHeartbeatSlack = 100 * time.Millisecond
 	// shimAbsentAfter is how long a shim is silent before its member is treated as having none.
 	shimAbsentAfter = 5 * time.Second
-	// overrideCredit is how long a successful check outweighs a shim that is present but does not vouch. Such a shim is
-	// often just short of CPU, and so is its member: checking that one in every round would eject it.
-	overrideCredit = 2100 * time.Millisecond
 )
 
 // shimState is what a member's shim has reported.
@@ -21,17 +18,14 @@ type shimState struct {
 	address       string // Where the latest heartbeat came from, accepted or not. Before that, where the search begins.
 	lastHeartbeat time.Time
 	interval      time.Duration
-	overdue       time.Time // When the next heartbeat is too late.
 	quorum        bool      // According to the latest heartbeat.
 	reason        string    // Why not.
 	vouchesUntil  time.Time // When the latest good heartbeat ceases, or has ceased, to replace checks.
 	namedLeader   time.Time // The latest good heartbeat that named a leader. A shim without a login sends none.
-	distrusted    bool      // Its stream ended or a check contradicted it, and no good heartbeat has come since.
 }
 
 func (s *shimState) record(now time.Time, beat heartbeat) {
 	s.lastHeartbeat, s.interval = now, beat.interval
-	s.overdue = now.Add(s.interval + max(s.interval/2, minHeartbeatSlack))
 	s.quorum, s.reason = beat.report.Quorum, beat.report.Reason
 	if !s.quorum {
 		if s.vouches(now) {
@@ -39,38 +33,21 @@ func (s *shimState) record(now time.Time, beat heartbeat) {
 		}
 		return
 	}
-	s.vouchesUntil, s.distrusted = s.overdue, false
+	s.vouchesUntil = now.Add(s.interval + max(s.interval/2, minHeartbeatSlack))
 	if beat.report.Leader != 0 {
 		s.namedLeader = now
 	}
 }
 
-func (s *shimState) distrust() { s.distrusted = true }
-
-// contradict takes in a successful check. Before the first heartbeat it counts too: a shim can be wrong from the start.
-func (s *shimState) contradict(now time.Time) {
-	if !s.vouches(now) {
-		s.distrust()
-	}
-}
-
 func (s shimState) present(now time.Time) bool { return now.Sub(s.lastHeartbeat) <= shimAbsentAfter }
-func (s shimState) silent(now time.Time) bool  { return !now.Before(s.overdue) }
 
-// fellSilentAfter reports whether the heartbeats stopped later than t. Even from a wrong shim that is news: its host may
-// be gone.
-func (s shimState) fellSilentAfter(now, t time.Time) bool {
-	return s.silent(now) && s.overdue.After(t)
+// lapsedSince reports whether the shim has ceased to vouch after t, by a bad heartbeat or by silence.
+func (s shimState) lapsedSince(now, t time.Time) bool {
+	return !s.vouches(now) && s.vouchesUntil.After(t)
 }
 
 // vouches reports whether a good heartbeat lets the member pass a round without a check.
 func (s shimState) vouches(now time.Time) bool { return now.Before(s.vouchesUntil) }
-
-// trusted reports whether the lack of a good heartbeat lets the member miss a round without a check.
-func (s shimState) trusted(now time.Time) bool { return s.present(now) && !s.distrusted }
-
-// accuses reports whether a trusted shim says that the member has no quorum.
-func (s shimState) accuses(now time.Time) bool { return s.trusted(now) && !s.quorum }
 
 // replacesStatus reports whether heartbeats tell us the leader and the alarms.
 func (s shimState) replacesStatus(now time.Time) bool {
@@ -123,14 +100,6 @@ func (c *checkState) expire() {
 }
 
 func (c checkState) inFlight() bool { return c.lastSent.After(c.lastAnswered) }
-
-// hasCredit reports whether an earlier successful check outweighs a member's shim in the round that starts at the given time.
-func (m *machine) hasCredit(at time.Time, mem *member) bool {
-	if !mem.shim.present(at) || mem.shim.trusted(at) || mem.shim.fellSilentAfter(at, mem.checks.lastSuccess) {
-		return false
-	}
-	return at.Sub(mem.checks.lastSuccess) < overrideCredit
-}
 
 func (m *machine) anyShimVouches(now time.Time) bool {
 	return m.anyVoter(func(mem *member) bool { return mem.shim.vouches(now) })

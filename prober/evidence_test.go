@@ -7,7 +7,7 @@ import (
 )
 
 // A check on a connection that has since been replaced can time out after a newer one has succeeded.
-func TestOvertakenCheckDoesNotRevokeCredit(t *testing.T) {
+func TestOvertakenCheckDoesNotUndoASuccess(t *testing.T) {
 	start := time.Unix(1000, 0)
 	var checks checkState
 	checks.record(start.Add(300*time.Millisecond), checkResult{sent: start.Add(roundInterval)})

@@ -53,9 +53,10 @@ type health struct {
 type missWeight int
 
 const (
-	missPlain    missWeight = iota
-	missExcused             // It makes the member suspect, but misses do not add up.
-	missReported            // As a first miss it counts twice: the shim, or a round that could not count, has seen a miss before it.
+	missExcused missWeight = iota // It makes the member suspect, but misses do not add up.
+	missPlain
+	missRepeated // As a first miss it counts twice: a heartbeat, or a round that could not count, was missed before it.
+	missReported // As a first miss it counts three times: the shim has waited for two checks.
 )
 
 func (h *health) reset(now time.Time) { *h = health{state: Unknown, since: now} }
@@ -76,13 +77,8 @@ func (h *health) pass(now time.Time, othersUsable bool) {
 }
 
 func (h *health) miss(now time.Time, weight missWeight) {
-	switch weight {
-	case missExcused:
+	if h.misses = max(h.misses+1, int(weight)); weight == missExcused {
 		h.misses = 1
-	case missReported:
-		h.misses = max(h.misses+1, 2)
-	default:
-		h.misses++
 	}
 	h.passingSince = time.Time{}
 	if h.state != Unhealthy {

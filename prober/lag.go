@@ -26,7 +26,7 @@ type lagState struct {
 // mayCatchUp reports whether rounds can wait for the process. Calls cannot, and a shim's report needs no patience.
 func (m *machine) mayCatchUp(now time.Time) bool {
 	accused := func(mem *member) bool {
-		return mem.use > Unused && mem.health.state != Unhealthy && mem.shim.accuses(now)
+		return mem.use > Unused && mem.health.state != Unhealthy && mem.shim.present(now) && !mem.shim.quorum
 	}
 	return m.useInterval(m.use.highest) > 0 && !m.anyVoter(accused)
 }

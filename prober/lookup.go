@@ -96,7 +96,7 @@ func factsAreStale(now time.Time, mem *member) bool {
 // leaderIsStale reports whether a member should be asked for the leader.
 func (m *machine) leaderIsStale(now time.Time, mem *member, term uint64) bool {
 	switch {
-	case mem.shim.replacesStatus(now) && mem.shim.trusted(now), !m.speaksForCluster(mem), m.followsInOldTerm(mem):
+	case mem.shim.replacesStatus(now) && mem.shim.vouches(now), !m.speaksForCluster(mem), m.followsInOldTerm(mem):
 		return false
 	case now.Sub(m.leader.lastLookup) < minRoundInterval:
 		return false // One member per round is enough.

@@ -65,7 +65,7 @@ func (m *machine) fork() *machine {
 		copied := *mem
 		copied.status.inFlight, copied.slow.inFlight, copied.rtt.connected = false, false, false
 		copied.checks.lastAnswered = copied.checks.lastSent
-		copied.shim.distrust()
+		copied.shim.vouchesUntil = time.Time{}
 		forked.members = append(forked.members, &copied)
 	}
 	return &forked
@@ -84,7 +84,7 @@ func (m *machine) handle(now time.Time, from serial, e event) {
 	case heartbeat:
 		m.onHeartbeat(now, mem, e)
 	case shimClosed:
-		mem.shim.distrust()
+		mem.shim.vouchesUntil = time.Time{} // Checks take over without a miss.
 	case statusResult:
 		m.onStatus(now, mem, e)
 	case listResult:
@@ -106,11 +106,12 @@ func (m *machine) handle(now time.Time, from serial, e event) {
 }
 
 func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) {
-	late := m.reusesCheck(mem) && now.Sub(result.sent) > m.checkDeadline(now, mem)
+	late := m.reusesCheck(now, mem) && now.Sub(result.sent) > m.checkDeadline(now, mem)
 	if m.round != nil && m.awaitsCatchUp(now) {
 		m.round.extend(mem, now)
 	}
 	inTime := m.round != nil && m.round.record(now, mem, result, late)
+	inTime = inTime || now.Sub(result.sent) <= minCheckDeadline // Also if no round has waited for it.
 	mem.checks.record(now, result)
 	mem.facts.onCheck(result, mem.shim.present(now))
 	if result.err != nil {
@@ -118,7 +119,6 @@ func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) 
 	}
 	mem.lastAnswer, mem.outdated = now, false
 	m.stale = m.stale || m.emitted.Resting || mem.emittedOutdated
-	mem.shim.contradict(now)
 	mem.rtt.record(now, answer{
 		sent: result.sent, inTime: inTime, hasShim: mem.shim.present(now), peerPassed: m.quorum.countedSince(result.sent),
 	})

@@ -30,6 +30,7 @@ type member struct {
 	reportedUse     Usage // The highest that a user has reported for this member.
 	use             Usage
 	outdated        bool      // It has come into use, and nothing has spoken for or against it since a while before that.
+	lapsed          bool      // Its shim ceased to vouch just before the latest round.
 	missedAlone     bool      // It missed the latest round, in which the others were spared.
 	lastAnswer      time.Time // When it last passed a check or answered a ping.
 	emitted         State     // Its state in the latest snapshot.

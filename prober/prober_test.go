@@ -234,6 +234,9 @@ func TestShim(t *testing.T) {
 		first := reads(c)
 		say := func(i int, quorum bool) { c.Set(func() { s.state[i].Quorum = quorum }) }
 		time.Sleep(time.Minute)
+		if n := reads(c) - first; n > 0 {
+			t.Errorf("%d reads while all shims vouched, want none", n)
+		}
 		for i := range 3 {
 			say(i, false)
 		}
@@ -243,8 +246,8 @@ func TestShim(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		expect(t, p, "a minute and an election", "hhh")
-		if n := reads(c) - first; n > 0 {
-			t.Errorf("%d reads, want none", n)
+		if n := reads(c) - first; n > 40 {
+			t.Errorf("%d reads, want only those of the 3 s in which no shim vouched", n)
 		}
 		c.Set(func() { s.state[1].Draining = true })
 		time.Sleep(time.Second)
@@ -262,7 +265,7 @@ func TestShim(t *testing.T) {
 		first = reads(c)
 		say(1, false)
 		time.Sleep(5 * time.Second)
-		if expect(t, p, "the shim of b is wrong", "hhh"); reads(c)-first > 3 {
+		if expect(t, p, "the shim of b is wrong", "hhh"); reads(c)-first > 22 {
 			t.Errorf("%d reads to find that out in 5 s", reads(c)-first)
 		}
 		stop := func(all bool) {
@@ -275,13 +278,14 @@ func TestShim(t *testing.T) {
 		stop(true)
 		time.Sleep(time.Second)
 		if got := states(p); strings.Contains(got, "u") {
-			t.Errorf("all have stopped, and b was given credit: %s, want nobody to be unhealthy", got)
+			t.Errorf("all have stopped, and the shim of b was wrong before: %s, want nobody to be unhealthy", got)
 		}
 		stop(false)
 		time.Sleep(3 * time.Second)
 		c.Set(func() { c.Members[1].Lost = true })
-		time.Sleep(3 * time.Second) // the newest read outweighs the shim for 2 s
+		time.Sleep(700 * time.Millisecond)
 		expect(t, p, "the shim of b is right", "huh")
+		time.Sleep(2300 * time.Millisecond)
 		c.Set(func() { c.Members[2].Lost, s.state[2].Quorum = true, false })
 		time.Sleep(450 * time.Millisecond)
 		expect(t, p, "c is lost as well", "huu")
@@ -306,8 +310,8 @@ func TestFollowerThatIsLateAfterAnElection(t *testing.T) {
 		}
 		elect(3, true)
 		time.Sleep(600 * time.Millisecond)
-		if expect(t, p, "c is late", "hhs"); reads(c) > first {
-			t.Error("c was asked, as many clients would at the same moment")
+		if expect(t, p, "c is late", "hhs"); reads(c) > first+1 {
+			t.Error("c was asked again while a check was in flight")
 		}
 		elect(3, false)
 		time.Sleep(time.Second)

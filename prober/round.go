@@ -135,12 +135,13 @@ func (m *machine) startRound(now time.Time) {
 	}
 	for _, mem := range m.members {
 		m.round.passed[mem.serial] = mem.shim.vouches(now)
+		mem.lapsed = mem.shim.lapsedSince(now, mem.checks.lastSent)
 		if m.isSpared(now, mem) {
 			m.round.spared[mem.serial] = !mem.checks.lastSuccess.IsZero()
 			continue
 		}
 		cause, deadline := m.planCheck(now, mem), m.checkDeadline(now, mem)
-		if cause.isAwaited() && m.reusesCheck(mem) {
+		if cause == checkRoutine && m.reusesCheck(now, mem) {
 			m.round.deadlines[mem.serial] = now.Add(deadline)
 			continue
 		}
@@ -148,7 +149,7 @@ func (m *machine) startRound(now time.Time) {
 			mem.checks.lastSent = now
 			m.send(now, mem, request{rpc: rpcCheck, timeout: m.checkTimeout(now, mem, deadline), cause: cause})
 		}
-		if cause.isAwaited() || m.awaitsConfirmation(now, mem) {
+		if cause == checkRoutine {
 			m.round.deadlines[mem.serial] = mem.checks.lastSent.Add(deadline)
 		}
 	}
@@ -168,9 +169,11 @@ func (m *machine) finishRound(now time.Time) {
 	m.shareLeader()
 	m.updateExclusions(now)
 
-	// A round counts only if a member passed it at this very moment. Credit, or a heartbeat that came during the round,
+	// A round counts only if a member passed it at this very moment. An earlier check, or a heartbeat that came during the round,
 	// speaks for a member but never against others. Nor does a heartbeat that its shim has taken back meanwhile.
-	counts := m.anyVoter(func(mem *member) bool { return r.passed[mem.serial] && !mem.shim.accuses(now) })
+	counts := m.anyVoter(func(mem *member) bool {
+		return r.passed[mem.serial] && (mem.shim.quorum || !mem.shim.lapsedSince(now, r.started))
+	})
 	passes := func(mem *member) bool { return m.passes(now, r, mem) }
 	m.updateQuorum(r, counts, passes)
 	if !m.abstains {
@@ -198,8 +201,7 @@ func (m *machine) finishRound(now time.Time) {
 // passes reports whether a round or any other evidence speaks for a member.
 func (m *machine) passes(now time.Time, r *round, mem *member) bool {
 	answered := r.passed[mem.serial] || r.late[mem.serial]
-	covered := m.hasCredit(r.started, mem) || mem.shim.vouches(now)
-	return answered || covered || r.spared[mem.serial]
+	return answered || mem.shim.vouches(now) || r.spared[mem.serial]
 }
 
 // admitFirstMajority lets a new client's writes begin before a host that is down has missed the first round.
@@ -222,7 +224,7 @@ func (m *machine) admitFirstMajority(now time.Time) {
 	}
 }
 
-// updateQuorum sees a quorum in a round that counts. Credit alone is enough only while no member has newly failed,
+// updateQuorum sees a quorum in a round that counts. Older evidence is enough only while no member has newly failed,
 // because that could be the start of an election.
 func (m *machine) updateQuorum(r *round, counts bool, passes func(*member) bool) {
 	newlyFails := func(mem *member) bool { return mem.health.state != Unhealthy && !passes(mem) }
@@ -264,8 +266,10 @@ func (m *machine) missWeight(now time.Time, mem *member) missWeight {
 	switch {
 	case m.leader.excusesDelay(m.schedule.lastStart, mem.facts.id), m.mayBeReconnecting(now, mem):
 		return missExcused
-	case mem.shim.accuses(now), mem.missedAlone:
+	case mem.lapsed && !mem.shim.quorum:
 		return missReported
+	case mem.lapsed, mem.missedAlone:
+		return missRepeated
 	}
 	return missPlain
 }

@@ -68,12 +68,10 @@ func (e *rttEstimator) isSample(a answer) bool {
 		return true
 	case !e.known() && !e.lateSince.IsZero() && a.sent.After(e.lateSince):
 		return true // It has never been in time, so it is far away. A single late answer can be a stall.
-	case a.hasShim:
-		return false // It is checked only when something is wrong, so no later sample would correct the estimate.
-	case a.peerPassed:
-		return true // This member has become slower.
+	case a.peerPassed && !a.hasShim:
+		return true // This member has become slower. If it was a stall, the next samples correct that.
 	}
-	// Everybody is late. After an election the next check is fast again, but in a slow cluster it is late too.
+	// After a stall or an election the next check is fast again, but on a slow path it is late too.
 	return !e.lateSince.IsZero() && a.sent.After(e.lateSince)
 }
 

@@ -26,8 +26,7 @@ func TestTheSecondLossIsFoundAsSoonAsTheFirst(t *testing.T) {
 	})
 }
 
-// A check of our own counts for 2 s where a shim is silent, as after a restart of its host: but not as a quorum that the
-// other shims have just seen go.
+// An earlier check of a member whose shim is silent does not outweigh the loss of quorum that the other shims report.
 func TestQuorumIsLostAfterACheckOfOurOwn(t *testing.T) {
 	var s shims
 	probing(t, s.start, func(t *testing.T, c *fakemember.Cluster, p *Prober) {

@@ -133,10 +133,8 @@ func failureReason(now time.Time, mem *member) string {
 	switch {
 	case mem.shim.vouches(now):
 		return "it has only just recovered"
-	case mem.shim.accuses(now):
+	case mem.shim.present(now) && !mem.shim.quorum && mem.checks.lastSuccess.Before(mem.shim.lastHeartbeat):
 		return "its shim says that it has no quorum: " + mem.shim.reason
-	case mem.shim.trusted(now):
-		return "the heartbeat of its shim is overdue"
 	case !mem.checks.failure.HasCause():
 		return "no answer to a quorum check in time"
 	}

@@ -83,34 +83,27 @@ func (m *machine) useInterval(use Usage) time.Duration {
 func (m *machine) isSpared(now time.Time, mem *member) bool {
 	latest := mem.checks.lastSuccess
 	switch {
-	case m.needsAllMembers(now), mem.shim.trusted(now):
+	case m.needsAllMembers(now), mem.lapsed, mem.shim.vouches(now):
 		return false
 	case mem.health.state == Unhealthy:
 		latest = mem.checks.lastSent
 	case !mem.rtt.lateSince.IsZero():
 		return false // Only the next answer tells a stall from a member that has become slower.
 	}
-	// A shim that has fallen silent is news, because its host may be gone.
-	return !mem.shim.fellSilentAfter(now, latest) && now.Sub(latest) < m.useInterval(mem.use)-roundInterval/2
+	return now.Sub(latest) < m.useInterval(mem.use)-roundInterval/2
 }
 
-// reusesCheck reports whether a round waits for the check in flight instead of sending another. Without calls, a
+// reusesCheck reports whether a round waits for the check in flight instead of sending another. Without calls, or with a shim, a
 // member that answers late is good enough, and more checks from a whole fleet would only make it slower.
-func (m *machine) reusesCheck(mem *member) bool {
-	return m.useInterval(mem.use) > 0 && mem.checks.inFlight()
+func (m *machine) reusesCheck(now time.Time, mem *member) bool {
+	return (m.useInterval(mem.use) > 0 || mem.shim.present(now)) && mem.checks.inFlight()
 }
 
 // needsAllMembers reports whether there is a question that only a comparison of all members can answer.
 func (m *machine) needsAllMembers(now time.Time) bool {
 	disagrees := func(mem *member) bool { return m.find(mem.disagrees) != nil }
-	inDoubt := func(mem *member) bool { return isSuspect(mem) || isAboutToMiss(now, mem) }
-	lacksWitness := m.anyVoter(inDoubt) && !m.anyShimVouches(now)
+	lacksWitness := m.anyVoter(isSuspect) && !m.anyShimVouches(now)
 	return !m.quorum.holds || m.abstains || lacksWitness || m.find(disagrees) != nil
-}
-
-// isAboutToMiss reports whether the trusted shim of a healthy member has ceased to vouch for it.
-func isAboutToMiss(now time.Time, mem *member) bool {
-	return mem.health.state == Healthy && mem.shim.trusted(now) && !mem.shim.vouches(now)
 }
 
 func isSuspect(mem *member) bool { return mem.health.state == Suspect }
