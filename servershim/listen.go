@@ -66,7 +66,7 @@ func listen(list string, log *slog.Logger) (open listeners, err error) {
 		if slices.ContainsFunc(open, func(l listener) bool { return l.address.covers(address) }) {
 			continue
 		}
-		switch lis, err := net.Listen("tcp", address.String()); {
+		switch lis, err := netListen("tcp", address.String()); {
 		case err == nil:
 			open = append(open, listener{lis, address})
 		case address.required:

@@ -29,7 +29,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/quorumwise/quorumwise/membership"
-	"github.com/quorumwise/quorumwise/picker"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -94,7 +93,7 @@ func listen(address string) (net.Listener, error) {
 	if given, _ := activation.Listeners(); len(given) > 0 && given[0] != nil {
 		return given[0], nil
 	}
-	return net.Listen("tcp", address)
+	return netListen("tcp", address)
 }
 
 func newGateway(c Config, lis net.Listener) *gateway {
@@ -104,7 +103,7 @@ func newGateway(c Config, lis net.Listener) *gateway {
 		c.Credentials = insecure.NewCredentials()
 	}
 	g := &gateway{
-		Config: c, listener: lis, dialer: picker.Dial, log: slog.Default(), relays: make(map[*relay]struct{}),
+		Config: c, listener: lis, dialer: dialerBeside(lis), log: slog.Default(), relays: make(map[*relay]struct{}),
 		order: order{prefer: c.Prefer, retry: c.RetryDelay, random: rand.Float64, load: make(map[string]int), failed: make(map[string]time.Time)},
 	}
 	if c.User != "" {

@@ -26,6 +26,9 @@ const (
 	dialTimeout = 20 * time.Second
 )
 
+// The simulation in e2e replaces this variable by name, to scrape without a socket.
+var dialContext = (*net.Dialer).DialContext
+
 // Scraper is a [Source] that reads a member's /metrics over HTTP. It uses no proxy and follows no redirect.
 type Scraper struct {
 	base      string
@@ -48,7 +51,7 @@ func NewScraper(e endpoint.Endpoint, tlsConfig func() (*tls.Config, error)) *Scr
 		DisableCompression: true, // The member is close by, and its CPU is worth more than the bytes.
 		MaxConnsPerHost:    2,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return dialer.DialContext(ctx, network, address)
+			return dialContext(dialer, ctx, network, address)
 		},
 		DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			cfg, err := tlsConfig()
