@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 )
 
 const balancerRole = "cluster-balancer"
@@ -40,7 +42,7 @@ func startBalancer(ctx context.Context, n Network, dir string) (*balancer, error
 	if b.process, err = Spawn(cmd, filepath.Join(dir, "balancer.log")); err != nil {
 		return nil, err
 	}
-	return b, b.process.awaitListener(ctx, "the load balancer", address)
+	return b, b.process.awaitListener(ctx, n, "the load balancer", address)
 }
 
 // setBackends takes effect with the next connection, and restarts the round robin.
@@ -53,8 +55,8 @@ func (b *balancer) setBackends(backends []string) error {
 }
 
 // runBalancer is the main function of the load balancer's process.
-func runBalancer(address, file string) error {
-	listener, err := net.Listen("tcp", address)
+func runBalancer(sockets virtual.Sockets, address, file string) error {
+	listener, err := sockets.Listen(address)
 	if err != nil {
 		return err
 	}
@@ -73,15 +75,17 @@ func runBalancer(address, file string) error {
 		if current != generation || next >= len(backends) {
 			generation, next = current, 0
 		}
-		go forward(conn, slices.Concat(backends[next:], backends[:next]))
+		go forward(sockets, conn, slices.Concat(backends[next:], backends[:next]))
 	}
 }
 
 // forward joins the client with the first backend that accepts a connection.
-func forward(client net.Conn, backends []string) {
+func forward(sockets virtual.Sockets, client net.Conn, backends []string) {
 	defer client.Close()
 	for _, address := range backends {
-		backend, err := net.DialTimeout("tcp", address, 2*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+		backend, err := sockets.Dial(ctx, address)
+		cancel()
 		if err != nil {
 			continue
 		}

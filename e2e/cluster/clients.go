@@ -14,7 +14,7 @@ const loginTimeout = 20 * time.Second
 // ClientConfig returns what an application at [ClientHost] is configured with: the endpoints of
 // the topology, the default certificate and [AppUser]. All results share one TLS configuration.
 func (c *Cluster) ClientConfig() clientv3.Config {
-	cfg := clientv3.Config{Endpoints: c.Endpoints(), TLS: c.tls, Logger: zap.NewNop()}
+	cfg := clientv3.Config{Endpoints: c.Endpoints(), TLS: c.tls, Logger: zap.NewNop(), DialOptions: dialOptionsAt(c.cfg.Network, ClientHost)}
 	if c.cfg.Auth {
 		cfg.Username, cfg.Password, cfg.DialTimeout = AppUser, AppPassword, loginTimeout
 	}

@@ -124,7 +124,7 @@ func (c *Cluster) startShims(ctx context.Context) error {
 		}
 	}
 	for _, m := range members {
-		if err := m.shim.awaitListener(ctx, "the shim of "+m.Name, m.shimListen); err != nil {
+		if err := m.shim.awaitListener(ctx, m.network, "the shim of "+m.Name, m.shimListen); err != nil {
 			return err
 		}
 	}
@@ -262,7 +262,7 @@ func (c *Cluster) member() (*Member, error) {
 	if err := m.place(); err != nil {
 		return nil, err
 	}
-	if c.cfg.Disks {
+	if c.cfg.Disks && simulated(m.network) == nil {
 		disk, err := newDisk(m.dir)
 		if err != nil {
 			return nil, err

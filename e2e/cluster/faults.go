@@ -33,6 +33,9 @@ func (m *Member) SlowDisk(latency time.Duration) error {
 	if !m.cluster.cfg.SlowDisks {
 		return fmt.Errorf("cannot slow the disk of %s: set Config.SlowDisks", m.Name)
 	}
+	if v := simulated(m.network); v != nil {
+		v.SlowDisk(m.Name, latency)
+	}
 	m.syncLatency.Store(int64(latency))
 	return nil
 }

@@ -133,7 +133,7 @@ func (cfg Config) electionFlags() []string {
 
 func (m *Member) startEtcd() (err error) {
 	args := m.etcdFlags()
-	if m.cluster.cfg.SlowDisks {
+	if m.cluster.cfg.SlowDisks && simulated(m.network) == nil {
 		m.etcd, err = m.spawnOnSlowDisk(args)
 		return err
 	}
@@ -179,10 +179,22 @@ func (m *Member) Client() *clientv3.Client { return m.client }
 
 // HangDisk makes every write to the member's disk (see [Config]) wait until [Member.HealDisk]. Until
 // then its process can't end, not even by Kill.
-func (m *Member) HangDisk() error { return m.disk.hang() }
+func (m *Member) HangDisk() error {
+	if v := simulated(m.network); v != nil {
+		v.HangDisk(m.Name, true)
+		return nil
+	}
+	return m.disk.hang()
+}
 
 // HealDisk lets the disk go on.
-func (m *Member) HealDisk() error { return m.disk.heal() }
+func (m *Member) HealDisk() error {
+	if v := simulated(m.network); v != nil {
+		v.HangDisk(m.Name, false)
+		return nil
+	}
+	return m.disk.heal()
+}
 
 func (m *Member) log(program string) string { return m.dir + "-" + program + ".log" }
 

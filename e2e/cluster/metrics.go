@@ -4,19 +4,29 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 )
 
 // Metrics returns etcd's /metrics page. It bypasses all network faults.
 func (m *Member) Metrics(ctx context.Context) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, m.cluster.URL(m.listen)+"/metrics", nil)
+	url := m.cluster.URL(m.listen)
+	if simulated(m.network) != nil {
+		url = "http://" + joinPort(hostOf(m.listen), virtual.MetricsPort)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/metrics", nil)
 	if err != nil {
 		return nil, err
 	}
 	transport := &http.Transport{TLSClientConfig: m.cluster.tls, DisableKeepAlives: true, DisableCompression: true}
+	transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
+		return dialerOutside(m.network)(ctx, address)
+	}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
 		return nil, fmt.Errorf("metrics of %s: %w", m.Name, err)

@@ -2,9 +2,9 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +15,7 @@ import (
 
 	"go.etcd.io/etcd/server/v3/etcdmain"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 	"github.com/quorumwise/quorumwise/servershim/cmd/quorumshim/command"
 )
 
@@ -36,7 +37,7 @@ func Main(others map[string]func()) {
 	useParentDNS()
 	switch {
 	case role == balancerRole:
-		log.Fatal(runBalancer(os.Args[1], os.Args[2]))
+		log.Fatal(runBalancer(realSockets{}, os.Args[1], os.Args[2]))
 	case role == slowDiskRole:
 		log.Fatal(execOnSlowDisk(os.Args[1], os.Args[2:]))
 	case role == "etcd":
@@ -92,14 +93,14 @@ func Gateway(ctx context.Context, n Network, host, role string, endpoints []stri
 	if err != nil {
 		return nil, "", err
 	}
-	if err := p.awaitListener(ctx, "the gateway", address); err != nil {
+	if err := p.awaitListener(ctx, n, "the gateway", address); err != nil {
 		return nil, "", err
 	}
 	return p, address, nil
 }
 
 // awaitListener waits until the process accepts connections. On an error, the process has ended.
-func (p *Process) awaitListener(ctx context.Context, name, address string) error {
+func (p *Process) awaitListener(ctx context.Context, n Network, name, address string) error {
 	for {
 		select {
 		case <-p.Done:
@@ -109,7 +110,7 @@ func (p *Process) awaitListener(ctx context.Context, name, address string) error
 			return fmt.Errorf("%s does not listen: %w", name, ctx.Err())
 		case <-time.After(20 * time.Millisecond):
 		}
-		if conn, err := net.Dial("tcp", address); err == nil {
+		if conn, err := dialerOutside(n)(ctx, address); err == nil {
 			return conn.Close()
 		}
 	}
@@ -119,7 +120,10 @@ func (p *Process) awaitListener(ctx context.Context, name, address string) error
 type Process struct {
 	Log  string        // the file with what it printed
 	Done chan struct{} // closed when it has ended
-	cmd  *exec.Cmd
+
+	// One of these is set.
+	cmd       *exec.Cmd
+	simulated virtual.Process
 }
 
 // Spawn starts what [Role] or a [Network] has prepared. What it prints is added to the file log.
@@ -130,6 +134,9 @@ func Spawn(cmd *exec.Cmd, log string) (*Process, error) {
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return nil, err
+	}
+	if command, ok := errors.AsType[virtual.Command](cmd.Err); ok {
+		return spawnSimulated(command, cmd, out)
 	}
 	defer out.Close()
 	if cmd.Stdout == nil {
@@ -154,11 +161,19 @@ func (p *Process) Pid() int { return p.cmd.Process.Pid }
 // ExitCode waits until the process has ended, and returns its exit code, or -1 if a signal ended it.
 func (p *Process) ExitCode() int {
 	<-p.Done
+	if p.simulated != nil {
+		return p.simulated.Wait()
+	}
 	return p.cmd.ProcessState.ExitCode()
 }
 
 // Signal sends a signal to the process.
-func (p *Process) Signal(sig os.Signal) error { return p.cmd.Process.Signal(sig) }
+func (p *Process) Signal(sig os.Signal) error {
+	if p.simulated != nil {
+		return p.simulated.Signal(sig)
+	}
+	return p.cmd.Process.Signal(sig)
+}
 
 // Output returns the contents of the log file, or the reason why it cannot be read.
 func (p *Process) Output() string {
@@ -171,13 +186,13 @@ func (p *Process) Output() string {
 
 // Kill ends the process at once and waits for its end.
 func (p *Process) Kill() {
-	p.cmd.Process.Kill()
+	p.Signal(os.Kill)
 	<-p.Done
 }
 
 // Stop asks the process to end, and kills it after the given time.
 func (p *Process) Stop(patience time.Duration) {
-	p.cmd.Process.Signal(os.Interrupt)
+	p.Signal(os.Interrupt)
 	select {
 	case <-p.Done:
 	case <-time.After(patience):
@@ -198,6 +213,9 @@ func (p *Process) CPU() (d time.Duration) {
 
 // Freeze stops the process where it is: its connections stay open and answer nothing.
 func (p *Process) Freeze() error {
+	if p.simulated != nil {
+		return p.simulated.Freeze()
+	}
 	if err := freeze(p.cmd.Process); err != nil {
 		return err
 	}
@@ -206,4 +224,9 @@ func (p *Process) Freeze() error {
 }
 
 // Thaw lets a frozen process go on.
-func (p *Process) Thaw() error { return thaw(p.cmd.Process) }
+func (p *Process) Thaw() error {
+	if p.simulated != nil {
+		return p.simulated.Thaw()
+	}
+	return thaw(p.cmd.Process)
+}
