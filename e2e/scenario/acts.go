@@ -250,7 +250,10 @@ func defragment(ctx context.Context, _ *Stage, m *cluster.Member) error {
 // drained does it while the member drains: the command that 'quorumshim drain' runs is one that ends with its input.
 func drained(do func(context.Context, *Stage, *cluster.Member) error) func(context.Context, *Stage, *cluster.Member) error {
 	return func(ctx context.Context, s *Stage, m *cluster.Member) error {
-		cmd, err := s.drainCommand(m)
+		if s.options.simulation != nil {
+			return s.whileDraining(ctx, m, do)
+		}
+		cmd, err := s.drainCommand(m, "--", "cat")
 		if err != nil {
 			return err
 		}
@@ -273,8 +276,8 @@ func drained(do func(context.Context, *Stage, *cluster.Member) error) func(conte
 	}
 }
 
-// drainCommand drains the member for as long as its standard input stays open.
-func (s *Stage) drainCommand(m *cluster.Member) (*exec.Cmd, error) {
+// drainCommand is 'quorumshim drain' for the member, with further arguments.
+func (s *Stage) drainCommand(m *cluster.Member, args ...string) (*exec.Cmd, error) {
 	etcd := s.Cluster.URL(m.Client().Endpoints()[0])
 	shim, err := s.Network.Listen(m.Name, cluster.ShimPort)
 	if err != nil {
@@ -287,7 +290,7 @@ func (s *Stage) drainCommand(m *cluster.Member) (*exec.Cmd, error) {
 	_, port, _ := net.SplitHostPort(shim)
 	return cluster.Role(s.Network, m.Name, "shim", slices.Concat(
 		[]string{"drain", m.Name, "--endpoints", etcd, "--shim-port", port, "--drain-time", "3s"},
-		s.Cluster.ClientFlags(), s.options.rootFlags(), []string{"--", "cat"},
+		s.Cluster.ClientFlags(), s.options.rootFlags(), args,
 	)...)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -23,6 +24,8 @@ type Options struct {
 	Auth          bool
 	Topology      cluster.Topology
 	StandardPorts bool
+
+	simulation virtual.Network // It comes from the context, and is nil for real processes.
 }
 
 // Moment is a phase of a scenario.

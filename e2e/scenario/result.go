@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -81,6 +82,13 @@ func (sc Scenario) status(tries []Try) (status Status, final bool) {
 
 // Once plays a scenario once and judges it.
 func Once(ctx context.Context, sc Scenario, o Options) Try {
+	if o.simulation = virtual.From(ctx); o.simulation != nil {
+		return sc.simulate(ctx, o)
+	}
+	return sc.attempt(ctx, o)
+}
+
+func (sc Scenario) attempt(ctx context.Context, o Options) Try {
 	r, err := play(ctx, sc, o)
 	if err != nil {
 		return Try{Play: r.play, Status: Broken, Why: []string{err.Error()}}

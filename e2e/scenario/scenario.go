@@ -52,6 +52,8 @@ type Scenario struct {
 	LockRPCs     bool          // the workload also contends for locks by etcd's Lock and Campaign RPCs
 	lockDeadline time.Duration // see [load.Config.LockDeadline]
 
+	unsimulated limitation // why it shows nothing in virtual time, if it does not
+
 	plan *draw.Plan // nil unless it comes from FromSeed
 }
 
@@ -68,6 +70,9 @@ const (
 )
 
 func (n Need) isMet(o Options) bool {
+	if o.simulation != nil {
+		return n != Resets
+	}
 	switch n {
 	case Disks, Resets:
 		return o.Hosts
@@ -85,9 +90,11 @@ func (sc Scenario) Supported(o Options) error {
 	switch {
 	case !sc.Needs.isMet(o):
 		return fmt.Errorf("needs %s", sc.Needs)
+	case o.simulation != nil && sc.unsimulated != "":
+		return fmt.Errorf("needs real processes: %s", sc.unsimulated)
 	case sc.plan != nil && sc.plan.Obstacle == draw.ConnectionsRefused && o.Hosts:
 		return errors.New("needs refused connections, so --network relay")
-	case sc.plan != nil && sc.plan.Topology == cluster.DNS && runtime.GOOS != "linux":
+	case sc.plan != nil && sc.plan.Topology == cluster.DNS && o.simulation == nil && runtime.GOOS != "linux":
 		return errors.New("needs a loopback address for each member, so Linux")
 	case o.Topology == cluster.OnlyBalancer && (sc.usesRelay() || sc.Drained || sc.SlowLeader != 0):
 		return errors.New("needs direct connections to the members, so another --topology")

@@ -55,11 +55,11 @@ func (r *run) applyLatent(ctx context.Context) error {
 func (r *run) applyObstacle(ctx context.Context) error {
 	switch r.scenario.plan.Obstacle {
 	case draw.ConnectionsRefused:
-		relays, ok := r.Network.(*cluster.Relays)
+		network, ok := r.Network.(interface{ RefuseClients() error })
 		if !ok {
 			return errors.New("needs --network relay")
 		}
-		return relays.RefuseClients()
+		return network.RefuseClients()
 	case draw.CertificateExpired:
 		clock.Sleep(ctx, time.Until(r.certsExpire))
 	case draw.PermissionRevoked:

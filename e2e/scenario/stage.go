@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -38,9 +39,10 @@ type Stage struct {
 // Setup starts the network and the cluster for a scenario, without applications.
 func Setup(ctx context.Context, sc Scenario, o Options) (*Stage, error) {
 	o = sc.deployment(o)
+	o.simulation = virtual.From(ctx)
 	// Shims compare their disks, and look for each other at the standard port.
 	o.StandardPorts = o.StandardPorts || sc.SlowLeader != 0
-	n, err := network(o.Hosts)
+	n, err := o.network()
 	if err != nil {
 		return nil, err
 	}
@@ -58,8 +60,11 @@ func Setup(ctx context.Context, sc Scenario, o Options) (*Stage, error) {
 // Close ends the cluster and the network. The caller ends applications and gateways first.
 func (s *Stage) Close() error { return errors.Join(s.Cluster.Close(), s.Network.Close()) }
 
-func network(hosts bool) (cluster.Network, error) {
-	if hosts {
+func (o Options) network() (cluster.Network, error) {
+	if n, ok := o.simulation.(cluster.Network); ok {
+		return n, nil
+	}
+	if o.Hosts {
 		return cluster.NewHosts()
 	}
 	return cluster.NewRelays(), nil

@@ -1,0 +1,97 @@
+package member
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"strconv"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/client/pkg/v3/types"
+	"go.etcd.io/etcd/pkg/v3/flags"
+	"go.etcd.io/etcd/server/v3/config"
+	"go.etcd.io/etcd/server/v3/embed"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+)
+
+// etcdGlobals guards the package variables that etcd sets when it defines its flags, and reads when it starts.
+var etcdGlobals sync.Mutex
+
+// parseFlags takes the flags of the etcd command.
+func parseFlags(args []string) (*embed.Config, error) {
+	cfg, set := embed.NewConfig(), flag.NewFlagSet("etcd", flag.ContinueOnError)
+	set.SetOutput(io.Discard)
+	etcdGlobals.Lock()
+	cfg.AddFlags(set)
+	etcdGlobals.Unlock()
+	set.StringVar(&cfg.ClusterState, "initial-cluster-state", cfg.ClusterState, "")
+	cfg.BcryptCost = 4 // The least. A login takes no virtual time anyway.
+	if err := set.Parse(args); err != nil {
+		return nil, err
+	}
+	cfg.ListenClientUrls = flags.UniqueURLsFromFlag(set, "listen-client-urls")
+	cfg.ListenPeerUrls = flags.UniqueURLsFromFlag(set, "listen-peer-urls")
+	cfg.AdvertiseClientUrls = flags.UniqueURLsFromFlag(set, "advertise-client-urls")
+	cfg.AdvertisePeerUrls = flags.UniqueURLsFromFlag(set, "initial-advertise-peer-urls")
+	cfg.MaxConcurrentStreams = flags.Uint32FromFlag(set, "max-concurrent-streams")
+	if len(cfg.ListenClientUrls) != 1 || len(cfg.ListenPeerUrls) != 1 {
+		return nil, fmt.Errorf("listen at %v and %v: a simulated member wants one client URL and one peer URL", cfg.ListenClientUrls, cfg.ListenPeerUrls)
+	}
+	return cfg, nil
+}
+
+// serverConfig does what embed.StartEtcd does, which cannot be used because it opens sockets.
+func serverConfig(cfg *embed.Config, log io.Writer) (config.ServerConfig, error) {
+	peers, err := types.NewURLsMap(cfg.InitialCluster)
+	if err != nil {
+		return config.ServerConfig{}, fmt.Errorf("--initial-cluster: %w", err)
+	}
+	retention, err := compactionRetention(cfg)
+	if err != nil {
+		return config.ServerConfig{}, fmt.Errorf("--auto-compaction-retention: %w", err)
+	}
+	level, err := zapcore.ParseLevel(cfg.LogLevel)
+	if err != nil {
+		return config.ServerConfig{}, fmt.Errorf("--log-level: %w", err)
+	}
+	encoder := zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig())
+	return config.ServerConfig{
+		Name: cfg.Name, DataDir: cfg.Dir, ClientURLs: cfg.AdvertiseClientUrls, PeerURLs: cfg.AdvertisePeerUrls,
+		InitialPeerURLsMap: peers, InitialClusterToken: cfg.InitialClusterToken, NewCluster: cfg.IsNewCluster(),
+		StrictReconfigCheck: cfg.StrictReconfigCheck, MaxLearners: cfg.MaxLearners,
+
+		TickMs: cfg.TickMs, ElectionTicks: cfg.ElectionTicks(), InitialElectionTickAdvance: cfg.InitialElectionTickAdvance, PreVote: cfg.PreVote,
+
+		SnapshotCount: cfg.SnapshotCount, SnapshotCatchUpEntries: cfg.SnapshotCatchUpEntries,
+		MaxSnapFiles: cfg.MaxSnapFiles, MaxWALFiles: cfg.MaxWalFiles, QuotaBackendBytes: cfg.QuotaBackendBytes,
+		AutoCompactionMode: cfg.AutoCompactionMode, AutoCompactionRetention: retention,
+		CompactionBatchLimit: cfg.CompactionBatchLimit, CompactionSleepInterval: cfg.CompactionSleepInterval,
+		BackendBatchInterval: cfg.BackendBatchInterval, BackendBatchLimit: cfg.BackendBatchLimit,
+		UnsafeNoFsync: true, // The latency of a disk is simulated.
+
+		MaxTxnOps: cfg.MaxTxnOps, MaxRequestBytes: cfg.MaxRequestBytes, MaxConcurrentStreams: cfg.MaxConcurrentStreams,
+		WatchProgressNotifyInterval: cfg.WatchProgressNotifyInterval,
+
+		ClientCertAuthEnabled: cfg.ClientTLSInfo.ClientCertAuth, AuthToken: cfg.AuthToken, TokenTTL: cfg.AuthTokenTTL, BcryptCost: cfg.BcryptCost,
+
+		CorruptCheckTime: cfg.CorruptCheckTime, CompactHashCheckTime: cfg.CompactHashCheckTime, DowngradeCheckTime: cfg.DowngradeCheckTime,
+		V2Deprecation: cfg.V2DeprecationEffective(), ServerFeatureGate: cfg.ServerFeatureGate,
+
+		Logger:               zap.New(zapcore.NewCore(encoder, zapcore.AddSync(log), level)),
+		WarningApplyDuration: cfg.WarningApplyDuration, WarningUnaryRequestDuration: time.Hour,
+	}, nil
+}
+
+// compactionRetention takes a number for revisions or hours, according to the mode, or else a duration.
+func compactionRetention(cfg *embed.Config) (time.Duration, error) {
+	number, err := strconv.Atoi(cfg.AutoCompactionRetention)
+	switch {
+	case err != nil:
+		return time.ParseDuration(cfg.AutoCompactionRetention)
+	case cfg.AutoCompactionMode == embed.CompactorModeRevision:
+		return time.Duration(number), nil
+	}
+	return time.Duration(number) * time.Hour, nil
+}
