@@ -1,15 +1,15 @@
 package load
 
 import (
-	"fmt"
+	"cmp"
 	"sync"
 )
 
 // habitPace is slower than the pace of the standard workers, so that habits add little to the cost of a run.
 const habitPace = 3 * pace
 
-// startHabits returns when the workers of the application's habits have their connections and streams.
-func (a *app) startHabits(workers *sync.WaitGroup) error {
+// startHabits returns when the workers of the application's habits have their streams.
+func (a *app) startHabits(workers *sync.WaitGroup) {
 	h := a.Habits
 	if h.STM {
 		workers.Go(a.transfer)
@@ -23,17 +23,18 @@ func (a *app) startHabits(workers *sync.WaitGroup) error {
 	if h.ReadPause > 0 {
 		a.startSlowReader(workers)
 	}
-	if err := a.startRareCalls(workers); err != nil {
-		return fmt.Errorf("start the client with rare calls: %w", err)
+	if a.companions.rare != nil {
+		workers.Go(func() { a.callRarely(a.companions.rare) })
 	}
-	if err := a.startQuestions(workers); err != nil {
-		return fmt.Errorf("start the client that is asked for its health: %w", err)
+	if a.isAsked() {
+		workers.Go(func() { a.ask(cmp.Or(a.companions.idle, a.cli)) })
 	}
-	if h.Stubs.Header != "" {
-		return a.startStubs(workers)
+	for _, s := range a.companions.stubs {
+		s.start(workers)
 	}
-	if h.LockRPCs {
+	if h.LockRPCs && len(a.companions.stubs) == 0 {
 		a.startContenders(workers)
 	}
-	return nil
 }
+
+func (a *app) isAsked() bool { return a.Habits.Health.Every > 0 && a.Client == Ours }

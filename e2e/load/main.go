@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -30,7 +31,9 @@ type app struct {
 	log  *slog.Logger // of our client; nil: its default
 	out  *recorder
 
-	cli  *clientv3.Client
+	cli        *clientv3.Client
+	companions companions
+
 	life context.Context         // ends when the application is killed
 	stop context.Context         // ends when the application is to finish
 	fail context.CancelCauseFunc // kills the application
@@ -73,6 +76,10 @@ func (a *app) run(life, stop context.Context) (closed Record, err error) {
 	defer context.AfterFunc(stop, finish)()
 	if a.cli, err = a.openAtTarget(); err != nil {
 		return Record{}, err
+	}
+	defer a.companions.close()
+	if err := a.connectCompanions(); err != nil {
+		return Record{}, errors.Join(err, a.cli.Close())
 	}
 	idle := make(chan struct{})
 	go func() {
@@ -147,10 +154,7 @@ func (a *app) everything(workers *sync.WaitGroup) {
 	if a.LockRPCs {
 		a.startContenders(workers)
 	}
-	if err := a.startHabits(workers); err != nil {
-		a.fail(err)
-		return
-	}
+	a.startHabits(workers)
 	for i := range n {
 		workers.Go(func() { a.get(i) })
 		workers.Go(func() { a.put(i) })

@@ -1,11 +1,6 @@
 package load
 
 import (
-	"cmp"
-	"encoding/json"
-	"io"
-	"log/slog"
-
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
@@ -56,14 +51,6 @@ func (a *app) open() (*clientv3.Client, error) {
 		return clientv3.New(cfg)
 	}
 	return client.New(cfg, opts...)
-}
-
-// openAnother makes a client that shares nothing with the first one. Its connections are not recorded.
-func (a *app) openAnother() (*clientv3.Client, error) {
-	other := *a
-	other.out = &recorder{json: json.NewEncoder(io.Discard)}
-	other.log = slog.New(cmp.Or(a.log, slog.Default()).Handler()) // Clients with the same logger share their checks.
-	return other.open()
 }
 
 // maybe reports whether a failed write may have happened. The errors of the gateway's gRPC mode must be

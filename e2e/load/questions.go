@@ -1,7 +1,6 @@
 package load
 
 import (
-	"sync"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -10,26 +9,6 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 )
-
-func (a *app) startQuestions(workers *sync.WaitGroup) error {
-	questions := a.Habits.Health
-	if questions.Every == 0 || a.Client != Ours {
-		return nil
-	}
-	if !questions.Idle {
-		workers.Go(func() { a.ask(a.cli) })
-		return nil
-	}
-	idle, err := a.openAnother()
-	if err != nil {
-		return err
-	}
-	workers.Go(func() {
-		defer idle.Close()
-		a.ask(idle)
-	})
-	return nil
-}
 
 // ask records what the client says about the members and about its own protection.
 func (a *app) ask(cli *clientv3.Client) {

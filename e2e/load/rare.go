@@ -2,9 +2,7 @@ package load
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -13,25 +11,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 )
 
-func (a *app) startRareCalls(workers *sync.WaitGroup) error {
-	if a.Habits.Rare.Every == 0 {
-		return nil
-	}
-	cli, err := a.openAnother()
-	if err != nil {
-		return err
-	}
-	// The official client connects only for its first call, and a later obstacle must find both clients connected.
-	if err := a.do(func(ctx context.Context) error { _, err := cli.Get(ctx, QuietKey); return err }); err != nil {
-		return errors.Join(err, cli.Close())
-	}
-	workers.Go(func() {
-		defer cli.Close()
-		a.callRarely(cli)
-	})
-	return nil
-}
-
+// callRarely is all that its client does.
 func (a *app) callRarely(cli *clientv3.Client) {
 	rare := a.Habits.Rare
 	for n := 0; clock.Sleep(a.stop, untilMultiple(rare.Every)); n++ {

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"bytes"
 	"sync"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 func (a *app) startSlowReader(workers *sync.WaitGroup) {
 	from := BeatPrefix
 	if a.Profile.OutsideWatch {
-		from = "." // The range has the same keys, but needs the permission for keys outside "/".
+		from = "." // The watch then needs the permission for keys outside "/".
 	}
 	watcher := clientv3.NewWatcher(a.cli)
 	responses := watcher.Watch(a.stop, from, clientv3.WithRange(clientv3.GetPrefixRangeEnd(BeatPrefix)))
@@ -33,7 +34,9 @@ func (a *app) readSlowly(responses clientv3.WatchChan) {
 			reason = err.Error()
 		}
 		for _, ev := range resp.Events {
-			a.out.add(eventRecord(worker, ev))
+			if bytes.HasPrefix(ev.Kv.Key, []byte(BeatPrefix)) {
+				a.out.add(eventRecord(worker, ev))
+			}
 		}
 		if time.Since(resumed) > time.Second {
 			clock.Sleep(a.stop, a.Habits.ReadPause)

@@ -1,9 +1,7 @@
 package load
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -35,22 +33,6 @@ var stubReconnect = grpc.ConnectParams{
 	MinConnectTimeout: 20 * time.Second, // gRPC's default
 }
 
-func (a *app) startStubs(workers *sync.WaitGroup) error {
-	for i, endpoint := range a.Endpoints {
-		s, address := &stub{app: a, number: i}, cmp.Or(a.Gateway, endpoint)
-		if err := s.connect(address); err != nil {
-			return fmt.Errorf("connect stub client %d to %s: %w", i, address, err)
-		}
-		var own sync.WaitGroup
-		s.start(&own)
-		workers.Go(func() {
-			own.Wait()
-			s.conn.Close()
-		})
-	}
-	return nil
-}
-
 func (s *stub) connect(address string) (err error) {
 	a, security := s.app, insecure.NewCredentials()
 	if a.Certs != (cluster.Certs{}) {
@@ -70,10 +52,11 @@ func (s *stub) connect(address string) (err error) {
 	if s.conn, err = grpc.NewClient("passthrough:///"+address, opts...); err != nil {
 		return err
 	}
+	a.companions.all = append(a.companions.all, s.conn)
 	if err := a.do(s.logIn); err != nil {
-		return errors.Join(err, s.conn.Close())
+		return err
 	}
-	return nil
+	return a.firstCall(s.kv())
 }
 
 func (s *stub) logIn(ctx context.Context) error {
@@ -101,13 +84,13 @@ func (s *stub) interceptStream(ctx context.Context, desc *grpc.StreamDesc, cc *g
 	return open(s.withToken(ctx), desc, cc, method, opts...)
 }
 
-// start returns when the client's watch exists.
+// start returns when the client's watch has been created or refused.
 func (s *stub) start(workers *sync.WaitGroup) {
 	habits := s.app.Habits
-	watching, created := context.WithCancel(s.app.stop)
-	defer created()
-	workers.Go(func() { s.watch(created) })
-	<-watching.Done()
+	unanswered, answered := context.WithCancel(s.app.stop)
+	defer answered()
+	workers.Go(func() { s.watch(answered) })
+	<-unanswered.Done()
 	workers.Go(func() { s.repeat(habit.StubGet, Get) })
 	workers.Go(func() { s.repeat(habit.StubPut, Put) })
 	workers.Go(s.lease)

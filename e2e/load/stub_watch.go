@@ -62,18 +62,19 @@ func isProgress(resp *pb.WatchResponse) bool {
 }
 
 // watch follows the beats. Where its stream ends, it opens another one after the last event.
-func (s *stub) watch(created func()) {
+func (s *stub) watch(answered func()) {
 	a, next := s.app, int64(0)
 	for first := true; first || clock.Sleep(a.stop, habitPace); first = false {
 		var err error
-		if next, err = s.follow(next, created); a.stop.Err() == nil {
+		if next, err = s.follow(next, answered); a.stop.Err() == nil {
 			a.out.add(Record{Worker: habit.StubWatch.Worker(s.number), What: Event, Key: BeatPrefix, Err: err.Error()})
 		}
+		answered()
 	}
 }
 
 // follow records the events of one stream from a revision on. It returns where to resume, and why the stream ended.
-func (s *stub) follow(next int64, created func()) (int64, error) {
+func (s *stub) follow(next int64, answered func()) (int64, error) {
 	ctx, cancel := context.WithCancel(s.app.stop)
 	defer cancel()
 	beats := &pb.WatchCreateRequest{Key: []byte(BeatPrefix), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(BeatPrefix)), StartRevision: next}
@@ -88,7 +89,7 @@ func (s *stub) follow(next int64, created func()) (int64, error) {
 	}
 	resp, err := awaitResponse(stream, (*pb.WatchResponse).GetCreated)
 	for err == nil {
-		created()
+		answered()
 		for _, ev := range resp.Events {
 			next = ev.Kv.ModRevision + 1
 			s.app.out.add(eventRecord(habit.StubWatch.Worker(s.number), ev))
