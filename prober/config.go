@@ -11,10 +11,11 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
 // DefaultStallTolerance is how long a member may stall before it is ejected, unless [Config] says otherwise.
-const DefaultStallTolerance = 400 * time.Millisecond
+const DefaultStallTolerance time.Duration = timing.StallTolerance // 400 ms
 
 // Endpoint is one member to check.
 type Endpoint struct {

@@ -8,23 +8,15 @@
 // # Structure
 //
 // All decisions are made by a state machine without clock, goroutine, lock or I/O. It takes the events of event.go and
-// returns the RPCs to start, what to log, a snapshot and its next wake-up time. Its rules are in these files:
+// returns the RPCs to start, what to log, a snapshot and its next wake-up time. Its rules are in three internal
+// packages, which do not import each other:
 //
-//	round.go     when rounds start, and what their results mean
-//	plan.go      which members get a quorum check in a round
-//	use.go       which are spared, because little depends on them
-//	interest.go  how a reader of the states counts as use
-//	lag.go       when rounds wait for a process that is short of CPU
-//	rtt.go       the deadlines of checks, and which answers are RTT samples
-//	evidence.go  what heartbeats and earlier checks say about a member
-//	health.go    suspicion, ejection and readmission
-//	leader.go    who leads
-//	claim.go     when two members contradict each other
-//	conflict.go  whom to follow then
-//	roster.go    which members are excluded
-//	lookup.go    when Status, MemberList and pings are needed
-//	snapshot.go  what users see, with the reasons
-//	warning.go   why protection is incomplete
+//	evidence  when to check, and whether checks and heartbeats make a pass or a miss
+//	health    suspicion, ejection and readmission, and whether there is a quorum
+//	identity  who leads, whether members contradict each other, and which are excluded
+//
+// Package finding has the values that they exchange, and package timing the durations that they share. Here, machine.go
+// and advance.go pass those values on, and snapshot.go and warning.go present them to users.
 //
 // prober.go runs the machine. rpc.go, shim.go and memberconn.go do the I/O, and handle.go shares probers.
 //

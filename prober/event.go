@@ -4,6 +4,9 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober/internal/evidence"
+	"github.com/quorumwise/quorumwise/prober/internal/identity"
+	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
 // serial identifies a member within a machine. An endpoint that is removed and added again gets a new one, so that
@@ -28,8 +31,22 @@ type request struct {
 	member  serial
 	sent    time.Time
 	timeout time.Duration
-	cause   checkCause // Why an rpcCheck is needed.
+	cause   evidence.Cause // Why an rpcCheck is needed.
 }
+
+// lookupTimeout is for Status and MemberList, and leaves time for a login.
+const lookupTimeout = 5 * time.Second
+
+// These requests have fixed timeouts.
+var (
+	lookupRequests = map[identity.Question]request{
+		identity.AskStatus:   {rpc: rpcStatus, timeout: lookupTimeout},
+		identity.AskMembers:  {rpc: rpcList, timeout: lookupTimeout},
+		identity.AskIdentity: {rpc: rpcIdentify, timeout: timing.Ping},
+	}
+	pingRequest      = request{rpc: rpcPing, timeout: timing.Ping}
+	slowCheckRequest = request{rpc: rpcSlowCheck, timeout: 10 * time.Second} // Longer than etcd's own request timeout.
+)
 
 // output is what the machine asks of the I/O loop.
 type output struct {
@@ -39,9 +56,7 @@ type output struct {
 	raised      []Warning // Warnings that the previous snapshot did not have.
 	snapshot    *Snapshot // Nil if nothing has changed.
 	wakeAt      time.Time // When to call advance again, unless an event comes first.
-	// yields has the loop let other goroutines run first at wakeAt. Go runs one that a timer wakes ahead of the
-	// others, which would hide the lag.
-	yields bool
+	yields      bool      // See [evidence.Collector.Sleep].
 }
 
 // transition is a change of a member's state.
@@ -59,12 +74,7 @@ type checkResult struct {
 	err    error
 }
 
-type statusResult struct {
-	report       membership.Report // Has the IDs even if etcd refused Status.
-	err          error
-	loginPending bool // The application's first login had not ended, so a refusal is temporary.
-	unknownUser  bool // Checks carry no token, and the client certificate names no etcd user.
-}
+type statusResult identity.Status
 
 type listResult struct {
 	roster membership.Roster // Empty if the call failed.
@@ -78,11 +88,7 @@ type pingResult struct{ answered bool }
 
 type slowCheckResult struct{ passed bool }
 
-type heartbeat struct {
-	shim     string // The address it came from.
-	report   membership.Report
-	interval time.Duration // When the next one is due.
-}
+type heartbeat evidence.Heartbeat
 
 // shimClosed says that a stream of heartbeats has ended.
 type shimClosed struct{}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
 // network connects a prober to fake members and records what it dials. The address "lb:2379" leads to a random one.
@@ -186,7 +187,7 @@ func TestShimSearchBacksOffAndRestarts(t *testing.T) {
 			t.Errorf("%d dials, want a second one soon after the stream ended", dials)
 		}
 		n.Set(func() { n.Members[1].Silent = true })
-		time.Sleep(shimAbsentAfter + time.Second)
+		time.Sleep(timing.Memory + time.Second)
 		if dials := n.dialled("b:2378"); dials != 3 {
 			t.Errorf("%d dials, want a third one after the stream fell silent", dials)
 		}

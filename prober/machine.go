@@ -3,23 +3,23 @@ package prober
 import (
 	"slices"
 	"time"
+
+	"github.com/quorumwise/quorumwise/prober/internal/evidence"
+	"github.com/quorumwise/quorumwise/prober/internal/finding"
+	"github.com/quorumwise/quorumwise/prober/internal/health"
+	"github.com/quorumwise/quorumwise/prober/internal/identity"
 )
 
-// machine makes all of the prober's decisions. Call setEndpoints or handle, and then advance.
+// machine makes all of the prober's decisions. Call setEndpoints, setUse, noteInterest or handle, and then advance.
+//
+// The rules are in its three parts. The machine only gives them the events, and passes their findings between them.
 type machine struct {
-	members    []*member // In the order of their endpoints.
-	lastSerial serial
+	evidence evidence.Collector
+	health   health.Judge
+	identity identity.Tracker
 
-	round      *round // Nil between rounds.
-	schedule   schedule
-	quorum     quorumState
-	ejections  ejectionPolicy
-	leader     leaderTracker
-	roster     roster
-	use        useState
-	lag        lagState
-	slowChecks bool                     // See Config.
-	abstains   bool                     // The evidence conflicts, and there is no majority to follow.
+	members    []member // In the order of their endpoints. The parts know a member by its index here.
+	lastSerial serial
 	warnings   map[Cause]pendingWarning // Never changed in place.
 
 	pending output    // What has come up since the last call of advance.
@@ -27,194 +27,177 @@ type machine struct {
 	emitted *Snapshot // The latest one that advance returned.
 }
 
+// member is one endpoint.
+type member struct {
+	endpoint Endpoint
+	serial   serial
+	emitted  Member // As the latest snapshot showed it.
+}
+
 func newMachine(now time.Time, c Config) *machine {
 	return &machine{
-		quorum:     quorumState{lastSeen: now, lastCounted: now},
-		ejections:  ejectionPolicy{tolerance: c.StallTolerance},
-		lag:        lagState{began: now, due: now},
-		slowChecks: c.SlowChecks,
-		emitted:    &Snapshot{},
+		evidence: evidence.New(now, c.StallTolerance),
+		health:   health.New(now, c.StallTolerance, c.SlowChecks),
+		emitted:  &Snapshot{},
 	}
 }
 
 // setEndpoints replaces the endpoints. Members that remain keep their state, and so does the leader.
 func (m *machine) setEndpoints(endpoints []Endpoint) {
-	var members []*member
+	var kept []int
 	m.pending.endpoints = make(map[serial]Endpoint)
 	for _, e := range endpoints {
-		mem := m.find(func(mem *member) bool { return mem.endpoint == e })
-		if mem == nil {
-			m.lastSerial++
-			mem = &member{endpoint: e, serial: m.lastSerial, facts: facts{id: e.Member}, health: health{state: Unknown}, emitted: Unknown}
-			mem.shim.address = shimAddresses(e)[0]
+		i := slices.IndexFunc(m.members, func(mem member) bool { return mem.endpoint == e })
+		if i < 0 {
+			i = m.add(e)
 		}
-		members = append(members, mem)
-		m.pending.endpoints[mem.serial] = e
+		kept = append(kept, i)
+		m.pending.endpoints[m.members[i].serial] = e
 	}
-	m.members = members
-	m.round = nil // New members would miss it without having been asked.
-	m.schedule.hurry()
+	m.members = finding.Select(m.members, kept)
+	m.evidence.Keep(kept)
+	m.health.Keep(kept)
+	m.identity.Keep(kept)
 	m.stale = true
+}
+
+// add appends a member, and returns its index.
+func (m *machine) add(e Endpoint) int {
+	m.lastSerial++
+	m.members = append(m.members, member{endpoint: e, serial: m.lastSerial, emitted: Member{State: Unknown}})
+	m.evidence.Add(shimAddresses(e)[0])
+	m.health.Add()
+	m.identity.Add(e.Address, e.Member)
+	return len(m.members) - 1
 }
 
 // fork returns a copy for another I/O loop, in which no RPC is in flight and no shim is connected.
 func (m *machine) fork() *machine {
 	forked := *m
-	forked.members, forked.round, forked.pending = nil, nil, output{}
-	for _, mem := range m.members {
-		copied := *mem
-		copied.status.inFlight, copied.slow.inFlight, copied.rtt.connected = false, false, false
-		copied.checks.lastAnswered = copied.checks.lastSent
-		copied.shim.vouchesUntil = time.Time{}
-		forked.members = append(forked.members, &copied)
-	}
+	forked.members, forked.pending = slices.Clone(m.members), output{}
+	forked.evidence, forked.health, forked.identity = m.evidence.Fork(), m.health.Fork(), m.identity.Fork()
 	return &forked
+}
+
+// setUse takes the highest use of each member among the prober's users. Checks follow it only if all have reported theirs.
+func (m *machine) setUse(now time.Time, followed bool, reported func(Endpoint) Usage) {
+	m.evidence.SetUse(now, followed, func(i int) evidence.Usage { return evidence.Usage(reported(m.members[i].endpoint)) })
+	m.stale = true
+}
+
+// noteInterest takes in that someone reads the states.
+func (m *machine) noteInterest(now time.Time) {
+	if m.evidence.NoteInterest(now) {
+		m.stale = true
+	}
 }
 
 // handle takes in an event.
 func (m *machine) handle(now time.Time, from serial, e event) {
-	mem := m.find(func(mem *member) bool { return mem.serial == from })
-	if mem == nil {
+	i := slices.IndexFunc(m.members, func(mem member) bool { return mem.serial == from })
+	if i < 0 {
 		return
 	}
-	before := mem.facts.id
 	switch e := e.(type) {
 	case checkResult:
-		m.onCheckResult(now, mem, e)
+		m.onCheck(now, i, e)
 	case heartbeat:
-		m.onHeartbeat(now, mem, e)
+		m.onHeartbeat(now, i, evidence.Heartbeat(e))
 	case shimClosed:
-		mem.shim.vouchesUntil = time.Time{} // Checks take over without a miss.
+		m.evidence.OnShimClosed(i)
 	case statusResult:
-		m.onStatus(now, mem, e)
+		m.identity.OnStatus(now, i, m.verdicts(), identity.Status(e))
+		m.stale = true
 	case listResult:
-		m.roster.update(e.roster, mem.facts.cluster)
+		m.identity.OnMembers(i, e.roster)
 	case identityResult:
-		m.onIdentity(now, mem, e)
+		m.identity.OnIdentity(now, i, e.report)
 	case pingResult:
-		mem.ping.unanswered, m.stale = !e.answered, true
-		if e.answered {
-			mem.lastAnswer = now
-		}
+		m.health.OnPing(now, i, e.answered)
+		m.stale = true
 	case slowCheckResult:
-		mem.slow.record(now, e)
+		m.health.OnSlowCheck(now, i, e.passed)
 		m.stale = true
 	}
-	if differ(before, mem.facts.id) {
-		mem.idChanges.add(now)
-	}
+	m.applyNews(now)
 }
 
-func (m *machine) onCheckResult(now time.Time, mem *member, result checkResult) {
-	late := m.reusesCheck(now, mem) && now.Sub(result.sent) > m.checkDeadline(now, mem)
-	if m.round != nil && m.awaitsCatchUp(now) {
-		m.round.extend(mem, now)
-	}
-	inTime := m.round != nil && m.round.record(now, mem, result, late)
-	inTime = inTime || now.Sub(result.sent) <= minCheckDeadline // Also if no round has waited for it.
-	mem.checks.record(now, result)
-	mem.facts.onCheck(result, mem.shim.present(now))
-	if result.err != nil {
-		return
-	}
-	mem.lastAnswer, mem.outdated = now, false
-	m.stale = m.stale || m.emitted.Resting || mem.emittedOutdated
-	mem.rtt.record(now, answer{
-		sent: result.sent, inTime: inTime, hasShim: mem.shim.present(now), peerPassed: m.quorum.countedSince(result.sent),
+func (m *machine) onCheck(now time.Time, i int, result checkResult) {
+	m.evidence.OnCheck(now, m.cluster(now), i, result.sent, result.err)
+	m.identity.OnCheck(now, i, identity.Check{
+		Sent: result.sent, Report: result.report, Passed: result.err == nil,
+		HasShim: m.evidence.HasShim(now, i), ShimVouches: m.evidence.ShimVouches(now, i),
 	})
-	if mem.shim.vouches(now) {
-		mem.rtt.correct(now.Sub(result.sent))
-	}
-	mem.claim.renew(now, result.sent, result.report)
-	m.onPassedCheck(now, mem, result.report.Term)
-	m.lookUpStatus(now, mem, result.report.Term)
-}
-
-func (m *machine) onHeartbeat(now time.Time, mem *member, beat heartbeat) {
-	mem.shim.address = beat.shim
-	if !m.acceptsHeartbeat(now, mem, beat) {
-		return
-	}
-	before := mem.facts
-	m.stale = m.stale || m.emitted.Resting || mem.emittedOutdated // Writes or a reader may be waiting.
-	mem.facts.onHeartbeat(beat.report)
-	mem.shim.record(now, beat)
-	if mem.facts != before {
-		m.schedule.hurry()
-	}
-	if beat.report.Quorum {
-		mem.outdated = false
-		claimed := beat.report
-		if claimed.Leader == 0 {
-			claimed.Term = 0 // A shim that cannot read the status repeats the last term that it knew.
-		}
-		mem.claim.renew(now, now.Add(-heartbeatLag), claimed)
-		m.onLeaderReport(now, mem, beat.report.Leader, beat.report.Term)
-		m.lookUpStatus(now, mem, 0)
+	if result.err == nil {
+		m.health.OnAnswer(now, i)
+		m.stale = m.stale || m.isAwaited(i)
 	}
 }
 
-func (m *machine) onStatus(now time.Time, mem *member, result statusResult) {
-	mem.status.record(now, result)
-	mem.facts.onStatus(result)
-	mem.claim.record(now, mem.claim.passed, result.report)
-	m.onLeaderReport(now, mem, result.report.Leader, result.report.Term)
-	if m.hasRivals() { // No write may go to the wrong cluster until the next round.
-		m.resolveConflicts(now)
-		m.updateExclusions(now)
+func (m *machine) onHeartbeat(now time.Time, i int, beat evidence.Heartbeat) {
+	if m.evidence.OnHeartbeat(now, i, m.identity.Describe(i).ID, beat) {
+		m.identity.OnHeartbeat(now, i, m.health.Verdict(i), beat.Report)
+		m.stale = m.stale || m.isAwaited(i)
 	}
-	m.stale = true
 }
 
-// advance starts and finishes rounds as they are due, and returns everything that has come up since its last call.
-func (m *machine) advance(now time.Time) output {
-	m.expireInterest(now)
-	m.noteLag(now)
-	m.admitFirstMajority(now)
-	var wakeAt time.Time
-	if m.awaitsCatchUp(now) {
-		wakeAt = m.lag.catchUpUntil
-	} else {
-		wakeAt = m.advanceRounds(now)
+// isAwaited reports whether writes or a reader may be waiting for fresh evidence about a member.
+func (m *machine) isAwaited(i int) bool { return m.emitted.Resting || m.members[i].emitted.Outdated }
+
+// applyNews passes on what the identity part has found out.
+func (m *machine) applyNews(now time.Time) {
+	news := m.identity.TakeNews()
+	for _, i := range news.Forget {
+		m.health.Reset(now, i)
 	}
-	out := m.pending
-	m.lag.due = now.Add(max(wakeAt.Sub(now), 0))
-	out.wakeAt, out.yields = wakeAt, m.mayBeginCatchUp(now)
-	if m.stale {
-		m.emitSnapshot(now, &out)
+	writesWait := !m.health.HasQuorum()
+	if news.FactsChanged || news.LeaderChanged && writesWait {
+		m.evidence.Hurry()
 	}
-	m.pending, m.stale = output{}, false
-	return out
+	if writesWait && (news.LeaderChanged || news.LeaderAnswered) {
+		m.restoreQuorum(now)
+	}
+	m.stale = m.stale || news.LeaderChanged
+	for _, lookup := range news.Lookups {
+		m.send(now, lookup.Member, lookupRequests[lookup.Question])
+	}
 }
 
-// advanceRounds returns when it has to be called again.
-func (m *machine) advanceRounds(now time.Time) time.Time {
-	if m.round == nil && !now.Before(m.nextRoundAt()) {
-		m.startRound(now)
+func (m *machine) restoreQuorum(now time.Time) {
+	if m.health.RestoreQuorum(now, m.roles()) {
+		m.stale = true
 	}
-	if m.round != nil && !now.Before(m.round.end()) {
-		m.finishRound(now)
-	}
-	if m.round != nil {
-		return m.round.end()
-	}
-	return m.nextRoundAt()
 }
 
-func (m *machine) send(now time.Time, mem *member, req request) {
-	req.member, req.sent = mem.serial, now
+func (m *machine) send(now time.Time, i int, req request) {
+	req.member, req.sent = m.members[i].serial, now
 	m.pending.requests = append(m.pending.requests, req)
 }
 
-// find returns the first member that matches, or nil.
-func (m *machine) find(matches func(*member) bool) *member {
-	if i := slices.IndexFunc(m.members, matches); i >= 0 {
-		return m.members[i]
+func (m *machine) roles() []finding.Role {
+	roles := make([]finding.Role, len(m.members))
+	for i := range roles {
+		roles[i] = m.identity.Role(i)
 	}
-	return nil
+	return roles
 }
 
-// anyVoter reports whether a member that takes part in rounds matches.
-func (m *machine) anyVoter(matches func(*member) bool) bool {
-	return slices.ContainsFunc(m.members, func(mem *member) bool { return mem.isVoter() && matches(mem) })
+func (m *machine) verdicts() []finding.Verdict {
+	verdicts := make([]finding.Verdict, len(m.members))
+	for i := range verdicts {
+		verdicts[i] = m.health.Verdict(i)
+	}
+	return verdicts
+}
+
+func (m *machine) found(i int) finding.Member {
+	return finding.Member{Role: m.identity.Role(i), Verdict: m.health.Verdict(i)}
+}
+
+func (m *machine) cluster(now time.Time) finding.Cluster {
+	members := make([]finding.Member, len(m.members))
+	for i := range members {
+		members[i] = m.found(i)
+	}
+	return finding.Cluster{Members: members, Quorum: m.health.HasQuorum(), Outage: m.health.Outage(now), Conflict: m.identity.HasConflict()}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/prober/internal/link"
+	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
 // A load balancer picks the right one of three members after a few attempts, so these follow each other quickly. They
@@ -28,7 +29,7 @@ const (
 	// identifyTimeout starts when TCP has connected. It ends an attempt that has reached a frozen member.
 	identifyTimeout = 2 * time.Second
 	// hedgeAfter is when the next attempt starts beside such a one.
-	hedgeAfter = minCheckDeadline
+	hedgeAfter = timing.Deadline
 )
 
 var (

@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
 // Prober checks the members of one cluster. It is the I/O loop around the state machine.
@@ -102,7 +104,7 @@ func (p *Prober) publishLocked(s *Snapshot) {
 
 func (p *Prober) run(ctx context.Context) {
 	peers := make(map[serial]*peer)
-	timer := time.NewTimer(roundInterval)
+	timer := time.NewTimer(timing.Round)
 	defer timer.Stop()
 	for ctx.Err() == nil {
 		out := p.advance()

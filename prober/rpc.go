@@ -56,14 +56,14 @@ func (p *peer) call(req request) event {
 }
 
 func (p *peer) status(ctx context.Context) statusResult {
-	result := statusResult{loginPending: p.login.Pending()}
-	result.report, result.err = membership.Status(ctx, p.login.Conn(p.conn))
-	if membership.IsAuthError(result.err) {
-		result.report, _ = membership.Identify(ctx, p.login.TokenConn(p.conn)) // The refusal is the error to report.
+	result := statusResult{LoginPending: p.login.Pending()}
+	result.Report, result.Err = membership.Status(ctx, p.login.Conn(p.conn))
+	if membership.IsAuthError(result.Err) {
+		result.Report, _ = membership.Identify(ctx, p.login.TokenConn(p.conn)) // The refusal is the error to report.
 	}
 	if p.mayBeUnknownUser() {
-		result.unknownUser = membership.IsUnknownUser(ctx, p.conn)
-		p.userKnown.Store(!result.unknownUser)
+		result.UnknownUser = membership.IsUnknownUser(ctx, p.conn)
+		p.userKnown.Store(!result.UnknownUser)
 	}
 	return result
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/membership/endpoint"
+	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
 const (
@@ -73,8 +74,8 @@ func (c *memberConn) listen(ctx context.Context, address string, deliver func(ev
 	defer silence.Stop()
 	_ = healthsvc.Follow(ctx, conn, func(report membership.Report, interval time.Duration) {
 		heard = true
-		silence.Reset(shimAbsentAfter)
-		deliver(heartbeat{shim: address, report: report, interval: interval})
+		silence.Reset(timing.Memory)
+		deliver(heartbeat{Shim: address, Report: report, Interval: interval})
 	})
 	return heard
 }

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober/internal/evidence"
 )
 
 // trait is something that a script can turn on for a member, or off with "not".
@@ -90,9 +91,13 @@ func newSimulation(t *testing.T, tolerance time.Duration) *simulation {
 			id: id, is: map[trait]bool{removed: id > 0xc}, rtt: 2 * time.Millisecond, interval: 100 * time.Millisecond, shimOf: id.String(),
 		}
 	}
-	s.machine, s.snapshot = newMachine(s.now, Config{StallTolerance: tolerance}), &Snapshot{Lost: s.now.Add(-time.Nanosecond)}
-	s.change([]string{"endpoints", "a", "b", "c"})
+	s.start(Config{StallTolerance: tolerance})
 	return s
+}
+
+func (s *simulation) start(c Config) {
+	s.machine, s.snapshot = newMachine(s.now, c), &Snapshot{Lost: s.now.Add(-time.Nanosecond)}
+	s.change([]string{"endpoints", "a", "b", "c"})
 }
 
 // change applies one line of a script.
@@ -115,8 +120,8 @@ func (s *simulation) change(words []string) {
 		s.wakeAt, s.hasReader = s.now, true
 	case "lag":
 		s.lag = parseDuration(s.t, words[1])
-	case "slow-checks":
-		s.machine.slowChecks = true
+	case "slow-checks": // This replaces the machine, so it has to come first.
+		s.start(Config{StallTolerance: DefaultStallTolerance, SlowChecks: true})
 	case "fork":
 		s.machine, s.inFlight = s.machine.fork(), nil
 	case "elect":
@@ -196,7 +201,7 @@ func (s *simulation) advance(record *transcript) {
 	var calls []string
 	for _, req := range out.requests {
 		call := string(req.rpc) + " " + s.names[req.member]
-		if req.cause != noCheck && req.cause != checkRoutine {
+		if req.cause != evidence.NoCheck && req.cause != evidence.Routine {
 			call += " (" + string(req.cause) + ")"
 		}
 		calls = append(calls, call)
@@ -262,11 +267,11 @@ func (s *simulation) answer(member *simMember, req request, err error) event {
 	case rpcStatus:
 		switch {
 		case err != nil:
-			return statusResult{err: err}
+			return statusResult{Err: err}
 		case member.is[refusing]:
-			return statusResult{report: header, err: rpctypes.ErrGRPCUserEmpty, loginPending: member.is[loggingIn]}
+			return statusResult{Report: header, Err: rpctypes.ErrGRPCUserEmpty, LoginPending: member.is[loggingIn]}
 		}
-		return statusResult{report: full, unknownUser: member.is[unknownUser]}
+		return statusResult{Report: full, UnknownUser: member.is[unknownUser]}
 	}
 	switch {
 	case err == nil && member.is[learner]:
@@ -330,7 +335,7 @@ func (s *simulation) sendHeartbeats() {
 		r.Revision = 0
 		r.Draining, r.Corrupt, r.Reason = member.is[draining], r.Corrupt && !member.is[shimOld], "timeout"
 		if s.isDue(member.interval) {
-			s.deliver(mem.serial, heartbeat{shim: owner, report: r, interval: member.interval})
+			s.deliver(mem.serial, heartbeat{Shim: owner, Report: r, Interval: member.interval})
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober/internal/finding"
+	"github.com/quorumwise/quorumwise/prober/internal/identity"
 )
 
 // Snapshot is what a prober knows at one moment. It must not be modified.
@@ -17,6 +19,14 @@ type Snapshot struct {
 	// Resting is set while the member that would get a write has been spared, see
 	// [Handle.SetUse]. It ends one check or heartbeat after there are calls.
 	Resting bool
+}
+
+// Leader is the cluster's leader, according to members that have a quorum.
+type Leader struct {
+	Cluster membership.ID
+	ID      membership.ID // Zero if it is not known.
+	Term    uint64
+	Since   time.Time // When it replaced another leader. Zero if it is the first that we know of.
 }
 
 // Member is one endpoint in a [Snapshot].
@@ -55,12 +65,11 @@ func (m *machine) emitSnapshot(now time.Time, out *output) {
 	if s.equal(m.emitted) {
 		return
 	}
-	for i, mem := range m.members {
-		shown := s.Members[i]
-		if shown.State != mem.emitted {
-			out.transitions = append(out.transitions, transition{from: mem.emitted, to: shown})
+	for i, shown := range s.Members {
+		if before := m.members[i].emitted.State; shown.State != before {
+			out.transitions = append(out.transitions, transition{from: before, to: shown})
 		}
-		mem.emitted, mem.emittedOutdated = shown.State, shown.Outdated
+		m.members[i].emitted = shown
 	}
 	for _, w := range s.Warnings {
 		if !slices.Contains(m.emitted.Warnings, w) {
@@ -71,21 +80,23 @@ func (m *machine) emitSnapshot(now time.Time, out *output) {
 }
 
 func (m *machine) snapshot(now time.Time) *Snapshot {
-	s := &Snapshot{Leader: m.leader.current, Warnings: m.raisedWarnings(now), Resting: m.isResting(now)}
-	if !m.quorum.holds {
-		s.Lost = m.quorum.lastSeen
+	cluster := m.cluster(now)
+	s := &Snapshot{
+		Leader: Leader(m.identity.Leader()), Lost: m.health.Lost(),
+		Warnings: m.raisedWarnings(now), Resting: m.evidence.IsResting(now, cluster),
 	}
-	for _, mem := range m.members {
+	for i, found := range cluster.Members {
+		described, ejected := m.identity.Describe(i), found.State == finding.Unhealthy
 		shown := Member{
-			Endpoint: mem.endpoint.Address, ID: mem.facts.id, State: mem.state(), Since: mem.health.since,
-			Reason: m.reason(now, mem), Leads: m.leads(mem),
-			Draining:    mem.exclusion.cause == excludedDraining && mem.health.state != Unhealthy,
-			Unreachable: mem.ping.unanswered && m.isEjectedLeader(mem),
-			SlowPass:    mem.slow.passed,
-			Outdated:    m.isOutdated(now, mem),
+			Endpoint: m.members[i].endpoint.Address, ID: described.ID, State: State(found.State), Since: found.Since,
+			Reason: m.reason(now, i, found), Leads: found.Leads,
+			Draining:    described.Exclusion.Cause == identity.Draining && !ejected,
+			Unreachable: found.Leads && ejected && m.health.IgnoresPings(i),
+			SlowPass:    m.health.SlowPass(i),
+			Outdated:    m.isOutdated(now, i, found),
 		}
-		if mem.isExcluded() {
-			shown.Since = mem.exclusion.since
+		if found.Excluded {
+			shown.State, shown.Since = Excluded, described.Exclusion.Since
 		}
 		s.Members = append(s.Members, shown)
 	}
@@ -93,50 +104,30 @@ func (m *machine) snapshot(now time.Time) *Snapshot {
 }
 
 // reason says why a member is not healthy. It is derived from the current evidence, so it cannot outlive its cause.
-func (m *machine) reason(now time.Time, mem *member) string {
+func (m *machine) reason(now time.Time, i int, found finding.Member) string {
 	switch {
-	case mem.isExcluded():
-		return m.exclusionReason(mem)
-	case m.abstains:
+	case found.Excluded:
+		return m.identity.ExclusionReason(i)
+	case m.identity.Abstains():
 		return "the endpoints contradict each other, so none is preferred"
-	case mem.health.state == Healthy || mem.checks.lastSent.IsZero():
+	case found.State == finding.Healthy || !m.evidence.WasChecked(i):
 		return ""
-	case mem.health.inHoldDown():
-		return "it failed again soon after its readmission, and must pass all checks for " + mem.health.holdDown.String()
+	case found.HoldDown > 0:
+		return "it failed again soon after its readmission, and must pass all checks for " + found.HoldDown.String()
 	}
-	reason := failureReason(now, mem)
-	if urls := m.unlistedURLs(); mem.health.state == Unknown && len(urls) > 0 {
+	reason := m.evidence.FailureReason(now, i)
+	if urls := m.identity.UnlistedURLs(); found.State == finding.Unknown && len(urls) > 0 {
 		reason += "; the cluster has members that are not among the endpoints: " + strings.Join(urls, ", ")
 	}
 	return reason
 }
 
-func (m *machine) exclusionReason(mem *member) string {
-	switch mem.exclusion.cause {
-	case excludedForeign:
-		if m.anyVoter(func(other *member) bool { return other.facts.cluster == mem.facts.cluster }) {
-			return "has a quorum under another leader than the majority of the endpoints"
-		}
-		return "belongs to another cluster, " + mem.facts.cluster.String()
-	case excludedLearner:
-		return "is a learner"
-	case excludedRemoved:
-		return "is no longer a member of the cluster"
-	case excludedCorrupt:
-		return "has a CORRUPT alarm"
-	default:
-		return "drains"
+// isOutdated reports whether a member's state rests on a check that can be seconds old. A new check ends that only when
+// it has taken effect: a member is readmitted when the round ends, and a new leader is named by Status.
+func (m *machine) isOutdated(now time.Time, i int, found finding.Member) bool {
+	if found.State == finding.Unknown || !found.Votes {
+		return false
 	}
-}
-
-func failureReason(now time.Time, mem *member) string {
-	switch {
-	case mem.shim.vouches(now):
-		return "it has only just recovered"
-	case mem.shim.present(now) && !mem.shim.quorum && mem.checks.lastSuccess.Before(mem.shim.lastHeartbeat):
-		return "its shim says that it has no quorum: " + mem.shim.reason
-	case !mem.checks.failure.HasCause():
-		return "no answer to a quorum check in time"
-	}
-	return mem.checks.failure.String()
+	beingJudged := m.identity.IsAskedForLeader(i) || m.evidence.InRound() && found.State != finding.Healthy
+	return m.members[i].emitted.Outdated && beingJudged || m.evidence.IsOutdated(now, i)
 }

@@ -1,5 +1,17 @@
 package prober
 
+// Usage is how much a user depends on a member at the moment. Checks cost etcd CPU, so they follow it.
+type Usage int
+
+const (
+	// Unused means that the member carries nothing. It is checked rarely, and at once if another one misses.
+	Unused Usage = iota
+	// Quiet means that it carries streams, or has had a call lately. It is checked twice a second.
+	Quiet
+	// Busy means that it gets calls. All members are then checked in every round, as a call can move to any.
+	Busy
+)
+
 // report is what one user has said about its use of the members. The zero value is that of no user.
 type report struct {
 	silent bool // It has said nothing yet.

@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
 // Warning says why failover or leader routing cannot work, and what to do about it.
@@ -29,6 +32,12 @@ const (
 	CauseLeaderNotListed Cause = "leader_not_listed"
 	// CauseUnknownUser means that the client certificate names no etcd user, so etcd logs an error for every check.
 	CauseUnknownUser Cause = "unknown_user"
+)
+
+// These have the values that package discovery exports.
+const (
+	causeMixedClusters Cause = "mixed_clusters"
+	causeProxy         Cause = "grpc_proxy"
 )
 
 // warningDelay is how long a cause must last before it is reported. Several arise briefly while a client starts.
@@ -65,32 +74,31 @@ func (m *machine) raisedWarnings(now time.Time) (raised []Warning) {
 }
 
 func (m *machine) checksFail(now time.Time) *Warning {
-	if len(m.members) == 0 || m.quorum.outage(now) < outageResetAfter-warningDelay {
+	if len(m.members) == 0 || m.health.Outage(now) < timing.Memory-warningDelay {
 		return nil
 	}
-	first := m.members[0]
 	return &Warning{
 		Cause:  CauseChecksFail,
-		Detail: fmt.Sprintf("no member passes a quorum check, so there is none to fail over to (%s: %s)", first.endpoint.Address, failureReason(now, first)),
+		Detail: fmt.Sprintf("no member passes a quorum check, so there is none to fail over to (%s: %s)", m.members[0].endpoint.Address, m.evidence.FailureReason(now, 0)),
 		Remedy: "if the cluster has a quorum, check the endpoints, the network and the TLS settings",
 	}
 }
 
 func (m *machine) sameMember() *Warning {
-	differs := func(mem *member) bool { return mem.facts.id == 0 || mem.facts.id != m.members[0].facts.id }
-	if len(m.members) < 2 || m.find(differs) != nil {
+	differs := func(i int) bool { return m.identity.Describe(i).ID != m.identity.Describe(0).ID }
+	if len(m.members) < 2 || m.identity.Describe(0).ID == 0 || m.anyMember(differs) {
 		return nil
 	}
 	return &Warning{
 		Cause:  CauseSameMember,
-		Detail: fmt.Sprintf("all endpoints lead to member %v, so there is none to fail over to", m.members[0].facts.id),
+		Detail: fmt.Sprintf("all endpoints lead to member %v, so there is none to fail over to", m.identity.Describe(0).ID),
 		Remedy: "list one endpoint for each member",
 	}
 }
 
 func (m *machine) leaderUnknown() *Warning {
-	refusal := m.statusRefusal()
-	if m.leader.current.ID != 0 || m.abstains || refusal == "" {
+	refusal := m.identity.StatusRefusal()
+	if m.identity.Leader().ID != 0 || m.identity.Abstains() || refusal == "" {
 		return nil
 	}
 	return &Warning{
@@ -102,13 +110,15 @@ func (m *machine) leaderUnknown() *Warning {
 
 // leaderNotListed leaves a single endpoint to the caller, who knows whether that is intended.
 func (m *machine) leaderNotListed() *Warning {
-	mayLead := func(mem *member) bool {
-		if mem.endpoint.Member != 0 && mem.ping.unanswered {
+	leader := m.identity.Leader().ID
+	mayLead := func(i int) bool {
+		if m.members[i].endpoint.Member != 0 && m.health.IgnoresPings(i) {
 			return false // The load balancer does not lead to it.
 		}
-		return mem.facts.id == m.leader.current.ID || mem.facts.id == 0 && mem.isUsable()
+		id := m.identity.Describe(i).ID
+		return id == leader || id == 0 && m.found(i).IsUsable()
 	}
-	if len(m.members) < 2 || m.leader.current.ID == 0 || m.find(mayLead) != nil {
+	if len(m.members) < 2 || leader == 0 || m.anyMember(mayLead) {
 		return nil
 	}
 	return &Warning{
@@ -119,7 +129,10 @@ func (m *machine) leaderNotListed() *Warning {
 }
 
 func (m *machine) unknownUser(now time.Time) *Warning {
-	if !m.anyVoter(func(mem *member) bool { return mem.status.unknownUser && !mem.shim.present(now) }) {
+	logsErrors := func(i int) bool {
+		return m.identity.Describe(i).UnknownUser && m.found(i).Votes && !m.evidence.HasShim(now, i)
+	}
+	if !m.anyMember(logsErrors) {
 		return nil
 	}
 	return &Warning{
@@ -127,4 +140,44 @@ func (m *machine) unknownUser(now time.Time) *Warning {
 		Detail: "the common name of the client certificate is no etcd user, so etcd logs an error for every quorum check",
 		Remedy: "log in with a user and password, or add an etcd user with that name",
 	}
+}
+
+func (m *machine) mixedClusters() *Warning {
+	if !m.identity.HasRivals() {
+		return nil
+	}
+	var parts []string
+	for i, mem := range m.members {
+		if d := m.identity.Describe(i); d.Claims {
+			parts = append(parts, fmt.Sprintf("%s is in term %d of cluster %v", mem.endpoint.Address, d.Term, d.Cluster))
+		} else if d.Answers {
+			parts = append(parts, fmt.Sprintf("%s has no quorum in cluster %v", mem.endpoint.Address, d.Cluster))
+		}
+	}
+	return &Warning{
+		Cause:  causeMixedClusters,
+		Detail: "the endpoints lead to separate clusters, so calls follow their majority, or else go round robin: " + strings.Join(parts, ", "),
+		Remedy: "list the members of one cluster only; after --force-new-cluster or a rebuild, stop the other members and add them again",
+	}
+}
+
+func (m *machine) proxied(now time.Time) *Warning {
+	address, found := m.identity.FindProxy(now)
+	if !found {
+		return nil
+	}
+	return &Warning{
+		Cause:  causeProxy,
+		Detail: address + " answers as one member after another, so it is a proxy that can send calls to a partitioned one",
+		Remedy: "connect to the members or to a TCP load balancer, or put quorumshim gateway between the proxy and the members",
+	}
+}
+
+func (m *machine) anyMember(matches func(i int) bool) bool {
+	for i := range m.members {
+		if matches(i) {
+			return true
+		}
+	}
+	return false
 }

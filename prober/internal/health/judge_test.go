@@ -1,9 +1,13 @@
-package prober
+package health
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorumwise/quorumwise/prober/internal/finding"
+	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
 // A round is who passed it, such as "110" for the first two of three members, and states are their
@@ -32,44 +36,25 @@ func TestHealthOverRounds(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			now := time.Unix(1000, 0)
-			m := newMachine(now, Config{StallTolerance: DefaultStallTolerance})
-			m.setEndpoints([]Endpoint{{Address: "a"}, {Address: "b"}, {Address: "c"}}[:len(tt.want)])
-			for round := range strings.FieldsSeq(tt.rounds) {
+			j, roles := New(now, timing.StallTolerance, false), slices.Repeat([]finding.Role{{Votes: true}}, len(tt.want))
+			for range roles {
+				j.Add()
+			}
+			for passes := range strings.FieldsSeq(tt.rounds) {
 				now = now.Add(100 * time.Millisecond)
-				m.updateHealth(now, strings.Contains(round, "1"), func(mem *member) bool { return round[mem.serial-1] == '1' })
+				round := finding.Round{Started: now}
+				for _, passed := range passes {
+					round.Results = append(round.Results, finding.Result{Passed: passed == '1', Witness: passed == '1'})
+				}
+				j.UpdateVerdicts(now, round, roles, finding.Tenure{})
 			}
 			got := ""
-			for _, mem := range m.members {
-				got += strings.Replace(string(mem.state()), string(Unknown), "?", 1)[:1]
+			for i := range roles {
+				got += strings.Replace(string(j.Verdict(i).State), string(finding.Unknown), "?", 1)[:1]
 			}
 			if got != tt.want {
 				t.Errorf("%s, want %s", got, tt.want)
 			}
 		})
-	}
-}
-
-func TestCheckDeadline(t *testing.T) {
-	const ms = time.Millisecond
-	for _, tt := range []struct {
-		name           string
-		took           []time.Duration
-		quickest, want time.Duration
-	}{
-		{"a member without answers yet", nil, 0, 100 * ms},
-		{"a quick one", []time.Duration{2 * ms, 3 * ms, 2 * ms}, 3 * ms, 100 * ms},
-		{"a far one", []time.Duration{80 * ms}, 3 * ms, 240 * ms},
-		{"a slow one", []time.Duration{400 * ms}, 3 * ms, 500 * ms},
-		{"all are slow", []time.Duration{400 * ms}, 600 * ms, 1200 * ms},
-	} {
-		mem, peer := &member{}, &member{rtt: rttEstimator{mean: tt.quickest}}
-		for _, d := range tt.took {
-			mem.rtt.pending = d
-			mem.rtt.commitSample()
-		}
-		m := &machine{members: []*member{mem, peer}}
-		if got := m.checkDeadline(time.Unix(1000, 0), mem); got != tt.want {
-			t.Errorf("%s may take %v, want %v", tt.name, got, tt.want)
-		}
 	}
 }

@@ -1,10 +1,12 @@
-package prober
+package identity
 
 import (
 	"cmp"
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober/internal/finding"
+	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
 const (
@@ -12,9 +14,9 @@ const (
 	heartbeatLag = 400 * time.Millisecond
 	// termOverlap is how long two members of one cluster can seem to have different leaders. A shim vouches for a slow
 	// member for that much longer, and etcd's Status names a new leader before its term.
-	termOverlap = time.Second
-	// maxElectionTime is how long a claim outlasts its member's last quorum.
-	maxElectionTime = 3500 * time.Millisecond
+	termOverlap = timing.ElectionTimeout
+	// claimLifetime is how long a claim outlasts its member's last quorum. That is enough for an election with a split vote.
+	claimLifetime = 7 * timing.ElectionTimeout / 2
 )
 
 // claim is what a member has said while it had a quorum. It ends when the member fails, because the member can come back
@@ -104,45 +106,46 @@ func (mem *member) contradicts(other *member) bool {
 	case a.standing == admitted && b.standing == admitted:
 		return overlap >= termOverlap
 	}
-	return overlap > -roundInterval
+	return overlap > -timing.Round
 }
 
 // updateClaims ends the claims of members that have failed, and admits those that agree with another member.
-func (m *machine) updateClaims(now time.Time, r *round) {
-	for _, mem := range m.members {
-		c := &mem.claim
-		ejected := mem.health.state == Unhealthy && c.passed.Before(mem.health.ejected)
+func (t *Tracker) updateClaims(now time.Time, round finding.Round, verdicts []finding.Verdict) {
+	for i, mem := range t.members {
+		c, result := &mem.claim, round.Results[i]
+		ejected := verdicts[i].State == finding.Unhealthy && c.passed.Before(verdicts[i].Ejected)
+		resting := result.Spared && result.Passed
 		switch {
 		case !c.isLive():
-		case ejected || now.Sub(c.passed) > maxElectionTime && !r.spared[mem.serial]:
+		case ejected || now.Sub(c.passed) > claimLifetime && !resting:
 			*c = claim{}
 			mem.status.lastResult = time.Time{} // Only Status can show another leader in the same term.
-		case m.isForeign(mem):
+		case t.isForeign(mem):
 			c.standing = outvoted
-		case m.isSeconded(mem):
+		case t.isSeconded(mem):
 			c.standing = admitted
 		}
 	}
 }
 
 // isSeconded reports whether a member has named its term and, unless etcd refuses that, its leader, and another one agrees.
-func (m *machine) isSeconded(mem *member) bool {
+func (t *Tracker) isSeconded(mem *member) bool {
 	c := mem.claim
 	complete := c.term != 0 && (c.leader != 0 || mem.status.refusal != "")
 	agrees := func(other *member) bool { return other != mem && other.claim.term == c.term && !mem.disagrees(other) }
-	return complete && m.find(agrees) != nil && !m.majorityDisagrees(mem)
+	return complete && t.anyMember(agrees) && !t.majorityDisagrees(mem)
 }
 
 // namesLeader reports whether a member's claim supports the leader that we follow.
-func (m *machine) namesLeader(mem *member) bool {
-	return m.leader.isCurrent(mem.facts.cluster, mem.claim.term) && mem.claim.leader == m.leader.current.ID
+func (t *Tracker) namesLeader(mem *member) bool {
+	return t.leader.isCurrent(mem.facts.cluster, mem.claim.term) && mem.claim.leader == t.leader.current.ID
 }
 
 // shareLeader completes the claims of the members that are in the leader's term, as only one of them is asked for it.
-func (m *machine) shareLeader() {
-	for _, mem := range m.members {
-		if c := &mem.claim; c.standing == admitted && m.leader.isCurrent(mem.facts.cluster, c.term) {
-			c.leader = cmp.Or(c.leader, m.leader.current.ID)
+func (t *Tracker) shareLeader() {
+	for _, mem := range t.members {
+		if c := &mem.claim; c.standing == admitted && t.leader.isCurrent(mem.facts.cluster, c.term) {
+			c.leader = cmp.Or(c.leader, t.leader.current.ID)
 		}
 	}
 }

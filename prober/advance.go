@@ -1,0 +1,83 @@
+package prober
+
+import (
+	"time"
+
+	"github.com/quorumwise/quorumwise/prober/internal/evidence"
+	"github.com/quorumwise/quorumwise/prober/internal/finding"
+)
+
+// advance starts and finishes rounds as they are due, and returns everything that has come up since its last call.
+func (m *machine) advance(now time.Time) output {
+	m.admitFirstMajority(now)
+	cluster := m.cluster(now)
+	if m.evidence.Advance(now, cluster) {
+		m.stale = true
+	}
+	if checks, started := m.evidence.StartRound(now, cluster); started {
+		m.startRound(now, checks)
+	}
+	if round, isOver := m.evidence.EndRound(now, cluster); isOver {
+		m.finishRound(now, round)
+		cluster = m.cluster(now)
+	}
+	out := m.pending
+	out.wakeAt, out.yields = m.evidence.Sleep(now, cluster)
+	if m.stale {
+		m.emitSnapshot(now, &out)
+	}
+	m.pending, m.stale = output{}, false
+	return out
+}
+
+// admitFirstMajority lets a new client's writes begin before a host that is down has missed the first round.
+// Users that place whole connections wait for the round, or those would stay away from a preferred member that is slower.
+func (m *machine) admitFirstMajority(now time.Time) {
+	if m.health.HasQuorum() || !m.evidence.FollowsUse() {
+		return
+	}
+	for _, i := range m.identity.AgreeingMajority(m.evidence.HasPassed) {
+		if !m.health.AdmitNew(now, i) {
+			continue
+		}
+		m.stale = true
+		if m.identity.Role(i).Leads {
+			m.restoreQuorum(now)
+		}
+	}
+}
+
+func (m *machine) startRound(now time.Time, checks []evidence.Check) {
+	if m.evidence.FollowsUse() {
+		m.health.SkipRest(now)
+	}
+	for _, check := range checks {
+		m.send(now, check.Member, request{rpc: rpcCheck, timeout: check.Timeout, cause: check.Cause})
+	}
+}
+
+// finishRound takes a round through the parts: who takes part, how each of them has done, and what to ask next.
+func (m *machine) finishRound(now time.Time, round finding.Round) {
+	m.identity.UpdateRoles(now, round, m.verdicts())
+	m.applyNews(now)
+
+	roles := m.roles()
+	m.health.UpdateQuorum(round, roles)
+	if !m.identity.Abstains() {
+		m.health.UpdateVerdicts(now, round, roles, m.identity.Tenure())
+	}
+	m.health.ForgetAfterOutage(now, roles)
+
+	m.identity.ExpireLeader(now)
+	m.identity.LookUp(now, round, m.verdicts())
+	m.applyNews(now)
+	for _, i := range m.health.StartPings(now, m.roles(), m.identity.Tenure()) {
+		m.send(now, i, pingRequest)
+	}
+	for _, i := range m.health.StartSlowChecks(roles) {
+		m.send(now, i, slowCheckRequest)
+	}
+	m.evidence.PlanNextRound(now, m.cluster(now), round, round.Counts(roles))
+	m.updateWarnings(now)
+	m.stale = true
+}

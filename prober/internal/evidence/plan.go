@@ -1,0 +1,73 @@
+package evidence
+
+import (
+	"time"
+
+	"github.com/quorumwise/quorumwise/prober/internal/finding"
+	"github.com/quorumwise/quorumwise/prober/internal/timing"
+)
+
+// Check is a quorum check to send.
+type Check struct {
+	Member  int
+	Cause   Cause
+	Timeout time.Duration
+}
+
+// Cause is why a member gets a quorum check in a round.
+type Cause string
+
+const (
+	// NoCheck means that it gets none.
+	NoCheck Cause = ""
+	// Routine is for a member that no shim vouches for. Its round waits for it.
+	Routine Cause = "routine"
+	// Confirm follows when a shim ceases to vouch. That is the miss of that round, which does not wait.
+	Confirm Cause = "confirm"
+	// Remeasure corrects a high estimate of the RTT.
+	Remeasure Cause = "remeasure"
+)
+
+// planCheck says whether a member that is not spared gets a quorum check in the round that starts now, and why.
+func (c *Collector) planCheck(now time.Time, cluster finding.Cluster, i int, lapsed bool) Cause {
+	mem, role := &c.members[i], cluster.Members[i].Role
+	switch {
+	case mem.shim.vouches(now) && c.remeasures(now, cluster, mem):
+		return Remeasure
+	case mem.shim.vouches(now):
+		return NoCheck
+	case role.RefusesChecks:
+		return planLearnerCheck(now, mem, role)
+	case lapsed:
+		return Confirm
+	case isStarting(cluster, mem) && mem.checks.inFlight():
+		return NoCheck
+	}
+	return Routine
+}
+
+// planLearnerCheck spares a learner, whose refusals count as failed requests in etcd's standard alerts. Status shows
+// its promotion; only where that is refused does an occasional check have to.
+func planLearnerCheck(now time.Time, mem *member, role finding.Role) Cause {
+	if role.RefusesStatus && now.Sub(mem.checks.lastSent) >= timing.Memory {
+		return Routine
+	}
+	return NoCheck
+}
+
+// isStarting reports whether we have seen neither a quorum nor the member's RTT. Checks then go out one at a time, because
+// the cause may be that hundreds of clients are starting together.
+func isStarting(cluster finding.Cluster, mem *member) bool {
+	return !cluster.Quorum && !mem.rtt.known()
+}
+
+// remeasures reports whether the RTT of a member in use is to be corrected. That can wait while streams are moving.
+func (c *Collector) remeasures(now time.Time, cluster finding.Cluster, mem *member) bool {
+	return !c.use.isUnused(mem.demand) && !cluster.AnyVoter(isSuspect) && mem.rtt.needsRemeasuring(now.Sub(mem.checks.lastSent))
+}
+
+// reusesCheck reports whether a round waits for the check in flight instead of sending another. Without calls, or with
+// a shim, a member that answers late is good enough, and more checks from a whole fleet would only make it slower.
+func (c *Collector) reusesCheck(now time.Time, mem *member) bool {
+	return (c.use.interval(mem.demand.use) > 0 || mem.shim.present(now)) && mem.checks.inFlight()
+}

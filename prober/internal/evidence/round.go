@@ -1,0 +1,156 @@
+package evidence
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumwise/quorumwise/prober/internal/finding"
+)
+
+// round is a [finding.Round] that is under way.
+type round struct {
+	started time.Time
+	turns   []turn
+}
+
+// turn is one member's part in a round.
+type turn struct {
+	deadline time.Time // Until when the round waits for its answer. Zero if it does not.
+	passed   bool      // With a timely check, or with a heartbeat from before the round.
+	covered  bool      // It passes with an earlier round's check, which speaks against no other member.
+	spared   bool      // See isSpared.
+	lapsed   bool      // Its shim has ceased to vouch since its latest check.
+}
+
+// end is when the last deadline expires.
+func (r *round) end() time.Time {
+	end := r.started
+	for _, t := range r.turns {
+		if t.deadline.After(end) {
+			end = t.deadline
+		}
+	}
+	return end
+}
+
+// InRound reports whether a round is under way.
+func (c *Collector) InRound() bool { return c.round != nil }
+
+// HasPassed reports whether a member has passed the round that is under way.
+func (c *Collector) HasPassed(i int) bool { return c.round != nil && c.round.turns[i].passed }
+
+// StartRound starts a round if one is due, and returns the checks to send.
+func (c *Collector) StartRound(now time.Time, cluster finding.Cluster) (checks []Check, started bool) {
+	due := c.roundIsDue(now, cluster)
+	c.use.woke = false
+	if !due {
+		return nil, false
+	}
+	c.round = &round{started: now, turns: make([]turn, len(c.members))}
+	c.schedule.lastStart = now
+	for i := range c.members {
+		if check := c.startTurn(now, cluster, i); check.Cause != NoCheck {
+			c.members[i].checks.lastSent = now
+			checks = append(checks, check)
+		}
+	}
+	return checks, true
+}
+
+// startTurn sets what the round waits for from one member, and returns its check.
+func (c *Collector) startTurn(now time.Time, cluster finding.Cluster, i int) Check {
+	mem, t := &c.members[i], &c.round.turns[i]
+	t.passed, t.lapsed = mem.shim.vouches(now), mem.shim.lapsedSince(now, mem.checks.lastSent)
+	if !t.passed && !t.lapsed && c.isSpared(now, cluster, i) {
+		t.spared, t.covered = true, !mem.checks.lastSuccess.IsZero()
+		return Check{}
+	}
+	cause, deadline := c.planCheck(now, cluster, i, t.lapsed), c.checkDeadline(now, cluster, mem)
+	if cause == Routine {
+		t.deadline = now.Add(deadline)
+		if c.reusesCheck(now, mem) {
+			return Check{}
+		}
+	}
+	return Check{Member: i, Cause: cause, Timeout: c.checkTimeout(now, mem, deadline)}
+}
+
+// recordInRound takes in the end of a check, and reports whether the member has passed the round with it. Only the
+// member's newest check counts: an older one says nothing about this moment.
+func (c *Collector) recordInRound(now time.Time, cluster finding.Cluster, i int, sent time.Time, err error) bool {
+	if c.round == nil {
+		return false
+	}
+	mem, t := &c.members[i], &c.round.turns[i]
+	if !t.deadline.IsZero() && t.deadline.Before(now) && c.awaitsCatchUp(now, cluster) {
+		t.deadline = now // The answer may have been waiting unread.
+	}
+	if !sent.Equal(mem.checks.lastSent) {
+		return false
+	}
+	deadline := t.deadline
+	t.deadline = time.Time{}
+	switch {
+	case err != nil || now.After(deadline):
+		return false
+	case c.reusesCheck(now, mem) && now.Sub(sent) > c.checkDeadline(now, cluster, mem):
+		t.covered = true
+		return false
+	}
+	t.passed = true
+	return true
+}
+
+// EndRound ends the round if it is over. The caller draws its conclusions, and then calls [Collector.PlanNextRound].
+func (c *Collector) EndRound(now time.Time, cluster finding.Cluster) (ended finding.Round, isOver bool) {
+	r := c.round
+	if r == nil || now.Before(r.end()) || c.awaitsCatchUp(now, cluster) {
+		return finding.Round{}, false
+	}
+	c.round, ended.Started = nil, r.started
+	for i, t := range r.turns {
+		mem := &c.members[i]
+		mem.rtt.commitSample()
+		if unanswered := !t.deadline.IsZero(); unanswered {
+			mem.checks.expire()
+		}
+		takenBack := !mem.shim.quorum && mem.shim.lapsedSince(now, r.started)
+		ended.Results = append(ended.Results, finding.Result{
+			Passed:        t.passed || t.covered || mem.shim.vouches(now),
+			Witness:       t.passed && !takenBack,
+			Spared:        t.spared,
+			EarlierMisses: earlierMisses(mem, t),
+			CheckInterval: c.use.interval(mem.demand.use),
+		})
+	}
+	return ended, true
+}
+
+func earlierMisses(mem *member, t turn) int {
+	switch {
+	case t.lapsed && !mem.shim.quorum:
+		return 2 // The shim has waited for two checks.
+	case t.lapsed, mem.missedAlone:
+		return 1
+	}
+	return 0
+}
+
+// PlanNextRound takes in the conclusions from the round that has ended.
+func (c *Collector) PlanNextRound(now time.Time, cluster finding.Cluster, ended finding.Round, counted bool) {
+	anySpared := slices.ContainsFunc(ended.Results, func(r finding.Result) bool { return r.Spared })
+	for i, result := range ended.Results {
+		mem := &c.members[i]
+		mem.missedAlone = !counted && anySpared && !result.Passed
+		mem.demand.outdated = mem.demand.outdated && cluster.Members[i].State == finding.Healthy
+	}
+	if counted {
+		c.schedule.lastCounted = ended.Started
+	} else {
+		c.schedule.lastUncounted = ended.Started
+	}
+	c.schedule.interval = c.nextInterval(now, cluster)
+	if !cluster.Quorum && anySpared {
+		c.Hurry() // The members that were spared have to show whether it is an outage.
+	}
+}
