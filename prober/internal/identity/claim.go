@@ -28,6 +28,7 @@ type claim struct {
 	revision int64         // Likewise. Heartbeats leave it as it is.
 	since    time.Time     // When we learned of them.
 	seen     time.Time     // The latest time at which they certainly were the member's.
+	named    time.Time     // The same for the leader, which a check does not name.
 	standing standing
 }
 
@@ -51,6 +52,9 @@ func (c *claim) record(now, asked time.Time, r membership.Report) {
 		c.term, c.leader, c.since = r.Term, 0, now
 	}
 	c.leader, c.revision, c.seen = cmp.Or(r.Leader, c.leader), cmp.Or(r.Revision, c.revision), asked
+	if r.Leader != 0 {
+		c.named = asked
+	}
 }
 
 // renew takes in a passed check or a good heartbeat.
@@ -91,13 +95,23 @@ func (c claim) disputes(other claim) bool {
 	return differ(c.term, other.term) && !sameRevision
 }
 
+// confirmedAgainst is when the member last said what sets its claim apart from another. In one term that is the leader:
+// after a restore, the same term can have a new one.
+func (c claim) confirmedAgainst(other claim) time.Time {
+	if c.term == other.term {
+		return c.named
+	}
+	return c.seen
+}
+
 // contradicts reports whether two members disagree in a way that no election explains. One cluster has one leader per
 // term, and a quorum in one term at a time. For a newcomer one round shows that, as avoiding it costs nothing.
 func (mem *member) contradicts(other *member) bool {
 	a, b := mem.claim, other.claim
 	// The overlap lasts from when the later claim began until the earlier of their latest confirmations. It is slightly
 	// negative for the answers of a single round, which arrive after they were asked for.
-	overlap := min(a.seen.Sub(b.since), b.seen.Sub(a.since), a.seen.Sub(a.since), b.seen.Sub(b.since))
+	aSeen, bSeen := a.confirmedAgainst(b), b.confirmedAgainst(a)
+	overlap := min(aSeen.Sub(b.since), bSeen.Sub(a.since), aSeen.Sub(a.since), bSeen.Sub(b.since))
 	switch {
 	case !mem.disagrees(other):
 		return false

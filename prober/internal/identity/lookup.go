@@ -31,6 +31,7 @@ const (
 // LookUp asks what a round has left open, once its verdicts are known.
 func (t *Tracker) LookUp(now time.Time, round finding.Round, verdicts []finding.Verdict) {
 	t.lookUpLearners(now)
+	t.lookUpDisputedLeaders(now)
 	t.lookUpMembers(now, round, verdicts)
 	t.lookUpIdentities(now, round, verdicts)
 }

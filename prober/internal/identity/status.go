@@ -85,6 +85,19 @@ func (t *Tracker) lookUpStatus(now time.Time, i int, term uint64, shimVouches bo
 	}
 }
 
+// lookUpDisputedLeaders asks members that name different leaders for one term again, until they agree or contradict
+// each other.
+func (t *Tracker) lookUpDisputedLeaders(now time.Time) {
+	for i, mem := range t.members {
+		undecided := func(other *member) bool {
+			return mem.claim.term == other.claim.term && mem.disagrees(other) && !mem.contradicts(other)
+		}
+		if mem.status.mayCall(now) && now.Sub(mem.status.lastResult) >= timing.MinRound && t.anyMember(undecided) {
+			t.requestStatus(i)
+		}
+	}
+}
+
 func (t *Tracker) requestStatus(i int) {
 	t.members[i].status.inFlight = true
 	t.news.Lookups = append(t.news.Lookups, Lookup{Member: i, Question: AskStatus})

@@ -153,6 +153,7 @@ func (t *Tracker) OnStatus(now time.Time, i int, verdicts []finding.Verdict, sta
 	mem.facts.onStatus(status)
 	mem.claim.record(now, mem.claim.passed, status.Report)
 	t.onLeaderReport(now, mem, verdicts[i], status.Report.Leader, status.Report.Term)
+	t.lookUpDisputedLeaders(now)
 	if t.HasRivals() { // No write may go to the wrong cluster until the next round.
 		t.resolveConflicts(now, verdicts)
 		t.updateExclusions(now, verdicts)
