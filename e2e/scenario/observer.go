@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -40,6 +42,11 @@ type observer struct {
 	writers     sync.WaitGroup
 	recording   sync.WaitGroup
 
+	// While the applications rest, it writes seldom, or not at all if it is quiet, unless it is attentive.
+	pace      *habit.Pace
+	quiet     bool
+	attentive atomic.Bool
+
 	mu         sync.Mutex
 	beats      []time.Time
 	latestTerm uint64
@@ -47,7 +54,7 @@ type observer struct {
 	historyErr error
 }
 
-func startObserver(ctx context.Context, c *cluster.Cluster) (*observer, error) {
+func startObserver(ctx context.Context, c *cluster.Cluster, pace *habit.Pace, quiet bool) (*observer, error) {
 	client, err := clientv3.New(c.AdminConfig())
 	if err != nil {
 		return nil, err
@@ -56,7 +63,7 @@ func startObserver(ctx context.Context, c *cluster.Cluster) (*observer, error) {
 		client.Close()
 		return nil, err
 	}
-	o := &observer{client: client}
+	o := &observer{client: client, pace: pace, quiet: quiet}
 	o.recording.Go(o.record)
 	o.writing, o.stopWriters = context.WithCancel(ctx)
 	for _, m := range c.Members() {
@@ -93,7 +100,7 @@ func (o *observer) beatThrough(ctx context.Context, m *cluster.Member) {
 			_, _ = m.Client().Get(ctx, load.BeatEnd, clientv3.WithSerializable())
 		}
 		o.writers.Go(func() { o.beat(ctx, m, n) })
-		clock.Sleep(ctx, beatInterval)
+		o.pause(ctx)
 	}
 }
 
@@ -120,7 +127,7 @@ func (o *observer) beat(ctx context.Context, m *cluster.Member, n int) {
 // keepBusy starts to change [load.BusyKey] through the member, with values that are padded to the size.
 func (o *observer) keepBusy(m *cluster.Member, size int, deletes bool) {
 	o.writers.Go(func() {
-		for n := 0; clock.Sleep(o.writing, beatInterval); n++ {
+		for n := 0; o.pause(o.writing); n++ {
 			op := clientv3.OpPut(load.BusyKey, fmt.Sprintf("%-*d", size, n))
 			if deletes && n%4 == 3 {
 				op = clientv3.OpDelete(load.BusyKey)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -47,11 +48,14 @@ type run struct {
 	play     load.Play
 
 	certsExpire time.Time // zero unless the applications' certificate expires before the fault
+
+	pace    *habit.Pace // nil unless a simulated seed lets the applications rest
+	resting bool
 }
 
 // play runs a scenario once: setup, fault and collection.
 func play(ctx context.Context, sc Scenario, o Options) (*run, error) {
-	ctx, cancel := context.WithTimeout(ctx, sc.Before+sc.For+sc.After+2*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, sc.timeLimit())
 	defer cancel()
 	stage, err := Setup(ctx, sc, o)
 	if err != nil {
@@ -66,6 +70,14 @@ func play(ctx context.Context, sc Scenario, o Options) (*run, error) {
 		}
 	}
 	return r, nil
+}
+
+func (sc Scenario) timeLimit() time.Duration {
+	limit := sc.Before + sc.For + sc.After + 2*time.Minute
+	if sc.plan != nil {
+		limit += sc.plan.Rest()
+	}
+	return limit
 }
 
 func (r *run) announce(m Moment) {
@@ -94,8 +106,13 @@ func (r *run) warmUp(ctx context.Context) error {
 func (r *run) applyFault(ctx context.Context) error {
 	term := r.observer.term()
 	r.play.Fault = time.Now()
+	r.note("the faults begin")
 	r.announce(Faulty)
-	heal, err := r.scenario.Act(ctx, r.Stage)
+	act := r.scenario.Act
+	if r.options.simulation != nil && r.scenario.plan != nil {
+		act = r.injectDrawnFaults // Rests and events need more than the stage.
+	}
+	heal, err := act(ctx, r.Stage)
 	if err != nil {
 		return errors.Join(err, undo(heal))
 	}
@@ -104,6 +121,7 @@ func (r *run) applyFault(ctx context.Context) error {
 		return err
 	}
 	r.play.Healed = time.Now()
+	r.note("the faults are over")
 	r.announce(Healed)
 	clock.Sleep(ctx, max(r.scenario.After, 2*time.Second))
 	r.play.Elections = int(r.observer.term() - term)

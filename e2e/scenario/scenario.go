@@ -55,6 +55,7 @@ type Scenario struct {
 	unsimulated limitation // why it shows nothing in virtual time, if it does not
 
 	plan *draw.Plan // nil unless it comes from FromSeed
+	seed uint
 }
 
 // Need is what a scenario needs that not every network has.

@@ -10,11 +10,12 @@ import (
 
 // FromSeed returns the scenario that a seed draws, for [Run] and [Once]. It brings its own deployment,
 // which replaces TLS, Auth and Topology of the [Options]. See docs/search.md.
-func FromSeed(seed uint) Scenario {
-	plan := draw.From(seed)
+func FromSeed(seed uint) Scenario { return fromPlan(seed, draw.From(seed)) }
+
+func fromPlan(seed uint, plan draw.Plan) Scenario {
 	sc := Scenario{
-		Name: fmt.Sprint("seed-", seed), About: plan.String(), plan: &plan,
-		Members: plan.Members, Hits: HitsFollower, Act: drawnFaults(plan), After: 3 * time.Second,
+		Name: fmt.Sprint("seed-", seed), About: plan.String(), plan: &plan, seed: seed,
+		Members: plan.Members, Hits: HitsFollower, Act: drawnFaults(plan), After: timeToRecover(plan),
 		ShimFlags: []string{"--drain-time", "1h"}, // A drain lasts until it is healed.
 		Grey:      !canFailOver(plan), Calm: needsNoFailover(plan),
 	}
@@ -30,22 +31,31 @@ func FromSeed(seed uint) Scenario {
 	return sc
 }
 
+// timeToRecover lets a distant client connect, log in and resume its watches.
+func timeToRecover(p draw.Plan) time.Duration {
+	if p.RTT > draw.MaxNearRTT {
+		return 3*time.Second + 20*p.RTT
+	}
+	return 3 * time.Second
+}
+
 // canFailOver reports whether one member fails and nothing hinders a move to another.
 func canFailOver(p draw.Plan) bool {
 	kind := p.Faults[0].Kind
 	oneFails := p.Members > 1 && len(p.Faults) == 1 && (kind == draw.Stall || kind == draw.Partition)
 	// Behind the relay, clientv3 itself resumes the watches: one per round trip, and each backlog in one message.
 	hardResume := p.Entry == draw.Gateway && (p.App.Watches > 10 || p.App.MaxReceive > 0)
-	return oneFails && !hardResume && p.Obstacle == draw.NoObstacle && !p.Compacted
+	return oneFails && !hardResume && p.Obstacle == draw.NoObstacle && !p.Compacted && p.RTT <= draw.MaxNearRTT
 }
 
 // callsCanFailOver reports whether one member is partitioned, and nothing hinders a connection to another.
 func callsCanFailOver(p draw.Plan) bool {
-	return len(p.Faults) == 1 && p.Faults[0].Kind == draw.Partition && !p.Obstacle.PreventsConnections()
+	return len(p.Faults) == 1 && p.Faults[0].Kind == draw.Partition && !p.Obstacle.PreventsConnections() && p.RTT <= draw.MaxNearRTT
 }
 
 func needsNoFailover(p draw.Plan) bool {
-	return !slices.ContainsFunc(p.Faults, func(f draw.Fault) bool { return f.Kind != draw.LeaderMove && f.Kind != draw.StallAll })
+	harmless := []draw.Kind{draw.LeaderMove, draw.StallAll, draw.UsersChange, draw.PasswordReset}
+	return !slices.ContainsFunc(p.Faults, func(f draw.Fault) bool { return !slices.Contains(harmless, f.Kind) })
 }
 
 // deployment returns the options with what the scenario's seed has drawn, if it has one.

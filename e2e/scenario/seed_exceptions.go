@@ -16,6 +16,7 @@ type exposure struct {
 	leaderFailed bool // A fault hit the member that led at that moment.
 	// packetsDropped are the outages of the client's network that TCP could see. Relays hide them from it.
 	packetsDropped []period
+	incidents      []incident
 }
 
 type period struct{ from, to time.Time }
@@ -51,6 +52,26 @@ func relayExceptions(plan draw.Plan, p load.Play) []Exception {
 		losses = append(losses, judge.FailedReads, judge.FailedWrites)
 	}
 	return except("the TCP relay fails over by closing the connection", losses...)
+}
+
+// reconnectTime is how long gRPC's default backoff can keep a client from a gateway that is back.
+const reconnectTime = 2 * time.Second
+
+// restartExceptions apply to a restart of the gateway, which the official client does not suffer. Failed calls are
+// excepted only if every one of them was under way before the client could be back.
+func restartExceptions(p load.Play, e exposure) []Exception {
+	restarts := slices.DeleteFunc(slices.Clone(e.incidents), func(i incident) bool { return i.kind != draw.GatewayRestart })
+	if len(restarts) == 0 {
+		return nil
+	}
+	underWay := func(call load.Record) bool {
+		return slices.ContainsFunc(restarts, func(i incident) bool { return call.Begin.Before(i.to.Add(reconnectTime)) && !call.End.Before(i.from) })
+	}
+	losses := []judge.Loss{judge.LostTime}
+	if allFailedCalls(p, underWay) {
+		losses = append(losses, judge.FailedReads, judge.FailedWrites)
+	}
+	return except("a restart of the gateway closes the connection", losses...)
 }
 
 // resetExceptions apply if a caller gave up a write while packets were dropped, which resets its connection.

@@ -19,30 +19,60 @@ const (
 	crashStall = 300 * time.Millisecond
 )
 
-// drawnFaults injects and heals the plan's faults, one after another.
+// incident is a fault of a seed as it has happened.
+type incident struct {
+	kind    draw.Kind
+	members []uint64 // The IDs of those that it singled out. A stall in turn is an incident for each member.
+	period           // From its injection until it was healed.
+}
+
+// drawnFaults is the act of a seed for whoever has only a [Stage].
 func drawnFaults(p draw.Plan) Act {
 	return func(ctx context.Context, s *Stage) (func() error, error) {
-		var gap time.Duration
-		for _, f := range p.Faults {
-			for _, act := range s.actsOf(f.Kind, p.RTT) {
-				clock.Sleep(ctx, gap)
-				gap = faultGap
-				if heal, err := repeat(1, act, f.For, 0)(ctx, s); err != nil {
-					return heal, fmt.Errorf("%s: %w", f.Kind, err)
-				}
-			}
-		}
-		return nil, nil
+		return (&run{Stage: s, scenario: Scenario{plan: &p}}).injectDrawnFaults(ctx, s)
 	}
 }
 
-func (s *Stage) actsOf(kind draw.Kind, rtt time.Duration) (acts []Act) {
+// injectDrawnFaults injects and heals the plan's faults, one after another.
+func (r *run) injectDrawnFaults(ctx context.Context, _ *Stage) (func() error, error) {
+	plan := r.scenario.plan
+	var gap time.Duration
+	for _, f := range plan.Faults {
+		r.rest(ctx, f.Rest, f.AtRest)
+		for _, act := range r.actsOf(f.Kind, plan.RTT) {
+			clock.Sleep(ctx, gap)
+			gap = faultGap
+			if heal, err := r.inject(ctx, f, act); err != nil {
+				return heal, fmt.Errorf("%s: %w", f.Kind, err)
+			}
+		}
+	}
+	r.rest(ctx, plan.FinalRest, false)
+	return nil, nil
+}
+
+// inject records an incident. It returns what is still to be healed after an error.
+func (r *run) inject(ctx context.Context, f draw.Fault, act Act) (func() error, error) {
+	r.note("fault: " + string(f.Kind))
+	began, earlier := time.Now(), len(r.hits)
+	if heal, err := repeat(1, act, f.For, 0)(ctx, r.Stage); err != nil {
+		return heal, err
+	}
+	happened := incident{kind: f.Kind, period: period{began, time.Now()}}
+	for _, m := range r.hits[earlier:] {
+		happened.members = append(happened.members, m.ID())
+	}
+	r.exposure.incidents = append(r.exposure.incidents, happened)
+	return nil, r.setLag() // A partition has replaced it.
+}
+
+func (r *run) actsOf(kind draw.Kind, rtt time.Duration) (acts []Act) {
 	switch kind {
 	case draw.Stall:
-		return []Act{freeze(failing(s.aimed))}
+		return []Act{freeze(failing(r.aimed))}
 	case draw.StallInTurn:
 		// The target comes last, so that a client that avoids the others depends on it.
-		for _, m := range slices.Backward(s.aimedFirst(s.Cluster.Members())) {
+		for _, m := range slices.Backward(r.aimedFirst(r.Cluster.Members())) {
 			acts = append(acts, freeze(failing(m)))
 		}
 		return acts
@@ -55,11 +85,11 @@ func (s *Stage) actsOf(kind draw.Kind, rtt time.Duration) (acts []Act) {
 	case draw.LeaderMove:
 		return []Act{transfer}
 	case draw.Partition:
-		return []Act{cut(failing(s.aimed))}
+		return []Act{cut(failing(r.aimed))}
 	case draw.Restart:
 		return []Act{crash}
 	}
-	panic("no act for the fault: " + kind)
+	return r.eventActs(kind)
 }
 
 func aimed(_ context.Context, s *Stage) (*cluster.Member, error) { return s.aimed, nil }

@@ -35,7 +35,7 @@ func (r *run) startDrawnApps(ctx context.Context) (err error) {
 // per round trip.
 func (r *run) applyLatent(ctx context.Context) error {
 	plan := r.scenario.plan
-	if err := r.setRTT(ctx, plan.RTT); err != nil {
+	if err := errors.Join(r.setRTT(ctx, plan.RTT), r.setLag()); err != nil {
 		return err
 	}
 	clock.Sleep(ctx, time.Second)
@@ -43,7 +43,7 @@ func (r *run) applyLatent(ctx context.Context) error {
 	if err := r.applyObstacle(ctx); err != nil {
 		return fmt.Errorf("arrange that %s: %w", plan.Obstacle, err)
 	}
-	clock.Sleep(ctx, time.Second) // Busy watches pass the revision.
+	clock.Sleep(ctx, time.Second+plan.RTT) // Busy watches pass the revision.
 	if plan.Compacted {
 		if err := r.observer.compact(ctx, revision); err != nil {
 			return fmt.Errorf("compact before the fault: %w", err)

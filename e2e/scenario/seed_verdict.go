@@ -29,7 +29,7 @@ const (
 // judgeSeed decides how one attempt went. target is the ID of the member that the faults were aimed at.
 func (sc Scenario) judgeSeed(p load.Play, target uint64, e exposure) Try {
 	p = withoutLoginRaces(p)
-	sc.Exceptions = slices.Concat(lostLeaderExceptions(p, e), relayExceptions(*sc.plan, p), resetExceptions(*sc.plan, p, e))
+	sc.Exceptions = slices.Concat(lostLeaderExceptions(p, e), relayExceptions(*sc.plan, p), resetExceptions(*sc.plan, p, e), restartExceptions(p, e))
 	outlastsLease := func(f draw.Fault) bool { return f.Kind == draw.Stall && f.For > sc.plan.App.TTL }
 	if e.leaderFailed && slices.ContainsFunc(sc.plan.Faults, outlastsLease) {
 		sc.Revoked = revokes

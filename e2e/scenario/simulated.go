@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/judge"
 )
 
 // limitation is a way in which the simulation differs from real processes.
@@ -18,12 +20,39 @@ const (
 	timersGoOn      limitation = "in virtual time, the timers of a frozen application go on"
 )
 
-// simulate plays a scenario once on the simulated network of the options.
+// simulate plays a scenario once on the simulated network of the options. A seed draws more there.
 func (sc Scenario) simulate(ctx context.Context, o Options) Try {
+	if sc.plan != nil {
+		sc = fromPlan(sc.seed, draw.Simulated(sc.seed))
+	}
 	if err := sc.Supported(o); err != nil {
 		return Try{Status: Skipped, Why: []string{err.Error()}}
 	}
-	return sc.attempt(ctx, o)
+	t := sc.attempt(ctx, o)
+	if t.Status == Failed {
+		for i, why := range t.Why {
+			o.simulation.NoteFinding(string(t.ruleOf(i)), why)
+		}
+	}
+	return t
+}
+
+// ruleOf returns the rule behind one sentence of a failed try. A named scenario tells only two apart.
+func (t Try) ruleOf(sentence int) judge.Rule {
+	switch {
+	case sentence < len(t.rules):
+		return t.rules[sentence]
+	case t.late:
+		return timingRule
+	}
+	return guaranteeRule
+}
+
+// note adds a line to the timeline of a simulation.
+func (s *Stage) note(text string) {
+	if s.options.simulation != nil {
+		s.options.simulation.Note(text)
+	}
 }
 
 // whileDraining ends 'quorumshim drain' by a signal, because a simulated one cannot run a command.

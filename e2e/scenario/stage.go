@@ -27,11 +27,11 @@ type Stage struct {
 	// PauseApps, if set, freezes and resumes applications that are not in Apps.
 	PauseApps func(paused bool) error
 
-	options  Options
-	grpc     bool              // see [Scenario.GRPC]
-	certs    cluster.Certs     // of the applications, and of a gateway with --grpc
-	aimed    *cluster.Member   // see Aim
-	affected []*cluster.Member // see Affected
+	options Options
+	grpc    bool              // see [Scenario.GRPC]
+	certs   cluster.Certs     // of the applications, and of a gateway with --grpc
+	aimed   *cluster.Member   // see Aim
+	hits    []*cluster.Member // each time that a fault singled one out
 
 	exposure exposure
 }
@@ -77,10 +77,18 @@ func (s *Stage) startCluster(ctx context.Context, sc Scenario) error {
 	}
 	gatewayIP, _, _ := net.SplitHostPort(gateway)
 	o := s.options
+	etcdFlags := sc.etcdFlags(o)
+	if sc.plan != nil {
+		flags, err := eventFlags(*sc.plan, o.Dir)
+		if err != nil {
+			return err
+		}
+		etcdFlags = append(etcdFlags, flags...)
+	}
 	s.Cluster, err = cluster.Start(ctx, cluster.Config{
 		Network: s.Network, Dir: o.Dir, Etcd: o.Etcd,
 		TLS: o.TLS, Auth: o.Auth, Topology: o.Topology, StandardPorts: o.StandardPorts,
-		Members: sc.Members, Shims: sc.Shims, ShimFlags: sc.shimFlags(o), EtcdFlags: sc.etcdFlags(o),
+		Members: sc.Members, Shims: sc.Shims, ShimFlags: sc.shimFlags(o), EtcdFlags: etcdFlags,
 		Disks: sc.Needs == Disks, SlowDisks: sc.Needs == SlowDisks,
 		ServerNames: func(names []string) []string { return append(names, gatewayIP) },
 	})

@@ -38,13 +38,21 @@ func (s *Stage) Aim(ctx context.Context, sc Scenario, m *cluster.Member) error {
 }
 
 // Affected returns the members that faults have singled out so far.
-func (s *Stage) Affected() []*cluster.Member { return slices.Clone(s.affected) }
+func (s *Stage) Affected() []*cluster.Member {
+	var affected []*cluster.Member
+	for _, m := range s.hits {
+		if !slices.Contains(affected, m) {
+			affected = append(affected, m)
+		}
+	}
+	return affected
+}
 
 // hit chooses the member for a fault and records it.
 func (s *Stage) hit(ctx context.Context, target Target) (*cluster.Member, error) {
 	m, err := target(ctx, s)
-	if err == nil && !slices.Contains(s.affected, m) {
-		s.affected = append(s.affected, m)
+	if err == nil {
+		s.hits = append(s.hits, m)
 	}
 	return m, err
 }

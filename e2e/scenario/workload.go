@@ -9,19 +9,24 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
 // startWorkload starts the observer and both applications, and waits until they work.
 func (r *run) startWorkload(ctx context.Context) (err error) {
-	if r.observer, err = startObserver(ctx, r.Cluster); err != nil {
+	plan := r.scenario.plan
+	if plan != nil && plan.Rest() > 0 {
+		r.pace = habit.NewPace()
+	}
+	if r.observer, err = startObserver(ctx, r.Cluster, r.pace, plan != nil && plan.Quiet); err != nil {
 		return err
 	}
 	if r.aimed, err = r.scenario.firstMember()(ctx, r.Stage); err != nil {
 		return err
 	}
 	r.play.Began = time.Now()
-	if r.scenario.plan != nil {
+	if plan != nil {
 		return r.startDrawnApps(ctx)
 	}
 	r.observer.writers.Go(r.observer.compactPeriodically)
@@ -116,6 +121,7 @@ func (r *run) startApp(ctx context.Context, client string) (err error) {
 	}
 	if sc.plan != nil {
 		cfg.Profile = sc.plan.App
+		cfg.Habits.Pace = r.pace
 		cfg.Profile.Target = r.aimed.ID()
 		cfg.NameShims = r.options.hasBalancer() && sc.plan.Shims
 	}

@@ -29,6 +29,8 @@ type Plan struct {
 	// The target is the member that both applications use, and that faults of one member hit.
 	TargetLeads bool
 	Faults      []Fault
+
+	Simulation
 }
 
 // Entry is how the application uses quorumwise.
@@ -62,6 +64,10 @@ func (o Obstacle) PreventsConnections() bool {
 type Fault struct {
 	Kind Kind
 	For  time.Duration
+
+	// Only the simulation draws these.
+	Rest   time.Duration // how long the applications rest before it
+	AtRest bool          // they rest while it lasts
 }
 
 // Kind is what a [Fault] does.
@@ -124,7 +130,7 @@ func (p *Plan) drawFaults(seed uint) {
 	}
 	lengths := weights[time.Duration]{300 * ms: 4, 600 * ms: 6, 1000 * ms: 12, 2000 * ms: 6, 3000 * ms: 8, 6000 * ms: 3, 16000 * ms: 1}
 	for i := range choose(seed, "faults", weights[int]{1: 6, 2: 3, 3: 1}) {
-		f := Fault{choose(seed, fmt.Sprint("fault ", i), kinds), choose(seed, fmt.Sprint("length ", i), lengths)}
+		f := Fault{Kind: choose(seed, fmt.Sprint("fault ", i), kinds), For: choose(seed, fmt.Sprint("length ", i), lengths)}
 		switch f.Kind {
 		case StallInTurn:
 			f.For = min(f.For, time.Second)
@@ -139,7 +145,7 @@ func (p *Plan) drawFaults(seed uint) {
 		}
 	}
 	if cannotReconnect && p.Members > 1 && chance(seed, "final restart", 0.5) {
-		p.Faults = append(p.Faults, Fault{Restart, time.Second})
+		p.Faults = append(p.Faults, Fault{Kind: Restart, For: time.Second})
 	}
 }
 

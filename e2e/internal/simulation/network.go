@@ -15,6 +15,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/simulation/member"
 	"github.com/quorumwise/quorumwise/e2e/internal/simulation/memnet"
 	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
+	"github.com/quorumwise/quorumwise/e2e/judge"
 )
 
 // Network is a [cluster.Network] whose processes are goroutines. Each host has one address for all who dial it, and
@@ -28,6 +29,7 @@ type Network struct {
 	processes []*process // Those that run, in the order of their start.
 	disks     map[string]disk
 	members   []string // The hosts that have run etcd.
+	findings  []judge.Finding
 }
 
 var (
@@ -125,6 +127,20 @@ func (n *Network) HangDisk(host string, hangs bool) {
 
 // Note adds a line to the timeline.
 func (n *Network) Note(text string) { n.timeline.add(text, "") }
+
+// NoteFinding implements [virtual.Network].
+func (n *Network) NoteFinding(rule, text string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.findings = append(n.findings, judge.Finding{Rule: judge.Rule(rule), Text: text})
+}
+
+// Findings returns the rules that a scenario has broken on this network.
+func (n *Network) Findings() []judge.Finding {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.findings)
+}
 
 // Close kills the processes that still run, and ends all connections.
 func (n *Network) Close() error {

@@ -32,6 +32,8 @@ type Network interface {
 	ForgetConnections(host string)
 	// Note adds a line to the timeline of the run.
 	Note(text string)
+	// NoteFinding records that the run has broken a rule.
+	NoteFinding(rule, text string)
 }
 
 // Command is the Err of an exec.Cmd that a simulated network has prepared. So the command cannot be started as

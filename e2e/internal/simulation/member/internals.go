@@ -93,6 +93,13 @@ func (l *slowLog) Save(state *raftpb.HardState, entries []*raftpb.Entry) error {
 	return l.Storage.Save(state, entries)
 }
 
+func (l *slowLog) SaveSnap(snapshot *raftpb.Snapshot) error {
+	if snapshot.GetMetadata().GetIndex() > l.member.server.AppliedIndex() {
+		l.member.Note("catches up by snapshot")
+	}
+	return l.Storage.SaveSnap(snapshot)
+}
+
 // replaceTicker stops the clock of raft while the process is frozen. The result runs that clock, once the server
 // has started and until it stops.
 func (m *member) replaceTicker() (tick func()) {

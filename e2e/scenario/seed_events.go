@@ -1,0 +1,164 @@
+package scenario
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+const (
+	// catchUpEntries replaces the 5,000 entries that etcd keeps for a member that is behind.
+	catchUpEntries = 100
+	// missedWrites outnumber those, and the 512 messages that a leader sends without an answer.
+	missedWrites = 900
+)
+
+// eventFlags are what etcd needs for the draws of a simulated seed. dir gets the key of the tokens.
+func eventFlags(p draw.Plan, dir string) (flags []string, err error) {
+	if p.Has(draw.Snapshot) {
+		flags = append(flags, "--snapshot-catchup-entries", strconv.Itoa(catchUpEntries))
+	}
+	if p.Compaction > 0 {
+		flags = append(flags, "--auto-compaction-retention", p.Compaction.String())
+	}
+	if p.JWT {
+		key := filepath.Join(dir, "jwt.key")
+		flags, err = append(flags, "--auth-token", "jwt,sign-method=HS256,priv-key="+key), os.WriteFile(key, []byte("not a secret"), 0o600)
+	}
+	return flags, err
+}
+
+// eventActs returns the acts of the kinds that only the simulation draws.
+func (r *run) eventActs(kind draw.Kind) []Act {
+	switch kind {
+	case draw.Snapshot:
+		return []Act{both(cut(failing(r.aimed)), 0, r.outrunTarget)}
+	case draw.RestartAndLead:
+		return []Act{restartAndLead}
+	case draw.RollingRestart:
+		return []Act{rolling(func(ctx context.Context, s *Stage, m *cluster.Member) error {
+			_, err := failing(m)(ctx, s)
+			return errors.Join(err, restart(ctx, s, m))
+		})}
+	case draw.Replacement:
+		return []Act{replace(failing(r.aimed))}
+	case draw.UsersChange:
+		return []Act{asRoot(changeUsers)}
+	case draw.PasswordReset:
+		return []Act{asRoot(resetPassword)}
+	case draw.NATForgets:
+		return []Act{forgetConnections}
+	case draw.GatewayRestart:
+		return []Act{r.killGateway}
+	}
+	panic("no act for the fault: " + kind)
+}
+
+// outrunTarget writes until the log no longer has what the partitioned target lacks.
+func (r *run) outrunTarget(ctx context.Context, _ *Stage) (func() error, error) {
+	other := r.aimedFirst(r.Cluster.Members())[1].Client()
+	put := func() error {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_, err := other.Put(ctx, "filler", "") // No watch covers this key.
+		return err
+	}
+	for put() != nil { // The target may have led.
+		if !clock.Sleep(ctx, beatInterval) {
+			return nil, ctx.Err()
+		}
+	}
+	var writes errgroup.Group
+	writes.SetLimit(100)
+	for range missedWrites {
+		writes.Go(put)
+	}
+	return nil, writes.Wait()
+}
+
+// restartAndLead gives the leadership to a member that has forgotten all simple tokens.
+func restartAndLead(ctx context.Context, s *Stage) (func() error, error) {
+	m, err := s.hit(ctx, lastFollower)
+	if err != nil {
+		return nil, err
+	}
+	m.Etcd().Kill()
+	clock.Sleep(ctx, faultGap)
+	if err := errors.Join(m.Start(), m.Ready(ctx)); err != nil {
+		return nil, err
+	}
+	clock.Sleep(ctx, 2*time.Second) // Clients connect to it again.
+	return nil, s.Cluster.Transfer(ctx, m)
+}
+
+func asRoot(change func(context.Context, *clientv3.Client) error) Act {
+	return func(ctx context.Context, s *Stage) (func() error, error) {
+		m, err := leader(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		return nil, change(ctx, m.Client())
+	}
+}
+
+// changeUsers raises the revision of the auth store several times, and takes nothing from the applications.
+func changeUsers(ctx context.Context, root *clientv3.Client) error {
+	name := fmt.Sprint("newcomer-", rand.Uint64())
+	_, userErr := root.UserAdd(ctx, name, "password")
+	_, roleErr := root.RoleAdd(ctx, name)
+	_, grantErr := root.UserGrantRole(ctx, cluster.AppUser, name)
+	return errors.Join(userErr, roleErr, grantErr)
+}
+
+// resetPassword ends all tokens of the applications, which can log in again.
+func resetPassword(ctx context.Context, root *clientv3.Client) error {
+	_, err := root.UserChangePassword(ctx, cluster.AppUser, cluster.AppPassword)
+	return err
+}
+
+func forgetConnections(_ context.Context, s *Stage) (func() error, error) {
+	for _, host := range Hosts {
+		s.options.simulation.ForgetConnections(host)
+	}
+	return nil, nil
+}
+
+func (r *run) killGateway(ctx context.Context, _ *Stage) (func() error, error) {
+	r.gateway.Kill()
+	return func() error {
+		_, err := r.startGateway(ctx, Hosts[load.Ours])
+		return err
+	}, nil
+}
+
+// setLag delays what the lagging follower hears from its peers. That is the target, unless the target led.
+func (r *run) setLag() (err error) {
+	plan, members := r.scenario.plan, r.aimedFirst(r.Cluster.Members())
+	if plan.Lag == 0 || !slices.Contains(members, r.aimed) {
+		return nil
+	}
+	lagging := members[0]
+	if plan.TargetLeads {
+		lagging = members[1]
+	}
+	for _, peer := range members {
+		if peer != lagging {
+			err = errors.Join(err, r.Network.Set(peer.Name, lagging.Name, cluster.Fault{Delay: plan.Lag}))
+		}
+	}
+	return err
+}
