@@ -1,0 +1,97 @@
+package search
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"slices"
+	"testing"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+)
+
+// fewSeeds are played without a flag. They are quick, and between them draw most kinds of deployment.
+const fewSeeds = "3,6,11,19"
+
+var (
+	seeds     = flag.String("seeds", "", "play these `seeds`, such as 6,10-19; with -search, the first seed, which is otherwise random")
+	budget    = flag.Duration("search", 0, "start consecutive seeds for this long; it needs -timeout 0")
+	scenarios = flag.String("scenarios", "", "play the named scenarios that match these `patterns`, such as 'gateway-*,follower-cut', or all")
+	withTLS   = flag.Bool("tls", false, "play named scenarios with TLS")
+	withAuth  = flag.Bool("auth", false, "play named scenarios with passwords")
+	topology  = flag.String("topology", "", "play named scenarios with this `topology`, as in partition run")
+
+	workers  = flag.Int("workers", runtime.GOMAXPROCS(0), "how many attempts run at the same time")
+	repeats  = flag.Int("repeats", 4, "how often to play a seed or scenario again after a finding")
+	useKnown = flag.Bool("known", true, "let findings with a known cause pass; false reports them too")
+)
+
+func TestSimulation(t *testing.T) {
+	if os.Getenv(workerVariable) != "" {
+		serve(t, playOnce)
+		return
+	}
+	jobs, err := chosenJobs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := search{workerTest: t.Name(), workers: *workers, repeats: *repeats, out: os.Stdout}
+	if *useKnown {
+		s.causes = knownCauses
+	}
+	if s.dir, err = os.MkdirTemp("", "simulation-"); err != nil {
+		t.Fatal(err)
+	}
+	defer os.Remove(s.dir) // It stays if it has logs.
+	outcomes, err := s.run(t.Context(), jobs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if slices.ContainsFunc(outcomes, outcome.failsTest) {
+		t.Fail()
+	}
+}
+
+func chosenJobs() (iter.Seq[job], error) {
+	d := deployment{TLS: *withTLS, Auth: *withAuth, Topology: cluster.Topology(*topology)}
+	switch {
+	case flag.NArg() > 0:
+		return nil, fmt.Errorf("%q: separate seeds and scenarios by commas", flag.Arg(0))
+	case *workers < 1 || *repeats < 0 || *budget < 0:
+		return nil, fmt.Errorf("-workers %d, -repeats %d, -search %v: want at least one worker, and no negative number", *workers, *repeats, *budget)
+	case d != deployment{} && *scenarios == "":
+		return nil, errors.New("-tls, -auth and -topology are drawn by each seed: give them with -scenarios")
+	case *budget > 0:
+		return searchJobs()
+	case *seeds == "" && *scenarios == "":
+		jobs, err := seedJobs(fewSeeds)
+		return slices.Values(jobs), err
+	}
+	var named, seeded []job
+	var namedErr, seededErr error
+	if *scenarios != "" {
+		named, namedErr = scenarioJobs(*scenarios, d)
+	}
+	if *seeds != "" {
+		seeded, seededErr = seedJobs(*seeds)
+	}
+	return slices.Values(slices.Concat(named, seeded)), errors.Join(namedErr, seededErr)
+}
+
+func searchJobs() (iter.Seq[job], error) {
+	if *scenarios != "" {
+		return nil, errors.New("-search draws its own scenarios: leave -scenarios out")
+	}
+	if *seeds == "" {
+		return consecutiveSeeds(rand.UintN(1e9), *budget), nil
+	}
+	first, err := seedJobs(*seeds)
+	if err != nil || len(first) != 1 {
+		return nil, fmt.Errorf("-seeds %q: with -search, give only the first seed", *seeds)
+	}
+	return consecutiveSeeds(first[0].Seed, *budget), nil
+}
