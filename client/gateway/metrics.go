@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"slices"
 	"time"
@@ -79,7 +78,7 @@ func (g *gateway) serveMetrics() (*http.Server, error) {
 	if g.MetricsListen == "" {
 		return server, nil
 	}
-	lis, err := net.Listen("tcp", g.MetricsListen)
+	lis, err := netListen("tcp", g.MetricsListen)
 	if err == nil {
 		go server.Serve(lis)
 	}

@@ -35,6 +35,9 @@ func parseFlags(args []string) (*embed.Config, error) {
 	cfg.ListenPeerUrls = flags.UniqueURLsFromFlag(set, "listen-peer-urls")
 	cfg.AdvertiseClientUrls = flags.UniqueURLsFromFlag(set, "advertise-client-urls")
 	cfg.AdvertisePeerUrls = flags.UniqueURLsFromFlag(set, "initial-advertise-peer-urls")
+	if !flags.IsSet(set, "initial-cluster") {
+		cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
+	}
 	cfg.MaxConcurrentStreams = flags.Uint32FromFlag(set, "max-concurrent-streams")
 	if len(cfg.ListenClientUrls) != 1 || len(cfg.ListenPeerUrls) != 1 {
 		return nil, fmt.Errorf("listen at %v and %v: a simulated member wants one client URL and one peer URL", cfg.ListenClientUrls, cfg.ListenPeerUrls)
@@ -59,7 +62,7 @@ func serverConfig(cfg *embed.Config, log io.Writer) (config.ServerConfig, error)
 	encoder := zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig())
 	return config.ServerConfig{
 		Name: cfg.Name, DataDir: cfg.Dir, ClientURLs: cfg.AdvertiseClientUrls, PeerURLs: cfg.AdvertisePeerUrls,
-		InitialPeerURLsMap: peers, InitialClusterToken: cfg.InitialClusterToken, NewCluster: cfg.IsNewCluster(),
+		InitialPeerURLsMap: peers, InitialClusterToken: cfg.InitialClusterToken, NewCluster: cfg.IsNewCluster(), ForceNewCluster: cfg.ForceNewCluster,
 		StrictReconfigCheck: cfg.StrictReconfigCheck, MaxLearners: cfg.MaxLearners,
 
 		TickMs: cfg.TickMs, ElectionTicks: cfg.ElectionTicks(), InitialElectionTickAdvance: cfg.InitialElectionTickAdvance, PreVote: cfg.PreVote,
