@@ -69,74 +69,76 @@ func otherFollower(t *testing.T, c *cluster.Cluster, not *cluster.Member) *clust
 }
 
 func TestMemberThatCaughtUpBySnapshotIsNoConflict(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	const gets = 300
 	for name, cfg := range map[string]cluster.Config{"checks": {}, "shims": {Shims: 3}} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := startForCatchUp(t, cfg)
-			running := newClient(t, c.ClientConfig())
-			discoveryAwait(t, running, c.Members())
-			stale := catchUpBySnapshot(t, c, func() {})
-			clients := map[string]*clientv3.Client{"running": running, "new": newClient(t, c.ClientConfig())}
-			for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-				for name, cli := range clients {
-					excluded := slices.ContainsFunc(client.Health(cli), func(m client.Member) bool { return m.State == "excluded" })
-					if warnings := client.Warnings(cli); excluded || len(warnings) > 0 {
-						t.Fatalf("the %s client has the members %+v and the warnings %+v", name, client.Health(cli), warnings)
+			simulate(t, func(t *testing.T) {
+				c := startForCatchUp(t, cfg)
+				running := newClient(t, c.ClientConfig())
+				discoveryAwait(t, running, c.Members())
+				stale := catchUpBySnapshot(t, c, func() {})
+				clients := map[string]*clientv3.Client{"running": running, "new": newClient(t, c.ClientConfig())}
+				for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+					for name, cli := range clients {
+						excluded := slices.ContainsFunc(client.Health(cli), func(m client.Member) bool { return m.State == "excluded" })
+						if warnings := client.Warnings(cli); excluded || len(warnings) > 0 {
+							t.Fatalf("the %s client has the members %+v and the warnings %+v", name, client.Health(cli), warnings)
+						}
 					}
 				}
-			}
 
-			must(t, c.SetPeerFault(otherFollower(t, c, stale), cluster.Fault{Drop: true}))
-			for name, cli := range clients {
-				for i := range gets {
-					ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-					_, err := cli.Get(ctx, "k", clientv3.WithPrefix())
-					if cancel(); err != nil {
-						t.Fatalf("Get %d of the %s client: %v", i, name, err)
+				must(t, c.SetPeerFault(otherFollower(t, c, stale), cluster.Fault{Drop: true}))
+				for name, cli := range clients {
+					for i := range gets {
+						ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+						_, err := cli.Get(ctx, "k", clientv3.WithPrefix())
+						if cancel(); err != nil {
+							t.Fatalf("Get %d of the %s client: %v", i, name, err)
+						}
+						time.Sleep(5 * time.Millisecond)
 					}
-					time.Sleep(5 * time.Millisecond)
 				}
-			}
+			})
 		})
 	}
 }
 
 // Without a login, the gateway learns the terms but no leader.
 func TestMemberThatCaughtUpBySnapshotIsNoConflictWithoutALogin(t *testing.T) {
-	t.Parallel()
-	c := startForCatchUp(t, cluster.Config{Auth: true})
-	g := grpcGatewayStart(t, c, "--user=")
-	catchUpBySnapshot(t, c, func() {})
-	g.awaitHealthy()
-	time.Sleep(8 * time.Second) // Status is refused, and so is repeated only after seconds.
-	if page := g.healthPage(); strings.Contains(page, "mixed_clusters") || strings.Count(page, " healthy") != 3 {
-		t.Errorf("/health says:\n%s", page)
-	}
+	simulate(t, func(t *testing.T) {
+		c := startForCatchUp(t, cluster.Config{Auth: true})
+		g := grpcGatewayStart(t, c, "--user=")
+		catchUpBySnapshot(t, c, func() {})
+		g.awaitHealthy()
+		time.Sleep(8 * time.Second) // Status is refused, and so is repeated only after seconds.
+		if page := g.healthPage(); strings.Contains(page, "mixed_clusters") || strings.Count(page, " healthy") != 3 {
+			t.Errorf("/health says:\n%s", page)
+		}
+	})
 }
 
 // The lower term of that member must not be taken for a restore, which would end the stream.
 func TestMemberThatCaughtUpBySnapshotTakesAMovingWatch(t *testing.T) {
-	t.Parallel()
-	c := startForCatchUp(t, cluster.Config{})
-	g := grpcGatewayStart(t, c)
-	conn := rawDial(t, g.address, nil)
-	var watches []rawWatch
-	stale := catchUpBySnapshot(t, c, func() {
-		for range 4 { // Two go to each of the other members.
-			watches = append(watches, openRawWatch(t, conn, &pb.WatchCreateRequest{Key: []byte("quiet")}))
-			watches[len(watches)-1].expectCreated(0)
+	simulate(t, func(t *testing.T) {
+		c := startForCatchUp(t, cluster.Config{})
+		g := grpcGatewayStart(t, c)
+		conn := rawDial(t, g.address, nil)
+		var watches []rawWatch
+		stale := catchUpBySnapshot(t, c, func() {
+			for range 4 { // Two go to each of the other members.
+				watches = append(watches, openRawWatch(t, conn, &pb.WatchCreateRequest{Key: []byte("quiet")}))
+				watches[len(watches)-1].expectCreated(0)
+			}
+		})
+		g.awaitHealthy()
+		streams := pickerCount(t, c, "Watch")
+		must(t, c.SetClientFault(otherFollower(t, c, stale), cluster.Fault{Drop: true}))
+		eventually(t, setupTimeout, "a stream moves to that member", func() bool { return streams()[slices.Index(c.Members(), stale)] > 0 })
+		time.Sleep(2 * time.Second)
+		revision := (&watchTest{T: t, admin: leaderOf(t, c).Client()}).put("quiet", "")
+		for _, watch := range watches {
+			watch.expectEvents(map[int64][]int64{0: {revision}})
 		}
 	})
-	g.awaitHealthy()
-	streams := pickerCount(t, c, "Watch")
-	must(t, c.SetClientFault(otherFollower(t, c, stale), cluster.Fault{Drop: true}))
-	eventually(t, setupTimeout, "a stream moves to that member", func() bool { return streams()[slices.Index(c.Members(), stale)] > 0 })
-	time.Sleep(2 * time.Second)
-	revision := (&watchTest{T: t, admin: leaderOf(t, c).Client()}).put("quiet", "")
-	for _, watch := range watches {
-		watch.expectEvents(map[int64][]int64{0: {revision}})
-	}
 }

@@ -49,13 +49,8 @@ func conflictRestartAlone(t *testing.T, c *cluster.Cluster, m *cluster.Member, f
 
 // healthPage returns the gateway's /health page, or nothing if it does not answer yet.
 func (g *gatewayRun) healthPage() string {
-	resp, err := http.Get("http://" + g.metrics + "/health")
-	if err != nil {
-		return ""
-	}
-	defer resp.Body.Close()
-	page, _ := io.ReadAll(resp.Body)
-	return string(page)
+	page, _ := getPage("http://" + g.metrics + "/health")
+	return page
 }
 
 // conflictExpectWarning lets the test go on without the warning, so that it also shows where calls go.
@@ -107,60 +102,62 @@ func conflictGatewayClients(g *gatewayRun) (clients []*clientv3.Client) {
 
 // The forced member keeps both IDs and leads at a higher term than the real leader (rke2#2857).
 func TestConflictMajorityWinsOverAForcedCluster(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	c := start(t, cluster.Config{Dir: dir})
-	cli, g := newClient(t, c.ClientConfig()), gatewayStart(t, c, c.Endpoints())
-	discoveryAwait(t, cli, c.Members())
-	g.awaitHealthy()
-	forced := followersOf(t, c)[0]
-	conflictRestartAlone(t, c, forced, "--data-dir", dataDir(dir, forced), "--force-new-cluster")
+	simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		c := start(t, cluster.Config{Dir: dir})
+		cli, g := newClient(t, c.ClientConfig()), gatewayStart(t, c, c.Endpoints())
+		discoveryAwait(t, cli, c.Members())
+		g.awaitHealthy()
+		forced := followersOf(t, c)[0]
+		conflictRestartAlone(t, c, forced, "--data-dir", dataDir(dir, forced), "--force-new-cluster")
 
-	conflictExpectWarning(t, discovery.CauseMixedClusters, g, cli)
-	for name, clients := range map[string][]*clientv3.Client{"client": {cli}, "gateway": conflictGatewayClients(g)} {
-		if strayed, failed := conflictWrites(t, 90, forced, clients...); strayed+failed > 0 {
-			t.Errorf("%s: of 90 writes, %d went to the forced member and %d failed", name, strayed, failed)
+		conflictExpectWarning(t, discovery.CauseMixedClusters, g, cli)
+		for name, clients := range map[string][]*clientv3.Client{"client": {cli}, "gateway": conflictGatewayClients(g)} {
+			if strayed, failed := conflictWrites(t, 90, forced, clients...); strayed+failed > 0 {
+				t.Errorf("%s: of 90 writes, %d went to the forced member and %d failed", name, strayed, failed)
+			}
 		}
-	}
+	})
 }
 
 // Only the rebuilt member works, although two endpoints have reported the old cluster ID (k3s#2337).
 func TestConflictWithoutAMajorityIsNoWorseThanOfficial(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{})
-	dead, rebuilt := c.Members()[0], c.Members()[1]
-	// The port of a dead member refuses connections, whereas the network's relay would accept them.
-	port, cfg := newPathBalancer(t, c), c.ClientConfig()
-	closePort := port.openTo(t, c.AdminConfig().Endpoints[0])
-	cfg.Endpoints[0] = c.URL(port.address)
-	cli, g := newClient(t, cfg), gatewayStart(t, c, cfg.Endpoints)
-	discoveryAwait(t, cli, c.Members())
-	g.awaitHealthy()
-	dead.Etcd().Kill()
-	closePort()
-	conflictRestartAlone(t, c, rebuilt, "--data-dir", t.TempDir())
-	official, reached := newOfficialClient(t, cfg), map[uint64]bool{}
-	eventually(t, setupTimeout, "the official client uses both live members", func() bool {
-		r, err := official.Get(t.Context(), "key", clientv3.WithSerializable())
-		must(t, err)
-		reached[r.Header.MemberId] = true
-		return len(reached) == 2
-	})
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		dead, rebuilt := c.Members()[0], c.Members()[1]
+		// The port of a dead member refuses connections, whereas the network's relay would accept them.
+		port, cfg := newPathBalancer(t, c), c.ClientConfig()
+		closePort := port.openTo(t, c.AdminConfig().Endpoints[0])
+		cfg.Endpoints[0] = c.URL(port.address)
+		cli, g := newClient(t, cfg), gatewayStart(t, c, cfg.Endpoints)
+		discoveryAwait(t, cli, c.Members())
+		g.awaitHealthy()
+		dead.Etcd().Kill()
+		closePort()
+		conflictRestartAlone(t, c, rebuilt, "--data-dir", t.TempDir())
+		official, reached := newOfficialClient(t, cfg), map[uint64]bool{}
+		eventually(t, setupTimeout, "the official client uses both live members", func() bool {
+			r, err := official.Get(t.Context(), "key", clientv3.WithSerializable())
+			must(t, err)
+			reached[r.Header.MemberId] = true
+			return len(reached) == 2
+		})
 
-	conflictExpectWarning(t, discovery.CauseMixedClusters, g, cli)
-	// The warning can precede the client's own connection to the rebuilt member.
-	for range 3 {
-		if answered, _ := conflictWrites(t, 2, rebuilt, cli); answered > 0 {
-			break
+		conflictExpectWarning(t, discovery.CauseMixedClusters, g, cli)
+		// The warning can precede the client's own connection to the rebuilt member.
+		for range 3 {
+			if answered, _ := conflictWrites(t, 2, rebuilt, cli); answered > 0 {
+				break
+			}
 		}
-	}
-	_, baseline := conflictWrites(t, 60, rebuilt, official)
-	const slack = 3 // Round robin starts anew whenever the dead member's connection changes its state.
-	for name, clients := range map[string][]*clientv3.Client{"client": {cli}, "gateway": conflictGatewayClients(g)} {
-		if _, failed := conflictWrites(t, 60, rebuilt, clients...); failed > baseline+slack {
-			t.Errorf("%s: %d of 60 writes failed, but only %d with the official client", name, failed, baseline)
+		_, baseline := conflictWrites(t, 60, rebuilt, official)
+		const slack = 3 // Round robin starts anew whenever the dead member's connection changes its state.
+		for name, clients := range map[string][]*clientv3.Client{"client": {cli}, "gateway": conflictGatewayClients(g)} {
+			if _, failed := conflictWrites(t, 60, rebuilt, clients...); failed > baseline+slack {
+				t.Errorf("%s: %d of 60 writes failed, but only %d with the official client", name, failed, baseline)
+			}
 		}
-	}
+	})
 }
 
 // conflictEjects reports whether the client finds that member unhealthy, and the two others healthy.
@@ -180,24 +177,21 @@ func advanceRaftIndex(t *testing.T, c *cluster.Cluster) {
 }
 
 func TestConflictTokenFromBeforeARestoreIsReplaced(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	c := start(t, cluster.Config{Dir: dir, Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}})
-	b := takeBackup(t, c, dir)
-	advanceRaftIndex(t, c)
-	cli, g := newClient(t, c.ClientConfig()), gatewayStart(t, c, c.Endpoints())
-	discoveryAwait(t, cli, c.Members())
-	g.awaitHealthy()
-	b.restore()
+	simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		c := start(t, cluster.Config{Dir: dir, Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}})
+		b := takeBackup(t, c, dir)
+		advanceRaftIndex(t, c)
+		cli, g := newClient(t, c.ClientConfig()), gatewayStart(t, c, c.Endpoints())
+		discoveryAwait(t, cli, c.Members())
+		g.awaitHealthy()
+		b.restore()
 
-	// Only checks that work can tell a partitioned member from the others.
-	deadline, victim := time.Now().Add(10*time.Second), followersOf(t, c)[0]
-	must(t, c.SetPeerFault(victim, cluster.Fault{Drop: true}))
-	t.Run("client", func(t *testing.T) {
-		eventually(t, time.Until(deadline), "only the partitioned member is ejected", func() bool { return conflictEjects(cli, victim) })
-	})
-	t.Run("gateway", func(t *testing.T) {
-		eventually(t, time.Until(deadline), "only the partitioned member is ejected", func() bool {
+		// Only checks that work can tell a partitioned member from the others.
+		deadline, victim := time.Now().Add(10*time.Second), followersOf(t, c)[0]
+		must(t, c.SetPeerFault(victim, cluster.Fault{Drop: true}))
+		eventually(t, time.Until(deadline), "the client ejects only the partitioned member", func() bool { return conflictEjects(cli, victim) })
+		eventually(t, time.Until(deadline), "the gateway ejects only the partitioned member", func() bool {
 			page := g.healthPage()
 			return strings.Count(page, " healthy") == 2 && strings.Count(page, " unhealthy") == 1
 		})

@@ -110,7 +110,7 @@ func discoveryCutWatch(t *testing.T, c *cluster.Cluster, cli *clientv3.Client) {
 		victim = discoveryMember(c.Members(), watcher)
 	}
 	leader, duration := leaderOf(t, c), 8*time.Second
-	if testing.Short() {
+	if avoidsWaiting() {
 		duration = 2 * time.Second
 	}
 	ctx = harnessContext(t, duration+5*time.Second)
@@ -135,60 +135,61 @@ func TestDiscoveryProtectsOneEndpoint(t *testing.T) {
 	t.Parallel()
 	for _, topology := range []cluster.Topology{cluster.DNS, cluster.Balancer, cluster.AdvertisedBalancer, cluster.OnlyBalancer} {
 		t.Run(string(topology), func(t *testing.T) {
-			t.Parallel()
-			c := discoveryStart(t, cluster.Config{Topology: topology, TLS: true, Auth: true})
-			cfg := c.ClientConfig()
-			if topology == cluster.AdvertisedBalancer {
-				cfg.AutoSyncInterval = 500 * time.Millisecond
-			}
-			cli := newClient(t, cfg)
-			eventually(t, setupTimeout, "AutoSync has run", func() bool { return cfg.AutoSyncInterval == 0 || len(cli.Endpoints()) > 1 })
-			discoveryCutWatch(t, c, cli)
+			simulate(t, func(t *testing.T) {
+				c := discoveryStart(t, cluster.Config{Topology: topology, TLS: true, Auth: true})
+				cfg := c.ClientConfig()
+				if topology == cluster.AdvertisedBalancer {
+					cfg.AutoSyncInterval = 500 * time.Millisecond
+				}
+				cli := newClient(t, cfg)
+				eventually(t, setupTimeout, "AutoSync has run", func() bool { return cfg.AutoSyncInterval == 0 || len(cli.Endpoints()) > 1 })
+				discoveryCutWatch(t, c, cli)
+			})
 		})
 	}
 	t.Run("one-member", func(t *testing.T) {
-		t.Parallel()
-		c := discoveryStart(t, cluster.Config{TLS: true, Auth: true})
-		follower, cfg := followersOf(t, c)[0], c.ClientConfig()
-		cfg.Endpoints = []string{follower.Endpoint()}
-		plain := newClient(t, cfg)
-		discoveryAwaitWarning(t, plain, discovery.CauseSingleEndpoint)
-		if resp, err := plain.Put(t.Context(), "other", "value"); err != nil || resp.Header.MemberId != follower.ID() {
-			t.Errorf("without the option, a write to member %x gave %v, %v", follower.ID(), resp, err)
-		}
-		discoveryCutWatch(t, c, newClient(t, cfg, client.WithDiscovery()))
+		simulate(t, func(t *testing.T) {
+			c := discoveryStart(t, cluster.Config{TLS: true, Auth: true})
+			follower, cfg := followersOf(t, c)[0], c.ClientConfig()
+			cfg.Endpoints = []string{follower.Endpoint()}
+			plain := newClient(t, cfg)
+			discoveryAwaitWarning(t, plain, discovery.CauseSingleEndpoint)
+			if resp, err := plain.Put(t.Context(), "other", "value"); err != nil || resp.Header.MemberId != follower.ID() {
+				t.Errorf("without the option, a write to member %x gave %v, %v", follower.ID(), resp, err)
+			}
+			discoveryCutWatch(t, c, newClient(t, cfg, client.WithDiscovery()))
+		})
 	})
 }
 
 func TestDiscoveryFollowsAReplacement(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a new member is found only by the next survey")
-	}
-	t.Parallel()
-	c := discoveryStart(t, cluster.Config{Topology: cluster.DNS, TLS: true, Auth: true})
-	ctx := harnessContext(t, 2*setupTimeout)
-	old, cfg := followersOf(t, c)[0], c.ClientConfig()
-	byName := newClient(t, cfg)
-	cfg.Endpoints = []string{old.Endpoint()}
-	byMember := newClient(t, cfg, client.WithDiscovery())
-	discoveryAwait(t, byMember, c.Members())
-	must(t, c.Remove(ctx, old))
-	added, err := c.Add(ctx, false)
-	must(t, err)
-	must(t, c.Transfer(ctx, added))
-	for _, cli := range []*clientv3.Client{byName, byMember} {
-		eventually(t, setupTimeout, "writes go to the new member", func() bool {
-			resp, err := cli.Put(ctx, "key", "value")
-			must(t, err)
-			return resp.Header.MemberId == added.ID()
-		})
-	}
+	simulate(t, func(t *testing.T) {
+		c := discoveryStart(t, cluster.Config{Topology: cluster.DNS, TLS: true, Auth: true})
+		ctx := harnessContext(t, 2*setupTimeout)
+		old, cfg := followersOf(t, c)[0], c.ClientConfig()
+		byName := newClient(t, cfg)
+		cfg.Endpoints = []string{old.Endpoint()}
+		byMember := newClient(t, cfg, client.WithDiscovery())
+		discoveryAwait(t, byMember, c.Members())
+		must(t, c.Remove(ctx, old))
+		added, err := c.Add(ctx, false)
+		must(t, err)
+		must(t, c.Transfer(ctx, added))
+		for _, cli := range []*clientv3.Client{byName, byMember} {
+			eventually(t, setupTimeout, "writes go to the new member", func() bool {
+				resp, err := cli.Put(ctx, "key", "value")
+				must(t, err)
+				return resp.Header.MemberId == added.ID()
+			})
+		}
+	})
 }
 
 func TestDiscoveryVerifiesMembersByTheServiceName(t *testing.T) {
-	t.Parallel()
-	c := discoveryStart(t, cluster.Config{Topology: cluster.DNS, TLS: true, ServerNames: func(all []string) []string { return all[:1] }})
-	discoveryAwait(t, newClient(t, c.ClientConfig()), c.Members())
+	simulate(t, func(t *testing.T) {
+		c := discoveryStart(t, cluster.Config{Topology: cluster.DNS, TLS: true, ServerNames: func(all []string) []string { return all[:1] }})
+		discoveryAwait(t, newClient(t, c.ClientConfig()), c.Members())
+	})
 }
 
 func discoveryRecords(c *cluster.Cluster) (records []netip.Addr) {
@@ -199,83 +200,86 @@ func discoveryRecords(c *cluster.Cluster) (records []netip.Addr) {
 }
 
 func TestDiscoveryOfANameWithHundredsOfAddresses(t *testing.T) {
-	t.Parallel()
-	c := discoveryStart(t, cluster.Config{Topology: cluster.DNS})
-	records := discoveryRecords(c)
-	unused := records[0].As4() // The cluster has reserved this block of loopback addresses.
-	for unused[3] = 20; unused[3] < 250; unused[3]++ {
-		records = append(records, netip.AddrFrom4(unused))
-	}
-	cluster.SetRecords(c.Name(), records...)
-	cli := newClient(t, c.ClientConfig())
-	for range 100 {
-		_, err := cli.Put(harnessContext(t, setupTimeout), "key", "value")
-		must(t, err)
-	}
-	discoveryAwait(t, cli, c.Members())
+	simulate(t, func(t *testing.T) {
+		c := discoveryStart(t, cluster.Config{Topology: cluster.DNS})
+		records := discoveryRecords(c)
+		unused := records[0].As4() // The cluster has reserved this block of loopback addresses.
+		for unused[3] = 20; unused[3] < 250; unused[3]++ {
+			records = append(records, netip.AddrFrom4(unused))
+		}
+		cluster.SetRecords(c.Name(), records...)
+		cli := newClient(t, c.ClientConfig())
+		for range 100 {
+			_, err := cli.Put(harnessContext(t, setupTimeout), "key", "value")
+			must(t, err)
+		}
+		discoveryAwait(t, cli, c.Members())
+	})
 }
 
 func TestDiscoveryNeverMixesClusters(t *testing.T) {
-	t.Parallel()
-	c, other := discoveryStart(t, cluster.Config{Topology: cluster.DNS}), discoveryStart(t, cluster.Config{})
-	cluster.SetRecords(c.Name(), slices.Concat(discoveryRecords(c), discoveryRecords(other))...)
-	cli := newClient(t, c.ClientConfig())
-	_, err := cli.Put(t.Context(), "key", "value")
-	must(t, err)
-	discoveryAwaitWarning(t, cli, discovery.CauseMixedClusters)
-	for range 50 {
-		if resp, err := cli.Get(t.Context(), "key", clientv3.WithPrefix()); err != nil || resp.Count != 1 {
-			t.Fatalf("Get gave %v, %v; want the key", resp, err)
+	simulate(t, func(t *testing.T) {
+		c, other := discoveryStart(t, cluster.Config{Topology: cluster.DNS}), discoveryStart(t, cluster.Config{})
+		cluster.SetRecords(c.Name(), slices.Concat(discoveryRecords(c), discoveryRecords(other))...)
+		cli := newClient(t, c.ClientConfig())
+		_, err := cli.Put(t.Context(), "key", "value")
+		must(t, err)
+		discoveryAwaitWarning(t, cli, discovery.CauseMixedClusters)
+		for range 50 {
+			if resp, err := cli.Get(t.Context(), "key", clientv3.WithPrefix()); err != nil || resp.Count != 1 {
+				t.Fatalf("Get gave %v, %v; want the key", resp, err)
+			}
 		}
-	}
+	})
 }
 
 // The default client certificate names no etcd user.
 func TestDiscoveryChecksCarryTheClientsLogin(t *testing.T) {
-	t.Parallel()
-	c := discoveryStart(t, cluster.Config{TLS: true, Auth: true})
-	ctx := harnessContext(t, setupTimeout)
-	complaints := func() (n int) {
-		for _, m := range c.Members() {
-			n += strings.Count(m.Etcd().Output(), "cannot find a user")
+	simulate(t, func(t *testing.T) {
+		c := discoveryStart(t, cluster.Config{TLS: true, Auth: true})
+		ctx := harnessContext(t, setupTimeout)
+		complaints := func() (n int) {
+			for _, m := range c.Members() {
+				n += strings.Count(m.Etcd().Output(), "cannot find a user")
+			}
+			return n
 		}
-		return n
-	}
-	cfg := c.ClientConfig()
-	cfg.DialOptions = client.DialOptions()
-	logins := discoveryCalls(t, c, "Authenticate")
-	cli := newOfficialClient(t, cfg)
-	discoveryAwait(t, cli, c.Members())
-	time.Sleep(500 * time.Millisecond)
-	atStart := complaints()
-	time.Sleep(2 * time.Second)
-	logins = discoveryCalls(t, c, "Authenticate") - logins
-	t.Logf("logins: %v; errors in etcd's log: %d before the token arrived, %d in the next 2 s", logins, atStart, complaints()-atStart)
-	if warnings := client.Warnings(cli); logins != 1 || complaints() != atStart || len(warnings) > 0 {
-		t.Errorf("want one login, no more errors and no warning; warnings: %v", warnings)
-	}
+		cfg := c.ClientConfig()
+		cfg.DialOptions = slices.Concat(cfg.DialOptions, client.DialOptions())
+		logins := discoveryCalls(t, c, "Authenticate")
+		cli := newOfficialClient(t, cfg)
+		discoveryAwait(t, cli, c.Members())
+		time.Sleep(500 * time.Millisecond)
+		atStart := complaints()
+		time.Sleep(2 * time.Second)
+		logins = discoveryCalls(t, c, "Authenticate") - logins
+		t.Logf("logins: %v; errors in etcd's log: %d before the token arrived, %d in the next 2 s", logins, atStart, complaints()-atStart)
+		if warnings := client.Warnings(cli); logins != 1 || complaints() != atStart || len(warnings) > 0 {
+			t.Errorf("want one login, no more errors and no warning; warnings: %v", warnings)
+		}
 
-	lease, err := cli.Grant(ctx, 5)
-	must(t, err)
-	renewals, err := cli.KeepAlive(ctx, lease.ID)
-	must(t, err)
-	<-renewals
-	must(t, c.SetPeerFault(leaderOf(t, c), cluster.Fault{Drop: true}))
-	cfg.Username, cfg.Password, cfg.DialOptions = "", "", nil
-	anonymous := newClient(t, cfg)
-	time.Sleep(9 * time.Second) // An election, and the TTL that the new leader grants.
-	if ttl, err := cli.TimeToLive(ctx, lease.ID); err != nil || ttl.TTL <= 0 {
-		t.Errorf("after the leader was cut off, the lease is %v, %v", ttl, err)
-	}
-	written, err := cli.Put(ctx, "key", "value")
-	must(t, err)
-	if leader := leaderOf(t, c); written.Header.MemberId != leader.ID() {
-		t.Errorf("a write went to member %x, but %x leads", written.Header.MemberId, leader.ID())
-	}
-	discoveryAwaitWarning(t, anonymous, prober.CauseUnknownUser)
-	if complaints() == atStart {
-		t.Error("checks without a token left no error in etcd's log, so the count above shows nothing")
-	}
+		lease, err := cli.Grant(ctx, 5)
+		must(t, err)
+		renewals, err := cli.KeepAlive(ctx, lease.ID)
+		must(t, err)
+		<-renewals
+		must(t, c.SetPeerFault(leaderOf(t, c), cluster.Fault{Drop: true}))
+		cfg.Username, cfg.Password, cfg.DialOptions = "", "", c.ClientConfig().DialOptions
+		anonymous := newClient(t, cfg)
+		time.Sleep(9 * time.Second) // An election, and the TTL that the new leader grants.
+		if ttl, err := cli.TimeToLive(ctx, lease.ID); err != nil || ttl.TTL <= 0 {
+			t.Errorf("after the leader was cut off, the lease is %v, %v", ttl, err)
+		}
+		written, err := cli.Put(ctx, "key", "value")
+		must(t, err)
+		if leader := leaderOf(t, c); written.Header.MemberId != leader.ID() {
+			t.Errorf("a write went to member %x, but %x leads", written.Header.MemberId, leader.ID())
+		}
+		discoveryAwaitWarning(t, anonymous, prober.CauseUnknownUser)
+		if complaints() == atStart {
+			t.Error("checks without a token left no error in etcd's log, so the count above shows nothing")
+		}
+	})
 }
 
 func discoveryProxy(t *testing.T, c *cluster.Cluster, number int, flags ...string) string {
@@ -321,26 +325,31 @@ func TestDiscoveryBehindGRPCProxy(t *testing.T) {
 }
 
 func TestDiscoveryIsSharedByManyClients(t *testing.T) {
-	count, cfg := 50, cluster.Config{Topology: cluster.DNS}
-	if !testing.Short() {
-		count, cfg.Network = 2000, hostsNetwork(t) // Relays would triple the open files.
-	}
-	c := discoveryStart(t, cfg)
-	lists := discoveryCalls(t, c, "MemberList")
-	for range count {
-		cli := newClient(t, c.ClientConfig())
-		_, err := cli.Get(t.Context(), "key")
-		must(t, err)
-		discoveryAwait(t, cli, c.Members())
-	}
-	time.Sleep(time.Second)
-	began, checks := time.Now(), discoveryCalls(t, c, "Range")
-	time.Sleep(2 * time.Second)
-	rate := (discoveryCalls(t, c, "Range") - checks) / time.Since(began).Seconds()
-	lists = discoveryCalls(t, c, "MemberList") - lists
-	t.Logf("%d clients: %.0f quorum checks a second, %v member lists in all", count, rate, lists)
-	// One prober makes 12 checks a second, and 38 while a member is suspect. One survey reads 16 lists.
-	if rate > 40 || lists > 200 {
-		t.Error("the clients do not share one prober and one discovery")
-	}
+	simulate(t, func(t *testing.T) {
+		count, cfg := 50, cluster.Config{Topology: cluster.DNS}
+		if !testing.Short() {
+			count = 2000
+		}
+		if count > 50 && bubble == nil {
+			cfg.Network = hostsNetwork(t) // Relays would triple the open files.
+		}
+		c := discoveryStart(t, cfg)
+		lists := discoveryCalls(t, c, "MemberList")
+		for range count {
+			cli := newClient(t, c.ClientConfig())
+			_, err := cli.Get(t.Context(), "key")
+			must(t, err)
+			discoveryAwait(t, cli, c.Members())
+		}
+		time.Sleep(time.Second)
+		began, checks := time.Now(), discoveryCalls(t, c, "Range")
+		time.Sleep(2 * time.Second)
+		rate := (discoveryCalls(t, c, "Range") - checks) / time.Since(began).Seconds()
+		lists = discoveryCalls(t, c, "MemberList") - lists
+		t.Logf("%d clients: %.0f quorum checks a second, %v member lists in all", count, rate, lists)
+		// One prober makes 12 checks a second, and 38 while a member is suspect. One survey reads 16 lists.
+		if rate > 40 || lists > 200 {
+			t.Error("the clients do not share one prober and one discovery")
+		}
+	})
 }

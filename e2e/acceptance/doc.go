@@ -2,5 +2,6 @@
 //
 //	go test -tags acceptance ./e2e/acceptance
 //
-// With -short, the slowest tests are skipped.
+// Most of them run in the simulation, or with -real on real processes. The others always need real processes.
+// With -short, the slowest of those are skipped.
 package acceptance

@@ -15,47 +15,48 @@ import (
 
 // TLS checks a certificate only in the handshake, so a connection that the client closes is lost for good.
 func TestExpiredCertificateKeepsItsConnections(t *testing.T) {
-	t.Parallel()
-	const lifetime = 4 * time.Second
-	c := start(t, cluster.Config{TLS: true, Shims: 3})
-	certs, err := c.ExpiringCerts(lifetime)
-	must(t, err)
-	expired := time.After(lifetime)
-	cfg := c.ClientConfig()
-	cfg.TLS, err = certs.Config()
-	must(t, err)
-	cli := newComparedClient(t, cfg)
-	get := func() error {
-		_, err := cli.Get(harnessContext(t, 5*time.Second), "key")
-		return err
-	}
-	must(t, get())
-	<-expired
+	simulate(t, func(t *testing.T) {
+		const lifetime = 4 * time.Second
+		c := start(t, cluster.Config{TLS: true, Shims: 3})
+		certs, err := c.ExpiringCerts(lifetime)
+		must(t, err)
+		expired := time.After(lifetime)
+		cfg := c.ClientConfig()
+		cfg.TLS, err = certs.Config()
+		must(t, err)
+		cli := newComparedClient(t, cfg)
+		get := func() error {
+			_, err := cli.Get(harnessContext(t, 5*time.Second), "key")
+			return err
+		}
+		must(t, get())
+		<-expired
 
-	for _, follower := range followersOf(t, c) {
-		must(t, follower.Etcd().Freeze())
-		time.AfterFunc(time.Second, func() { _ = follower.Etcd().Thaw() })
-		pickerAllSucceed(t, 20, 100*time.Millisecond, get)
-	}
-	killed := leaderOf(t, c)
-	killed.Etcd().Kill()
-	eventually(t, setupTimeout, "another member leads", func() bool { return leaderOf(t, c) != killed })
-	pickerAllSucceed(t, 30, 10*time.Millisecond, get)
-	pickerAllSucceed(t, 30, 10*time.Millisecond, pickerPut(t, cli))
-	if *useOfficial {
-		return
-	}
+		for _, follower := range followersOf(t, c) {
+			must(t, follower.Etcd().Freeze())
+			time.AfterFunc(time.Second, func() { _ = follower.Etcd().Thaw() })
+			pickerAllSucceed(t, 20, 100*time.Millisecond, get)
+		}
+		killed := leaderOf(t, c)
+		killed.Etcd().Kill()
+		eventually(t, setupTimeout, "another member leads", func() bool { return leaderOf(t, c) != killed })
+		pickerAllSucceed(t, 30, 10*time.Millisecond, get)
+		pickerAllSucceed(t, 30, 10*time.Millisecond, pickerPut(t, cli))
+		if *useOfficial {
+			return
+		}
 
-	// The member passes its checks again, because the client is still connected to its shim.
-	must(t, killed.Start())
-	defer func() { t.Logf("health: %v\nwarnings: %v", client.Health(cli), client.Warnings(cli)) }()
-	eventually(t, 20*time.Second, "a warning names the member that the client cannot connect to", func() bool {
-		return slices.ContainsFunc(client.Warnings(cli), func(w client.Warning) bool {
-			return w.Cause == "cannot_connect" && strings.Contains(w.Detail, strings.TrimPrefix(killed.Endpoint(), "https://"))
+		// The member passes its checks again, because the client is still connected to its shim.
+		must(t, killed.Start())
+		defer func() { t.Logf("health: %v\nwarnings: %v", client.Health(cli), client.Warnings(cli)) }()
+		eventually(t, 20*time.Second, "a warning names the member that the client cannot connect to", func() bool {
+			return slices.ContainsFunc(client.Warnings(cli), func(w client.Warning) bool {
+				return w.Cause == "cannot_connect" && strings.Contains(w.Detail, strings.TrimPrefix(killed.Endpoint(), "https://"))
+			})
 		})
-	})
-	eventually(t, 5*time.Second, "only that member is unhealthy", func() bool {
-		unhealthy := slices.DeleteFunc(client.Health(cli), func(m client.Member) bool { return m.State == prober.Healthy })
-		return len(unhealthy) == 1 && uint64(unhealthy[0].ID) == killed.ID() && unhealthy[0].State == prober.Unhealthy
+		eventually(t, 5*time.Second, "only that member is unhealthy", func() bool {
+			unhealthy := slices.DeleteFunc(client.Health(cli), func(m client.Member) bool { return m.State == prober.Healthy })
+			return len(unhealthy) == 1 && uint64(unhealthy[0].ID) == killed.ID() && unhealthy[0].State == prober.Unhealthy
+		})
 	})
 }

@@ -225,41 +225,42 @@ func TestGRPCGatewayFailsOverWithPasswords(t *testing.T) {
 		"expired token/stall":     {true, func(w *watchTest) { w.freeze(func() {}) }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			clusterConfig := cluster.Config{Auth: true}
-			if tt.expired {
-				clusterConfig.EtcdFlags = []string{fmt.Sprint("--auth-token-ttl=", tokenTTL.Seconds())}
-			}
-			c := startWatchCluster(t, clusterConfig)
-			var streams atomic.Int32
-			cfg := grpcGatewayStart(t, c, gatewayAsRoot).plainConfig()
-			cfg.Username, cfg.Password = cluster.AppUser, cluster.AppPassword
-			cfg.DialOptions = []grpc.DialOption{grpc.WithChainStreamInterceptor(
-				func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-					streams.Add(1)
-					return open(ctx, desc, cc, method, opts...)
-				})}
-			w := watchOnFollower(t, c, newOfficialClient(t, cfg), clientv3.WithPrefix())
-			w.mustDeliver(w.events, "quiet") // Before its first event, clientv3 itself resumes a watch one revision too early.
-			if tt.expired {
-				// The token expires meanwhile. After the compaction, only the gateway knows where the watch can resume.
-				w.compact(max(watchProgressAge, 2*tokenTTL))
-			} else {
-				defer keepCalling(t, w.app, "busy")()
-			}
-			tt.fault(w)
-			revision, r := w.put("quiet", "new"), w.next(w.events)
-			if tt.streams > 1 && r.IsProgressNotify() {
-				r = w.next(w.events)
-			}
-			if len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
-				t.Fatalf("got %v (%v), want the event of revision %d", r.Events, r.Err(), revision)
-			}
-			_, err := w.app.Put(harnessContext(t, setupTimeout), "key", "value")
-			must(t, err)
-			if n := streams.Load(); n != tt.streams {
-				t.Errorf("the client has opened %d streams, want %d", n, tt.streams)
-			}
+			simulate(t, func(t *testing.T) {
+				clusterConfig := cluster.Config{Auth: true}
+				if tt.expired {
+					clusterConfig.EtcdFlags = []string{fmt.Sprint("--auth-token-ttl=", tokenTTL.Seconds())}
+				}
+				c := startWatchCluster(t, clusterConfig)
+				var streams atomic.Int32
+				cfg := grpcGatewayStart(t, c, gatewayAsRoot).plainConfig()
+				cfg.Username, cfg.Password = cluster.AppUser, cluster.AppPassword
+				cfg.DialOptions = []grpc.DialOption{grpc.WithChainStreamInterceptor(
+					func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+						streams.Add(1)
+						return open(ctx, desc, cc, method, opts...)
+					})}
+				w := watchOnFollower(t, c, newOfficialClient(t, cfg), clientv3.WithPrefix())
+				w.mustDeliver(w.events, "quiet") // Before its first event, clientv3 itself resumes a watch one revision too early.
+				if tt.expired {
+					// The token expires meanwhile. After the compaction, only the gateway knows where the watch can resume.
+					w.compact(max(watchProgressAge, 2*tokenTTL))
+				} else {
+					defer keepCalling(t, w.app, "busy")()
+				}
+				tt.fault(w)
+				revision, r := w.put("quiet", "new"), w.next(w.events)
+				if tt.streams > 1 && r.IsProgressNotify() {
+					r = w.next(w.events)
+				}
+				if len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
+					t.Fatalf("got %v (%v), want the event of revision %d", r.Events, r.Err(), revision)
+				}
+				_, err := w.app.Put(harnessContext(t, setupTimeout), "key", "value")
+				must(t, err)
+				if n := streams.Load(); n != tt.streams {
+					t.Errorf("the client has opened %d streams, want %d", n, tt.streams)
+				}
+			})
 		})
 	}
 }

@@ -116,25 +116,26 @@ func TestGRPCGatewayFailsOverOnOneConnection(t *testing.T) {
 	t.Parallel()
 	for _, topology := range []cluster.Topology{cluster.List, cluster.DNS, cluster.Balancer} {
 		t.Run(string(topology), func(t *testing.T) {
-			t.Parallel()
-			c := start(t, cluster.Config{Topology: topology})
-			g := grpcGatewayStart(t, c)
-			var dials atomic.Int32
-			cfg := g.plainConfig()
-			cfg.DialOptions = []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-				dials.Add(1)
-				return new(net.Dialer).DialContext(ctx, "tcp", address)
-			})}
-			w := watchOnFollower(t, c, newOfficialClient(t, cfg), clientv3.WithPrefix())
-			w.compact(watchProgressAge)
-			defer keepCalling(t, w.app, "busy")()
-			w.partition()
-			w.mustDeliver(w.events, "quiet")
-			g.await("/health", " unhealthy", 1)
-			w.mustDeliver(w.events, "quiet")
-			if n := dials.Load(); n != 1 {
-				t.Errorf("the client has connected %d times, want once", n)
-			}
+			simulate(t, func(t *testing.T) {
+				c := start(t, cluster.Config{Topology: topology})
+				g := grpcGatewayStart(t, c)
+				var dials atomic.Int32
+				cfg := g.plainConfig()
+				cfg.DialOptions = []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+					dials.Add(1)
+					return dialTCP(ctx, address)
+				})}
+				w := watchOnFollower(t, c, newOfficialClient(t, cfg), clientv3.WithPrefix())
+				w.compact(watchProgressAge)
+				defer keepCalling(t, w.app, "busy")()
+				w.partition()
+				w.mustDeliver(w.events, "quiet")
+				g.await("/health", " unhealthy", 1)
+				w.mustDeliver(w.events, "quiet")
+				if n := dials.Load(); n != 1 {
+					t.Errorf("the client has connected %d times, want once", n)
+				}
+			})
 		})
 	}
 }
@@ -297,79 +298,82 @@ func checkErrors(t *testing.T, gateway, direct *grpc.ClientConn) {
 }
 
 func TestGRPCGatewayKeepsAClientWithAutoSync(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{})
-	address, err := c.Network().Listen(cluster.ClientHost, cluster.GatewayPort)
-	must(t, err)
-	url := "http://" + address
-	g := grpcGatewayStart(t, c, "--advertise-client-url", url)
-	cfg := g.plainConfig()
-	cfg.AutoSyncInterval = 50 * time.Millisecond
-	cli := newOfficialClient(t, cfg)
-	eventually(t, setupTimeout, "the client has synced", func() bool { return !slices.Equal(cli.Endpoints(), []string{address}) })
-	if got := slices.Compact(cli.Endpoints()); !slices.Equal(got, []string{url}) {
-		t.Errorf("the client uses %v, want only %s", got, url)
-	}
-	_, err = cli.Put(harnessContext(t, setupTimeout), "key", "value")
-	must(t, err)
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		address, err := c.Network().Listen(cluster.ClientHost, cluster.GatewayPort)
+		must(t, err)
+		url := "http://" + address
+		g := grpcGatewayStart(t, c, "--advertise-client-url", url)
+		cfg := g.plainConfig()
+		cfg.AutoSyncInterval = 50 * time.Millisecond
+		cli := newOfficialClient(t, cfg)
+		eventually(t, setupTimeout, "the client has synced", func() bool { return !slices.Equal(cli.Endpoints(), []string{address}) })
+		if got := slices.Compact(cli.Endpoints()); !slices.Equal(got, []string{url}) {
+			t.Errorf("the client uses %v, want only %s", got, url)
+		}
+		_, err = cli.Put(harnessContext(t, setupTimeout), "key", "value")
+		must(t, err)
+	})
 }
 
 func TestGRPCGatewayLimitsConnections(t *testing.T) {
-	t.Parallel()
-	g := grpcGatewayStart(t, start(t, cluster.Config{Members: 1}), "--max-connections=2")
-	get := func(conn *grpc.ClientConn) error {
-		_, err := pb.NewKVClient(conn).Range(harnessContext(t, setupTimeout), &pb.RangeRequest{Key: []byte("key")})
-		return err
-	}
-	first, second := rawDial(t, g.address, nil), rawDial(t, g.address, nil)
-	must(t, get(first))
-	must(t, get(second))
-	g.await("/metrics", "\nquorumwise_gateway_grpc_connections 2\n", 1)
-	third := rawDial(t, g.address, nil)
-	if err := get(third); status.Code(err) != codes.Unavailable {
-		t.Errorf("the third client got %v, want Unavailable", err)
-	}
-	g.await("/metrics", "\nquorumwise_gateway_refused_connections_total 0\n", 0)
-	must(t, get(first))
-	second.Close()
-	eventually(t, setupTimeout, "the third client gets the free slot", func() bool { return get(third) == nil })
+	simulate(t, func(t *testing.T) {
+		g := grpcGatewayStart(t, start(t, cluster.Config{Members: 1}), "--max-connections=2")
+		get := func(conn *grpc.ClientConn) error {
+			_, err := pb.NewKVClient(conn).Range(harnessContext(t, setupTimeout), &pb.RangeRequest{Key: []byte("key")})
+			return err
+		}
+		first, second := rawDial(t, g.address, nil), rawDial(t, g.address, nil)
+		must(t, get(first))
+		must(t, get(second))
+		g.await("/metrics", "\nquorumwise_gateway_grpc_connections 2\n", 1)
+		third := rawDial(t, g.address, nil)
+		if err := get(third); status.Code(err) != codes.Unavailable {
+			t.Errorf("the third client got %v, want Unavailable", err)
+		}
+		g.await("/metrics", "\nquorumwise_gateway_refused_connections_total 0\n", 0)
+		must(t, get(first))
+		second.Close()
+		eventually(t, setupTimeout, "the third client gets the free slot", func() bool { return get(third) == nil })
+	})
 }
 
 // Calls for a lock stay in flight for as long as the test wants.
 func TestGRPCGatewayLetsCallsFinishAfterSIGTERM(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{Members: 1})
-	g := grpcGatewayStart(t, c)
-	ctx, conn := harnessContext(t, setupTimeout), rawDial(t, g.address, nil)
-	silent, err := net.Dial("tcp", g.address) // The gateway must not wait for its first bytes.
-	must(t, err)
-	defer silent.Close()
-	watch := openRawWatch(t, conn, &pb.WatchCreateRequest{Key: []byte("quiet")})
-	watch.expectCreated(0)
-	held, err := v3lockpb.NewLockClient(conn).Lock(ctx, &v3lockpb.LockRequest{Name: []byte("lock"), Lease: grantLease(t, conn)})
-	must(t, err)
-	finishing, endless := queueForLock(t, conn, "lock", 2), queueForLock(t, conn, "lock", 3)
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Members: 1})
+		g := grpcGatewayStart(t, c)
+		ctx, conn := harnessContext(t, setupTimeout), rawDial(t, g.address, nil)
+		silent, err := dialTCP(ctx, g.address) // The gateway must not wait for its first bytes.
+		must(t, err)
+		defer silent.Close()
+		watch := openRawWatch(t, conn, &pb.WatchCreateRequest{Key: []byte("quiet")})
+		watch.expectCreated(0)
+		held, err := v3lockpb.NewLockClient(conn).Lock(ctx, &v3lockpb.LockRequest{Name: []byte("lock"), Lease: grantLease(t, conn)})
+		must(t, err)
+		finishing, endless := queueForLock(t, conn, "lock", 2), queueForLock(t, conn, "lock", 3)
 
-	must(t, g.Signal(syscall.SIGTERM))
-	eventually(t, setupTimeout, "new calls are refused", func() bool {
-		_, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("key")})
-		return status.Code(err) == codes.Unavailable
-	})
-	_, err = c.Members()[0].Client().Delete(ctx, string(held.Key))
-	must(t, err)
-	if err := <-finishing; err != nil {
-		t.Errorf("the call that could finish got %v", err)
-	}
-	_, watchErr := watch.Recv()
-	if err := <-endless; status.Code(err) != codes.Unavailable || status.Code(watchErr) != codes.Unavailable {
-		t.Errorf("the endless call got %v and the watch got %v, want Unavailable, on which clients reconnect", err, watchErr)
-	}
-	select {
-	case <-g.Done:
-		if code := g.ExitCode(); code != 0 {
-			t.Errorf("the gateway has exited with %d", code)
+		must(t, g.Signal(syscall.SIGTERM))
+		eventually(t, setupTimeout, "new calls are refused", func() bool {
+			_, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("key")})
+			return status.Code(err) == codes.Unavailable
+		})
+		_, err = c.Members()[0].Client().Delete(ctx, string(held.Key))
+		must(t, err)
+		if err := <-finishing; err != nil {
+			t.Errorf("the call that could finish got %v", err)
 		}
-	case <-time.After(10 * time.Second):
-		t.Error("the gateway has not exited")
-	}
+		_, watchErr := watch.Recv()
+		if err := <-endless; status.Code(err) != codes.Unavailable || status.Code(watchErr) != codes.Unavailable {
+			t.Errorf("the endless call got %v and the watch got %v, want Unavailable, on which clients reconnect", err, watchErr)
+		}
+		select {
+		case <-g.Done:
+			if code := g.ExitCode(); code != 0 {
+				t.Errorf("the gateway has exited with %d", code)
+			}
+		case <-time.After(10 * time.Second):
+			t.Error("the gateway has not exited")
+		}
+	})
 }

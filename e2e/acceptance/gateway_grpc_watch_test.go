@@ -103,47 +103,48 @@ func asFollower(t *testing.T, c *cluster.Cluster, id uint64) *cluster.Member {
 
 // The client does all that clientv3 does not, and keeps gRPC's limit of 4 MiB per message.
 func TestGRPCGatewayResumesTheWatchesOfARawClient(t *testing.T) {
-	t.Parallel()
-	const assigned, fragmented, whole, canceled = 0, 1000, 7, 1
-	c := start(t, cluster.Config{})
-	g := grpcGatewayStart(t, c)
-	from, to := []byte("large/"), []byte(clientv3.GetPrefixRangeEnd("large/"))
-	watch := openRawWatch(t, rawDial(t, g.address, nil),
-		&pb.WatchCreateRequest{WatchId: fragmented, Key: from, RangeEnd: to, Fragment: true, PrevKv: true},
-		&pb.WatchCreateRequest{WatchId: whole, Key: from, RangeEnd: to},
-		&pb.WatchCreateRequest{WatchId: whole, Key: []byte("quiet")},
-		&pb.WatchCreateRequest{WatchId: canceled, Key: []byte("quiet")},
-		&pb.WatchCreateRequest{Key: []byte("quiet")},
-	)
-	member := watch.expectCreated(fragmented)
-	watch.expectCreated(whole)
-	watch.expectRefusal("duplicate watch ID")
-	watch.expectCreated(canceled)
-	watch.expectCreated(assigned)
-	must(t, watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: canceled}}}))
-	must(t, watch.CloseSend())
-	if r := watch.next(); !r.Canceled || r.WatchId != canceled {
-		t.Fatalf("got %v, want the end of watch %d", r, canceled)
-	}
-	follower := asFollower(t, c, member)
-	w := &watchTest{T: t, admin: leaderOf(t, c).Client()}
+	simulate(t, func(t *testing.T) {
+		const assigned, fragmented, whole, canceled = 0, 1000, 7, 1
+		c := start(t, cluster.Config{})
+		g := grpcGatewayStart(t, c)
+		from, to := []byte("large/"), []byte(clientv3.GetPrefixRangeEnd("large/"))
+		watch := openRawWatch(t, rawDial(t, g.address, nil),
+			&pb.WatchCreateRequest{WatchId: fragmented, Key: from, RangeEnd: to, Fragment: true, PrevKv: true},
+			&pb.WatchCreateRequest{WatchId: whole, Key: from, RangeEnd: to},
+			&pb.WatchCreateRequest{WatchId: whole, Key: []byte("quiet")},
+			&pb.WatchCreateRequest{WatchId: canceled, Key: []byte("quiet")},
+			&pb.WatchCreateRequest{Key: []byte("quiet")},
+		)
+		member := watch.expectCreated(fragmented)
+		watch.expectCreated(whole)
+		watch.expectRefusal("duplicate watch ID")
+		watch.expectCreated(canceled)
+		watch.expectCreated(assigned)
+		must(t, watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: canceled}}}))
+		must(t, watch.CloseSend())
+		if r := watch.next(); !r.Canceled || r.WatchId != canceled {
+			t.Fatalf("got %v, want the end of watch %d", r, canceled)
+		}
+		follower := asFollower(t, c, member)
+		w := &watchTest{T: t, admin: leaderOf(t, c).Client()}
 
-	// While the gateway is frozen it cannot fail over, so the next member has to replay all of this at once.
-	must(t, g.Freeze())
-	follower.Etcd().Kill()
-	var revisions []int64
-	for i := range 6 {
-		revisions = append(revisions, w.put(fmt.Sprint("large/", i), strings.Repeat("x", 900_000)))
-	}
-	deleted, err := w.admin.Delete(t.Context(), "large/", clientv3.WithPrefix()) // With the previous values, this one revision exceeds the limit.
-	must(t, err)
-	revisions = append(revisions, slices.Repeat([]int64{deleted.Header.Revision}, len(revisions))...)
-	quiet := w.put("quiet", "")
-	must(t, g.Thaw())
-	watch.expectEvents(map[int64][]int64{fragmented: revisions, whole: revisions, assigned: {quiet}})
+		// While the gateway is frozen it cannot fail over, so the next member has to replay all of this at once.
+		must(t, g.Freeze())
+		follower.Etcd().Kill()
+		var revisions []int64
+		for i := range 6 {
+			revisions = append(revisions, w.put(fmt.Sprint("large/", i), strings.Repeat("x", 900_000)))
+		}
+		deleted, err := w.admin.Delete(t.Context(), "large/", clientv3.WithPrefix()) // With the previous values, this one revision exceeds the limit.
+		must(t, err)
+		revisions = append(revisions, slices.Repeat([]int64{deleted.Header.Revision}, len(revisions))...)
+		quiet := w.put("quiet", "")
+		must(t, g.Thaw())
+		watch.expectEvents(map[int64][]int64{fragmented: revisions, whole: revisions, assigned: {quiet}})
 
-	last := []int64{w.put("large/last", "")}
-	watch.expectEvents(map[int64][]int64{fragmented: last, whole: last})
+		last := []int64{w.put("large/last", "")}
+		watch.expectEvents(map[int64][]int64{fragmented: last, whole: last})
+	})
 }
 
 func (g *gatewayRun) residentMegabytes() float64 {

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -57,13 +55,8 @@ func gatewayStart(t *testing.T, c *cluster.Cluster, endpoints []string, flags ..
 func (g *gatewayRun) await(page, text string, times int) {
 	g.t.Helper()
 	eventually(g.t, setupTimeout, fmt.Sprintf("%s has %q %d times", page, text, times), func() bool {
-		resp, err := http.Get("http://" + g.metrics + page)
-		if err != nil {
-			return false
-		}
-		defer resp.Body.Close()
-		body, err := io.ReadAll(resp.Body)
-		return err == nil && strings.Count(string(body), text) == times
+		body, err := getPage("http://" + g.metrics + page)
+		return err == nil && strings.Count(body, text) == times
 	})
 }
 
@@ -150,10 +143,11 @@ func gatewayWatchSilence(t *testing.T, c *cluster.Cluster, cli *clientv3.Client,
 	return longest.Round(10 * time.Millisecond)
 }
 
-// With -v and without -short, this prints medians of five cuts of 8 s each.
+// With -v and -real, and without -short, this prints medians of five cuts of 8 s each.
 func TestGatewayFailsOverBehindOneEndpoint(t *testing.T) {
+	t.Parallel()
 	runs, cut, limit := 5, 8*time.Second, time.Second
-	if testing.Short() {
+	if avoidsWaiting() {
 		runs, cut, limit = 1, 2500*time.Millisecond, 2*time.Second // A single run on a shared machine is noisy.
 	}
 	for name, cfg := range map[string]cluster.Config{
@@ -163,139 +157,145 @@ func TestGatewayFailsOverBehindOneEndpoint(t *testing.T) {
 		"member-password": {Auth: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := start(t, cfg)
-			var silences []time.Duration
-			for range runs {
-				follower := followersOf(t, c)[0]
-				must(t, follower.Ready(harnessContext(t, setupTimeout)))
-				endpoints, flags := c.Endpoints(), []string(nil)
-				if !cfg.Topology.Shared() {
-					endpoints = []string{follower.Endpoint()}
+			simulate(t, func(t *testing.T) {
+				c := start(t, cfg)
+				var silences []time.Duration
+				for range runs {
+					follower := followersOf(t, c)[0]
+					must(t, follower.Ready(harnessContext(t, setupTimeout)))
+					endpoints, flags := c.Endpoints(), []string(nil)
+					if !cfg.Topology.Shared() {
+						endpoints = []string{follower.Endpoint()}
+					}
+					if cfg.Topology != cluster.DNS {
+						flags = []string{"--cluster"}
+					}
+					g := gatewayStart(t, c, endpoints, flags...)
+					g.awaitHealthy()
+					g.await("/health", "warning", 0)
+					silences = append(silences, gatewayWatchSilence(t, c, g.connectTo(follower), follower, cut))
+					g.Kill()
 				}
-				if cfg.Topology != cluster.DNS {
-					flags = []string{"--cluster"}
+				slices.Sort(silences)
+				median := silences[runs/2]
+				t.Logf("longest watch silence: median %v of %v", median, silences)
+				if median >= limit {
+					t.Errorf("want under %v", limit)
 				}
-				g := gatewayStart(t, c, endpoints, flags...)
-				g.awaitHealthy()
-				g.await("/health", "warning", 0)
-				silences = append(silences, gatewayWatchSilence(t, c, g.connectTo(follower), follower, cut))
-				g.Kill()
-			}
-			slices.Sort(silences)
-			median := silences[runs/2]
-			t.Logf("longest watch silence: median %v of %v", median, silences)
-			if median >= limit {
-				t.Errorf("want under %v", limit)
-			}
+			})
 		})
 	}
 }
 
 func TestGatewayFollowsAMemberReplacement(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it waits for the periodic lookup")
-	}
-	t.Parallel()
-	c := start(t, cluster.Config{Topology: cluster.DNS})
-	g := gatewayStart(t, c, c.Endpoints())
-	g.awaitHealthy()
-	ctx, old := harnessContext(t, setupTimeout), followersOf(t, c)[0]
-	added, err := c.Add(ctx, false)
-	must(t, err)
-	must(t, c.Remove(ctx, old))
-	g.await("/health", strings.TrimPrefix(old.Endpoint(), "http://"), 0)
-	g.awaitHealthy()
-	g.connectTo(added)
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Topology: cluster.DNS})
+		g := gatewayStart(t, c, c.Endpoints())
+		g.awaitHealthy()
+		ctx, old := harnessContext(t, setupTimeout), followersOf(t, c)[0]
+		added, err := c.Add(ctx, false)
+		must(t, err)
+		must(t, c.Remove(ctx, old))
+		g.await("/health", strings.TrimPrefix(old.Endpoint(), "http://"), 0)
+		g.awaitHealthy()
+		g.connectTo(added)
+	})
 }
 
 func TestGatewayReportsThatItCannotProtect(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{Topology: cluster.OnlyBalancer})
-	for flag, cause := range map[string]string{"--no-discovery=false": "members_unreachable", "--no-discovery": "single_endpoint"} {
-		g := gatewayStart(t, c, c.Endpoints(), flag)
-		g.awaitWarning(cause)
-		g.connect()
-		g.Kill()
-	}
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Topology: cluster.OnlyBalancer})
+		for flag, cause := range map[string]string{"--no-discovery=false": "members_unreachable", "--no-discovery": "single_endpoint"} {
+			g := gatewayStart(t, c, c.Endpoints(), flag)
+			g.awaitWarning(cause)
+			g.connect()
+			g.Kill()
+		}
+	})
 }
 
 func TestGatewayFindsTheLeaderWithALoginOrWarns(t *testing.T) {
-	c := start(t, cluster.Config{Auth: true})
-	for range 9 {
-		g := gatewayStart(t, c, c.Endpoints(), "--prefer=leader")
-		cli, id := g.connect()
-		if leader := leaderOf(t, c).ID(); id != leader {
-			t.Errorf("the client is at %x, and %x leads", id, leader)
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Auth: true})
+		for range 9 {
+			g := gatewayStart(t, c, c.Endpoints(), "--prefer=leader")
+			cli, id := g.connect()
+			if leader := leaderOf(t, c).ID(); id != leader {
+				t.Errorf("the client is at %x, and %x leads", id, leader)
+			}
+			cli.Close()
+			g.Kill()
 		}
-		cli.Close()
-		g.Kill()
-	}
-	gatewayStart(t, c, c.Endpoints(), "--prefer=leader", "--user=").awaitWarning("leader_unknown")
+		gatewayStart(t, c, c.Endpoints(), "--prefer=leader", "--user=").awaitWarning("leader_unknown")
+	})
 }
 
 func TestGatewaySpreadsAndLimitsConnections(t *testing.T) {
-	c := start(t, cluster.Config{})
-	g := gatewayStart(t, c, c.Endpoints(), "--max-connections=90")
-	g.awaitHealthy()
-	for range 100 {
-		conn, err := net.Dial("tcp", g.address)
-		must(t, err)
-		defer conn.Close()
-	}
-	g.await("/metrics", "\nquorumwise_gateway_refused_connections_total 10\n", 1)
-	for _, m := range c.Members() {
-		g.await("/metrics", `quorumwise_gateway_connections{endpoint="`+strings.TrimPrefix(m.Endpoint(), "http://")+`"} 30`, 1)
-	}
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		g := gatewayStart(t, c, c.Endpoints(), "--max-connections=90")
+		g.awaitHealthy()
+		for range 100 {
+			conn, err := dialTCP(t.Context(), g.address)
+			must(t, err)
+			defer conn.Close()
+		}
+		g.await("/metrics", "\nquorumwise_gateway_refused_connections_total 10\n", 1)
+		for _, m := range c.Members() {
+			g.await("/metrics", `quorumwise_gateway_connections{endpoint="`+strings.TrimPrefix(m.Endpoint(), "http://")+`"} 30`, 1)
+		}
+	})
 }
 
 func TestGatewayFailsNoWriteAtASlowLeader(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{Shims: 3, SlowDisks: true, ElectionTimeout: 3 * time.Second})
-	g := gatewayStart(t, c, c.Endpoints(), "--prefer=leader")
-	g.awaitHealthy()
-	leader := leaderOf(t, c)
-	cli, ctx := g.connectTo(leader), harnessContext(t, setupTimeout)
-	must(t, leader.SlowDisk(500*time.Millisecond))
-	var writers sync.WaitGroup
-	for range 16 {
-		time.Sleep(50 * time.Millisecond) // Staggered writes keep the disk busy.
-		writers.Go(func() {
-			for end := time.Now().Add(5 * time.Second); time.Now().Before(end); {
-				if _, err := cli.Put(ctx, "key", "value"); err != nil {
-					t.Error(err)
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Shims: 3, SlowDisks: true, ElectionTimeout: 3 * time.Second})
+		g := gatewayStart(t, c, c.Endpoints(), "--prefer=leader")
+		g.awaitHealthy()
+		leader := leaderOf(t, c)
+		cli, ctx := g.connectTo(leader), harnessContext(t, setupTimeout)
+		must(t, leader.SlowDisk(500*time.Millisecond))
+		var writers sync.WaitGroup
+		for range 16 {
+			time.Sleep(50 * time.Millisecond) // Staggered writes keep the disk busy.
+			writers.Go(func() {
+				for end := time.Now().Add(5 * time.Second); time.Now().Before(end); {
+					if _, err := cli.Put(ctx, "key", "value"); err != nil {
+						t.Error(err)
+					}
 				}
-			}
-		})
-	}
-	writers.Wait()
+			})
+		}
+		writers.Wait()
+	})
 }
 
 func TestGatewayLetsADownloadFinishOnASlowLink(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{})
-	ctx, follower := harnessContext(t, setupTimeout), followersOf(t, c)[0]
-	for _, key := range []string{"a", "b"} {
-		_, err := follower.Client().Put(ctx, key, strings.Repeat("x", 1<<20))
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		ctx, follower := harnessContext(t, setupTimeout), followersOf(t, c)[0]
+		for _, key := range []string{"a", "b"} {
+			_, err := follower.Client().Put(ctx, key, strings.Repeat("x", 1<<20))
+			must(t, err)
+		}
+		g := gatewayStart(t, c, append([]string{follower.Endpoint()}, c.Endpoints()...), "--prefer=first")
+		g.awaitHealthy()
+		cli := g.connectTo(follower)
+		for _, m := range c.Members() {
+			must(t, c.SetClientFault(m, cluster.Fault{BitsPerSecond: 2_000_000}))
+		}
+		snapshot, err := cli.SnapshotWithVersion(ctx)
 		must(t, err)
-	}
-	g := gatewayStart(t, c, append([]string{follower.Endpoint()}, c.Endpoints()...), "--prefer=first")
-	g.awaitHealthy()
-	cli := g.connectTo(follower)
-	for _, m := range c.Members() {
-		must(t, c.SetClientFault(m, cluster.Fault{BitsPerSecond: 2_000_000}))
-	}
-	snapshot, err := cli.SnapshotWithVersion(ctx)
-	must(t, err)
-	defer snapshot.Snapshot.Close()
-	// The simulated link does not queue checks for long enough, so a short partition causes the ejection.
-	must(t, c.SetPeerFault(follower, cluster.Fault{Drop: true}))
-	heal := time.AfterFunc(2*time.Second, func() { c.SetPeerFault(follower, cluster.Fault{}) })
-	defer heal.Stop()
-	defer g.requireEjection()
-	if n, err := io.Copy(io.Discard, snapshot.Snapshot); err != nil || n < 2<<20 {
-		t.Errorf("received %d bytes of the snapshot: %v", n, err)
-	}
+		defer snapshot.Snapshot.Close()
+		// The simulated link does not queue checks for long enough, so a short partition causes the ejection.
+		must(t, c.SetPeerFault(follower, cluster.Fault{Drop: true}))
+		heal := time.AfterFunc(2*time.Second, func() { c.SetPeerFault(follower, cluster.Fault{}) })
+		defer heal.Stop()
+		defer g.requireEjection()
+		if n, err := io.Copy(io.Discard, snapshot.Snapshot); err != nil || n < 2<<20 {
+			t.Errorf("received %d bytes of the snapshot: %v", n, err)
+		}
+	})
 }
 
 func TestGatewayFailsOverToADrainingMember(t *testing.T) {
@@ -317,30 +317,31 @@ func TestGatewayFailsOverToADrainingMember(t *testing.T) {
 
 // This is the remedy that docs/gateway.md gives for quiet watches.
 func TestGatewayKeepsAQuietWatchWithProgressNotifications(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{EtcdFlags: []string{"--watch-progress-notify-interval=100ms"}})
-	g := gatewayStart(t, c, c.Endpoints())
-	g.awaitHealthy()
-	ctx, follower, writer := harnessContext(t, setupTimeout), followersOf(t, c)[0], leaderOf(t, c).Client()
-	events := g.connectTo(follower).Watch(ctx, "quiet", clientv3.WithProgressNotify())
-	next := func() clientv3.WatchResponse {
-		resp := <-events
-		must(t, errors.Join(resp.Err(), ctx.Err()))
-		return resp
-	}
-	var revision int64
-	for range 5 {
-		resp, err := writer.Put(ctx, "other", "")
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{EtcdFlags: []string{"--watch-progress-notify-interval=100ms"}})
+		g := gatewayStart(t, c, c.Endpoints())
+		g.awaitHealthy()
+		ctx, follower, writer := harnessContext(t, setupTimeout), followersOf(t, c)[0], leaderOf(t, c).Client()
+		events := g.connectTo(follower).Watch(ctx, "quiet", clientv3.WithProgressNotify())
+		next := func() clientv3.WatchResponse {
+			resp := <-events
+			must(t, errors.Join(resp.Err(), ctx.Err()))
+			return resp
+		}
+		var revision int64
+		for range 5 {
+			resp, err := writer.Put(ctx, "other", "")
+			must(t, err)
+			revision = resp.Header.Revision
+		}
+		for next().Header.Revision < revision {
+		}
+		_, err := writer.Compact(ctx, revision)
 		must(t, err)
-		revision = resp.Header.Revision
-	}
-	for next().Header.Revision < revision {
-	}
-	_, err := writer.Compact(ctx, revision)
-	must(t, err)
-	must(t, c.SetPeerFault(follower, cluster.Fault{Drop: true}))
-	_, err = writer.Put(ctx, "quiet", "")
-	must(t, err)
-	for len(next().Events) == 0 {
-	}
+		must(t, c.SetPeerFault(follower, cluster.Fault{Drop: true}))
+		_, err = writer.Put(ctx, "quiet", "")
+		must(t, err)
+		for len(next().Events) == 0 {
+		}
+	})
 }

@@ -90,7 +90,6 @@ func throughLibrary(t *testing.T, c *cluster.Cluster) *grpc.ClientConn {
 
 // etcd deletes the key of a cancelled call, and a member that was cut off does so when it returns.
 func TestLockRPCsHaveOneHolder(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		route   lockRoute
@@ -103,75 +102,77 @@ func TestLockRPCsHaveOneHolder(t *testing.T) {
 		"library/given up/Lock": {throughLibrary, lockCall, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := start(t, cluster.Config{})
-			conn := tt.route(t, c)
-			a := contend(t.Context(), t, c, tt.rpc, conn)
-			calls := pickerCount(t, c, string(tt.rpc))
-			firstCall, giveUp := context.WithCancel(t.Context())
-			defer giveUp()
-			b := contend(firstCall, t, c, tt.rpc, conn)
-			cutOff := c.Members()[slices.Index(calls(), 1)]
-			third := contend(t.Context(), t, c, tt.rpc, conn)
-			if leaderOf(t, c) != cutOff {
-				must(t, c.Transfer(t.Context(), cutOff))
-			}
+			simulate(t, func(t *testing.T) {
+				c := start(t, cluster.Config{})
+				conn := tt.route(t, c)
+				a := contend(t.Context(), t, c, tt.rpc, conn)
+				calls := pickerCount(t, c, string(tt.rpc))
+				firstCall, giveUp := context.WithCancel(t.Context())
+				defer giveUp()
+				b := contend(firstCall, t, c, tt.rpc, conn)
+				cutOff := c.Members()[slices.Index(calls(), 1)]
+				third := contend(t.Context(), t, c, tt.rpc, conn)
+				if leaderOf(t, c) != cutOff {
+					must(t, c.Transfer(t.Context(), cutOff))
+				}
 
-			must(t, c.SetPeerFault(cutOff, cluster.Fault{Drop: true}))
-			if time.Sleep(3 * time.Second); tt.givesUp {
-				giveUp()
-			}
-			time.Sleep(2 * time.Second)
-			eventually(t, setupTimeout, "another member leads", func() bool { return leaderOf(t, c) != cutOff })
-			admin := leaderOf(t, c).Client()
-			_, err := admin.Delete(t.Context(), a.key())
-			must(t, err)
-			time.Sleep(time.Second)
-			must(t, c.SetPeerFault(cutOff, cluster.Fault{}))
-			_, err = cutOff.Client().Get(harnessContext(t, setupTimeout), "key")
-			must(t, err)
+				must(t, c.SetPeerFault(cutOff, cluster.Fault{Drop: true}))
+				if time.Sleep(3 * time.Second); tt.givesUp {
+					giveUp()
+				}
+				time.Sleep(2 * time.Second)
+				eventually(t, setupTimeout, "another member leads", func() bool { return leaderOf(t, c) != cutOff })
+				admin := leaderOf(t, c).Client()
+				_, err := admin.Delete(t.Context(), a.key())
+				must(t, err)
+				time.Sleep(time.Second)
+				must(t, c.SetPeerFault(cutOff, cluster.Fault{}))
+				_, err = cutOff.Client().Get(harnessContext(t, setupTimeout), "key")
+				must(t, err)
 
-			eventually(t, setupTimeout, "a contender holds the lock", func() bool { return b.isHolder() || third.isHolder() })
-			if time.Sleep(2 * time.Second); b.isHolder() && third.isHolder() {
-				t.Fatal("both contenders hold the lock")
-			}
-			holder, waiter := b, third
-			if third.isHolder() {
-				holder, waiter = third, b
-			}
-			_, err = admin.Delete(t.Context(), holder.key())
-			must(t, err)
-			eventually(t, setupTimeout, "the other contender gets the lock", waiter.isHolder)
+				eventually(t, setupTimeout, "a contender holds the lock", func() bool { return b.isHolder() || third.isHolder() })
+				if time.Sleep(2 * time.Second); b.isHolder() && third.isHolder() {
+					t.Fatal("both contenders hold the lock")
+				}
+				holder, waiter := b, third
+				if third.isHolder() {
+					holder, waiter = third, b
+				}
+				_, err = admin.Delete(t.Context(), holder.key())
+				must(t, err)
+				eventually(t, setupTimeout, "the other contender gets the lock", waiter.isHolder)
+			})
 		})
 	}
 }
 
 // With connections of their own, three of the nine would be at each member.
 func TestRestartOfTheLeaderFailsOnlyItsShareOfLocks(t *testing.T) {
-	t.Parallel()
-	const waiters = 9
-	c := start(t, cluster.Config{})
-	g := grpcGatewayStart(t, c)
-	must(t, <-queueForLock(t, rawDial(t, g.address, nil), lockName, 1))
-	var outcomes []<-chan error
-	for i := range int64(waiters) {
-		outcomes = append(outcomes, queueForLock(t, rawDial(t, g.address, nil), lockName, i+2))
-	}
-	leader := leaderOf(t, c)
-	must(t, c.Transfer(t.Context(), followersOf(t, c)[0]))
-	leader.Etcd().Kill()
-	must(t, leader.Start())
-	must(t, leader.Ready(harnessContext(t, setupTimeout)))
-
-	_, err := leaderOf(t, c).Client().Delete(t.Context(), lockName, clientv3.WithPrefix())
-	must(t, err)
-	failed := 0
-	for _, outcome := range outcomes {
-		if status.Code(<-outcome) == codes.Unavailable {
-			failed++
+	simulate(t, func(t *testing.T) {
+		const waiters = 9
+		c := start(t, cluster.Config{})
+		g := grpcGatewayStart(t, c)
+		must(t, <-queueForLock(t, rawDial(t, g.address, nil), lockName, 1))
+		var outcomes []<-chan error
+		for i := range int64(waiters) {
+			outcomes = append(outcomes, queueForLock(t, rawDial(t, g.address, nil), lockName, i+2))
 		}
-	}
-	if failed > waiters/3 {
-		t.Errorf("%d of %d waiting calls have failed", failed, waiters)
-	}
+		leader := leaderOf(t, c)
+		must(t, c.Transfer(t.Context(), followersOf(t, c)[0]))
+		leader.Etcd().Kill()
+		must(t, leader.Start())
+		must(t, leader.Ready(harnessContext(t, setupTimeout)))
+
+		_, err := leaderOf(t, c).Client().Delete(t.Context(), lockName, clientv3.WithPrefix())
+		must(t, err)
+		failed := 0
+		for _, outcome := range outcomes {
+			if status.Code(<-outcome) == codes.Unavailable {
+				failed++
+			}
+		}
+		if failed > waiters/3 {
+			t.Errorf("%d of %d waiting calls have failed", failed, waiters)
+		}
+	})
 }

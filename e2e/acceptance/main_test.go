@@ -32,10 +32,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// start starts a cluster with standard ports that ends with the test. The default network is relays.
+// start starts a cluster with standard ports that ends with the test. Outside a simulation, the default
+// network is relays.
 func start(t testing.TB, cfg cluster.Config) *cluster.Cluster {
 	t.Helper()
-	if cfg.Network == nil {
+	if bubble != nil {
+		cfg.Network = bubble.add()
+	} else if cfg.Network == nil {
 		cfg.Network = cluster.NewRelays()
 		t.Cleanup(func() { must(t, cfg.Network.Close()) })
 	}
@@ -120,8 +123,11 @@ func harnessContext(t *testing.T, timeout time.Duration) context.Context {
 	return ctx
 }
 
+// avoidsWaiting reports whether -short applies to what only takes time, which costs nothing in a simulation.
+func avoidsWaiting() bool { return testing.Short() && os.Getenv(simulatedTestVariable) == "" }
+
 func skipIfShort(t *testing.T) {
-	if testing.Short() {
+	if avoidsWaiting() {
 		t.Skip("takes too long for -short")
 	}
 }

@@ -23,37 +23,27 @@ import (
 
 // While no member can be reached, ending a call helps nobody. It has to wait for as long as its deadline allows.
 
-// Faults of the hosts network affect only child processes.
-func init() { roles["outage"] = outageApp }
-
-// outageApp takes a key of dialClients, a timeout and endpoints. It keeps starting calls until its standard
-// input ends, and prints how many have failed. It has three clients, which a gateway spreads over the members.
-func outageApp() {
-	timeout, err := time.ParseDuration(os.Args[2])
-	if err != nil {
-		log.Fatal(err)
-	}
-	var clients []*clientv3.Client
+// outageConnect returns three clients, which a gateway spreads over the members. The kind is a key of dialClients.
+func outageConnect(kind string, cfg clientv3.Config) (clients []*clientv3.Client, err error) {
 	for range 3 {
-		cli, err := dialClients[os.Args[1]](clientv3.Config{Endpoints: os.Args[3:], Logger: zap.NewNop()})
-		if err == nil {
-			_, err = cli.Put(context.Background(), "key", "")
-		}
+		cli, err := dialClients[kind](cfg)
 		if err != nil {
-			log.Fatal(err)
+			return clients, err
 		}
 		clients = append(clients, cli)
+		if _, err := cli.Put(context.Background(), "key", ""); err != nil {
+			return clients, err
+		}
 	}
-	fmt.Println("all connected")
-	var stopped atomic.Bool
-	go func() {
-		io.Copy(io.Discard, os.Stdin)
-		stopped.Store(true)
-	}()
+	return clients, nil
+}
+
+// outageKeepCalling starts calls until running ends, and then says how many have failed.
+func outageKeepCalling(running context.Context, clients []*clientv3.Client, timeout time.Duration) (report string) {
 	var calls errgroup.Group
 	var failed atomic.Int64
 	ops, started := []clientv3.Op{clientv3.OpPut("key", ""), clientv3.OpGet("key")}, 0
-	for ; !stopped.Load(); started++ {
+	for ; running.Err() == nil; started++ {
 		cli, op := clients[started%len(clients)], ops[started%len(ops)]
 		calls.Go(func() error {
 			ctx, cancel := context.WithTimeout(context.Background(), timeout)
@@ -66,45 +56,84 @@ func outageApp() {
 		})
 		time.Sleep(25 * time.Millisecond)
 	}
-	err = calls.Wait()
-	fmt.Printf("%d of %d calls failed; the first error: %v\n", failed.Load(), started, err)
+	err := calls.Wait()
+	return fmt.Sprintf("%d of %d calls failed; the first error: %v", failed.Load(), started, err)
 }
 
-// outageFailsNoCall runs outageApp with each kind of client, and behind the gateway, across the outage.
-func outageFailsNoCall(t *testing.T, c *cluster.Cluster, timeout time.Duration, outage func()) {
+// Faults of the hosts network affect only child processes.
+func init() { roles["outage"] = outageApp }
+
+// outageApp takes a key of dialClients, a timeout and endpoints. It keeps calling until its standard input ends.
+func outageApp() {
+	timeout, err := time.ParseDuration(os.Args[2])
+	if err != nil {
+		log.Fatal(err)
+	}
+	clients, err := outageConnect(os.Args[1], clientv3.Config{Endpoints: os.Args[3:], Logger: zap.NewNop()})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("all connected")
+	running, stop := context.WithCancel(context.Background())
+	go func() {
+		io.Copy(io.Discard, os.Stdin)
+		stop()
+	}()
+	fmt.Println(outageKeepCalling(running, clients, timeout))
+}
+
+// outageStart starts an application and waits until it is connected. The result stops it, and returns its output.
+type outageStart func(t *testing.T, c *cluster.Cluster, timeout time.Duration, kind string, endpoints ...string) (stop func() string)
+
+func outageInChild(t *testing.T, c *cluster.Cluster, timeout time.Duration, kind string, endpoints ...string) func() string {
+	cmd, err := cluster.Role(c.Network(), cluster.ClientHost, "outage", append([]string{kind, timeout.String()}, endpoints...)...)
+	must(t, err)
+	input, err := cmd.StdinPipe()
+	must(t, err)
+	app, err := cluster.Spawn(cmd, filepath.Join(t.TempDir(), "log"))
+	must(t, err)
+	t.Cleanup(app.Kill)
+	eventually(t, setupTimeout, kind+" connects", func() bool { return strings.Contains(app.Output(), "all connected") })
+	return func() string {
+		must(t, input.Close())
+		<-app.Done
+		return app.Output()
+	}
+}
+
+func outageInTest(t *testing.T, c *cluster.Cluster, timeout time.Duration, kind string, endpoints ...string) func() string {
+	cfg := c.ClientConfig()
+	cfg.Endpoints = endpoints
+	clients, err := outageConnect(kind, cfg)
+	for _, cli := range clients {
+		t.Cleanup(func() { cli.Close() })
+	}
+	must(t, err)
+	running, stop := context.WithCancel(t.Context())
+	report := make(chan string, 1)
+	go func() { report <- outageKeepCalling(running, clients, timeout) }()
+	return func() string {
+		stop()
+		return <-report
+	}
+}
+
+// outageFailsNoCall runs an application with each kind of client, and one behind the gateway, across the outage.
+func outageFailsNoCall(t *testing.T, c *cluster.Cluster, startApp outageStart, timeout time.Duration, outage func()) {
 	gateway := gatewayStart(t, c, c.Endpoints())
 	gateway.await("/health", " healthy", len(c.Members()))
-	apps := map[string]*cluster.Process{}
-	var inputs []io.Closer
-	spawn := func(name, kind string, endpoints ...string) {
-		cmd, err := cluster.Role(c.Network(), cluster.ClientHost, "outage", append([]string{kind, timeout.String()}, endpoints...)...)
-		must(t, err)
-		input, err := cmd.StdinPipe()
-		must(t, err)
-		app, err := cluster.Spawn(cmd, filepath.Join(t.TempDir(), "log"))
-		must(t, err)
-		t.Cleanup(app.Kill)
-		apps[name], inputs = app, append(inputs, input)
-	}
+	apps := map[string]func() string{"gateway": startApp(t, c, timeout, "official", gateway.address)}
 	for kind := range dialClients {
-		spawn(kind, kind, c.Endpoints()...)
+		apps[kind] = startApp(t, c, timeout, kind, c.Endpoints()...)
 	}
-	spawn("gateway", "official", gateway.address)
-	for name, app := range apps {
-		eventually(t, setupTimeout, name+" connects", func() bool { return strings.Contains(app.Output(), "all connected") })
-	}
-
 	time.Sleep(time.Second)
 	outage()
 	time.Sleep(time.Second)
-	for _, input := range inputs {
-		must(t, input.Close())
-	}
-	for name, app := range apps {
-		<-app.Done
-		lines := strings.Split(strings.TrimSpace(app.Output()), "\n")
-		if t.Logf("%s: %s", name, lines[len(lines)-1]); !strings.Contains(app.Output(), "\n0 of ") {
-			t.Errorf("%s: want no failed call; its log:\n%s", name, app.Output())
+	for name, stop := range apps {
+		output := stop()
+		lines := strings.Split(strings.TrimSpace(output), "\n")
+		if t.Logf("%s: %s", name, lines[len(lines)-1]); !strings.Contains("\n"+output, "\n0 of ") {
+			t.Errorf("%s: want no failed call; its log:\n%s", name, output)
 		}
 	}
 }
@@ -120,7 +149,7 @@ func TestOutageOfTheClientsNetworkFailsNoCall(t *testing.T) {
 		}
 		must(t, links.Wait())
 	}
-	outageFailsNoCall(t, c, 15*time.Second, func() {
+	outageFailsNoCall(t, c, outageInChild, 15*time.Second, func() {
 		setAll(cluster.Fault{Drop: true})
 		time.Sleep(3 * time.Second)
 		setAll(cluster.Fault{})
@@ -129,13 +158,14 @@ func TestOutageOfTheClientsNetworkFailsNoCall(t *testing.T) {
 
 // The freeze outlasts the time in which the client leaves a dead connection.
 func TestOutageOfTheOnlyMemberFailsNoCall(t *testing.T) {
-	t.Parallel()
-	// etcd itself fails a write that it holds for 5 s and two election timeouts, as when the freeze catches one.
-	c := start(t, cluster.Config{Members: 1, ElectionTimeout: 15 * time.Second})
-	etcd := c.Members()[0].Etcd()
-	outageFailsNoCall(t, c, 30*time.Second, func() {
-		must(t, etcd.Freeze())
-		time.Sleep(16 * time.Second)
-		must(t, etcd.Thaw())
+	simulate(t, func(t *testing.T) {
+		// etcd itself fails a write that it holds for 5 s and two election timeouts, as when the freeze catches one.
+		c := start(t, cluster.Config{Members: 1, ElectionTimeout: 15 * time.Second})
+		etcd := c.Members()[0].Etcd()
+		outageFailsNoCall(t, c, outageInTest, 30*time.Second, func() {
+			must(t, etcd.Freeze())
+			time.Sleep(16 * time.Second)
+			must(t, etcd.Thaw())
+		})
 	})
 }

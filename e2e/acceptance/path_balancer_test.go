@@ -34,7 +34,7 @@ func (b *pathBalancer) open(t *testing.T, c *cluster.Cluster) (stop func()) {
 
 // openTo is like open, for the given addresses.
 func (b *pathBalancer) openTo(t *testing.T, backends ...string) (stop func()) {
-	listener, err := net.Listen("tcp", b.address)
+	listener, err := listenTCP(b.address)
 	must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -57,13 +57,13 @@ func (b *pathBalancer) openTo(t *testing.T, backends ...string) (stop func()) {
 }
 
 func (b *pathBalancer) forward(ctx context.Context, near net.Conn, backend string) {
-	far, err := net.Dial("tcp", backend)
+	far, err := dialTCP(ctx, backend)
 	if err != nil {
 		near.Close()
 		return
 	}
 	if b.front != nil {
-		near, far = tls.Server(near, b.front), tls.Client(far, b.back)
+		near, far = handshake(ctx, tls.Server(near, b.front)), handshake(ctx, tls.Client(far, b.back))
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var copies sync.WaitGroup
@@ -73,6 +73,13 @@ func (b *pathBalancer) forward(ctx context.Context, near net.Conn, backend strin
 	near.Close()
 	far.Close()
 	copies.Wait()
+}
+
+// handshake keeps a reader and a writer from waiting for each other's handshake under a mutex, which would stop
+// virtual time. If it fails, so do they.
+func handshake(ctx context.Context, conn *tls.Conn) net.Conn {
+	_ = conn.HandshakeContext(ctx)
+	return conn
 }
 
 // terminateTLS makes the load balancer accept any client, and connect to etcd as [cluster.AppUser].

@@ -92,109 +92,111 @@ func TestPathAvoidsATwinAtTheAdvertisedURLs(t *testing.T) {
 }
 
 func TestPathFollowsALoadBalancerToANewCluster(t *testing.T) {
-	t.Parallel()
-	old, next := start(t, cluster.Config{}), start(t, cluster.Config{})
-	b, cfg := newPathBalancer(t, old), old.ClientConfig()
-	stop := b.open(t, old)
-	clients, _ := pathClients(t, old, cfg, b)
-	for _, cli := range clients {
-		must(t, pathPut(t, cli, "before", setupTimeout))
-	}
+	simulate(t, func(t *testing.T) {
+		old, next := start(t, cluster.Config{}), start(t, cluster.Config{})
+		b, cfg := newPathBalancer(t, old), old.ClientConfig()
+		stop := b.open(t, old)
+		clients, _ := pathClients(t, old, cfg, b)
+		for _, cli := range clients {
+			must(t, pathPut(t, cli, "before", setupTimeout))
+		}
 
-	stop()
-	cfg.Endpoints = []string{old.URL(b.address)}
-	clients["created during"] = newClient(t, cfg)
-	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		for name, cli := range clients {
-			_ = pathPut(t, cli, name, 200*time.Millisecond) // The old cluster's count shows a success.
-		}
-	}
-	b.open(t, next)
-	clients["created after"] = newClient(t, cfg)
-	for _, name := range slices.Sorted(maps.Keys(clients)) {
-		written := 0
-		eventually(t, conflictTimeout, name+" makes 20 more writes", func() bool {
-			if pathPut(t, clients[name], name, time.Second) == nil {
-				written++
+		stop()
+		cfg.Endpoints = []string{old.URL(b.address)}
+		clients["created during"] = newClient(t, cfg)
+		for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+			for name, cli := range clients {
+				_ = pathPut(t, cli, name, 200*time.Millisecond) // The old cluster's count shows a success.
 			}
-			return written == 20
-		})
-		if n := pathWritesIn(t, old, name); n > 0 {
-			t.Errorf("%s: the old cluster took %d writes after the load balancer had closed", name, n)
 		}
-	}
-	if !t.Failed() {
-		discoveryAwait(t, clients["library"], next.Members())
-	}
+		b.open(t, next)
+		clients["created after"] = newClient(t, cfg)
+		for _, name := range slices.Sorted(maps.Keys(clients)) {
+			written := 0
+			eventually(t, conflictTimeout, name+" makes 20 more writes", func() bool {
+				if pathPut(t, clients[name], name, time.Second) == nil {
+					written++
+				}
+				return written == 20
+			})
+			if n := pathWritesIn(t, old, name); n > 0 {
+				t.Errorf("%s: the old cluster took %d writes after the load balancer had closed", name, n)
+			}
+		}
+		if !t.Failed() {
+			discoveryAwait(t, clients["library"], next.Members())
+		}
+	})
 }
 
 // Only the load balancer's certificate names an etcd user, so a write that bypasses it fails.
 func TestPathKeepsALoadBalancerThatTerminatesTLS(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{TLS: true, Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}})
-	b, cfg := newPathBalancer(t, c), c.ClientConfig()
-	b.terminateTLS(t, c)
-	b.open(t, c)
-	cfg.Endpoints, cfg.Username, cfg.Password = []string{c.URL(b.address)}, "", ""
-	clients, g := pathClients(t, c, cfg, b)
-	clients["official"] = newOfficialClient(t, cfg)
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{TLS: true, Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}})
+		b, cfg := newPathBalancer(t, c), c.ClientConfig()
+		b.terminateTLS(t, c)
+		b.open(t, c)
+		cfg.Endpoints, cfg.Username, cfg.Password = []string{c.URL(b.address)}, "", ""
+		clients, g := pathClients(t, c, cfg, b)
+		clients["official"] = newOfficialClient(t, cfg)
 
-	cfg.TLS = cfg.TLS.Clone()
-	cfg.TLS.Certificates = nil
-	anonymous := newClient(t, cfg)
-	discoveryAwait(t, anonymous, c.Members())
-	clients["library without a certificate"] = anonymous
-	cfg.Endpoints = []string{c.URL(g.address)}
-	clients["gateway without a certificate"] = newOfficialClient(t, cfg)
-	pathExpectWrites(t, c, clients)
+		cfg.TLS = cfg.TLS.Clone()
+		cfg.TLS.Certificates = nil
+		anonymous := newClient(t, cfg)
+		discoveryAwait(t, anonymous, c.Members())
+		clients["library without a certificate"] = anonymous
+		cfg.Endpoints = []string{c.URL(g.address)}
+		clients["gateway without a certificate"] = newOfficialClient(t, cfg)
+		pathExpectWrites(t, c, clients)
+	})
 }
 
 func TestPathOfOneClientDoesNotMoveAnother(t *testing.T) {
-	t.Parallel()
-	cfg := cluster.Config{Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}}
-	home, other := start(t, cfg), start(t, cfg)
-	advanceRaftIndex(t, other)
-	stays, moves := newClient(t, home.ClientConfig()), newClient(t, home.ClientConfig())
-	discoveryAwait(t, stays, home.Members())
-	// The login of an earlier test with the same addresses can have been tried first.
-	refusals := func(m *cluster.Member) int { return strings.Count(m.Etcd().Output(), "invalid auth token") }
-	before := make(map[*cluster.Member]int)
-	for _, m := range home.Members() {
-		before[m] = refusals(m)
-	}
-	moves.SetEndpoints(other.Endpoints()...)
-	discoveryAwait(t, moves, other.Members())
-	must(t, pathPut(t, moves, "key", setupTimeout))
-
-	victim := followersOf(t, home)[0]
-	must(t, home.SetPeerFault(victim, cluster.Fault{Drop: true}))
-	t.Run("failover", func(t *testing.T) {
-		eventually(t, conflictTimeout, "only the partitioned member is ejected", func() bool { return conflictEjects(stays, victim) })
-	})
-	// The other cluster's log shows nothing, because clientv3 itself tries its old token there.
-	for _, m := range home.Members() {
-		if n := refusals(m) - before[m]; n > 0 {
-			t.Errorf("%s got %d calls with a token that its cluster has not issued", m.Name, n)
+	simulate(t, func(t *testing.T) {
+		cfg := cluster.Config{Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}}
+		home, other := start(t, cfg), start(t, cfg)
+		advanceRaftIndex(t, other)
+		stays, moves := newClient(t, home.ClientConfig()), newClient(t, home.ClientConfig())
+		discoveryAwait(t, stays, home.Members())
+		// The login of an earlier test with the same addresses can have been tried first.
+		refusals := func(m *cluster.Member) int { return strings.Count(m.Etcd().Output(), "invalid auth token") }
+		before := make(map[*cluster.Member]int)
+		for _, m := range home.Members() {
+			before[m] = refusals(m)
 		}
-	}
+		moves.SetEndpoints(other.Endpoints()...)
+		discoveryAwait(t, moves, other.Members())
+		must(t, pathPut(t, moves, "key", setupTimeout))
+
+		victim := followersOf(t, home)[0]
+		must(t, home.SetPeerFault(victim, cluster.Fault{Drop: true}))
+		eventually(t, conflictTimeout, "only the partitioned member is ejected", func() bool { return conflictEjects(stays, victim) })
+		// The other cluster's log shows nothing, because clientv3 itself tries its old token there.
+		for _, m := range home.Members() {
+			if n := refusals(m) - before[m]; n > 0 {
+				t.Errorf("%s got %d calls with a token that its cluster has not issued", m.Name, n)
+			}
+		}
+	})
 }
 
 func TestPathFailsOverThroughTheLoadBalancer(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{Topology: cluster.Balancer, Shims: 3})
-	var mu sync.Mutex
-	dialed := map[string]bool{}
-	discoveryCutWatch(t, c, newClient(t, c.ClientConfig(), client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Topology: cluster.Balancer, Shims: 3})
+		var mu sync.Mutex
+		dialed := map[string]bool{}
+		discoveryCutWatch(t, c, newClient(t, c.ClientConfig(), client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
+			mu.Lock()
+			dialed[address] = true
+			mu.Unlock()
+			return dialTCP(ctx, address)
+		})))
 		mu.Lock()
-		dialed[address] = true
-		mu.Unlock()
-		return new(net.Dialer).DialContext(ctx, "tcp", address)
-	})))
-	mu.Lock()
-	defer mu.Unlock()
-	if slices.ContainsFunc(c.Members(), func(m *cluster.Member) bool {
-		return dialed[strings.TrimPrefix(m.Endpoint(), "http://")] || dialed[m.ShimAddress()]
-	}) {
-		t.Errorf("the client was given %v, but dialed %v", c.Endpoints(), slices.Sorted(maps.Keys(dialed)))
-	}
+		defer mu.Unlock()
+		if slices.ContainsFunc(c.Members(), func(m *cluster.Member) bool {
+			return dialed[strings.TrimPrefix(m.Endpoint(), "http://")] || dialed[m.ShimAddress()]
+		}) {
+			t.Errorf("the client was given %v, but dialed %v", c.Endpoints(), slices.Sorted(maps.Keys(dialed)))
+		}
+	})
 }

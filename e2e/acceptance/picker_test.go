@@ -96,11 +96,12 @@ func pickerFill(t *testing.T, c *cluster.Cluster, megabytes int) {
 }
 
 func TestPickerSlowLeaderFailsNoWrite(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{Shims: 3, SlowDisks: true})
-	cli := pickerClient(t, c)
-	must(t, leaderOf(t, c).SlowDisk(300*time.Millisecond))
-	pickerAllSucceed(t, 320, 25*time.Millisecond, pickerPut(t, cli))
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Shims: 3, SlowDisks: true})
+		cli := pickerClient(t, c)
+		must(t, leaderOf(t, c).SlowDisk(300*time.Millisecond))
+		pickerAllSucceed(t, 320, 25*time.Millisecond, pickerPut(t, cli))
+	})
 }
 
 var pickerTransfers = map[string]func(context.Context, *clientv3.Client) error{
@@ -162,8 +163,10 @@ func (l *pickerLink) carry(from, to net.Conn) {
 }
 
 // pickerSlowEndpoint returns an endpoint that reaches the member over a pickerLink.
-func pickerSlowEndpoint(t *testing.T, m *cluster.Member) string {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+func pickerSlowEndpoint(t *testing.T, c *cluster.Cluster, m *cluster.Member, port cluster.Port) string {
+	front, err := c.Network().Listen(cluster.ClientHost, port)
+	must(t, err)
+	listener, err := listenTCP(front)
 	must(t, err)
 	t.Cleanup(func() { listener.Close() })
 	address := strings.TrimPrefix(m.Endpoint(), "http://")
@@ -174,7 +177,7 @@ func pickerSlowEndpoint(t *testing.T, m *cluster.Member) string {
 			if err != nil {
 				return
 			}
-			far, err := net.Dial("tcp", address)
+			far, err := dialTCP(t.Context(), address)
 			if err != nil {
 				near.Close()
 				continue
@@ -187,176 +190,192 @@ func pickerSlowEndpoint(t *testing.T, m *cluster.Member) string {
 }
 
 func TestPickerLargeTransfersCompleteOnASlowLink(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{})
-	pickerFill(t, c, 2)
-	var transfers sync.WaitGroup
-	defer transfers.Wait()
-	for name, transfer := range pickerTransfers {
-		cfg, shims := c.ClientConfig(), map[string]string{}
-		cfg.Endpoints = nil
-		for _, m := range c.Members() {
-			endpoint := pickerSlowEndpoint(t, m)
-			cfg.Endpoints, shims[endpoint] = append(cfg.Endpoints, endpoint), m.ShimAddress()
-		}
-		cli := newClient(t, cfg, client.WithShims(shims))
-		transfers.Go(func() {
-			time.Sleep(time.Second) // The prober learns the RTT of the idle links.
-			began := time.Now()
-			if err := transfer(harnessContext(t, 30*time.Second), cli); err != nil {
-				t.Errorf("%s: %v", name, err)
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		pickerFill(t, c, 2)
+		var transfers sync.WaitGroup
+		defer transfers.Wait()
+		port := cluster.GatewayPort
+		for name, transfer := range pickerTransfers {
+			cfg, shims := c.ClientConfig(), map[string]string{}
+			cfg.Endpoints = nil
+			for _, m := range c.Members() {
+				port++
+				endpoint := pickerSlowEndpoint(t, c, m, port)
+				cfg.Endpoints, shims[endpoint] = append(cfg.Endpoints, endpoint), m.ShimAddress()
 			}
-			t.Logf("%s took %v", name, time.Since(began))
-		})
-	}
+			cli := newClient(t, cfg, client.WithShims(shims))
+			transfers.Go(func() {
+				time.Sleep(time.Second) // The prober learns the RTT of the idle links.
+				began := time.Now()
+				if err := transfer(harnessContext(t, 30*time.Second), cli); err != nil {
+					t.Errorf("%s: %v", name, err)
+				}
+				t.Logf("%s took %v", name, time.Since(began))
+			})
+		}
+	})
 }
 
 func TestPickerLeaderTransferCostsNoLease(t *testing.T) {
-	skipIfShort(t)
-	const clients = 100
-	c := start(t, cluster.Config{Shims: 3, Auth: true})
-	var lost atomic.Int32
-	for range clients {
-		cli := newClient(t, c.ClientConfig())
-		lease, err := cli.Grant(t.Context(), 5)
-		must(t, err)
-		renewals, err := cli.KeepAlive(t.Context(), lease.ID)
-		must(t, err)
-		<-renewals
-		go func() {
-			for range renewals {
-			}
-			lost.Add(1)
-		}()
-	}
-	logins := pickerCount(t, c, "Authenticate")
-	must(t, c.Transfer(t.Context(), followersOf(t, c)[0]))
-	time.Sleep(8 * time.Second)
-	if counts := logins(); lost.Load() > 0 || slices.Max(counts) > clients/5 {
-		t.Errorf("%d of %d leases are lost after %v logins", lost.Load(), clients, counts)
-	}
+	simulate(t, func(t *testing.T) {
+		const clients = 100
+		c := start(t, cluster.Config{Shims: 3, Auth: true})
+		var lost atomic.Int32
+		for range clients {
+			cli := newClient(t, c.ClientConfig())
+			lease, err := cli.Grant(t.Context(), 5)
+			must(t, err)
+			renewals, err := cli.KeepAlive(t.Context(), lease.ID)
+			must(t, err)
+			<-renewals
+			go func() {
+				for range renewals {
+				}
+				lost.Add(1)
+			}()
+		}
+		logins := pickerCount(t, c, "Authenticate")
+		must(t, c.Transfer(t.Context(), followersOf(t, c)[0]))
+		time.Sleep(8 * time.Second)
+		if counts := logins(); lost.Load() > 0 || slices.Max(counts) > clients/5 {
+			t.Errorf("%d of %d leases are lost after %v logins", lost.Load(), clients, counts)
+		}
+	})
 }
 
 func TestPickerTerminatedShimsStallNoWrite(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{Shims: 3})
-	cli := pickerClient(t, c)
-	for _, m := range c.Members() {
-		must(t, m.Shim().Signal(syscall.SIGTERM))
-	}
-	if slowest := pickerAllSucceed(t, 100, 40*time.Millisecond, pickerPut(t, cli)); slowest > 900*time.Millisecond {
-		t.Errorf("a Put took %v", slowest)
-	}
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Shims: 3})
+		cli := pickerClient(t, c)
+		for _, m := range c.Members() {
+			must(t, m.Shim().Signal(syscall.SIGTERM))
+		}
+		if slowest := pickerAllSucceed(t, 100, 40*time.Millisecond, pickerPut(t, cli)); slowest > 900*time.Millisecond {
+			t.Errorf("a Put took %v", slowest)
+		}
+	})
 }
 
 func TestPickerRoutesByRequest(t *testing.T) {
 	t.Parallel()
-	c := start(t, cluster.Config{})
-	pickerFill(t, c, 5)
-	cli := pickerClient(t, c)
 	t.Run("range reads spread", func(t *testing.T) {
-		var mu sync.Mutex
-		served := map[uint64]int{}
-		pickerAllSucceed(t, 30, 0, func() error {
-			resp, err := cli.Get(harnessContext(t, setupTimeout), "large/", clientv3.WithPrefix())
-			if err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				served[resp.Header.MemberId]++
+		simulate(t, func(t *testing.T) {
+			c := start(t, cluster.Config{})
+			pickerFill(t, c, 5)
+			cli := pickerClient(t, c)
+			var mu sync.Mutex
+			served := map[uint64]int{}
+			pickerAllSucceed(t, 30, 0, func() error {
+				resp, err := cli.Get(harnessContext(t, setupTimeout), "large/", clientv3.WithPrefix())
+				if err == nil {
+					mu.Lock()
+					defer mu.Unlock()
+					served[resp.Header.MemberId]++
+				}
+				return err
+			})
+			t.Logf("lists by member: %v", served)
+			for id, n := range served {
+				if n > 20 {
+					t.Errorf("member %x served %d of 30 lists", id, n)
+				}
 			}
-			return err
 		})
-		t.Logf("lists by member: %v", served)
-		for id, n := range served {
-			if n > 20 {
-				t.Errorf("member %x served %d of 30 lists", id, n)
-			}
-		}
 	})
 	t.Run("locks spread, and are released at the leader", func(t *testing.T) {
-		cli := pickerClient(t, c)
-		lease, err := cli.Grant(t.Context(), 60)
-		must(t, err)
-		locks, taken := v3lockpb.NewLockClient(cli.ActiveConnection()), map[uint64]int{}
-		leader := leaderOf(t, c).ID()
-		for range 20 {
-			lock, err := locks.Lock(t.Context(), &v3lockpb.LockRequest{Name: []byte("lock"), Lease: int64(lease.ID)})
+		simulate(t, func(t *testing.T) {
+			c := start(t, cluster.Config{})
+			cli := pickerClient(t, c)
+			lease, err := cli.Grant(t.Context(), 60)
 			must(t, err)
-			unlock, err := locks.Unlock(t.Context(), &v3lockpb.UnlockRequest{Key: lock.Key})
-			must(t, err)
-			if taken[lock.Header.MemberId]++; unlock.Header.MemberId != leader {
-				t.Errorf("a lock was released at the follower %x", unlock.Header.MemberId)
+			locks, taken := v3lockpb.NewLockClient(cli.ActiveConnection()), map[uint64]int{}
+			leader := leaderOf(t, c).ID()
+			for range 20 {
+				lock, err := locks.Lock(t.Context(), &v3lockpb.LockRequest{Name: []byte("lock"), Lease: int64(lease.ID)})
+				must(t, err)
+				unlock, err := locks.Unlock(t.Context(), &v3lockpb.UnlockRequest{Key: lock.Key})
+				must(t, err)
+				if taken[lock.Header.MemberId]++; unlock.Header.MemberId != leader {
+					t.Errorf("a lock was released at the follower %x", unlock.Header.MemberId)
+				}
 			}
-		}
-		if len(taken) != len(c.Members()) {
-			t.Errorf("the locks were taken at %v, want all members", taken)
-		}
+			if len(taken) != len(c.Members()) {
+				t.Errorf("the locks were taken at %v, want all members", taken)
+			}
+		})
 	})
 	t.Run("a serializable Txn needs no quorum", func(t *testing.T) {
-		for _, m := range c.Members() {
-			must(t, c.SetPeerFault(m, cluster.Fault{Drop: true}))
-		}
-		pickerAllSucceed(t, 10, 150*time.Millisecond, func() error {
-			_, err := cli.Txn(harnessContext(t, time.Second)).Then(clientv3.OpGet("key", clientv3.WithSerializable())).Commit()
-			return err
+		simulate(t, func(t *testing.T) {
+			c := start(t, cluster.Config{})
+			cli := pickerClient(t, c)
+			for _, m := range c.Members() {
+				must(t, c.SetPeerFault(m, cluster.Fault{Drop: true}))
+			}
+			pickerAllSucceed(t, 10, 150*time.Millisecond, func() error {
+				_, err := cli.Txn(harnessContext(t, time.Second)).Then(clientv3.OpGet("key", clientv3.WithSerializable())).Commit()
+				return err
+			})
 		})
 	})
 }
 
 func TestPickerLoginsSpreadAndOutlastAnElection(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{Shims: 3, Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}})
-	cli := pickerClient(t, c)
-	logins := pickerCount(t, c, "Authenticate")
-	for range 30 {
-		_, err := cli.Authenticate(t.Context(), cluster.AppUser, cluster.AppPassword)
-		must(t, err)
-	}
-	if counts := logins(); slices.Max(counts) > 20 {
-		t.Errorf("logins by member: %v", counts)
-	}
-	cli.Close() // The new clients must not share what its prober knows.
-	must(t, c.SetPeerFault(leaderOf(t, c), cluster.Fault{Drop: true}))
-	pickerAllSucceed(t, 40, 50*time.Millisecond, func() error {
-		cfg := c.ClientConfig()
-		cfg.DialTimeout = 15 * time.Second
-		cli, err := client.New(cfg)
-		if err == nil {
-			cli.Close()
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Shims: 3, Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}})
+		cli := pickerClient(t, c)
+		logins := pickerCount(t, c, "Authenticate")
+		for range 30 {
+			_, err := cli.Authenticate(t.Context(), cluster.AppUser, cluster.AppPassword)
+			must(t, err)
 		}
-		return err
+		if counts := logins(); slices.Max(counts) > 20 {
+			t.Errorf("logins by member: %v", counts)
+		}
+		cli.Close() // The new clients must not share what its prober knows.
+		must(t, c.SetPeerFault(leaderOf(t, c), cluster.Fault{Drop: true}))
+		pickerAllSucceed(t, 40, 50*time.Millisecond, func() error {
+			cfg := c.ClientConfig()
+			cfg.DialTimeout = 15 * time.Second
+			cli, err := client.New(cfg)
+			if err == nil {
+				cli.Close()
+			}
+			return err
+		})
 	})
 }
 
 func TestPickerWritesWaitForALongElection(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	c := start(t, cluster.Config{Shims: 3, ElectionTimeout: 5 * time.Second})
-	cli := pickerClient(t, c)
-	must(t, c.SetPeerFault(leaderOf(t, c), cluster.Fault{Drop: true}))
-	// Writes that are sent before the loss is detected cannot be saved.
-	eventually(t, time.Second, "the loss is detected", func() bool { return !picker.Snapshot(t.Context(), cli.ActiveConnection()).Lost.IsZero() })
-	pickerAllSucceed(t, 160, 25*time.Millisecond, pickerPut(t, cli))
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Shims: 3, ElectionTimeout: 5 * time.Second})
+		cli := pickerClient(t, c)
+		must(t, c.SetPeerFault(leaderOf(t, c), cluster.Fault{Drop: true}))
+		// Writes that are sent before the loss is detected cannot be saved.
+		eventually(t, time.Second, "the loss is detected", func() bool { return !picker.Snapshot(t.Context(), cli.ActiveConnection()).Lost.IsZero() })
+		pickerAllSucceed(t, 160, 25*time.Millisecond, pickerPut(t, cli))
+	})
 }
 
 func TestPickerCorruptMemberGetsNoReads(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{Shims: 3})
-	cli := pickerClient(t, c)
-	corrupt := followersOf(t, c)[0]
-	_, err := pb.NewMaintenanceClient(corrupt.Client().ActiveConnection()).Alarm(t.Context(),
-		&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT, MemberID: corrupt.ID()})
-	must(t, err)
-	eventually(t, 15*time.Second, "the corrupt member is excluded", func() bool {
-		return slices.ContainsFunc(client.Health(cli), func(m client.Member) bool { return m.State == "excluded" })
-	})
-	for range 200 {
-		resp, err := cli.Get(t.Context(), "key", clientv3.WithSerializable())
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Shims: 3})
+		cli := pickerClient(t, c)
+		corrupt := followersOf(t, c)[0]
+		_, err := pb.NewMaintenanceClient(corrupt.Client().ActiveConnection()).Alarm(t.Context(),
+			&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT, MemberID: corrupt.ID()})
 		must(t, err)
-		if resp.Header.MemberId == corrupt.ID() {
-			t.Fatal("the corrupt member answered a read")
+		eventually(t, 15*time.Second, "the corrupt member is excluded", func() bool {
+			return slices.ContainsFunc(client.Health(cli), func(m client.Member) bool { return m.State == "excluded" })
+		})
+		for range 200 {
+			resp, err := cli.Get(t.Context(), "key", clientv3.WithSerializable())
+			must(t, err)
+			if resp.Header.MemberId == corrupt.ID() {
+				t.Fatal("the corrupt member answered a read")
+			}
 		}
-	}
+	})
 }
 
 func TestPickerWatchesSpreadAfterARollingRestart(t *testing.T) {

@@ -77,37 +77,39 @@ func shimLogRate(c *cluster.Cluster, text string, during time.Duration) float64 
 }
 
 func TestShimOfTheCorruptMemberAloneStopsServing(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{Shims: 3})
-	leader, corrupt := leaderOf(t, c), followersOf(t, c)[0]
-	alarm := func(action pb.AlarmRequest_AlarmAction) {
-		request := &pb.AlarmRequest{Action: action, MemberID: corrupt.ID(), Alarm: pb.AlarmType_CORRUPT}
-		_, err := pb.NewMaintenanceClient(leader.Client().ActiveConnection()).Alarm(t.Context(), request)
-		must(t, err)
-	}
-	alarm(pb.AlarmRequest_ACTIVATE)
-	for _, m := range c.Members() {
-		state := shimAwait(t, c, m, "the alarm is known", func(s healthsvc.State) bool { return s.Quorum && len(s.Alarms) > 0 })
-		if named := m == corrupt; state.Serving == named || state.Corrupt != named {
-			t.Errorf("%s, named by the alarm: %v, serving: %v, corrupt: %v", m.Name, named, state.Serving, state.Corrupt)
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Shims: 3})
+		leader, corrupt := leaderOf(t, c), followersOf(t, c)[0]
+		alarm := func(action pb.AlarmRequest_AlarmAction) {
+			request := &pb.AlarmRequest{Action: action, MemberID: corrupt.ID(), Alarm: pb.AlarmType_CORRUPT}
+			_, err := pb.NewMaintenanceClient(leader.Client().ActiveConnection()).Alarm(t.Context(), request)
+			must(t, err)
 		}
-	}
-	alarm(pb.AlarmRequest_DEACTIVATE)
-	shimAwait(t, c, corrupt, "it serves again", shimServes)
+		alarm(pb.AlarmRequest_ACTIVATE)
+		for _, m := range c.Members() {
+			state := shimAwait(t, c, m, "the alarm is known", func(s healthsvc.State) bool { return s.Quorum && len(s.Alarms) > 0 })
+			if named := m == corrupt; state.Serving == named || state.Corrupt != named {
+				t.Errorf("%s, named by the alarm: %v, serving: %v, corrupt: %v", m.Name, named, state.Serving, state.Corrupt)
+			}
+		}
+		alarm(pb.AlarmRequest_DEACTIVATE)
+		shimAwait(t, c, corrupt, "it serves again", shimServes)
+	})
 }
 
 func TestShimChecksCarryTheToken(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{Members: 1, Shims: 1, TLS: true, Auth: true})
-	m := c.Members()[0]
-	shimAwait(t, c, m, "it serves", shimServes)
-	time.Sleep(2 * time.Second) // Checks do not wait for the first login.
-	if rate := shimLogRate(c, "cannot find a user", 2*time.Second); rate > 0 {
-		t.Errorf("etcd logs %.1f stack traces a second", rate)
-	}
-	if log := m.Shim().Output(); strings.Contains(log, string(healthsvc.CauseCertificateUser)) || strings.Contains(log, cluster.AppPassword) {
-		t.Errorf("a false warning or the password is in the log:\n%s", log)
-	}
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Members: 1, Shims: 1, TLS: true, Auth: true})
+		m := c.Members()[0]
+		shimAwait(t, c, m, "it serves", shimServes)
+		time.Sleep(2 * time.Second) // Checks do not wait for the first login.
+		if rate := shimLogRate(c, "cannot find a user", 2*time.Second); rate > 0 {
+			t.Errorf("etcd logs %.1f stack traces a second", rate)
+		}
+		if log := m.Shim().Output(); strings.Contains(log, string(healthsvc.CauseCertificateUser)) || strings.Contains(log, cluster.AppPassword) {
+			t.Errorf("a false warning or the password is in the log:\n%s", log)
+		}
+	})
 }
 
 func TestShimWarnsAtStart(t *testing.T) {
@@ -119,16 +121,17 @@ func TestShimWarnsAtStart(t *testing.T) {
 		healthsvc.CauseNoMetrics:       {ShimFlags: []string{"--move-slow-leader", "--etcd-metrics-url=unix://" + t.TempDir() + "/none"}},
 	} {
 		t.Run(string(cause), func(t *testing.T) {
-			t.Parallel()
-			cfg.Members, cfg.Shims = 1, 1
-			c := start(t, cfg)
-			m := c.Members()[0]
-			state := shimAwait(t, c, m, "it warns", shimWarns(cause))
-			t.Log(state.Warnings)
-			eventually(t, shimTimeout, "one log line", func() bool { return strings.Count(m.Shim().Output(), "cause="+string(cause)) == 1 })
-			if !state.Serving {
-				t.Error("the member does not serve")
-			}
+			simulate(t, func(t *testing.T) {
+				cfg.Members, cfg.Shims = 1, 1
+				c := start(t, cfg)
+				m := c.Members()[0]
+				state := shimAwait(t, c, m, "it warns", shimWarns(cause))
+				t.Log(state.Warnings)
+				eventually(t, shimTimeout, "one log line", func() bool { return strings.Count(m.Shim().Output(), "cause="+string(cause)) == 1 })
+				if !state.Serving {
+					t.Error("the member does not serve")
+				}
+			})
 		})
 	}
 }
@@ -137,30 +140,29 @@ func TestShimMakesNoFailingCallsToALearner(t *testing.T) {
 	t.Parallel()
 	for name, auth := range map[string]bool{"open": false, "auth": true} {
 		t.Run(name, func(t *testing.T) {
-			if auth {
-				skipIfShort(t)
-			}
-			c := start(t, cluster.Config{Members: 1, Shims: 2, TLS: auth, Auth: auth})
-			ctx := harnessContext(t, setupTimeout)
-			learner, err := c.Add(ctx, true)
-			must(t, err)
-			shimAwait(t, c, learner, "it is a learner", func(s healthsvc.State) bool { return s.Learner })
-			time.Sleep(2500 * time.Millisecond) // The shim reads the member's metrics every 2 s.
-			failed := func() (sum float64) {
-				for code := codes.Canceled; code <= codes.Unauthenticated; code++ {
-					n, err := learner.Metric(ctx, "grpc_server_handled_total", `grpc_code="`+code.String()+`"`)
-					must(t, err)
-					sum += n
+			simulate(t, func(t *testing.T) {
+				c := start(t, cluster.Config{Members: 1, Shims: 2, TLS: auth, Auth: auth})
+				ctx := harnessContext(t, setupTimeout)
+				learner, err := c.Add(ctx, true)
+				must(t, err)
+				shimAwait(t, c, learner, "it is a learner", func(s healthsvc.State) bool { return s.Learner })
+				time.Sleep(2500 * time.Millisecond) // The shim reads the member's metrics every 2 s.
+				failed := func() (sum float64) {
+					for code := codes.Canceled; code <= codes.Unauthenticated; code++ {
+						n, err := learner.Metric(ctx, "grpc_server_handled_total", `grpc_code="`+code.String()+`"`)
+						must(t, err)
+						sum += n
+					}
+					return sum
 				}
-				return sum
-			}
-			before := failed()
-			time.Sleep(4 * time.Second)
-			if n := failed() - before; n > 0 {
-				t.Errorf("%v calls failed in 4 s", n)
-			}
-			must(t, c.Promote(ctx, learner))
-			shimAwait(t, c, learner, "it serves after its promotion", shimServes)
+				before := failed()
+				time.Sleep(4 * time.Second)
+				if n := failed() - before; n > 0 {
+					t.Errorf("%v calls failed in 4 s", n)
+				}
+				must(t, c.Promote(ctx, learner))
+				shimAwait(t, c, learner, "it serves after its promotion", shimServes)
+			})
 		})
 	}
 }

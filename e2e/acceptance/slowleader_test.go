@@ -123,24 +123,29 @@ func TestSlowLeaderIsReplaced(t *testing.T) {
 }
 
 func TestSlowLeaderIsReplacedAtOtherLatencies(t *testing.T) {
-	skipIfShort(t)
+	t.Parallel()
 	for _, disk := range []time.Duration{50 * time.Millisecond, 500 * time.Millisecond} {
-		t.Run(disk.String(), func(t *testing.T) { slowLeaderStart(t, cluster.Config{Shims: 3}).expectRecovery(disk) })
+		t.Run(disk.String(), func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				slowLeaderStart(t, cluster.Config{Shims: 3}).expectRecovery(disk)
+			})
+		})
 	}
 }
 
 func TestSlowLeaderCoolDownOutlivesTheShimThatMoved(t *testing.T) {
-	skipIfShort(t)
-	r := slowLeaderStart(t, cluster.Config{Shims: 3})
-	r.expectRecovery(slowLeaderSlowDisk)
-	second := leaderOf(t, r.Cluster)
-	shimAwait(t, r.Cluster, second, "it knows of the transfer", func(s healthsvc.State) bool { return !s.LeaderMoved.IsZero() })
-	r.setDisks(slowLeaderHealthyDisk, r.leader)
-	for _, m := range []*cluster.Member{r.leader, second} {
-		m.Shim().Kill()
-		must(t, m.StartShim())
-		shimAwait(t, r.Cluster, m, "it learns of the transfer again", func(s healthsvc.State) bool { return !s.LeaderMoved.IsZero() })
-	}
-	r.setDisks(slowLeaderSlowDisk, second)
-	r.expectNoTransfer(second, "in the last 5 minutes")
+	simulate(t, func(t *testing.T) {
+		r := slowLeaderStart(t, cluster.Config{Shims: 3})
+		r.expectRecovery(slowLeaderSlowDisk)
+		second := leaderOf(t, r.Cluster)
+		shimAwait(t, r.Cluster, second, "it knows of the transfer", func(s healthsvc.State) bool { return !s.LeaderMoved.IsZero() })
+		r.setDisks(slowLeaderHealthyDisk, r.leader)
+		for _, m := range []*cluster.Member{r.leader, second} {
+			m.Shim().Kill()
+			must(t, m.StartShim())
+			shimAwait(t, r.Cluster, m, "it learns of the transfer again", func(s healthsvc.State) bool { return !s.LeaderMoved.IsZero() })
+		}
+		r.setDisks(slowLeaderSlowDisk, second)
+		r.expectNoTransfer(second, "in the last 5 minutes")
+	})
 }

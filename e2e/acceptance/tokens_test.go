@@ -26,74 +26,77 @@ func startWithTokenTTL(t *testing.T, members, seconds int) *cluster.Cluster {
 
 // The stall starts a replacement of the stream, which has no member to go to.
 func TestWatchWithAnExpiredTokenReturnsAfterAStallOfTheOnlyMember(t *testing.T) {
-	t.Parallel()
-	c := startWithTokenTTL(t, 1, 3)
-	cli := newClient(t, c.ClientConfig())
-	<-cli.Watch(t.Context(), "first", clientv3.WithCreatedNotify())
-	time.Sleep(7 * time.Second)
-	m := c.Members()[0]
-	must(t, m.Etcd().Freeze())
-	time.AfterFunc(6500*time.Millisecond, func() { m.Etcd().Thaw() })
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	<-cli.Watch(ctx, "during the stall", clientv3.WithCreatedNotify()) // The official client reports the token here.
-	if r := <-cli.Watch(ctx, "later", clientv3.WithCreatedNotify()); !r.Created || r.Err() != nil {
-		t.Errorf("got %+v, and the context says %v", r, ctx.Err())
-	}
+	simulate(t, func(t *testing.T) {
+		c := startWithTokenTTL(t, 1, 3)
+		cli := newClient(t, c.ClientConfig())
+		<-cli.Watch(t.Context(), "first", clientv3.WithCreatedNotify())
+		time.Sleep(7 * time.Second)
+		m := c.Members()[0]
+		must(t, m.Etcd().Freeze())
+		time.AfterFunc(6500*time.Millisecond, func() { m.Etcd().Thaw() })
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		<-cli.Watch(ctx, "during the stall", clientv3.WithCreatedNotify()) // The official client reports the token here.
+		if r := <-cli.Watch(ctx, "later", clientv3.WithCreatedNotify()); !r.Created || r.Err() != nil {
+			t.Errorf("got %+v, and the context says %v", r, ctx.Err())
+		}
+	})
 }
 
 // Some clients log in once, and keep their token alive by using it.
 func TestTokenInUseBehindTheGatewayOutlivesALeaderChange(t *testing.T) {
-	t.Parallel()
-	const ttl = 25
-	c := startWithTokenTTL(t, 3, ttl)
-	g := gatewayStart(t, c, c.Endpoints(), "--grpc")
-	g.awaitHealthy()
-	conn, err := grpc.NewClient(strings.TrimPrefix(g.address, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	must(t, err)
-	defer conn.Close()
-	login, err := pb.NewAuthClient(conn).Authenticate(t.Context(), &pb.AuthenticateRequest{Name: cluster.AppUser, Password: cluster.AppPassword})
-	must(t, err)
-	ctx := metadata.AppendToOutgoingContext(t.Context(), "token", login.GetToken())
-	writeFor := func(seconds int) {
-		for range seconds {
-			_, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("k")})
-			must(t, err)
-			time.Sleep(time.Second)
+	simulate(t, func(t *testing.T) {
+		const ttl = 25
+		c := startWithTokenTTL(t, 3, ttl)
+		g := gatewayStart(t, c, c.Endpoints(), "--grpc")
+		g.awaitHealthy()
+		conn, err := grpc.NewClient(strings.TrimPrefix(g.address, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials()))
+		must(t, err)
+		defer conn.Close()
+		login, err := pb.NewAuthClient(conn).Authenticate(t.Context(), &pb.AuthenticateRequest{Name: cluster.AppUser, Password: cluster.AppPassword})
+		must(t, err)
+		ctx := metadata.AppendToOutgoingContext(t.Context(), "token", login.GetToken())
+		writeFor := func(seconds int) {
+			for range seconds {
+				_, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("k")})
+				must(t, err)
+				time.Sleep(time.Second)
+			}
 		}
-	}
-	writeFor(ttl + 3)
-	must(t, c.Transfer(t.Context(), followersOf(t, c)[0]))
-	writeFor(3)
+		writeFor(ttl + 3)
+		must(t, c.Transfer(t.Context(), followersOf(t, c)[0]))
+		writeFor(3)
+	})
 }
 
 // The gateway cannot log in, so it must not keep clientv3 from doing that.
 func TestWatchWithAnExpiredTokenBehindTheGatewayLeavesACrashedMemberAtOnce(t *testing.T) {
-	t.Parallel()
-	c := startWithTokenTTL(t, 3, 3)
-	g := gatewayStart(t, c, c.Endpoints(), "--grpc")
-	g.awaitHealthy()
-	cfg := c.ClientConfig()
-	cfg.Endpoints = []string{g.address}
-	events := newOfficialClient(t, cfg).Watch(t.Context(), "quiet", clientv3.WithCreatedNotify())
-	serving := (<-events).Header.GetMemberId()
-	members := c.Members()
-	i := slices.IndexFunc(members, func(m *cluster.Member) bool { return m.ID() == serving })
-	leader := members[(i+1)%len(members)]
-	must(t, c.Transfer(t.Context(), leader))
-	time.Sleep(6 * time.Second)
-	members[i].Etcd().Kill()
-	_, err := leader.Client().Put(t.Context(), "quiet", "")
-	must(t, err)
-	late := time.After(1500 * time.Millisecond)
-	for delivered := false; !delivered; {
-		select {
-		case r := <-events:
-			if delivered = len(r.Events) == 1; !delivered && !r.IsProgressNotify() {
-				t.Fatalf("got %+v", r)
+	simulate(t, func(t *testing.T) {
+		c := startWithTokenTTL(t, 3, 3)
+		g := gatewayStart(t, c, c.Endpoints(), "--grpc")
+		g.awaitHealthy()
+		cfg := c.ClientConfig()
+		cfg.Endpoints = []string{g.address}
+		events := newOfficialClient(t, cfg).Watch(t.Context(), "quiet", clientv3.WithCreatedNotify())
+		serving := (<-events).Header.GetMemberId()
+		members := c.Members()
+		i := slices.IndexFunc(members, func(m *cluster.Member) bool { return m.ID() == serving })
+		leader := members[(i+1)%len(members)]
+		must(t, c.Transfer(t.Context(), leader))
+		time.Sleep(6 * time.Second)
+		members[i].Etcd().Kill()
+		_, err := leader.Client().Put(t.Context(), "quiet", "")
+		must(t, err)
+		late := time.After(1500 * time.Millisecond)
+		for delivered := false; !delivered; {
+			select {
+			case r := <-events:
+				if delivered = len(r.Events) == 1; !delivered && !r.IsProgressNotify() {
+					t.Fatalf("got %+v", r)
+				}
+			case <-late:
+				t.Fatal("no event has come")
 			}
-		case <-late:
-			t.Fatal("no event has come")
 		}
-	}
+	})
 }

@@ -72,55 +72,58 @@ func (w *watchTest) nextNews(events clientv3.WatchChan) clientv3.WatchResponse {
 }
 
 func TestGRPCGatewayKeepsAWatchWhoseJWTIsOutdated(t *testing.T) {
-	t.Parallel()
-	c := startWatchCluster(t, cluster.Config{Auth: true, EtcdFlags: jwtFlags(t)})
-	w := watchOnFollower(t, c, newOfficialClient(t, gatewayClientConfig(t, c)))
-	w.mustDeliver(w.events, "quiet")
-	_, err := w.admin.UserAdd(t.Context(), "another", "password")
-	must(t, err)
-	w.sync()
-	w.follower.Etcd().Kill()
-	revision := w.put("quiet", "new")
-	if r := w.nextNews(w.events); len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
-		t.Errorf("got %v (%v), want the event of revision %d", r.Events, r.Err(), revision)
-	}
+	simulate(t, func(t *testing.T) {
+		c := startWatchCluster(t, cluster.Config{Auth: true, EtcdFlags: jwtFlags(t)})
+		w := watchOnFollower(t, c, newOfficialClient(t, gatewayClientConfig(t, c)))
+		w.mustDeliver(w.events, "quiet")
+		_, err := w.admin.UserAdd(t.Context(), "another", "password")
+		must(t, err)
+		w.sync()
+		w.follower.Etcd().Kill()
+		revision := w.put("quiet", "new")
+		if r := w.nextNews(w.events); len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
+			t.Errorf("got %v (%v), want the event of revision %d", r.Events, r.Err(), revision)
+		}
+	})
 }
 
 // clientv3 reports a refusal only if it has asked for the watch itself.
 func TestGRPCGatewayTellsClientv3OfARevokedPermission(t *testing.T) {
-	t.Parallel()
-	c := startWatchCluster(t, cluster.Config{Auth: true})
-	w, revoked := revokeWatch(t, c, newOfficialClient(t, gatewayClientConfig(t, c)))
-	w.mustDeliver(w.events, "quiet")
-	w.follower.Etcd().Kill()
-	// clientv3 makes a new error of the text of a refusal.
-	if r := w.nextNews(revoked); !strings.Contains(fmt.Sprint(r.Err()), rpctypes.ErrPermissionDenied.Error()) {
-		t.Errorf("the revoked watch got %v (%v), want it to be denied", r.Events, r.Err())
-	}
-	revision := w.put("quiet", "new")
-	if r := w.nextNews(w.events); len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
-		t.Errorf("the other watch got %v (%v), want the event of revision %d", r.Events, r.Err(), revision)
-	}
+	simulate(t, func(t *testing.T) {
+		c := startWatchCluster(t, cluster.Config{Auth: true})
+		w, revoked := revokeWatch(t, c, newOfficialClient(t, gatewayClientConfig(t, c)))
+		w.mustDeliver(w.events, "quiet")
+		w.follower.Etcd().Kill()
+		// clientv3 makes a new error of the text of a refusal.
+		if r := w.nextNews(revoked); !strings.Contains(fmt.Sprint(r.Err()), rpctypes.ErrPermissionDenied.Error()) {
+			t.Errorf("the revoked watch got %v (%v), want it to be denied", r.Events, r.Err())
+		}
+		revision := w.put("quiet", "new")
+		if r := w.nextNews(w.events); len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
+			t.Errorf("the other watch got %v (%v), want the event of revision %d", r.Events, r.Err(), revision)
+		}
+	})
 }
 
 func TestWatchWithARevokedPermissionGivesASlowReaderItsEventsAndTheError(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	const events, pause = 50, 15 * time.Second
-	w, revoked := startRevokedWatch(t)
-	for i := range events {
-		w.put("revoked", fmt.Sprint(i))
-	}
-	w.mustDeliver(w.events, "quiet") // It follows those events on the same stream.
-	w.follower.Etcd().Kill()
-	time.Sleep(pause)
-	got := 0
-	var last clientv3.WatchResponse
-	for last = w.next(revoked); len(last.Events) > 0; last = w.next(revoked) {
-		got += len(last.Events)
-	}
-	if got != events {
-		t.Errorf("got %d of %d events", got, events)
-	}
-	expectError(t, "the end of the watch", last.Err(), rpctypes.ErrPermissionDenied)
+	simulate(t, func(t *testing.T) {
+		skipIfShort(t)
+		const events, pause = 50, 15 * time.Second
+		w, revoked := startRevokedWatch(t)
+		for i := range events {
+			w.put("revoked", fmt.Sprint(i))
+		}
+		w.mustDeliver(w.events, "quiet") // It follows those events on the same stream.
+		w.follower.Etcd().Kill()
+		time.Sleep(pause)
+		got := 0
+		var last clientv3.WatchResponse
+		for last = w.next(revoked); len(last.Events) > 0; last = w.next(revoked) {
+			got += len(last.Events)
+		}
+		if got != events {
+			t.Errorf("got %d of %d events", got, events)
+		}
+		expectError(t, "the end of the watch", last.Err(), rpctypes.ErrPermissionDenied)
+	})
 }

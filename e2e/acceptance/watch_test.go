@@ -135,11 +135,12 @@ func TestWatchSurvivesCompactionAndFailover(t *testing.T) {
 		"crash":                    {cluster.Config{}, func(w *watchTest) { w.follower.Etcd().Kill() }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			w := startWatchTest(t, tt.cluster, clientv3.WithPrefix())
-			w.compact(watchProgressAge)
-			tt.fault(w)
-			w.mustDeliver(w.events, "quiet")
+			simulate(t, func(t *testing.T) {
+				w := startWatchTest(t, tt.cluster, clientv3.WithPrefix())
+				w.compact(watchProgressAge)
+				tt.fault(w)
+				w.mustDeliver(w.events, "quiet")
+			})
 		})
 	}
 }
@@ -172,19 +173,20 @@ func TestWatchOfOneKeySurvivesCompactionDuringACrash(t *testing.T) {
 }
 
 func TestWatchSurvivesAnExpiredToken(t *testing.T) {
-	t.Parallel()
-	w := startWatchTest(t, cluster.Config{Auth: true, EtcdFlags: []string{"--auth-token-ttl=3"}}, clientv3.WithPrefix())
-	time.Sleep(4 * time.Second)
-	// Quorum checks may have kept the token alive. Setting the password revokes it for certain.
-	ctx, cancel := context.WithTimeout(t.Context(), setupTimeout)
-	defer cancel()
-	_, err := w.admin.UserChangePassword(ctx, cluster.AppUser, cluster.AppPassword)
-	must(t, err)
-	w.compact(0)
-	w.sync()
-	second := w.app.Watch(t.Context(), "second")
-	w.mustDeliver(w.events, "quiet")
-	w.mustDeliver(second, "second")
+	simulate(t, func(t *testing.T) {
+		w := startWatchTest(t, cluster.Config{Auth: true, EtcdFlags: []string{"--auth-token-ttl=3"}}, clientv3.WithPrefix())
+		time.Sleep(4 * time.Second)
+		// Quorum checks may have kept the token alive. Setting the password revokes it for certain.
+		ctx, cancel := context.WithTimeout(t.Context(), setupTimeout)
+		defer cancel()
+		_, err := w.admin.UserChangePassword(ctx, cluster.AppUser, cluster.AppPassword)
+		must(t, err)
+		w.compact(0)
+		w.sync()
+		second := w.app.Watch(t.Context(), "second")
+		w.mustDeliver(w.events, "quiet")
+		w.mustDeliver(second, "second")
+	})
 }
 
 func TestWatchOutlivesCredentialsThatCannotBeRenewed(t *testing.T) {
@@ -202,13 +204,14 @@ func TestWatchOutlivesCredentialsThatCannotBeRenewed(t *testing.T) {
 }
 
 func TestWatchFailsOverWithARevokedToken(t *testing.T) {
-	t.Parallel()
-	w := startWatchTest(t, cluster.Config{Auth: true}, clientv3.WithPrefix())
-	_, err := w.admin.UserChangePassword(t.Context(), cluster.AppUser, cluster.AppPassword)
-	must(t, err)
-	w.compact(watchProgressAge)
-	w.follower.Etcd().Kill()
-	w.mustDeliver(w.events, "quiet")
+	simulate(t, func(t *testing.T) {
+		w := startWatchTest(t, cluster.Config{Auth: true}, clientv3.WithPrefix())
+		_, err := w.admin.UserChangePassword(t.Context(), cluster.AppUser, cluster.AppPassword)
+		must(t, err)
+		w.compact(watchProgressAge)
+		w.follower.Etcd().Kill()
+		w.mustDeliver(w.events, "quiet")
+	})
 }
 
 // The new history reuses revisions that were quiet in the old one.
