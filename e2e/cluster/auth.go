@@ -50,6 +50,17 @@ func addUser(ctx context.Context, cli *clientv3.Client, name, password string) e
 	return err
 }
 
+// logInAsNewcomer logs in until the member knows the token. It usually joins by a snapshot, which has no tokens.
+func (m *Member) logInAsNewcomer(ctx context.Context, voter *Member) error {
+	return again(ctx, func() error {
+		if err := m.logIn(voter); err != nil {
+			return err
+		}
+		_, err := m.status(ctx, loginTimeout)
+		return err
+	})
+}
+
 // logIn replaces the member's client by one that is root. The first token comes from a running
 // voter, because a learner refuses logins.
 func (m *Member) logIn(voter *Member) error {

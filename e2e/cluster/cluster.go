@@ -194,14 +194,14 @@ func (c *Cluster) Add(ctx context.Context, learner bool) (*Member, error) {
 	if err := again(ctx, func() error { _, err := add(ctx, []string{m.peerURL}); return err }); err != nil {
 		return nil, fmt.Errorf("add %s: %w", m.Name, err)
 	}
-	if c.cfg.Auth {
-		if err := m.logIn(leader); err != nil {
-			return nil, err
-		}
-	}
 	m.initial, m.joins = c.initial(), true
 	if err := m.Start(); err != nil {
 		return nil, err
+	}
+	if c.cfg.Auth {
+		if err := m.logInAsNewcomer(ctx, leader); err != nil {
+			return nil, fmt.Errorf("log in at %s: %w; its log: %s", m.Name, err, m.etcd.Log)
+		}
 	}
 	if err := m.Ready(ctx); err != nil || learner {
 		return m, err
