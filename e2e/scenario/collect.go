@@ -63,7 +63,7 @@ func deliveredFinalWrite(records []load.Record) bool {
 			busyEnded := r.Key == load.BusyKey && (r.Value == load.FinalValue || r.Err != "")
 			done[r.Worker] = done[r.Worker] || r.Key == load.BeatEnd || busyEnded
 		case load.QuietOpened, load.QuietEvent, load.QuietEnded:
-			done[r.Worker+r.Key] = r.What != load.QuietOpened
+			done[r.Worker+r.Key] = r.What != load.QuietOpened && (!isProgress(r) || done[r.Worker+r.Key])
 		}
 	}
 	for _, delivered := range done {

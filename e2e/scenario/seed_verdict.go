@@ -28,7 +28,7 @@ const (
 
 // judgeSeed decides how one attempt went. target is the ID of the member that the faults were aimed at.
 func (sc Scenario) judgeSeed(p load.Play, target uint64, e exposure) Try {
-	p = withoutLoginRaces(p)
+	p = withoutFarewells(*sc.plan, withoutLoginRaces(p))
 	sc.Exceptions = slices.Concat(lostLeaderExceptions(p, e), relayExceptions(*sc.plan, p), resetExceptions(*sc.plan, p, e), restartExceptions(p, e))
 	outlastsLease := func(f draw.Fault) bool { return f.Kind == draw.Stall && f.For > sc.plan.App.TTL }
 	if e.leaderFailed && slices.ContainsFunc(sc.plan.Faults, outlastsLease) {
@@ -77,6 +77,19 @@ func withoutLoginRaces(p load.Play) load.Play {
 	p.Apps = apps
 	return p
 }
+
+// withoutFarewells removes the progress notifications that the gateway sends before it ends a stream whose token
+// no member takes any more. They are wrong only where tokens last.
+func withoutFarewells(plan draw.Plan, p load.Play) load.Play {
+	if plan.Entry != draw.GRPCGateway || !plan.OutlivesTokens() {
+		return p
+	}
+	p.Apps = maps.Clone(p.Apps)
+	p.Apps[load.Ours] = slices.DeleteFunc(slices.Clone(p.Apps[load.Ours]), isProgress)
+	return p
+}
+
+func isProgress(r load.Record) bool { return r.What == load.QuietEvent && r.Rev == 0 }
 
 func (t *Try) fail(rule judge.Rule, reasons ...string) {
 	for _, why := range reasons {

@@ -48,6 +48,9 @@ const (
 func Simulated(seed uint) Plan {
 	p := From(seed)
 	p.App.Watches = min(p.App.Watches, maxWatches)
+	if p.Members == 5 && chance(seed, "three for five", 0.5) {
+		p.Members = 3 // Five take more than twice the CPU time.
+	}
 	rests := choose(seed, "rests", weights[restLength]{noRests: 14, shortRests: 4, longRests: 2})
 	p.drawTokens(seed, rests)
 	p.drawDistances(seed)
@@ -180,6 +183,14 @@ func (p Plan) Rest() time.Duration {
 		total += f.Rest
 	}
 	return total
+}
+
+// OutlivesTokens reports whether there comes a moment at which no member takes the applications' first tokens.
+func (p Plan) OutlivesTokens() bool {
+	const tokenTTL = 5 * time.Minute
+	jwtEnds := p.JWT && (p.Has(UsersChange) || p.Obstacle == PermissionRevoked)
+	allForget := !p.JWT && (p.Has(RollingRestart) || p.Members == 1 && p.Has(Restart))
+	return p.Auth && (p.Rest() >= tokenTTL || p.Has(PasswordReset) || jwtEnds || allForget)
 }
 
 // Has reports whether the plan has a fault of any of the kinds.

@@ -79,7 +79,7 @@ func replaceSockets() {
 }
 
 // gcPercent trades memory for speed. The heap of a run is small, and its garbage is not.
-const gcPercent = 400
+const gcPercent = 200
 
 func dialFromOutside(ctx context.Context, address string) (net.Conn, error) {
 	n := current.Load()

@@ -18,7 +18,7 @@ var epoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 type Event struct {
 	At    time.Time
 	What  string
-	Where []string // Hosts, or directions such as "m1>m2".
+	Where []string // Hosts, or directions such as "m1>m2" and "m1<>m2".
 }
 
 // String gives the time in seconds since the bubble began.
@@ -42,7 +42,11 @@ func (t *timeline) add(what, where string) {
 	if last := len(t.events) - 1; last < 0 || t.events[last].What != what || !t.events[last].At.Equal(time.Now()) {
 		t.events = append(t.events, Event{At: time.Now(), What: what})
 	}
-	if last := &t.events[len(t.events)-1]; where != "" {
+	last := &t.events[len(t.events)-1]
+	from, to, _ := strings.Cut(where, ">")
+	if reverse := slices.Index(last.Where, to+">"+from); reverse >= 0 {
+		last.Where[reverse] = to + "<>" + from
+	} else if where != "" {
 		last.Where = append(last.Where, where)
 	}
 }
