@@ -32,9 +32,16 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 )
 
+// adaptEtcd changes etcd's package variables. It is no init function, because a test program that imports this package
+// may also be started as a real member.
+var adaptEtcd = sync.OnceFunc(func() {
+	sizeStorage()
+	stopResyncLoop()
+})
+
 // By default a member allocates 128 MB for its log. The map of the database stays large enough never to grow,
 // because that would wait under a mutex for a snapshot that is being sent, and so stop virtual time.
-func init() { wal.SegmentSizeBytes, backend.InitialMmapSize = 4<<20, 1<<30 }
+func sizeStorage() { wal.SegmentSizeBytes, backend.InitialMmapSize = 4<<20, 1<<30 }
 
 // Host is what a member gets from the machine that it runs on.
 type Host struct {
@@ -61,6 +68,7 @@ type member struct {
 // Run runs a member with the flags of the etcd command. It returns when ctx has ended and the member has stopped
 // in an orderly way, when it is killed, or when it has been removed from its cluster.
 func Run(ctx context.Context, host Host, args []string) (err error) {
+	adaptEtcd()
 	m := &member{Host: host}
 	if m.flags, err = parseFlags(args); err != nil {
 		return err

@@ -20,7 +20,7 @@ func syncWatchers(store unsafe.Pointer) (stillBehind int)
 
 var etcdResyncPeriod = resyncPeriod
 
-func init() { resyncPeriod = math.MaxInt64 / 4 }
+func stopResyncLoop() { resyncPeriod = math.MaxInt64 / 4 }
 
 // batchTime is how long a batch of watchers is said to take.
 const batchTime = 2 * time.Millisecond
