@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
+	"github.com/quorumwise/quorumwise/prober"
 )
 
 // The plays of these tests last for 200 s. Member 1 is impaired for the 20 s from the fault on.
@@ -26,7 +27,7 @@ type records = []load.Record
 type habitCase struct {
 	ours, official records
 	excepted       []Loss
-	justified      []string
+	justified      []prober.Cause
 	want           []Rule
 }
 
@@ -170,7 +171,7 @@ func TestWarningsAreTrue(t *testing.T) {
 	}
 	wrong := []Rule{warningRule}
 	checkHabits(t, map[string]habitCase{
-		"of the deployment":         {ours: warns("single_member", calmBefore), justified: []string{"single_member"}},
+		"of the deployment":         {ours: warns("single_member", calmBefore), justified: []prober.Cause{"single_member"}},
 		"of another deployment":     {ours: warns("single_member", calmBefore), want: wrong},
 		"of the fault":              {ours: warns("checks_fail", inFault)},
 		"of a fault long ago":       {ours: warns("checks_fail", calmAfter), want: wrong},

@@ -18,7 +18,7 @@ const (
 )
 
 // transientWarnings are true of any deployment while members cannot be reached, or have no quorum.
-var transientWarnings = []string{
+var transientWarnings = []prober.Cause{
 	"checks_fail", "cannot_connect", "discovery_failed", "leader_not_listed", "members_unreachable", "same_member", "single_endpoint",
 }
 
@@ -48,8 +48,9 @@ func falseHealth(ours []load.Record, p load.Play, truth habit.Truth) []string {
 // falseWarnings describes the warnings that neither the deployment nor a recent fault justifies.
 func falseWarnings(ours []load.Record, p load.Play, truth habit.Truth) []string {
 	wrong := keep(ours, func(r load.Record) bool {
-		ofAFault := slices.Contains(transientWarnings, r.Key) && !truth.Calm(during(r), forgiveTime)
-		return r.What == habit.Warned && !ofAFault && !slices.Contains(truth.Warnings, r.Key)
+		cause := prober.Cause(r.Key)
+		ofAFault := slices.Contains(transientWarnings, cause) && !truth.Calm(during(r), forgiveTime)
+		return r.What == habit.Warned && !ofAFault && !slices.Contains(truth.Warnings, cause)
 	})
 	return firstOfEach(wrong, func(r load.Record) string { return r.Key }, func(r load.Record) string {
 		return fmt.Sprintf("the warning %s was false %s: %s", r.Key, when(p, r.End), r.Value)

@@ -28,20 +28,26 @@ const (
 
 // judgeSeed decides how one attempt went. target is the ID of the member that the faults were aimed at.
 func (sc Scenario) judgeSeed(p load.Play, target uint64, e exposure) Try {
-	p = withoutFarewells(*sc.plan, withoutLoginRaces(p))
+	whole := withoutFarewells(*sc.plan, withoutLoginRaces(p))
+	p = withoutHabits(whole)
 	sc.Exceptions = slices.Concat(lostLeaderExceptions(p, e), relayExceptions(*sc.plan, p), resetExceptions(*sc.plan, p, e), restartExceptions(p, e))
 	outlastsLease := func(f draw.Fault) bool { return f.Kind == draw.Stall && f.For > sc.plan.App.TTL }
 	if e.leaderFailed && slices.ContainsFunc(sc.plan.Faults, outlastsLease) {
 		sc.Revoked = revokes
 	}
 	ours, official := judge.Sum(p.Apps[load.Ours], p, p.Fault), judge.Sum(p.Apps[load.Official], p, p.Fault)
-	t := Try{Play: p, Status: Passed, Exceptions: sc.Exceptions, Sums: map[string]judge.Summary{load.Ours: ours, load.Official: official}}
+	t := Try{Play: whole, Status: Passed, Exceptions: sc.Exceptions, Sums: map[string]judge.Summary{load.Ours: ours, load.Official: official}}
 	for _, f := range judge.Compare(p, sc.exceptedLosses()...) {
 		t.fail(f.Rule, f.Text)
 	}
 	t.fail(timingRule, sc.checkSeedTiming(ours, official)...)
 	if canFailOver(*sc.plan) {
 		t.fail(guaranteeRule, sc.checkGuarantees(p, ours)...)
+	}
+	if sc.plan.Virtual {
+		for _, f := range sc.judgeHabits(whole, e) {
+			t.fail(f.Rule, f.Text)
+		}
 	}
 	if why := unequalExposure(p, target); why != "" && !t.broke(judge.SafetyRule) {
 		t.Status, t.Why, t.rules = Inconclusive, append([]string{why}, t.Why...), nil
@@ -67,15 +73,10 @@ func (sc Scenario) checkSeedTiming(ours, official judge.Summary) []string {
 // yet know a token that another had just issued. That happens to either client, and a loss of the
 // official client would excuse all of ours.
 func withoutLoginRaces(p load.Play) load.Play {
-	apps := map[string][]load.Record{}
-	for client, records := range p.Apps {
-		apps[client] = slices.DeleteFunc(slices.Clone(records), func(r load.Record) bool {
-			opensWatch := r.What == load.Event || r.What == load.QuietEnded || r.What == load.Locked
-			return opensWatch && r.End.Before(p.Fault) && strings.Contains(r.Err+r.Value, rpctypes.ErrInvalidAuthToken.Error())
-		})
-	}
-	p.Apps = apps
-	return p
+	return without(p, func(r load.Record) bool {
+		opensWatch := r.What == load.Event || r.What == load.QuietEnded || r.What == load.Locked
+		return opensWatch && r.End.Before(p.Fault) && strings.Contains(r.Err+r.Value, rpctypes.ErrInvalidAuthToken.Error())
+	})
 }
 
 // withoutFarewells removes the progress notifications that the gateway sends before it ends a stream whose token

@@ -121,6 +121,7 @@ func (r *run) startApp(ctx context.Context, client string) (err error) {
 	}
 	if sc.plan != nil {
 		cfg.Profile = sc.plan.App
+		cfg.Habits = sc.plan.Habits
 		cfg.Habits.Pace = r.pace
 		cfg.Profile.Target = r.aimed.ID()
 		cfg.NameShims = r.options.hasBalancer() && sc.plan.Shims

@@ -10,6 +10,9 @@ import (
 
 // Simulation is what a seed draws only in virtual time. It is zero on real processes.
 type Simulation struct {
+	Virtual bool // It is always set.
+	Habits  habit.Set
+
 	JWT bool          // With passwords, tokens are JWTs instead of etcd's simple ones.
 	Lag time.Duration // One follower hears from its peers so much later.
 
@@ -47,6 +50,7 @@ const (
 // Simulated returns the plan of a seed in the simulation: that of [From], with more time, distance and events.
 func Simulated(seed uint) Plan {
 	p := From(seed)
+	p.Virtual = true
 	p.App.Watches = min(p.App.Watches, maxWatches)
 	if p.Members == 5 && chance(seed, "three for five", 0.5) {
 		p.Members = 3 // Five take more than twice the CPU time.
@@ -56,6 +60,7 @@ func Simulated(seed uint) Plan {
 	p.drawDistances(seed)
 	p.drawEvents(seed)
 	p.drawRests(seed, rests)
+	p.drawHabits(seed)
 	p.App.TTL = p.leaseTTL()
 	return p
 }

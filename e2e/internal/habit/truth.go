@@ -1,6 +1,10 @@
 package habit
 
-import "time"
+import (
+	"time"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
 
 // Truth is what the harness has really done, against which the judge holds what a client reports and loses.
 type Truth struct {
@@ -9,13 +13,16 @@ type Truth struct {
 	// Impaired lists when a member certainly could not serve the client.
 	Impaired []Impairment
 	// Warnings are the causes that the deployment justifies without any fault.
-	Warnings []string
+	Warnings []prober.Cause
 }
 
 // Period includes both of its ends.
 type Period struct{ From, To time.Time }
 
-// Impairment is a time in which one member was cut off, frozen or down.
+// AllMembers is the ID in an [Impairment] of the whole cluster.
+const AllMembers = 0
+
+// Impairment is a time in which a member was cut off, frozen or down.
 type Impairment struct {
 	Member uint64
 	Period
@@ -34,7 +41,7 @@ func (t Truth) Calm(during Period, settle time.Duration) bool {
 // ImpairedFor returns for how long the member had been impaired at a moment, or zero if it was not.
 func (t Truth) ImpairedFor(member uint64, at time.Time) (longest time.Duration) {
 	for _, i := range t.Impaired {
-		if i.Member == member && !at.After(i.To) {
+		if (i.Member == member || i.Member == AllMembers) && !at.After(i.To) {
 			longest = max(longest, at.Sub(i.From))
 		}
 	}

@@ -17,7 +17,25 @@ type cause struct {
 	findings *regexp.Regexp       // It is matched against "rule: text".
 }
 
-var knownCauses = []cause{}
+var knownCauses = []cause{
+	{
+		name:     "the gateway loses a cancel, or delays a progress request, that precedes `created`",
+		needs:    func(p draw.Plan) bool { return p.Habits.Stubs.Hasty },
+		findings: regexp.MustCompile(`stub-hasty \d`),
+	},
+	{
+		name:     "half-closed streams use up the gateway's limit for a connection",
+		needs:    func(p draw.Plan) bool { return p.Habits.Stubs.Abandoned > 0 },
+		findings: regexp.MustCompile(`the gateway takes \d+ calls at once`),
+	},
+	{
+		name: "a quiet watch ends as compacted when the gateway restarts",
+		needs: func(p draw.Plan) bool {
+			return p.Has(draw.GatewayRestart) && (p.Compacted || p.Compaction > 0)
+		},
+		findings: regexp.MustCompile(`lost quiet watches: .* has been compacted`),
+	},
+}
 
 // withoutKnown removes the findings of a seed that the causes explain, and returns those that did.
 func (a attempt) withoutKnown(j job, causes []cause) (rest attempt, found []cause) {

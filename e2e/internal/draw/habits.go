@@ -1,0 +1,83 @@
+package draw
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+)
+
+// abandonedStreams is more than the gateway allows on one connection.
+const abandonedStreams = 10_100
+
+// longFault outlasts the time in which Health has to notice it, and the interval of most questions.
+const longFault = 22 * time.Second
+
+// drawHabits draws what the applications of a simulated seed do besides their standard work.
+func (p *Plan) drawHabits(seed uint) {
+	h := habit.Set{
+		STM:       chance(seed, "stm", 0.3),
+		Ordering:  chance(seed, "ordering", 0.2),
+		ReadBack:  chance(seed, "read back", 0.2),
+		ReadPause: choose(seed, "read pause", weights[time.Duration]{0: 4, 2 * time.Second: 1, 15 * time.Second: 1}),
+	}
+	// The TCP relay closes the connection of a waiting call, after which only a new lease is safe.
+	h.LockRPCs = p.Entry != Gateway && chance(seed, "lock rpcs", 0.25)
+	// Without a rest, a seed is over after one rare call.
+	if p.Rest() > 0 && chance(seed, "rare calls", 0.9) {
+		h.Rare = habit.RareCalls{
+			Every:    choose(seed, "rare calls every", weights[time.Duration]{3 * time.Second: 1, 7 * time.Second: 2, 16 * time.Second: 1, time.Minute: 1}),
+			Deadline: choose(seed, "rare deadline", weights[time.Duration]{1000 * ms: 2, 1500 * ms: 1}),
+			Writes:   chance(seed, "rare writes", 0.7),
+		}
+	}
+	if isLibrary := p.Entry == New || p.Entry == DialOptions; isLibrary && chance(seed, "health", 0.7) {
+		h.Health = habit.Questions{
+			Every: choose(seed, "health every", weights[time.Duration]{time.Second: 2, 10 * time.Second: 2, time.Minute: 1}),
+			Idle:  chance(seed, "health of an idle client", 0.5),
+		}
+	}
+	if p.Entry == GRPCGateway && chance(seed, "stubs", 0.75) {
+		h.Stubs = drawStubs(seed)
+	}
+	p.Habits = h
+	if asksOrWaits := h.Health.Every > 0 || h.Stubs.Header != ""; asksOrWaits && chance(seed, "long fault", 0.15) {
+		p.prolongFault()
+	}
+}
+
+// prolongFault makes the first fault long that can last. Few of those that [From] draws are long enough to tell an
+// answer that is late from one that never comes.
+func (p *Plan) prolongFault() {
+	lasting := []Kind{Stall, StallAll, NetworkGone, Partition, Restart}
+	if i := slices.IndexFunc(p.Faults, func(f Fault) bool { return slices.Contains(lasting, f.Kind) }); i >= 0 {
+		p.Faults[i].For = longFault
+	}
+}
+
+func drawStubs(seed uint) habit.Stubs {
+	return habit.Stubs{
+		Header:    choose(seed, "token header", weights[habit.TokenHeader]{habit.Token: 1, habit.Authorization: 1}),
+		HalfClose: chance(seed, "half-close", 0.4),
+		ReadBack:  chance(seed, "stubs read back", 0.4),
+		Hasty:     chance(seed, "hasty requests", 0.2),
+		Abandoned: choose(seed, "abandoned streams", weights[int]{0: 20, 100: 4, abandonedStreams: 1}),
+	}
+}
+
+// describeHabits returns a list for the description of a plan, which is empty if there are none.
+func describeHabits(h habit.Set) string {
+	stubs := list("the header "+string(h.Stubs.Header), when(h.Stubs.HalfClose, "half-closed watches"),
+		when(h.Stubs.ReadBack, "reads after writes"), when(h.Stubs.Hasty, "requests before `created`"),
+		when(h.Stubs.Abandoned > 0, fmt.Sprint(h.Stubs.Abandoned, " abandoned streams")))
+	rareCall := "Get"
+	if h.Rare.Writes {
+		rareCall = "Put"
+	}
+	return list(when(h.STM, "STM"), when(h.Ordering, "ordering"), when(h.ReadBack, "reads at the revision just written"),
+		when(h.LockRPCs, "Lock and Campaign"), when(h.ReadPause > 0, fmt.Sprintf("a reader that pauses for %g s", h.ReadPause.Seconds())),
+		when(h.Rare.Every > 0, fmt.Sprintf("a client with one %s of %g s every %g s", rareCall, h.Rare.Deadline.Seconds(), h.Rare.Every.Seconds())),
+		when(h.Health.Every > 0, fmt.Sprintf("Health%s every %g s", when(h.Health.Idle, " of an idle client"), h.Health.Every.Seconds())),
+		when(h.Stubs.Header != "", "clients on raw stubs ("+stubs+")"))
+}

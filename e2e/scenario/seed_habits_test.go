@@ -1,0 +1,44 @@
+package scenario
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+func second(n int) time.Time { return time.Unix(int64(n), 0) }
+
+func TestTruthFollowsTheIncidents(t *testing.T) {
+	const hit, other = 1, 2
+	for name, c := range map[string]struct {
+		kind      draw.Kind
+		obstacle  draw.Obstacle
+		during    []uint64 // The members that are impaired during the incident.
+		after     []uint64
+		calmAfter bool
+	}{
+		"partition":            {kind: draw.Partition, during: []uint64{hit}, calmAfter: true},
+		"stall of all":         {kind: draw.StallAll, during: []uint64{hit, other}, calmAfter: true},
+		"drain":                {kind: draw.Drain, calmAfter: true},
+		"replacement":          {kind: draw.Replacement, after: []uint64{hit}, calmAfter: true},
+		"forgotten by a NAT":   {kind: draw.NATForgets},
+		"no second connection": {kind: draw.Restart, obstacle: draw.ConnectionsRefused, during: []uint64{hit}},
+	} {
+		e := exposure{incidents: []incident{{kind: c.kind, members: []uint64{hit}, period: period{second(10), second(30)}}}}
+		truth := truthOf(draw.Plan{Members: 3, Obstacle: c.obstacle}, load.Play{Ended: second(100)}, e)
+		impaired := func(at int) []uint64 {
+			return slices.DeleteFunc([]uint64{hit, other}, func(m uint64) bool { return truth.ImpairedFor(m, second(at)) == 0 })
+		}
+		calm := func(at int) bool { return truth.Calm(habit.Period{From: second(at), To: second(at)}, 0) }
+		if during, after := impaired(20), impaired(50); !slices.Equal(during, c.during) || !slices.Equal(after, c.after) {
+			t.Errorf("%s: impaired are %v during it and %v after it, want %v and %v", name, during, after, c.during, c.after)
+		}
+		if !calm(5) || calm(20) || calm(50) != c.calmAfter {
+			t.Errorf("%s: calm before, during and after it: %v, %v, %v; want true, false, %v", name, calm(5), calm(20), calm(50), c.calmAfter)
+		}
+	}
+}
