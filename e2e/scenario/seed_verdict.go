@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -41,6 +42,7 @@ func (sc Scenario) judgeSeed(p load.Play, target uint64, e exposure) Try {
 		t.fail(f.Rule, f.Text)
 	}
 	t.fail(timingRule, sc.checkSeedTiming(ours, official)...)
+	t.fail(timingRule, checkDeadConnections(*sc.plan, p, e)...)
 	if canFailOver(*sc.plan) {
 		t.fail(guaranteeRule, sc.checkGuarantees(p, ours)...)
 	}
@@ -69,6 +71,25 @@ func (sc Scenario) checkSeedTiming(ours, official judge.Summary) []string {
 	return nil
 }
 
+// deadConnectionWait is how long reads and watches may wait on a connection that has died silently, by docs/guarantees.md.
+const deadConnectionWait = 15 * time.Second
+
+// checkDeadConnections needs a limit of its own, because the official client never recovers and so excuses
+// everything. The TCP relay is left out: it relies on a timeout of the kernel, which the simulation lacks.
+func checkDeadConnections(plan draw.Plan, p load.Play, e exposure) (bad []string) {
+	last := plan.Faults[len(plan.Faults)-1]
+	if last.Kind != draw.NATForgets || last.AtRest || plan.FinalRest > 0 || plan.Entry == draw.Gateway || plan.RTT > draw.MaxNearRTT {
+		return nil
+	}
+	longest := judge.Sum(p.Apps[load.Ours], p, e.incidents[len(e.incidents)-1].from).Longest
+	for _, wait := range []judge.Interruption{longest["get"], longest["watch"]} {
+		if wait.For > deadConnectionWait {
+			bad = append(bad, fmt.Sprintf("%s waited %.1f s on a dead connection", wait.Worker, wait.For.Seconds()))
+		}
+	}
+	return bad
+}
+
 // withoutLoginRaces removes the watches that were refused before the fault because a member did not
 // yet know a token that another had just issued. That happens to either client, and a loss of the
 // official client would excuse all of ours.
@@ -79,8 +100,8 @@ func withoutLoginRaces(p load.Play) load.Play {
 	})
 }
 
-// withoutFarewells removes the progress notifications that the gateway sends before it ends a stream whose token
-// no member takes any more. They are wrong only where tokens last.
+// withoutFarewells removes the progress notifications that the gateway sends before it ends a stream that it cannot
+// move with its token. They are wrong only where tokens last.
 func withoutFarewells(plan draw.Plan, p load.Play) load.Play {
 	if plan.Entry != draw.GRPCGateway || !plan.OutlivesTokens() {
 		return p

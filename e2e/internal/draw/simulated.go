@@ -110,7 +110,7 @@ func (p *Plan) drawEvents(seed uint) {
 	}
 }
 
-var eventLengths = map[Kind]time.Duration{Snapshot: 3 * time.Second, GatewayRestart: 300 * ms, NATForgets: 12 * time.Second}
+var eventLengths = map[Kind]time.Duration{Snapshot: 3 * time.Second, GatewayRestart: 300 * ms, NATForgets: 13 * time.Second}
 
 func (p Plan) possibleEvents() weights[Kind] {
 	kinds := weights[Kind]{}
@@ -190,12 +190,13 @@ func (p Plan) Rest() time.Duration {
 	return total
 }
 
-// OutlivesTokens reports whether there comes a moment at which no member takes the applications' first tokens.
+// OutlivesTokens reports whether there comes a moment at which a member refuses to let the applications' first
+// tokens create all their watches again.
 func (p Plan) OutlivesTokens() bool {
 	const tokenTTL = 5 * time.Minute
-	jwtEnds := p.JWT && (p.Has(UsersChange) || p.Obstacle == PermissionRevoked)
-	allForget := !p.JWT && (p.Has(RollingRestart) || p.Members == 1 && p.Has(Restart))
-	return p.Auth && (p.Rest() >= tokenTTL || p.Has(PasswordReset) || jwtEnds || allForget)
+	revoked := p.Has(PasswordReset) || p.Obstacle == PermissionRevoked || p.JWT && p.Has(UsersChange)
+	forgotten := !p.JWT && (p.Has(RollingRestart, RestartAndLead, Snapshot, Replacement) || p.Members == 1 && p.Has(Restart))
+	return p.Auth && (p.Rest() >= tokenTTL || revoked || forgotten)
 }
 
 // Has reports whether the plan has a fault of any of the kinds.
