@@ -26,10 +26,11 @@ const (
 	windDown = time.Minute
 	// maxVirtualTime ends a run that waits for something that never happens, while timers keep it alive.
 	maxVirtualTime = 6 * time.Hour
-	// maxStandstill is the real time after which virtual time counts as stopped. Thousands of watches can take
-	// seconds for one instant on a busy machine.
-	maxStandstill = 30 * time.Second
 )
+
+// maxStandstill is the real time after which virtual time counts as stopped. Thousands of watches can take seconds
+// for one instant on a busy machine.
+var maxStandstill = 30 * time.Second
 
 var (
 	prepare   = sync.OnceFunc(replaceSockets)
@@ -123,21 +124,25 @@ func countSeconds(seconds *atomic.Int64) (stop func()) {
 }
 
 func watchForStandstill(seconds *atomic.Int64) (stop func()) {
-	stopped := make(chan struct{})
+	const looks = 30 // Counting them, and not the time, forgives a machine that was suspended.
+	stopped, interval := make(chan struct{}), maxStandstill/looks
 	go func() {
-		for seen := int64(-1); ; {
+		var seen, unchanged int64
+		for {
 			select {
-			case <-time.After(maxStandstill):
+			case <-time.After(interval):
 			case <-stopped:
 				return
 			}
 			switch now := seconds.Load(); {
-			case now == seen:
-				abort(fmt.Sprintf("virtual time stands still after %d s", now))
 			case now > int64(maxVirtualTime.Seconds()):
 				abort(fmt.Sprint("the simulation has not ended in ", maxVirtualTime, " of virtual time"))
+			case now != seen:
+				seen, unchanged = now, 0
+			case unchanged < looks:
+				unchanged++
 			default:
-				seen = now
+				abort(fmt.Sprintf("virtual time stands still after %d s", now))
 			}
 		}
 	}()

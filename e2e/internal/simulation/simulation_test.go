@@ -2,8 +2,11 @@ package simulation
 
 import (
 	"context"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -116,3 +119,71 @@ func TestALeakIsReportedWithItsStack(t *testing.T) {
 }
 
 func waitForEver() { select {} }
+
+func TestAStandstillEndsTheProgramWithTheStackOfItsCause(t *testing.T) {
+	const variable = "QUORUMWISE_STAND_STILL"
+	if os.Getenv(variable) != "" {
+		maxStandstill = 300 * time.Millisecond
+		Run(t, func(*testing.T, *Network) { sleepUnderAContendedMutex() })
+	}
+	self, err := os.Executable()
+	check(t, err)
+	child := exec.Command(self, "-test.run=^"+t.Name()+"$", "-test.timeout=1m")
+	child.Env = append(os.Environ(), variable+"=1")
+	output, err := child.CombinedOutput()
+	parts := strings.Split(string(output), "\n\n")
+	if err == nil || len(parts) < 2 || !strings.Contains(parts[0], "stands still") || !strings.Contains(parts[1], "sync.(*Mutex).Lock") {
+		t.Errorf("got %v, want the reason and then the goroutine that waits for the mutex:\n%s", err, output)
+	}
+}
+
+func sleepUnderAContendedMutex() {
+	var mu sync.Mutex
+	mu.Lock()
+	defer mu.Unlock()
+	go mu.Lock()
+	time.Sleep(time.Second)
+}
+
+func TestAMemberJoinsByASnapshotWithPasswords(t *testing.T) {
+	Run(t, func(t *testing.T, n *Network) {
+		c := start(t, n, cluster.Config{Members: 1, Auth: true})
+		for range 200 {
+			_, err := c.Members()[0].Client().Put(t.Context(), "key", "value")
+			check(t, err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		m, err := c.Add(ctx, true)
+		check(t, err)
+		check(t, c.Promote(ctx, m))
+		check(t, get(t, m.Client()))
+		if timeline := Lines(n.Timeline()); !strings.Contains(timeline, "catches up by snapshot: m2") {
+			t.Error("the member has not joined by a snapshot")
+		}
+	})
+}
+
+func TestAFrozenFollowerMissesNoHeartbeat(t *testing.T) {
+	Run(t, func(t *testing.T, n *Network) {
+		c := start(t, n, cluster.Config{EtcdFlags: []string{"--pre-vote=false"}})
+		followers, err := c.Followers(t.Context())
+		check(t, err)
+		term := func() uint64 {
+			resp, err := followers[0].Client().Get(t.Context(), "key")
+			check(t, err)
+			return resp.Header.RaftTerm
+		}
+		before := term()
+		check(t, followers[0].Etcd().Freeze())
+		if get(t, followers[0].Client()) == nil {
+			t.Error("the frozen member has answered")
+		}
+		time.Sleep(time.Second)
+		check(t, followers[0].Etcd().Thaw())
+		time.Sleep(3 * time.Second)
+		if after := term(); after != before {
+			t.Errorf("the term rose from %d to %d, so the clock of raft went on", before, after)
+		}
+	})
+}
