@@ -17,7 +17,11 @@ const readyLag = time.Second
 // judgeHabits applies the rules that only simulated seeds have. The play must have all records.
 func (sc Scenario) judgeHabits(p load.Play, e exposure) []judge.Finding {
 	p = without(p, func(r load.Record) bool { return habit.Adds(r.Worker) && failedOfGatewayRestart(r, e) })
-	return judge.Habits(p, truthOf(*sc.plan, p, e), sc.exceptedLosses()...)
+	excepted := sc.exceptedLosses()
+	if sc.plan.Has(draw.NATForgets) {
+		excepted = append(excepted, judge.FailedLocks) // Its reference has no deadline, and waits for ever instead of failing.
+	}
+	return judge.Habits(p, truthOf(*sc.plan, p, e), excepted...)
 }
 
 // withoutHabits leaves the standard workload.

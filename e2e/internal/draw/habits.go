@@ -38,7 +38,9 @@ func (p *Plan) drawHabits(seed uint) {
 			Idle:  chance(seed, "health of an idle client", 0.5),
 		}
 	}
-	if p.Entry == GRPCGateway && chance(seed, "stubs", 0.75) {
+	// A client that cannot log in again loses its streams with the gateway, whatever the gateway does.
+	hopeless := p.Has(GatewayRestart) && p.OutlivesTokens()
+	if p.Entry == GRPCGateway && !hopeless && chance(seed, "stubs", 0.75) {
 		h.Stubs = drawStubs(seed)
 	}
 	p.Habits = h
