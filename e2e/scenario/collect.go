@@ -31,6 +31,9 @@ func (r *run) collect(ctx context.Context) error {
 		return err
 	}
 	r.play.Ended = time.Now()
+	if plan := r.scenario.plan; plan != nil {
+		clock.Sleep(ctx, timeForDistance(*plan)) // The stop must not cancel a call that is judged.
+	}
 	var stopping errgroup.Group
 	for _, app := range r.Apps {
 		stopping.Go(func() error { return stopAfterFinalWrite(ctx, app) })

@@ -15,7 +15,7 @@ func FromSeed(seed uint) Scenario { return fromPlan(seed, draw.From(seed)) }
 func fromPlan(seed uint, plan draw.Plan) Scenario {
 	sc := Scenario{
 		Name: fmt.Sprint("seed-", seed), About: plan.String(), plan: &plan, seed: seed,
-		Members: plan.Members, Hits: HitsFollower, Act: drawnFaults(plan), After: timeToRecover(plan),
+		Members: plan.Members, Hits: HitsFollower, Act: drawnFaults(plan), After: 3*time.Second + timeForDistance(plan),
 		ShimFlags: []string{"--drain-time", "1h"}, // A drain lasts until it is healed.
 		Grey:      !canFailOver(plan), Calm: needsNoFailover(plan),
 	}
@@ -31,12 +31,12 @@ func fromPlan(seed uint, plan draw.Plan) Scenario {
 	return sc
 }
 
-// timeToRecover lets a distant client connect, log in and resume its watches.
-func timeToRecover(p draw.Plan) time.Duration {
+// timeForDistance lets a distant client connect, log in and resume its watches, or get a contended lock.
+func timeForDistance(p draw.Plan) time.Duration {
 	if p.RTT > draw.MaxNearRTT {
-		return 3*time.Second + 20*p.RTT
+		return 20 * p.RTT
 	}
-	return 3 * time.Second
+	return 0
 }
 
 // canFailOver reports whether one member fails and nothing hinders a move to another.
