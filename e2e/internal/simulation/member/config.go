@@ -16,21 +16,47 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// etcdGlobals guards the package variables that etcd sets when it defines its flags, and reads when it starts.
+// etcdGlobals guards the package variables that etcd uses when it starts, and the result of etcdFlags.
 var etcdGlobals sync.Mutex
+
+// etcdFlags returns etcd's flags and the configuration that they set. They are defined only once, because that writes
+// package variables which running members read.
+var etcdFlags = sync.OnceValues(func() (*flag.FlagSet, *embed.Config) {
+	set, cfg := flag.NewFlagSet("etcd", flag.ContinueOnError), embed.NewConfig()
+	cfg.AddFlags(set)
+	set.StringVar(&cfg.ClusterState, "initial-cluster-state", cfg.ClusterState, "")
+	cfg.BcryptCost = 4 // The least. A login takes no virtual time anyway.
+	return set, cfg
+})
+
+// borrowFlags returns a set that parses into cfg. Its flags have their defaults again after release.
+func borrowFlags() (set *flag.FlagSet, cfg *embed.Config, release func()) {
+	etcdGlobals.Lock()
+	defined, cfg := etcdFlags()
+	defaults := *cfg
+	set = flag.NewFlagSet("etcd", flag.ContinueOnError)
+	set.SetOutput(io.Discard)
+	defined.VisitAll(func(f *flag.Flag) {
+		if f.Name != "feature-gates" { // All members share the gates, which have no way back.
+			set.Var(f.Value, f.Name, f.Usage)
+		}
+	})
+	return set, cfg, func() {
+		// Some flags keep their value outside the configuration.
+		set.Visit(func(f *flag.Flag) { _ = f.Value.Set(f.DefValue) })
+		*cfg = defaults
+		etcdGlobals.Unlock()
+	}
+}
 
 // parseFlags takes the flags of the etcd command.
 func parseFlags(args []string) (*embed.Config, error) {
-	cfg, set := embed.NewConfig(), flag.NewFlagSet("etcd", flag.ContinueOnError)
-	set.SetOutput(io.Discard)
-	etcdGlobals.Lock()
-	cfg.AddFlags(set)
-	etcdGlobals.Unlock()
-	set.StringVar(&cfg.ClusterState, "initial-cluster-state", cfg.ClusterState, "")
-	cfg.BcryptCost = 4 // The least. A login takes no virtual time anyway.
+	set, parsed, release := borrowFlags()
+	defer release()
 	if err := set.Parse(args); err != nil {
 		return nil, err
 	}
+	cfg := new(*parsed)
 	cfg.ListenClientUrls = flags.UniqueURLsFromFlag(set, "listen-client-urls")
 	cfg.ListenPeerUrls = flags.UniqueURLsFromFlag(set, "listen-peer-urls")
 	cfg.AdvertiseClientUrls = flags.UniqueURLsFromFlag(set, "advertise-client-urls")
