@@ -84,6 +84,9 @@ func justifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
 	if plan.Members == 1 {
 		causes = append(causes, "single_member", "single_endpoint")
 	}
+	if plan.Obstacle.PreventsConnections() {
+		causes = append(causes, "discovery_failed", "cannot_connect", "members_unreachable")
+	}
 	if plan.Has(draw.Replacement) {
 		causes = append(causes, prober.CauseLeaderNotListed) // The new member is among no client's endpoints.
 	}
