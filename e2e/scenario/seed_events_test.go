@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -50,6 +52,17 @@ func TestOnlyTheGatewayWithAStaleTokenMaySendAProgressNotification(t *testing.T)
 		p := playOf(load.Record{What: load.QuietEvent}, load.Record{What: load.QuietEvent, Rev: 1})
 		if got := len(withoutFarewells(c.plan, p).Apps[load.Ours]); got != c.left {
 			t.Errorf("%s: %d records are left, want %d", name, got, c.left)
+		}
+	}
+}
+
+func TestOnlyClientv3MayFailALockOnAStaleStream(t *testing.T) {
+	watch := load.Record{Worker: "lock 0", What: load.Locked, Err: rpctypes.ErrGRPCInvalidAuthToken.Error()}
+	call := load.Record{Worker: "lock 0", What: load.Locked, Err: rpctypes.ErrInvalidAuthToken.Error()}
+	for entry, want := range map[draw.Entry][]load.Record{draw.GRPCGateway: {call}, draw.New: {watch, call}} {
+		plan := draw.Plan{Entry: entry, Auth: true, Faults: []draw.Fault{{Kind: draw.PasswordReset}}}
+		if got := withoutStaleStreams(plan, playOf(watch, call)).Apps[load.Ours]; !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", entry, got, want)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -29,7 +30,7 @@ const (
 
 // judgeSeed decides how one attempt went. target is the ID of the member that the faults were aimed at.
 func (sc Scenario) judgeSeed(p load.Play, target uint64, e exposure) Try {
-	whole := withoutFarewells(*sc.plan, withoutLoginRaces(p))
+	whole := withoutFarewells(*sc.plan, withoutStaleStreams(*sc.plan, withoutLoginRaces(p)))
 	p = withoutHabits(whole)
 	sc.Exceptions = slices.Concat(lostLeaderExceptions(p, e), relayExceptions(*sc.plan, p), resetExceptions(*sc.plan, p, e), restartExceptions(p, e))
 	outlastsLease := func(f draw.Fault) bool { return f.Kind == draw.Stall && f.For > sc.plan.App.TTL }
@@ -97,6 +98,19 @@ func withoutLoginRaces(p load.Play) load.Play {
 	return without(p, func(r load.Record) bool {
 		opensWatch := r.What == load.Event || r.What == load.QuietEnded || r.What == load.Locked
 		return opensWatch && r.End.Before(p.Fault) && strings.Contains(r.Err+r.Value, rpctypes.ErrInvalidAuthToken.Error())
+	})
+}
+
+// withoutStaleStreams removes the locks that clientv3 fails because it waits for them on a stream with an old token.
+// Behind a gateway both applications are clientv3, and chance decides which of them has to wait.
+func withoutStaleStreams(plan draw.Plan, p load.Play) load.Play {
+	if plan.Entry != draw.Gateway && plan.Entry != draw.GRPCGateway || !plan.OutlivesTokens() {
+		return p
+	}
+	// A refused watch has the whole status as its text, and a refused call only the message.
+	refusals := []string{rpctypes.ErrGRPCInvalidAuthToken.Error(), rpctypes.ErrGRPCAuthOldRevision.Error()}
+	return without(p, func(r load.Record) bool {
+		return r.What == load.Locked && !habit.Adds(r.Worker) && slices.Contains(refusals, r.Err)
 	})
 }
 

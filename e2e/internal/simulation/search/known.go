@@ -35,6 +35,11 @@ var knownCauses = []cause{
 		},
 		findings: regexp.MustCompile(`lost quiet watches: .* has been compacted`),
 	},
+	{
+		name:     "a watch that is older than its token waits up to 5 s for its member behind the gateway",
+		needs:    func(p draw.Plan) bool { return p.Entry == draw.GRPCGateway && p.OutlivesTokens() },
+		findings: regexp.MustCompile(`^(timing|longest wait): watch \w+ waited [2-6]\.\d s`),
+	},
 }
 
 // withoutKnown removes the findings of a seed that the causes explain, and returns those that did.
