@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -71,7 +74,8 @@ func calmLosses(p load.Play, truth habit.Truth) []string {
 	return compareLosers(p, inCalm, func(_ habit.Kind, ours, references int) bool { return ours > references })
 }
 
-// spreadLosses finds a fault that costs only the references at its member, but most of our clients.
+// spreadLosses finds a fault that costs only the references at its member, but most of our clients. Exceptions concern
+// what was in flight, so they do not cover a token that is refused.
 func spreadLosses(p load.Play, excepted []Loss) []string {
 	if slices.Contains(excepted, FailedWrites) {
 		excepted = append(slices.Clip(excepted), FailedLocks) // A lock begins with a write.
@@ -79,11 +83,15 @@ func spreadLosses(p load.Play, excepted []Loss) []string {
 	workers := groupByKind(p.Apps[load.Ours], func(load.Record) bool { return true })
 	counts := func(r load.Record) bool {
 		loss, _ := lossOf(r)
-		return habit.Adds(r.Worker) && isLoss(r, p) && !slices.Contains(excepted, loss)
+		return habit.Adds(r.Worker) && isLoss(r, p) && (isRefusedToken(r) || !slices.Contains(excepted, loss))
 	}
 	return compareLosers(p, counts, func(kind habit.Kind, ours, references int) bool {
 		return references > 0 && ours > 2*references && 2*ours > len(workers[kind].workers)
 	})
+}
+
+func isRefusedToken(r load.Record) bool {
+	return strings.Contains(r.Err, rpctypes.ErrInvalidAuthToken.Error())
 }
 
 // silentEnds describes the watches that were closed without an error. clientv3 itself drops the error of a broken stream

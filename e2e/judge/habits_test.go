@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -27,6 +28,7 @@ type records = []load.Record
 type habitCase struct {
 	ours, official records
 	excepted       []Loss
+	members        int // 0: three
 	justified      []prober.Cause
 	want           []Rule
 }
@@ -35,7 +37,7 @@ func checkHabits(t *testing.T, cases map[string]habitCase) {
 	t.Helper()
 	for name, c := range cases {
 		fault := habit.Period{From: at(0), To: at(healedAt)}
-		truth := habit.Truth{Disturbed: []habit.Period{fault}, Impaired: []habit.Impairment{{Member: 1, Period: fault}}, Warnings: c.justified}
+		truth := habit.Truth{Members: cmp.Or(c.members, 3), Disturbed: []habit.Period{fault}, Impaired: []habit.Impairment{{Member: 1, Period: fault}}, Warnings: c.justified}
 		p := load.Play{Began: at(-endedAt), Fault: at(0), Healed: at(healedAt), Ended: at(endedAt), Apps: map[string]records{load.Ours: c.ours, load.Official: c.official}}
 		findings := Habits(p, truth, c.excepted...)
 		var got []Rule
@@ -78,12 +80,17 @@ func TestOwnWritesAreSeenUnlessThereIsAFault(t *testing.T) {
 func TestLossesOfHabitsAreComparedWithTheirReferences(t *testing.T) {
 	puts := func(workers, ms int) records { return failing(habit.StubPut, load.Put, workers, ms) }
 	rare := func(ms int) records { return failing(habit.Rare, load.Put, 1, ms) }
+	refused := puts(3, inFault)
+	for i := range refused {
+		refused[i].Err = rpctypes.ErrInvalidAuthToken.Error()
+	}
 	officialGet := failing("get", load.Get, 1, inFault)
 	checkHabits(t, map[string]habitCase{
 		"only ours, in a fault":                    {ours: puts(1, inFault), want: []Rule{Rule(FailedWrites)}},
 		"only ours, but excepted":                  {ours: puts(3, inFault), official: puts(1, inFault), excepted: []Loss{FailedWrites}},
 		"the official application fails too":       {ours: puts(1, inFault), official: officialGet},
 		"all of ours, and the one at the member":   {ours: puts(3, inFault), official: puts(1, inFault), want: []Rule{spreadLossRule}},
+		"all our tokens, which nothing excepts":    {ours: refused, official: refused[:1], excepted: []Loss{FailedWrites}, want: []Rule{spreadLossRule}},
 		"all of ours, and most references":         {ours: puts(3, inFault), official: puts(2, inFault)},
 		"after the fault, whatever was lost in it": {ours: puts(1, calmAfter), official: puts(3, inFault), excepted: []Loss{FailedWrites}, want: []Rule{calmLossRule}},
 		"after the fault, as many as references":   {ours: puts(1, calmAfter), official: puts(1, calmAfter)},
@@ -157,6 +164,8 @@ func TestHealthMatchesTheFaults(t *testing.T) {
 	checkHabits(t, map[string]habitCase{
 		"healthy just after the fault began": {ours: says(1, "healthy", inFault)},
 		"healthy long after the fault began": {ours: says(1, "healthy", 9000), want: wrong},
+		"healthy after an election":          {ours: says(1, "healthy", 5000), want: wrong},
+		"healthy with no other to compare":   {ours: says(1, "healthy", 5000), members: 1},
 		"another member is healthy":          {ours: says(2, "healthy", 9000)},
 		"healthy after the heal":             {ours: says(1, "healthy", healedAt+1)},
 		"unhealthy in its hold-down":         {ours: says(1, "unhealthy", healedAt+60_000)},

@@ -10,12 +10,21 @@ import (
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-const (
-	// noticeTime is how long an impaired member may still be called healthy. If all are impaired, that lasts for 5 s.
-	noticeTime = 7 * time.Second
-	// forgiveTime is how long after a fault a member may still be called bad. Its hold-down can last for a minute.
-	forgiveTime = 75 * time.Second
-)
+// forgiveTime is how long after a fault a member may still be called bad. Its hold-down can last for a minute.
+const forgiveTime = 75 * time.Second
+
+// noticeTime is how long an impaired member may still be called healthy at a moment.
+func noticeTime(truth habit.Truth, at time.Time) time.Duration {
+	const (
+		election   = 4 * time.Second // No other member may pass a check before it is over.
+		outage     = 7 * time.Second // A round that nobody passes does not count, and the states last for 5 s.
+		roundTrips = 4
+	)
+	if truth.Members == 1 || truth.ImpairedFor(habit.AllMembers, at) > 0 {
+		return outage + roundTrips*truth.RTT
+	}
+	return election + roundTrips*truth.RTT
+}
 
 // transientWarnings are true of any deployment while members cannot be reached, or have no quorum.
 var transientWarnings = []prober.Cause{
@@ -30,7 +39,7 @@ func falseHealth(ours []load.Record, p load.Play, truth habit.Truth) []string {
 		}
 		switch prober.State(r.Value) {
 		case prober.Healthy:
-			return min(truth.ImpairedFor(r.Member, r.Begin), truth.ImpairedFor(r.Member, r.End)) > noticeTime
+			return min(truth.ImpairedFor(r.Member, r.Begin), truth.ImpairedFor(r.Member, r.End)) > noticeTime(truth, r.End)
 		case prober.Unhealthy, prober.Excluded:
 			return truth.ImpairedFor(r.Member, r.End) == 0 && truth.Calm(during(r), forgiveTime)
 		}

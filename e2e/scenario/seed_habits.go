@@ -21,6 +21,10 @@ func (sc Scenario) judgeHabits(p load.Play, e exposure) []judge.Finding {
 	if sc.plan.Has(draw.NATForgets) {
 		excepted = append(excepted, judge.FailedLocks) // Its reference has no deadline, and waits for ever instead of failing.
 	}
+	if sc.Gateway != nil {
+		// Behind a gateway it is the official client that resumes a watch, and that keeps a refusal from a slow reader.
+		p = without(p, func(r load.Record) bool { return habit.Adds(r.Worker) && r.Err == habit.ClosedSilently })
+	}
 	return judge.Habits(p, truthOf(*sc.plan, p, e), excepted...)
 }
 
@@ -48,7 +52,7 @@ func failedOfGatewayRestart(r load.Record, e exposure) bool {
 
 // truthOf says what the deployment and the faults of a seed really were.
 func truthOf(plan draw.Plan, p load.Play, e exposure) habit.Truth {
-	truth := habit.Truth{Warnings: justifiedWarnings(plan)}
+	truth := habit.Truth{Members: plan.Members, RTT: plan.RTT, Warnings: justifiedWarnings(plan)}
 	for _, i := range e.incidents {
 		disturbed := habit.Period{From: i.from, To: i.to}
 		// A connection that cannot be made again stays lost, and one that a NAT has forgotten fails only when it is used.

@@ -106,6 +106,9 @@ func (p *Plan) drawEvents(seed uint) {
 		}
 		if kind == GatewayRestart {
 			p.ValueSize, p.App.MaxReceive = 0, 0 // clientv3 itself resumes the watches, with each backlog in one message.
+			if p.RTT > ms {
+				p.App.Watches = min(p.App.Watches, 10) // It resumes one per round trip, which must not outlast the run.
+			}
 		}
 	}
 }

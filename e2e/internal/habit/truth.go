@@ -8,6 +8,9 @@ import (
 
 // Truth is what the harness has really done, against which the judge holds what a client reports and loses.
 type Truth struct {
+	Members int
+	RTT     time.Duration // between the clients and the members
+
 	// Disturbed covers every fault and event that can make a call fail or a member look bad.
 	Disturbed []Period
 	// Impaired lists when a member certainly could not serve the client.

@@ -40,6 +40,18 @@ var knownCauses = []cause{
 		needs:    func(p draw.Plan) bool { return p.Entry == draw.GRPCGateway && p.OutlivesTokens() },
 		findings: regexp.MustCompile(`^(timing|longest wait): watch \w+ waited [2-6]\.\d s`),
 	},
+	{
+		name: "a leader that has lost or never seen a token refuses a client of the gateway that cannot log in again",
+		needs: func(p draw.Plan) bool {
+			return p.Habits.Stubs.Header != "" && p.Auth && !p.JWT && (p.OutlivesTokens() || p.Has(draw.Restart))
+		},
+		findings: regexp.MustCompile(`the first: (stub-\w+|lockrpc|campaign) .*invalid auth token`),
+	},
+	{
+		name:     "the gateway's streams get no error while all members are down",
+		needs:    func(p draw.Plan) bool { return p.Entry == draw.GRPCGateway && p.Members == 1 && p.Has(draw.Restart) },
+		findings: regexp.MustCompile(`^progress: stub-(watch|lease) `),
+	},
 }
 
 // withoutKnown removes the findings of a seed that the causes explain, and returns those that did.
