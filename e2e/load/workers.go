@@ -50,7 +50,7 @@ func (r *Record) found(kvs *clientv3.GetResponse) {
 }
 
 func (a *app) get(i int) {
-	for a.pause(a.stop, pace) {
+	for a.pause(a.stop, a.callInterval()) {
 		a.call(Record{Worker: fmt.Sprint("get ", i), What: Get, Key: a.key()}, func(ctx context.Context, r *Record) error {
 			resp, err := a.cli.Get(ctx, r.Key)
 			if err == nil {
@@ -62,7 +62,7 @@ func (a *app) get(i int) {
 }
 
 func (a *app) put(i int) {
-	for n := 0; a.pause(a.stop, pace); n++ {
+	for n := 0; a.pause(a.stop, a.callInterval()); n++ {
 		a.call(Record{Worker: fmt.Sprint("put ", i), What: Put, Key: a.key(), Value: fmt.Sprintf("put %d.%d", i, n)}, a.write)
 	}
 }
@@ -77,7 +77,7 @@ func (a *app) write(ctx context.Context, r *Record) error {
 
 // txn reads a key and writes it if nobody has meanwhile.
 func (a *app) txn(i int) {
-	for n := 0; a.pause(a.stop, pace); n++ {
+	for n := 0; a.pause(a.stop, a.callInterval()); n++ {
 		worker, key := fmt.Sprint("txn ", i), a.key()
 		var seen Record
 		err := a.call(Record{Worker: worker, What: Get, Key: key}, func(ctx context.Context, r *Record) error {
@@ -114,7 +114,7 @@ func (a *app) compare(ctx context.Context, r *Record) error {
 // own writes a key that nobody else writes. What it gives up after a second it writes anew, with a newer value.
 func (a *app) own(i int) {
 	key, rev := fmt.Sprint(a.Prefix, "own/", i), int64(0)
-	for n := 0; a.pause(a.stop, pace); n++ {
+	for n := 0; a.pause(a.stop, a.callInterval()); n++ {
 		r := Record{Worker: fmt.Sprint("own ", i), What: Put, Key: key, Value: fmt.Sprintf("own %d.%d", i, n)}
 		write := a.write
 		if a.Compare {
@@ -222,7 +222,7 @@ func (a *app) hold(worker string, s *concurrency.Session) {
 			return true
 		}
 	}
-	for alive() && a.pause(a.stop, pace) {
+	for alive() && a.pause(a.stop, a.callInterval()) {
 		r.What = Locked
 		err := a.call(r, func(ctx context.Context, _ *Record) error { return m.Lock(ctx) })
 		if errors.Is(err, rpctypes.ErrLeaseNotFound) {

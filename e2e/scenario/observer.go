@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -41,6 +42,7 @@ type observer struct {
 	stopWriters context.CancelFunc
 	writers     sync.WaitGroup
 	recording   sync.WaitGroup
+	interval    time.Duration // between two writes through one member
 
 	// While the applications rest, it writes seldom, or not at all if it is quiet, unless it is attentive.
 	pace      *habit.Pace
@@ -54,7 +56,7 @@ type observer struct {
 	historyErr error
 }
 
-func startObserver(ctx context.Context, c *cluster.Cluster, pace *habit.Pace, quiet bool) (*observer, error) {
+func startObserver(ctx context.Context, c *cluster.Cluster, pace *habit.Pace, plan *draw.Plan) (*observer, error) {
 	client, err := clientv3.New(c.AdminConfig())
 	if err != nil {
 		return nil, err
@@ -63,11 +65,23 @@ func startObserver(ctx context.Context, c *cluster.Cluster, pace *habit.Pace, qu
 		client.Close()
 		return nil, err
 	}
-	o := &observer{client: client, pace: pace, quiet: quiet}
+	o := &observer{client: client, pace: pace, interval: beatInterval}
+	members := c.Members()
+	var stagger time.Duration
+	if plan != nil {
+		o.quiet = plan.Quiet
+		if plan.Habits.Sparse && len(members) > 1 {
+			// The members take turns, so that the gaps between beats stay short without one of them.
+			o.interval, stagger = 2*beatInterval, 2*beatInterval/time.Duration(len(members))
+		}
+	}
 	o.recording.Go(o.record)
 	o.writing, o.stopWriters = context.WithCancel(ctx)
-	for _, m := range c.Members() {
-		o.writers.Go(func() { o.beatThrough(o.writing, m) })
+	for i, m := range members {
+		o.writers.Go(func() {
+			clock.Sleep(o.writing, time.Duration(i)*stagger)
+			o.beatThrough(o.writing, m)
+		})
 	}
 	// The history has to catch up before its revision says anything about the present.
 	if _, err := o.historyUntilNow(ctx, client); err != nil {

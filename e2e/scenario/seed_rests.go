@@ -40,7 +40,7 @@ func (r *run) rest(ctx context.Context, d time.Duration, goOn bool) {
 // pause waits for the observer's next write, and returns false if there is none.
 func (o *observer) pause(ctx context.Context) bool {
 	began := time.Now()
-	clock.Sleep(ctx, beatInterval)
+	clock.Sleep(ctx, o.interval)
 	for ctx.Err() == nil && !o.attentive.Load() && (o.quiet || time.Since(began) < restingBeatInterval) {
 		interval, cancel := context.WithTimeout(ctx, beatInterval)
 		working := o.pace.AwaitWork(interval)

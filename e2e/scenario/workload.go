@@ -19,7 +19,7 @@ func (r *run) startWorkload(ctx context.Context) (err error) {
 	if plan != nil && plan.Rest() > 0 {
 		r.pace = habit.NewPace()
 	}
-	if r.observer, err = startObserver(ctx, r.Cluster, r.pace, plan != nil && plan.Quiet); err != nil {
+	if r.observer, err = startObserver(ctx, r.Cluster, r.pace, plan); err != nil {
 		return err
 	}
 	if r.aimed, err = r.scenario.firstMember()(ctx, r.Stage); err != nil {

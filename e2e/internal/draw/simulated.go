@@ -62,6 +62,7 @@ func Simulated(seed uint) Plan {
 	p.drawRests(seed, rests)
 	p.drawHabits(seed)
 	p.App.TTL = p.leaseTTL()
+	p.Habits.Sparse = chance(seed, "sparse calls", 0.85)
 	return p
 }
 

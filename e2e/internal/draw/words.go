@@ -16,7 +16,7 @@ func (p Plan) String() string {
 		when(p.App.Prefixes, "prefixes"), when(p.Deletes, "deletes"), when(p.App.PrevKV, "PrevKv"),
 		when(p.ValueSize > 0, fmt.Sprintf("%d kB values with a %d kB receive limit", p.ValueSize/1000, p.App.MaxReceive/1000)),
 		fmt.Sprintf("%g s deadlines", p.App.Deadline.Seconds()),
-		when(p.App.Leases, "leases"), when(p.App.Locks, "locks"), when(p.App.Interceptors, "interceptors"), describeHabits(p.Habits))
+		when(p.Habits.Sparse, "fewer calls"), when(p.App.Leases, "leases"), when(p.App.Locks, "locks"), when(p.App.Interceptors, "interceptors"), describeHabits(p.Habits))
 	latent := list(string(p.Obstacle), when(p.Compacted, "history is compacted"),
 		when(p.Compaction > 0, fmt.Sprint("automatic compaction keeps ", p.Compaction)), when(p.Lag > 0, fmt.Sprint("a follower lags by ", p.Lag)),
 		when(p.Quiet, "nobody writes during rests"), when(p.Bursts.For > 0, fmt.Sprint("rests have a burst every ", p.Bursts.After)))

@@ -8,6 +8,8 @@ import "time"
 type Set struct {
 	// Pace lets the application rest. Nil keeps it busy. It reaches only an application of the same process.
 	Pace *Pace `json:"-"`
+	// Sparse makes the standard workers pause longer between two calls, which saves CPU time.
+	Sparse bool
 
 	STM       bool          // transfer between two keys by concurrency.NewSTM
 	Ordering  bool          // read serializably through clientv3/ordering

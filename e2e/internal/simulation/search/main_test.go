@@ -15,7 +15,7 @@ import (
 )
 
 // fewSeeds are played without a flag. They are quick, and between them draw most kinds of deployment.
-const fewSeeds = "3,6,11,19"
+const fewSeeds = "259,370,1138"
 
 var (
 	seeds     = flag.String("seeds", "", "play these `seeds`, such as 6,10-19; with -search, the first seed, which is otherwise random")
