@@ -52,6 +52,11 @@ var knownCauses = []cause{
 		needs:    func(p draw.Plan) bool { return p.Entry == draw.GRPCGateway && p.Members == 1 && p.Has(draw.Restart) },
 		findings: regexp.MustCompile(`^progress: stub-(watch|lease) `),
 	},
+	{
+		name:     "some watches of an only member stay on a dead connection that has been replaced",
+		needs:    func(p draw.Plan) bool { return p.Members == 1 && p.Has(draw.NATForgets) },
+		findings: regexp.MustCompile(`^timing: watch \w+ waited .* on a dead connection`),
+	},
 }
 
 // withoutKnown removes the findings of a seed that the causes explain, and returns those that did.
