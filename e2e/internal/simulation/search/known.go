@@ -54,6 +54,11 @@ var knownCauses = []cause{
 		findings: regexp.MustCompile(`^progress: stub-(watch|lease) `),
 	},
 	{
+		name:     "the wait after a rest uses up the deadline of a distant client's write",
+		needs:    func(p draw.Plan) bool { return p.Habits.Rare.Writes && 2*p.RTT > p.Habits.Rare.Deadline },
+		findings: regexp.MustCompile(`the first: rare 0's put .*deadline exceeded`),
+	},
+	{
 		name:     "some watches of an only member stay on a dead connection that has been replaced",
 		needs:    func(p draw.Plan) bool { return p.Members == 1 && p.Has(draw.NATForgets) },
 		findings: regexp.MustCompile(`^timing: watch \w+ waited .* on a dead connection`),
