@@ -56,7 +56,8 @@ func (m *machine) startRound(now time.Time, checks []evidence.Check) {
 	}
 }
 
-// finishRound takes a round through the parts: who takes part, how each of them has done, and what to ask next.
+// finishRound takes a round through the parts in three steps, each of which needs the findings of the one before: who
+// takes part, how each of them has done, and what to ask next.
 func (m *machine) finishRound(now time.Time, round finding.Round) {
 	m.identity.UpdateRoles(now, round, m.verdicts())
 	m.applyNews(now)

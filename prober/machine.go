@@ -150,11 +150,11 @@ func (m *machine) applyNews(now time.Time) {
 	for _, i := range news.Forget {
 		m.health.Reset(now, i)
 	}
-	writesWait := !m.health.HasQuorum()
-	if news.FactsChanged || news.LeaderChanged && writesWait {
+	inOutage := !m.health.HasQuorum() // Writes are waiting then, and rounds may have slowed down.
+	if news.FactsChanged || inOutage && news.LeaderChanged {
 		m.evidence.Hurry()
 	}
-	if writesWait && (news.LeaderChanged || news.LeaderAnswered) {
+	if inOutage && (news.LeaderChanged || news.LeaderAnswered) {
 		m.restoreQuorum(now)
 	}
 	m.stale = m.stale || news.LeaderChanged

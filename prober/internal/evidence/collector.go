@@ -28,6 +28,9 @@ type Collector struct {
 	schedule schedule
 	use      useState
 	lag      lagState
+	// doubtsHeartbeats is set if most members have missed the latest round while heartbeats are rare. One is then no
+	// witness: it can be the last of a leader whose host is lost, and with it the quorum of the others.
+	doubtsHeartbeats bool
 }
 
 // member holds no references, so assignment copies it.

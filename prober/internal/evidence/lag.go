@@ -3,7 +3,6 @@ package evidence
 import (
 	"time"
 
-	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/prober/internal/finding"
 )
 
@@ -36,7 +35,7 @@ func (c *Collector) mayCatchUp(now time.Time, cluster finding.Cluster) bool {
 // wait starts no new one, or rounds would never run.
 func (c *Collector) mayBeginCatchUp(now time.Time, cluster finding.Cluster) bool {
 	l, spacing := c.lag, catchUpSpacing
-	if l.due.Sub(l.began) < startPeriod || c.crowdInterval(now) > healthsvc.ShortestInterval {
+	if l.due.Sub(l.began) < startPeriod || c.isInCrowd(now) {
 		spacing = 0
 	}
 	return l.due.Sub(l.catchUpUntil) > spacing && c.mayCatchUp(now, cluster)

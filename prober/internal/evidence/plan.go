@@ -20,7 +20,7 @@ type Cause string
 const (
 	// NoCheck means that it gets none.
 	NoCheck Cause = ""
-	// Routine is for a member that no shim vouches for. Its round waits for it.
+	// Routine is for a member for which no heartbeat counts. Its round waits for it.
 	Routine Cause = "routine"
 	// Confirm follows when a shim ceases to vouch. That is the miss of that round, which does not wait.
 	Confirm Cause = "confirm"
@@ -29,16 +29,18 @@ const (
 )
 
 // planCheck says whether a member that is not spared gets a quorum check in the round that starts now, and why.
-func (c *Collector) planCheck(now time.Time, cluster finding.Cluster, i int, lapsed bool) Cause {
+func (c *Collector) planCheck(now time.Time, cluster finding.Cluster, i int, t turn) Cause {
 	mem, role := &c.members[i], cluster.Members[i].Role
 	switch {
+	case t.vouched && c.doubtsHeartbeats:
+		return Routine // Only a check can make this round count.
 	case mem.shim.vouches(now) && c.remeasures(now, cluster, mem):
 		return Remeasure
 	case mem.shim.vouches(now):
 		return NoCheck
 	case role.RefusesChecks:
 		return planLearnerCheck(now, mem, role)
-	case lapsed:
+	case t.lapsed:
 		return Confirm
 	case isStarting(cluster, mem) && mem.checks.inFlight():
 		return NoCheck

@@ -16,11 +16,14 @@ type round struct {
 // turn is one member's part in a round.
 type turn struct {
 	deadline time.Time // Until when the round waits for its answer. Zero if it does not.
-	passed   bool      // With a timely check, or with a heartbeat from before the round.
+	passed   bool      // With a timely check.
+	vouched  bool      // With a heartbeat from before the round.
 	covered  bool      // It passes with an earlier round's check, which speaks against no other member.
 	spared   bool      // See isSpared.
 	lapsed   bool      // Its shim has ceased to vouch since its latest check.
 }
+
+func (t turn) passes() bool { return t.passed || t.vouched || t.covered }
 
 // end is when the last deadline expires.
 func (r *round) end() time.Time {
@@ -37,7 +40,9 @@ func (r *round) end() time.Time {
 func (c *Collector) InRound() bool { return c.round != nil }
 
 // HasPassed reports whether a member has passed the round that is under way.
-func (c *Collector) HasPassed(i int) bool { return c.round != nil && c.round.turns[i].passed }
+func (c *Collector) HasPassed(i int) bool {
+	return c.round != nil && (c.round.turns[i].passed || c.round.turns[i].vouched)
+}
 
 // StartRound starts a round if one is due, and returns the checks to send.
 func (c *Collector) StartRound(now time.Time, cluster finding.Cluster) (checks []Check, started bool) {
@@ -60,12 +65,12 @@ func (c *Collector) StartRound(now time.Time, cluster finding.Cluster) (checks [
 // startTurn sets what the round waits for from one member, and returns its check.
 func (c *Collector) startTurn(now time.Time, cluster finding.Cluster, i int) Check {
 	mem, t := &c.members[i], &c.round.turns[i]
-	t.passed, t.lapsed = mem.shim.vouches(now), mem.shim.lapsedSince(now, mem.checks.lastSent)
-	if !t.passed && !t.lapsed && c.isSpared(now, cluster, i) {
+	t.vouched, t.lapsed = mem.shim.vouches(now), mem.shim.lapsedSince(now, mem.checks.lastSent)
+	if !t.vouched && !t.lapsed && c.isSpared(now, cluster, i) {
 		t.spared, t.covered = true, !mem.checks.lastSuccess.IsZero()
 		return Check{}
 	}
-	cause, deadline := c.planCheck(now, cluster, i, t.lapsed), c.checkDeadline(now, cluster, mem)
+	cause, deadline := c.planCheck(now, cluster, i, *t), c.checkDeadline(now, cluster, mem)
 	if cause == Routine {
 		t.deadline = now.Add(deadline)
 		if c.reusesCheck(now, mem) {
@@ -108,16 +113,18 @@ func (c *Collector) EndRound(now time.Time, cluster finding.Cluster) (ended find
 		return finding.Round{}, false
 	}
 	c.round, ended.Started = nil, r.started
+	passes := func(i int) bool { return r.turns[i].passes() || c.members[i].shim.vouches(now) }
+	c.doubtsHeartbeats = c.isInCrowd(now) && cluster.MostVoters(func(i int) bool { return !passes(i) })
 	for i, t := range r.turns {
 		mem := &c.members[i]
 		mem.rtt.commitSample()
-		if unanswered := !t.deadline.IsZero(); unanswered {
+		if stillAwaited := !t.deadline.IsZero(); stillAwaited || t.lapsed {
 			mem.checks.expire()
 		}
 		takenBack := !mem.shim.quorum && mem.shim.lapsedSince(now, r.started)
 		ended.Results = append(ended.Results, finding.Result{
-			Passed:        t.passed || t.covered || mem.shim.vouches(now),
-			Witness:       t.passed && !takenBack,
+			Passed:        passes(i),
+			Witness:       (t.passed || t.vouched && !c.doubtsHeartbeats) && !takenBack,
 			Spared:        t.spared,
 			EarlierMisses: earlierMisses(mem, t),
 			CheckInterval: c.use.interval(mem.demand.use),
@@ -126,10 +133,11 @@ func (c *Collector) EndRound(now time.Time, cluster finding.Cluster) (ended find
 	return ended, true
 }
 
+// earlierMisses counts those that precede a member's miss in this round.
 func earlierMisses(mem *member, t turn) int {
 	switch {
 	case t.lapsed && !mem.shim.quorum:
-		return 2 // The shim has waited for two checks.
+		return 2 // A shim reports no quorum only after two of its own checks have missed their deadline.
 	case t.lapsed, mem.missedAlone:
 		return 1
 	}

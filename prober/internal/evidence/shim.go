@@ -3,6 +3,7 @@ package evidence
 import (
 	"time"
 
+	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober/internal/finding"
 	"github.com/quorumwise/quorumwise/prober/internal/timing"
@@ -99,6 +100,11 @@ func (c *Collector) anyShimVouches(now time.Time, cluster finding.Cluster) bool 
 
 func (c *Collector) anyShimIsPresent(now time.Time, cluster finding.Cluster) bool {
 	return c.anyVoter(cluster, func(mem *member, _ finding.Member) bool { return mem.shim.present(now) })
+}
+
+// isInCrowd reports whether so many clients listen that shims have lengthened their interval.
+func (c *Collector) isInCrowd(now time.Time) bool {
+	return c.crowdInterval(now) > healthsvc.ShortestInterval
 }
 
 // crowdInterval is the longest heartbeat interval. Shims lengthen it as listeners are added, so it is our measure of the

@@ -107,6 +107,21 @@ func (c Cluster) AnyVoter(matches func(Member) bool) bool {
 	return slices.ContainsFunc(c.Members, func(m Member) bool { return m.Votes && matches(m) })
 }
 
+// MostVoters reports whether more than half of the members that take part in rounds match.
+func (c Cluster) MostVoters(matches func(i int) bool) bool {
+	balance := 0
+	for i, m := range c.Members {
+		switch {
+		case !m.Votes:
+		case matches(i):
+			balance++
+		default:
+			balance--
+		}
+	}
+	return balance > 0
+}
+
 // Select returns the elements at the indexes. Each part uses it to follow a change of the endpoints.
 func Select[T any](all []T, indexes []int) []T {
 	selected := make([]T, len(indexes))

@@ -109,7 +109,8 @@ func (c claim) confirmedAgainst(other claim) time.Time {
 func (mem *member) contradicts(other *member) bool {
 	a, b := mem.claim, other.claim
 	// The overlap lasts from when the later claim began until the earlier of their latest confirmations. It is slightly
-	// negative for the answers of a single round, which arrive after they were asked for.
+	// negative for the answers of a single round, which arrive after they were asked for. For example, if a has said term 2
+	// from 0 s to 5 s, and b term 3 from 4.5 s to 5.2 s, both certainly had a quorum from 4.5 s to 5 s.
 	aSeen, bSeen := a.confirmedAgainst(b), b.confirmedAgainst(a)
 	overlap := min(aSeen.Sub(b.since), bSeen.Sub(a.since), aSeen.Sub(a.since), bSeen.Sub(b.since))
 	switch {
