@@ -70,8 +70,17 @@ func compareLosers(p load.Play, counts func(load.Record) bool, tooMany func(kind
 
 // calmLosses finds what outlasts a fault, or needs none. No exception applies, and no loss during a fault excuses it.
 func calmLosses(p load.Play, truth habit.Truth) []string {
-	inCalm := func(r load.Record) bool { return isLoss(r, p) && truth.Calm(during(r), settleTime) }
+	inCalm := func(r load.Record) bool { return isLoss(r, p) && truth.Calm(happened(r), settleTime) }
 	return compareLosers(p, inCalm, func(_ habit.Kind, ours, references int) bool { return ours > references })
+}
+
+// happened is when a loss can have come about. A slow reader learns of it only after its pause.
+func happened(r load.Record) habit.Period {
+	period := during(r)
+	if habit.KindOf(r.Worker) == habit.SlowReader {
+		period.From = period.From.Add(-habit.MaxReadPause)
+	}
+	return period
 }
 
 // spreadLosses finds a fault that costs only the references at its member, but most of our clients. Exceptions concern

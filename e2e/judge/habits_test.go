@@ -96,6 +96,8 @@ func TestLossesOfHabitsAreComparedWithTheirReferences(t *testing.T) {
 		"after the fault, as many as references":   {ours: puts(1, calmAfter), official: puts(1, calmAfter)},
 		"a rare call without a fault":              {ours: rare(calmBefore), want: []Rule{calmLossRule}},
 		"a rare call in a fault":                   {ours: rare(inFault)},
+		"a slow reader learns of a fault late":     {ours: failing(habit.SlowReader, load.Event, 1, healedAt+15_000)},
+		"a slow reader without a fault":            {ours: failing(habit.SlowReader, load.Event, 1, calmAfter), want: []Rule{calmLossRule}},
 		"after the end":                            {ours: puts(3, endedAt+1)},
 	})
 }

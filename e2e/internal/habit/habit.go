@@ -22,6 +22,9 @@ type Set struct {
 	Stubs  Stubs
 }
 
+// MaxReadPause is the longest [Set.ReadPause] that the judge allows for.
+const MaxReadPause = 15 * time.Second
+
 // RareCalls are all that one more client does, so that it rests between them.
 type RareCalls struct {
 	Every    time.Duration // 0: there is no such client
