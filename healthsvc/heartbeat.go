@@ -104,11 +104,18 @@ const maxInterval = 60_000 // ms; a server cannot make a client wait longer
 // ShortestInterval is the time between two heartbeats where few listen.
 const ShortestInterval = 100 * time.Millisecond
 
-// interval is the time between two heartbeats to one listener: the shortest at which all of them
-// together get at most 1,000 a second.
-func interval(listeners int) time.Duration {
+// budget is how many heartbeats a second all listeners would get together at the interval of one of them.
+type budget int
+
+const (
+	regularBudget budget = 2500
+	fleetBudget   budget = 1000 // For a listener whose request has headerFleet.
+)
+
+// interval is the shortest time between two heartbeats to one listener that stays within the budget.
+func (b budget) interval(listeners int) time.Duration {
 	for _, d := range []time.Duration{ShortestInterval, 200 * time.Millisecond, 500 * time.Millisecond} {
-		if time.Duration(listeners) <= 1000*d/time.Second {
+		if time.Duration(listeners) <= time.Duration(b)*d/time.Second {
 			return d
 		}
 	}
@@ -120,3 +127,7 @@ const sparseInterval = 2 * time.Second
 
 // headerSparse is 1 in a Watch request of a client that does not depend on the member at the moment.
 const headerSparse = "etcd-sparse-heartbeats"
+
+// headerFleet is 1 in a Watch request of a client that accepts longer intervals where many listen. Others would take
+// the last heartbeat of a lost leader for a reason to leave its followers.
+const headerFleet = "etcd-fleet-heartbeats"

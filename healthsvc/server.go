@@ -80,14 +80,13 @@ func (s *Server) Publish(state State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.state, s.published, s.heartbeat = state, now, heartbeat
-	every := interval(len(s.listeners))
 	var urgent, patient []*listener // They have a change to learn, and no heartbeat due.
 	for l := range s.listeners {
 		changed := state.status(l.service) != l.last || l.service == Quorum && l.heartbeat != heartbeat
 		switch {
 		case l.service == Quorum && !now.Before(l.next):
-			l.next = l.after(now, l.interval(every))
-			s.tell(l, every)
+			l.next = l.after(now, l.interval(len(s.listeners)))
+			s.tell(l)
 		case changed && l.sparse:
 			patient = append(patient, l)
 		case changed:
@@ -96,7 +95,7 @@ func (s *Server) Publish(state State) {
 	}
 	waiting := append(urgent, patient...)
 	for _, l := range waiting[:min(len(waiting), maxChanges)] {
-		s.tell(l, every)
+		s.tell(l)
 	}
 }
 
@@ -112,14 +111,15 @@ type listener struct {
 	next      time.Time     // when its next heartbeat is due
 	phase     time.Duration // random, so that the heartbeats of all are spread over the interval
 	sparse    bool          // see headerSparse
+	budget    budget
 }
 
-// interval returns sparseInterval for a sparse listener, and regular for the others.
-func (l *listener) interval(regular time.Duration) time.Duration {
+// interval is the time between its heartbeats, given how many listen.
+func (l *listener) interval(listeners int) time.Duration {
 	if l.sparse {
 		return sparseInterval
 	}
-	return regular
+	return l.budget.interval(listeners)
 }
 
 // after is when the heartbeat after one at now is due, at most every later.
@@ -129,11 +129,11 @@ func (l *listener) after(now time.Time, every time.Duration) time.Time {
 }
 
 // tell leaves the present status with l. Callers have mu.
-func (s *Server) tell(l *listener, every time.Duration) {
+func (s *Server) tell(l *listener) {
 	l.last, l.heartbeat = s.state.status(l.service), s.heartbeat
 	answer := &healthpb.HealthCheckResponse{Status: l.last}
 	if l.service == Quorum {
-		fields := appendUint([]byte(s.heartbeat), fieldInterval, uint64(l.interval(every).Milliseconds()))
+		fields := appendUint([]byte(s.heartbeat), fieldInterval, uint64(l.interval(len(s.listeners)).Milliseconds()))
 		answer.ProtoReflect().SetUnknown(fields)
 	}
 	select {
@@ -157,6 +157,10 @@ func (s *Server) Watch(req *healthpb.HealthCheckRequest, stream healthpb.Health_
 	l := &listener{service: name(req), answers: make(chan *healthpb.HealthCheckResponse, 1), phase: rand.N(sparseInterval)}
 	l.caller = callerOf(stream.Context())
 	l.sparse = slices.Contains(metadata.ValueFromIncomingContext(stream.Context(), headerSparse), "1")
+	l.budget = regularBudget
+	if slices.Contains(metadata.ValueFromIncomingContext(stream.Context(), headerFleet), "1") {
+		l.budget = fleetBudget
+	}
 	if l.service == Drain {
 		end, err := s.beginDrain(l.caller)
 		if err != nil {
@@ -192,9 +196,8 @@ func (s *Server) enter(l *listener, stream healthpb.Health_WatchServer) error {
 	s.expire(now)
 	s.listeners[l] = struct{}{}
 	s.watches.add(l.caller, l.service, 1)
-	every := interval(len(s.listeners))
-	l.next = l.after(now, l.interval(every))
-	s.tell(l, every)
+	l.next = l.after(now, l.interval(len(s.listeners)))
+	s.tell(l)
 	return stream.SetHeader(s.state.headers(now))
 }
 

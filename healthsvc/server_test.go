@@ -117,7 +117,15 @@ func TestHeartbeatsOfManyAreRarerAndSpread(t *testing.T) {
 		1: 100 * time.Millisecond, 100: 100 * time.Millisecond, 101: 200 * time.Millisecond,
 		500: 500 * time.Millisecond, 501: time.Second, 9999: time.Second,
 	} {
-		if got := interval(listeners); got != want {
+		if got := fleetBudget.interval(listeners); got != want {
+			t.Errorf("%d listeners of a fleet: %v, want %v", listeners, got, want)
+		}
+	}
+	for listeners, want := range map[int]time.Duration{
+		1: 100 * time.Millisecond, 250: 100 * time.Millisecond, 251: 200 * time.Millisecond,
+		1250: 500 * time.Millisecond, 1251: time.Second, 9999: time.Second,
+	} {
+		if got := regularBudget.interval(listeners); got != want {
 			t.Errorf("%d listeners: %v, want %v", listeners, got, want)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cenkalti/backoff/v4"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
@@ -25,6 +26,9 @@ const (
 	// firstHeartbeatTimeout leaves time for a name lookup whose first DNS server is down.
 	firstHeartbeatTimeout = 15 * time.Second
 )
+
+// headerFleet lets a shim lengthen the interval sooner as listeners are added. See docs/health-protocol.md.
+const headerFleet = "etcd-fleet-heartbeats"
 
 // shimAddresses returns where a member's shim may be: beside it, or inside it on the client port.
 func shimAddresses(e Endpoint) []string {
@@ -72,7 +76,7 @@ func (c *memberConn) listen(ctx context.Context, address string, deliver func(ev
 	defer cancel()
 	silence := time.AfterFunc(firstHeartbeatTimeout, cancel)
 	defer silence.Stop()
-	_ = healthsvc.Follow(ctx, conn, func(report membership.Report, interval time.Duration) {
+	_ = healthsvc.Follow(metadata.AppendToOutgoingContext(ctx, headerFleet, "1"), conn, func(report membership.Report, interval time.Duration) {
 		heard = true
 		silence.Reset(timing.Memory)
 		deliver(heartbeat{Shim: address, Report: report, Interval: interval})
