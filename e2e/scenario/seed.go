@@ -17,7 +17,7 @@ func fromPlan(seed uint, plan draw.Plan) Scenario {
 		Name: fmt.Sprint("seed-", seed), About: plan.String(), plan: &plan, seed: seed,
 		Members: plan.Members, Hits: HitsFollower, Act: drawnFaults(plan), After: 3*time.Second + timeForDistance(plan),
 		ShimFlags: []string{"--drain-time", "1h"}, // A drain lasts until it is healed.
-		Grey:      !canFailOver(plan), Calm: needsNoFailover(plan) && !silencesConnections(plan),
+		Grey:      !canFailOver(plan), Calm: needsNoFailover(plan),
 	}
 	if plan.Shims {
 		sc.Shims = all
@@ -56,13 +56,6 @@ func callsCanFailOver(p draw.Plan) bool {
 func needsNoFailover(p draw.Plan) bool {
 	harmless := []draw.Kind{draw.LeaderMove, draw.StallAll, draw.UsersChange, draw.PasswordReset}
 	return !slices.ContainsFunc(p.Faults, func(f draw.Fault) bool { return !slices.Contains(harmless, f.Kind) })
-}
-
-// silencesConnections reports whether all members stall for so long that our client cannot tell their connections from
-// dead ones. It then replaces each as soon as a new one works.
-func silencesConnections(p draw.Plan) bool {
-	const silentUntilPinged = 8 * time.Second
-	return slices.ContainsFunc(p.Faults, func(f draw.Fault) bool { return f.Kind == draw.StallAll && f.For > silentUntilPinged })
 }
 
 // deployment returns the options with what the scenario's seed has drawn, if it has one.

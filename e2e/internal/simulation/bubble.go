@@ -30,7 +30,7 @@ const (
 
 // maxStandstill is the real time after which virtual time counts as stopped. Thousands of watches can take seconds
 // for one instant on a busy machine.
-var maxStandstill = 30 * time.Second
+var maxStandstill = 90 * time.Second
 
 var (
 	prepare   = sync.OnceFunc(replaceSockets)

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/judge"
@@ -61,6 +62,13 @@ var knownCauses = []cause{
 		name:     "some watches of an only member stay on a dead connection that has been replaced",
 		needs:    func(p draw.Plan) bool { return p.Members == 1 && p.Has(draw.NATForgets) },
 		findings: regexp.MustCompile(`^timing: watch \w+ waited .* on a dead connection`),
+	},
+	{
+		name: "working connections are replaced when all members return from a stall that outlasted a ping",
+		needs: func(p draw.Plan) bool {
+			return slices.ContainsFunc(p.Faults, func(f draw.Fault) bool { return f.Kind == draw.StallAll && f.For > 8*time.Second })
+		},
+		findings: regexp.MustCompile(`^timing: \d+ working connections were given up`),
 	},
 }
 
