@@ -31,7 +31,7 @@ type request struct {
 	member  serial
 	sent    time.Time
 	timeout time.Duration
-	cause   evidence.Cause // Why an rpcCheck is needed.
+	cause   evidence.CheckCause // Why an rpcCheck is needed.
 }
 
 // lookupTimeout is for Status and MemberList, and leaves time for a login.

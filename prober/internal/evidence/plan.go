@@ -10,26 +10,26 @@ import (
 // Check is a quorum check to send.
 type Check struct {
 	Member  int
-	Cause   Cause
+	Cause   CheckCause
 	Timeout time.Duration
 }
 
-// Cause is why a member gets a quorum check in a round.
-type Cause string
+// CheckCause is why a member gets a quorum check in a round.
+type CheckCause string
 
 const (
 	// NoCheck means that it gets none.
-	NoCheck Cause = ""
+	NoCheck CheckCause = ""
 	// Routine is for a member for which no heartbeat counts. Its round waits for it.
-	Routine Cause = "routine"
+	Routine CheckCause = "routine"
 	// Confirm follows when a shim ceases to vouch. That is the miss of that round, which does not wait.
-	Confirm Cause = "confirm"
+	Confirm CheckCause = "confirm"
 	// Remeasure corrects a high estimate of the RTT.
-	Remeasure Cause = "remeasure"
+	Remeasure CheckCause = "remeasure"
 )
 
 // planCheck says whether a member that is not spared gets a quorum check in the round that starts now, and why.
-func (c *Collector) planCheck(now time.Time, cluster finding.Cluster, i int, t turn) Cause {
+func (c *Collector) planCheck(now time.Time, cluster finding.Cluster, i int, t turn) CheckCause {
 	mem, role := &c.members[i], cluster.Members[i].Role
 	switch {
 	case t.vouched && c.doubtsHeartbeats:
@@ -50,7 +50,7 @@ func (c *Collector) planCheck(now time.Time, cluster finding.Cluster, i int, t t
 
 // planLearnerCheck spares a learner, whose refusals count as failed requests in etcd's standard alerts. Status shows
 // its promotion; only where that is refused does an occasional check have to.
-func planLearnerCheck(now time.Time, mem *member, role finding.Role) Cause {
+func planLearnerCheck(now time.Time, mem *member, role finding.Role) CheckCause {
 	if role.RefusesStatus && now.Sub(mem.checks.lastSent) >= timing.Memory {
 		return Routine
 	}
