@@ -1,0 +1,230 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"cmp"
+	"slices"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+)
+
+// agedWatchLeavesACutOffFollower lets a watch of clientv3 behind the gateway outlive its token, and then cuts off its member.
+func agedWatchLeavesACutOffFollower(t *testing.T, c *cluster.Cluster, beforeTheCut func(*watchTest)) {
+	const limit = 1500 * time.Millisecond
+	w := watchOnFollower(t, c, newOfficialClient(t, gatewayClientConfig(t, c)))
+	w.mustDeliver(w.events, "quiet") // Before its first event, clientv3 itself resumes a watch one revision too early.
+	time.Sleep(pastTokenLifetime)
+	beforeTheCut(w)
+	w.put("quiet", "before")
+	w.follower = asFollower(t, c, w.nextNews(w.events).Header.GetMemberId())
+	w.admin = leaderOf(t, c).Client()
+	time.Sleep(time.Second)
+
+	w.partition()
+	cut := time.Now()
+	revision := w.put("quiet", "after")
+	if r := w.nextNews(w.events); len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
+		t.Fatalf("got %v (%v), want the event of revision %d", r.Events, r.Err(), revision)
+	}
+	silence := time.Since(cut)
+	if t.Logf("the watch was silent for %v", silence); silence >= limit {
+		t.Errorf("want less than %v", limit)
+	}
+}
+
+func TestAgedWatchOfAClientThatHasLoggedInAgainLeavesACutOffFollower(t *testing.T) {
+	simulateWithEachTokenKind(t, func(t *testing.T, c *cluster.Cluster) {
+		agedWatchLeavesACutOffFollower(t, c, func(w *watchTest) {
+			_, err := w.app.Get(harnessContext(t, setupTimeout), "key") // clientv3 logs in if this is refused.
+			must(t, err)
+			time.Sleep(5 * time.Second)
+		})
+	})
+}
+
+func TestAgedWatchOfAClientThatOnlyWatchesLeavesACutOffFollower(t *testing.T) {
+	simulateWithEachTokenKind(t, func(t *testing.T, c *cluster.Cluster) {
+		agedWatchLeavesACutOffFollower(t, c, func(*watchTest) {})
+	})
+}
+
+// failures has the first error of each of some clients, or nil.
+type failures []error
+
+func (f failures) count() int {
+	return len(slices.DeleteFunc(slices.Clone(f), func(err error) bool { return err == nil }))
+}
+
+// expectNone logs how many clients have failed, and wants none.
+func (f failures) expectNone(t *testing.T, what string) {
+	t.Helper()
+	if t.Logf("%s: %d of %d have failed", what, f.count(), len(f)); f.count() > 0 {
+		t.Errorf("%s: want no failure, got %v", what, cmp.Or(f...))
+	}
+}
+
+func TestAgedWatchesOfClientsThatLogInOnceOutlastAStall(t *testing.T) {
+	simulateWithEachTokenKind(t, func(t *testing.T, c *cluster.Cluster) {
+		const clients, stall = 6, 7 * time.Second
+		addresses := slices.Concat(slices.Repeat([]string{grpcGatewayStart(t, c).address}, clients), slices.Repeat(directAddresses(c), 2))
+		var watches []rawWatch
+		var members []uint64
+		for _, client := range logInAtEach(t, headerToken, addresses) {
+			watch := client.openWatch("quiet")
+			watches, members = append(watches, watch), append(members, watch.expectCreated(0))
+		}
+		follower := asFollower(t, c, members[0])
+		time.Sleep(pastTokenLifetime)
+
+		must(t, follower.Etcd().Freeze())
+		time.Sleep(stall)
+		must(t, follower.Etcd().Thaw())
+		time.Sleep(2 * time.Second)
+		_, err := leaderOf(t, c).Client().Put(t.Context(), "quiet", "")
+		must(t, err)
+		var ended failures
+		for _, watch := range watches {
+			ended = append(ended, watch.awaitEvent())
+		}
+		ended[:clients].expectNone(t, "streams through the gateway")
+		ended[clients:].expectNone(t, "direct streams")
+	})
+}
+
+// routine is one call of each of some clients, which they repeat.
+type routine struct {
+	calls  []func() error
+	failed failures
+}
+
+func (r *routine) add(call func() error) {
+	r.calls, r.failed = append(r.calls, call), append(r.failed, nil)
+}
+
+func putsOf(clients []onceClient) *routine {
+	r := &routine{}
+	for _, client := range clients {
+		r.add(func() error { return client.put("key") })
+	}
+	return r
+}
+
+func renewalsOf(clients []onceClient) *routine {
+	r := &routine{}
+	for _, client := range clients {
+		r.add(client.newLease())
+	}
+	return r
+}
+
+// repeatFor makes all calls every two seconds.
+func repeatFor(length time.Duration, routines ...*routine) {
+	for end := time.Now().Add(length); time.Now().Before(end); time.Sleep(2 * time.Second) {
+		for _, r := range routines {
+			for i, call := range r.calls {
+				r.failed[i] = cmp.Or(r.failed[i], call())
+			}
+		}
+	}
+}
+
+// Each client makes one kind of call, so that the other kind does not keep its token alive.
+func TestTokenInUseOutlivesALeaderChangeInEitherHeader(t *testing.T) {
+	t.Parallel()
+	for _, header := range []tokenHeader{headerToken, headerAuthorization} {
+		t.Run(string(header), func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				const clients = 3
+				c := startWithTokens(t, simpleTokens)
+				addresses := slices.Concat(slices.Repeat([]string{grpcGatewayStart(t, c).address}, clients), directAddresses(c))
+				puts, renewals := putsOf(logInAtEach(t, header, addresses)), renewalsOf(logInAtEach(t, header, addresses))
+				repeatFor(pastTokenLifetime, puts, renewals)
+				must(t, c.Transfer(t.Context(), followersOf(t, c)[0]))
+				repeatFor(6*time.Second, puts, renewals)
+				puts.failed[:clients].expectNone(t, "writers through the gateway")
+				renewals.failed[:clients].expectNone(t, "renewers through the gateway")
+				puts.failed[clients:].expectNone(t, "direct writers")
+				renewals.failed[clients:].expectNone(t, "direct renewers")
+			})
+		})
+	}
+}
+
+// A member forgets all simple tokens when it restarts. The others must still know them one lifetime later.
+func TestClientsThatLogInOnceOutlastARestartedLeader(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const clients = 6
+		c := startWithTokens(t, simpleTokens)
+		addresses := slices.Concat(slices.Repeat([]string{grpcGatewayStart(t, c).address}, clients), slices.Repeat(directAddresses(c), 2))
+		all := logInAtEach(t, headerToken, addresses)
+		puts, renewals := putsOf(all), renewalsOf(all)
+		repeatFor(2*time.Second, puts, renewals)
+
+		follower := followersOf(t, c)[0]
+		follower.Etcd().Kill()
+		must(t, follower.Start())
+		must(t, follower.Ready(harnessContext(t, setupTimeout)))
+		repeatFor(6*time.Second, puts, renewals)
+		must(t, c.Transfer(t.Context(), follower))
+		repeatFor(pastTokenLifetime, puts, renewals)
+
+		puts.failed[:clients].expectNone(t, "writers through the gateway")
+		renewals.failed[:clients].expectNone(t, "renewers through the gateway")
+		direct := puts.failed[clients:]
+		if t.Logf("direct writers: %d of %d have failed", direct.count(), len(direct)); direct.count() == 0 {
+			t.Error("the restarted member still knows the tokens, so the test shows nothing")
+		}
+	})
+}
+
+// watchStreamsStarted counts the watch streams that the members have had so far.
+func watchStreamsStarted(t *testing.T, c *cluster.Cluster) (streams int) {
+	t.Helper()
+	for _, m := range c.Members() {
+		n, err := m.Metric(t.Context(), "grpc_server_started_total", `grpc_method="Watch"`)
+		must(t, err)
+		streams += int(n)
+	}
+	return streams
+}
+
+// timeRefusals asks for that many watches on each of that many streams, and returns how long it takes until all are refused.
+func timeRefusals(client onceClient, streams, watchesPerStream int) time.Duration {
+	began := time.Now()
+	creates := slices.Repeat([]*pb.WatchCreateRequest{{Key: []byte("key")}}, watchesPerStream)
+	var opened []rawWatch
+	for range streams {
+		opened = append(opened, openRawWatchWith(client.ctx, client.t, client.conn, creates...))
+	}
+	for _, stream := range opened {
+		for range watchesPerStream {
+			stream.expectRefusal(rpctypes.ErrInvalidAuthToken.Error())
+		}
+	}
+	return time.Since(began)
+}
+
+func TestWatchesWithAnExpiredTokenAreRefusedAtOnce(t *testing.T) {
+	simulateWithEachTokenKind(t, func(t *testing.T, c *cluster.Cluster) {
+		const watches, atOnce = 200, 250 * time.Millisecond
+		clients := logInAtEach(t, headerToken, []string{grpcGatewayStart(t, c).address, directAddresses(c)[0]})
+		time.Sleep(pastTokenLifetime)
+		for _, streams := range []int{watches, 1} {
+			direct := timeRefusals(clients[1], streams, watches/streams)
+			before := watchStreamsStarted(t, c)
+			took := timeRefusals(clients[0], streams, watches/streams)
+			time.Sleep(3 * time.Second) // Streams that the gateway opens after the refusal count too.
+			opened := watchStreamsStarted(t, c) - before
+			t.Logf("%d watches on %d streams were refused after %v (direct: %v), and the members got %d streams", watches, streams, took, direct, opened)
+			if maxOpened := watches * len(c.Members()); took > direct+atOnce || opened > maxOpened {
+				t.Errorf("want at most %v more than direct, and at most %d streams", atOnce, maxOpened)
+			}
+		}
+	})
+}
