@@ -1,0 +1,192 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+
+	"github.com/quorumwise/quorumwise/client"
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// The deadline of a distant client has room for one round trip, but not for two. No wait of ours may use it up.
+const distantRTT, distantDeadline = 600 * time.Millisecond, time.Second
+
+func startDistantCluster(t *testing.T) *cluster.Cluster {
+	t.Helper()
+	c := start(t, cluster.Config{})
+	setClientFaults(t, c, c.Members(), cluster.Fault{Delay: distantRTT / 2})
+	return c
+}
+
+// withOwnDialer returns the configuration of a client that shares its checks with no other.
+func withOwnDialer(c *cluster.Cluster, dial func(context.Context, string) (net.Conn, error)) clientv3.Config {
+	cfg := c.ClientConfig()
+	cfg.DialOptions = []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+		return dial(ctx, address)
+	})}
+	return cfg
+}
+
+// putComparison counts the Puts that the official client gets through, and those of them that ours does not.
+type putComparison struct {
+	t                *testing.T
+	possible, failed atomic.Int32
+}
+
+// put has both clients write at the same moment.
+func (p *putComparison) put(ours, official *clientv3.Client, when time.Duration) {
+	ctx := harnessContext(p.t, distantDeadline)
+	reference := make(chan error)
+	go func() {
+		_, err := official.Put(ctx, "official", "")
+		reference <- err
+	}()
+	_, err := ours.Put(ctx, "ours", "")
+	if <-reference != nil {
+		return
+	}
+	if p.possible.Add(1); err != nil {
+		p.failed.Add(1)
+		p.t.Logf("the Put after %v has failed: %v", when, err)
+	}
+}
+
+func (p *putComparison) expectNoFailure() {
+	p.t.Helper()
+	p.t.Logf("of %d Puts that the official client gets through, %d fail", p.possible.Load(), p.failed.Load())
+	if p.possible.Load() == 0 || p.failed.Load() > 0 {
+		p.t.Error("want some that get through, and none that fails")
+	}
+}
+
+func TestDistantPutAfterARestMeetsItsDeadline(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const puts, rest = 6, 7 * time.Second
+		c := startDistantCluster(t)
+		ours, official := newClient(t, c.ClientConfig()), newOfficialClient(t, c.ClientConfig())
+		official.ActiveConnection().Connect()
+		comparison, began := putComparison{t: t}, time.Now()
+		for range puts {
+			time.Sleep(rest)
+			comparison.put(ours, official, time.Since(began))
+		}
+		comparison.expectNoFailure()
+	})
+}
+
+func TestDistantFirstPutMeetsItsDeadline(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := startDistantCluster(t)
+		comparison := putComparison{t: t}
+		var putting sync.WaitGroup
+		for age := time.Duration(0); age < 4*time.Second; age += 130 * time.Millisecond {
+			ours, official := newClient(t, withOwnDialer(c, dialTCP)), newOfficialClient(t, c.ClientConfig())
+			official.ActiveConnection().Connect()
+			putting.Go(func() {
+				time.Sleep(age)
+				comparison.put(ours, official, age)
+			})
+		}
+		putting.Wait()
+		comparison.expectNoFailure()
+	})
+}
+
+// checkSilencer is a dialer that can keep the answers to checks from a client, whose calls still work.
+type checkSilencer struct {
+	members []*cluster.Member // Whose answers are affected.
+	silent  atomic.Bool
+}
+
+func (s *checkSilencer) dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := dialTCP(ctx, address)
+	if isData := credentials.ClientHandshakeInfoFromContext(ctx).Attributes != nil; err != nil || isData {
+		return conn, err
+	}
+	for _, m := range s.members {
+		if strings.HasSuffix(m.Endpoint(), address) {
+			return silencedConn{conn, &s.silent}, nil
+		}
+	}
+	return conn, nil
+}
+
+type silencedConn struct {
+	net.Conn
+	silent *atomic.Bool
+}
+
+func (c silencedConn) Read(p []byte) (int, error) {
+	for {
+		if n, err := c.Conn.Read(p); err != nil || !c.silent.Load() {
+			return n, err
+		}
+	}
+}
+
+// keepReading keeps a client from resting, until the context ends.
+func keepReading(ctx context.Context, cli *clientv3.Client) {
+	for clock.Sleep(ctx, 100*time.Millisecond) {
+		_, _ = cli.Get(ctx, "key") // Only the use counts.
+	}
+}
+
+// comparePutsWithoutChecks silences the checks of some members, and has one client after another make its only Put.
+// A second one would not wait, because a slow answer to the first vouches for the leader. It returns one of the clients.
+func comparePutsWithoutChecks(t *testing.T, c *cluster.Cluster, members ...*cluster.Member) (ours *clientv3.Client) {
+	const warmUp = 8 * time.Second
+	silencer, comparison := &checkSilencer{members: members}, putComparison{t: t}
+	official := newOfficialClient(t, c.ClientConfig())
+	official.ActiveConnection().Connect()
+	var running sync.WaitGroup
+	for silence := time.Duration(0); silence < 8*time.Second; silence += 330 * time.Millisecond {
+		cli := newClient(t, withOwnDialer(c, silencer.dial))
+		ours = cli
+		running.Go(func() { keepReading(harnessContext(t, warmUp+silence), cli) })
+		running.Go(func() {
+			time.Sleep(warmUp + silence)
+			comparison.put(cli, official, silence)
+		})
+	}
+	time.Sleep(warmUp)
+	silencer.silent.Store(true)
+	running.Wait()
+	comparison.expectNoFailure()
+	return ours
+}
+
+func TestDistantPutToASuspectLeaderMeetsItsDeadline(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := startDistantCluster(t)
+		cli := comparePutsWithoutChecks(t, c, leaderOf(t, c))
+		doubted := func(m client.Member) bool { return m.State == prober.Suspect || m.State == prober.Unhealthy }
+		if members := client.Health(cli); !slices.ContainsFunc(members, doubted) {
+			t.Errorf("the test has shown nothing, because the leader is not in doubt: %v", members)
+		}
+	})
+}
+
+func TestDistantPutThatNeedsABarrierMeetsItsDeadline(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := startDistantCluster(t)
+		cli := comparePutsWithoutChecks(t, c, c.Members()...)
+		checksFail := func(w client.Warning) bool { return w.Cause == prober.CauseChecksFail }
+		eventually(t, setupTimeout, "the client has noticed that its checks fail", func() bool {
+			return slices.ContainsFunc(client.Warnings(cli), checksFail)
+		})
+	})
+}
