@@ -115,12 +115,15 @@ func putsOf(clients []onceClient) *routine {
 	return r
 }
 
-func renewalsOf(clients []onceClient) *routine {
-	r := &routine{}
+// renewalsOf returns two ways to renew one lease per client. An open stream stays at its member, and a new one can go to any.
+func renewalsOf(clients []onceClient) (onOneStream, onNewStreams *routine) {
+	onOneStream, onNewStreams = &routine{}, &routine{}
 	for _, client := range clients {
-		r.add(client.newLease())
+		lease := client.newLease()
+		onOneStream.add(lease.renew)
+		onNewStreams.add(lease.renewOnNewStream)
 	}
-	return r
+	return onOneStream, onNewStreams
 }
 
 // repeatFor makes all calls every two seconds.
@@ -143,14 +146,15 @@ func TestTokenInUseOutlivesALeaderChangeInEitherHeader(t *testing.T) {
 				const clients = 3
 				c := startWithTokens(t, simpleTokens)
 				addresses := slices.Concat(slices.Repeat([]string{grpcGatewayStart(t, c).address}, clients), directAddresses(c))
-				puts, renewals := putsOf(logInAtEach(t, header, addresses)), renewalsOf(logInAtEach(t, header, addresses))
+				puts := putsOf(logInAtEach(t, header, addresses))
+				renewals, reopened := renewalsOf(logInAtEach(t, header, addresses))
 				repeatFor(pastTokenLifetime, puts, renewals)
 				must(t, c.Transfer(t.Context(), followersOf(t, c)[0]))
-				repeatFor(6*time.Second, puts, renewals)
+				repeatFor(10*time.Second, puts, renewals, reopened)
 				puts.failed[:clients].expectNone(t, "writers through the gateway")
 				renewals.failed[:clients].expectNone(t, "renewers through the gateway")
-				puts.failed[clients:].expectNone(t, "direct writers")
-				renewals.failed[clients:].expectNone(t, "direct renewers")
+				reopened.failed[:clients].expectNone(t, "renewers with new streams through the gateway")
+				slices.Concat(puts.failed[clients:], renewals.failed[clients:], reopened.failed[clients:]).expectNone(t, "direct clients")
 			})
 		})
 	}
@@ -163,19 +167,21 @@ func TestClientsThatLogInOnceOutlastARestartedLeader(t *testing.T) {
 		c := startWithTokens(t, simpleTokens)
 		addresses := slices.Concat(slices.Repeat([]string{grpcGatewayStart(t, c).address}, clients), slices.Repeat(directAddresses(c), 2))
 		all := logInAtEach(t, headerToken, addresses)
-		puts, renewals := putsOf(all), renewalsOf(all)
+		puts := putsOf(all)
+		renewals, reopened := renewalsOf(all)
 		repeatFor(2*time.Second, puts, renewals)
 
 		follower := followersOf(t, c)[0]
 		follower.Etcd().Kill()
 		must(t, follower.Start())
 		must(t, follower.Ready(harnessContext(t, setupTimeout)))
-		repeatFor(6*time.Second, puts, renewals)
+		repeatFor(6*time.Second, puts, renewals, reopened)
 		must(t, c.Transfer(t.Context(), follower))
-		repeatFor(pastTokenLifetime, puts, renewals)
+		repeatFor(pastTokenLifetime, puts, renewals, reopened)
 
 		puts.failed[:clients].expectNone(t, "writers through the gateway")
 		renewals.failed[:clients].expectNone(t, "renewers through the gateway")
+		reopened.failed[:clients].expectNone(t, "renewers with new streams through the gateway")
 		direct := puts.failed[clients:]
 		if t.Logf("direct writers: %d of %d have failed", direct.count(), len(direct)); direct.count() == 0 {
 			t.Error("the restarted member still knows the tokens, so the test shows nothing")

@@ -99,28 +99,42 @@ func (c onceClient) openWatch(key string) rawWatch {
 	return openRawWatchWith(c.ctx, c.t, c.conn, &pb.WatchCreateRequest{Key: []byte(key)})
 }
 
-// newLease grants a lease, and returns a function that renews it. That opens a new stream after an error.
-func (c onceClient) newLease() (renew func() error) {
+// rawLease is a lease that is renewed on raw stubs.
+type rawLease struct {
+	client onceClient
+	id     int64
+	stream pb.Lease_LeaseKeepAliveClient // It is nil before the first renewal.
+}
+
+func (c onceClient) newLease() *rawLease {
 	c.t.Helper()
-	leases := pb.NewLeaseClient(c.conn)
-	lease, err := leases.LeaseGrant(c.ctx, &pb.LeaseGrantRequest{TTL: 600})
+	lease, err := pb.NewLeaseClient(c.conn).LeaseGrant(c.ctx, &pb.LeaseGrantRequest{TTL: 600})
 	must(c.t, err)
-	var stream pb.Lease_LeaseKeepAliveClient
-	return func() (err error) {
-		if stream == nil {
-			if stream, err = leases.LeaseKeepAlive(c.ctx); err != nil {
-				return err
-			}
+	return &rawLease{client: c, id: lease.ID}
+}
+
+// renew keeps to one stream.
+func (l *rawLease) renew() (err error) {
+	if l.stream == nil {
+		if l.stream, err = pb.NewLeaseClient(l.client.conn).LeaseKeepAlive(l.client.ctx); err != nil {
+			return err
 		}
-		_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: lease.ID}) // Recv has the error.
-		renewed, err := stream.Recv()
-		if err != nil {
-			stream = nil
-		} else if renewed.TTL <= 0 {
-			return errors.New("the lease has expired")
-		}
-		return err
 	}
+	_ = l.stream.Send(&pb.LeaseKeepAliveRequest{ID: l.id}) // Recv has the error.
+	renewed, err := l.stream.Recv()
+	if err == nil && renewed.TTL <= 0 {
+		return errors.New("the lease has expired")
+	}
+	return err
+}
+
+// renewOnNewStream leaves the stream of renew as it is.
+func (l *rawLease) renewOnNewStream() error {
+	once := rawLease{client: l.client, id: l.id}
+	ctx, cancel := context.WithCancel(once.client.ctx)
+	defer cancel()
+	once.client.ctx = ctx
+	return once.renew()
 }
 
 // awaitEvent returns nil at the next event, and otherwise says how the watch or its stream has ended.
