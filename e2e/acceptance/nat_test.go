@@ -4,7 +4,6 @@ package acceptance
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -83,8 +82,15 @@ func failedCalls(ctx context.Context, cli *clientv3.Client, call rareCall, last 
 func TestWatchLeavesAConnectionThatANATHasForgotten(t *testing.T) {
 	t.Parallel()
 	const clients, maxSilence = 24, 15 * time.Second
-	for _, cfg := range []cluster.Config{{Topology: cluster.List}, {Topology: cluster.List, Shims: 3}, {Topology: cluster.DNS}, {Topology: cluster.OnlyBalancer}} {
-		t.Run(fmt.Sprintf("%s with %d shims", cfg.Topology, cfg.Shims), func(t *testing.T) {
+	for name, cfg := range map[string]cluster.Config{
+		"list":                               {},
+		"shims":                              {Shims: 3},
+		"DNS":                                {Topology: cluster.DNS},
+		"load balancer":                      {Topology: cluster.OnlyBalancer},
+		"only member":                        {Members: 1},
+		"only member behind a load balancer": {Members: 1, Topology: cluster.Balancer},
+	} {
+		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
 				c := start(t, cfg)
 				// The clients differ in their age, and so in the phase of their timers.
