@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -51,15 +52,25 @@ func dns(conn net.Conn, hosts []string) {
 	}
 }
 
+// dnsHosts is what [useDNS] was given by the test that runs, or nil.
+var dnsHosts atomic.Pointer[func() []string]
+
+// dialTestDNS serves the resolver that TestMain installs. A test must not replace the resolver
+// itself, because gRPC's dial goroutines read it even after their channel has been closed.
+func dialTestDNS(context.Context, string, string) (net.Conn, error) {
+	hosts := dnsHosts.Load()
+	if hosts == nil {
+		return nil, errors.New("this test has no DNS server: call useDNS")
+	}
+	here, there := net.Pipe()
+	go dns(there, (*hosts)())
+	return here, nil
+}
+
 // useDNS answers all lookups of the test from memory. hosts is called for each query.
 func useDNS(t *testing.T, hosts func() []string) {
-	before := net.DefaultResolver
-	t.Cleanup(func() { net.DefaultResolver = before })
-	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
-		here, there := net.Pipe()
-		go dns(there, hosts())
-		return here, nil
-	}}
+	dnsHosts.Store(&hosts)
+	t.Cleanup(func() { dnsHosts.Store(nil) })
 }
 
 func TestSRVRecordsAreReadAgain(t *testing.T) {

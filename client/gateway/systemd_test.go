@@ -16,6 +16,7 @@ import (
 // TestMain also is the gateway that a test starts as systemd would.
 func TestMain(m *testing.M) {
 	if os.Getenv("LISTEN_FDS") == "" {
+		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: dialTestDNS}
 		os.Exit(m.Run())
 	}
 	panic(Run(context.Background(), Config{Endpoints: os.Args[1:], Credentials: insecure.NewCredentials()}))

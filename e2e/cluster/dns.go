@@ -47,12 +47,16 @@ func zoneKey(name string) string { return strings.ToLower(strings.TrimSuffix(nam
 // them without a proxy. Call it from TestMain, before any lookup.
 func UseDNS() {
 	os.Setenv("NO_PROXY", testDomain+","+cmp.Or(os.Getenv("NO_PROXY"), os.Getenv("no_proxy")))
-	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
-		client, server := net.Pipe()
-		go serveDNS(server) // ends when the resolver closes its side
-		return client, nil
-	}}
+	if net.DefaultResolver != zoneResolver { // A simulation calls this again, when others may be dialling.
+		net.DefaultResolver = zoneResolver
+	}
 }
+
+var zoneResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+	client, server := net.Pipe()
+	go serveDNS(server) // ends when the resolver closes its side
+	return client, nil
+}}
 
 // useParentDNS makes a child process resolve names at its parent.
 func useParentDNS() {

@@ -25,9 +25,6 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 	defer taken.Close()
 	port := testport.Free(t)
 	certificate := "--cert " + filepath.Join(dir, "ca.pem") + " --key " + filepath.Join(dir, "ca.key")
-	system := net.DefaultResolver
-	defer func() { net.DefaultResolver = system }()
-	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }}
 	for args, want := range map[string]string{
 		"--listen-addr localhost:" + port + " --endpoints 127.0.0.1:" + testport.Free(t) + ",http://127.0.0.1:" + port: "127.0.0.1:" + port + " is this gateway itself: name members of etcd, or choose another --listen-addr",
 		"--listen-addr :" + port + " --endpoints localhost:" + port:                                                    "localhost:" + port + " is this gateway itself",
