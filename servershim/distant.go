@@ -20,13 +20,19 @@ import (
 // the first half and is not logged, and a serializable read does the second half quickly.
 type quietChecks struct {
 	possible atomic.Bool // etcd 3.4 would ignore the flag, and answer without a quorum.
-	needed   atomic.Bool // The latest check has passed, but slowly.
+	needed   atomic.Bool // The latest check has passed, but slowly, or the distance is not known yet.
 }
 
 // noteVersion takes the version from the latest Status, which is empty if that has failed.
 func (q *quietChecks) noteVersion(version string) {
 	v, err := semver.NewVersion(version)
 	q.possible.Store(err == nil && !v.LessThan(semver.Version{Major: 3, Minor: 5}))
+}
+
+// presumeDistant makes the next check a quiet one if this version of etcd allows it. That check measures the distance.
+func (q *quietChecks) presumeDistant(version string) {
+	q.noteVersion(version)
+	q.needed.Store(true)
 }
 
 func (q *quietChecks) check(ctx context.Context, conn grpc.ClientConnInterface) (membership.Report, error) {

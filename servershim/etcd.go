@@ -30,7 +30,10 @@ type remote struct {
 	refused atomic.Bool // the latest quorum check passed by being refused, so authentication is enabled
 }
 
-var _ slowleader.Member = (*remote)(nil)
+var (
+	_ slowleader.Member = (*remote)(nil)
+	_ identifier        = (*remote)(nil)
+)
 
 func dialRemote(cfg Config) (*remote, error) {
 	member, err := endpoint.Parse(cfg.EtcdEndpoint)

@@ -3,6 +3,8 @@ package servershim
 import (
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/servershim/internal/etcdmetrics"
@@ -30,6 +32,9 @@ type member struct {
 	draining bool              // the shim is about to stop
 	drained  bool              // by somebody who watches etcd.drain
 
+	identified bool // the member has answered, and its metrics were consulted before a check
+	firstIsOut bool // the first check has not ended, so the distance to the other members is unknown
+
 	recentTrips       [8]time.Duration // the latest measured round trips, newest first
 	learnerSince      time.Time        // when the first of the checks that a learner refused began
 	refused           time.Time        // when the latest of them began
@@ -41,6 +46,7 @@ type member struct {
 
 // passed takes in a quorum check that passed. It reports whether to ask for the member's status.
 func (m *member) passed(began, ended time.Time, term uint64) (ask bool) {
+	m.firstIsOut = false
 	if began.After(m.checked) {
 		m.checked, m.failure, m.learner = began, membership.Failure{}, false
 	}
@@ -61,6 +67,7 @@ func (m *member) passed(began, ended time.Time, term uint64) (ask bool) {
 }
 
 func (m *member) failed(began time.Time, r membership.Report, err error) {
+	m.firstIsOut = false
 	if !began.After(m.checked) {
 		return
 	}
@@ -101,10 +108,20 @@ func (m *member) answered(asked time.Time, said membership.Report, err error) {
 	}
 }
 
+// identify takes in what the member's own metrics say before its first quorum check. The reading is empty if there are none.
+// A learner is treated as if it had refused the check that was due then.
+func (m *member) identify(due time.Time, own etcdmetrics.Reading) {
+	m.identified = true
+	if own.Learner {
+		m.metricsSayLearner = true
+		m.failed(due, membership.Report{Learner: true}, rpctypes.ErrGRPCNotSupportedForLearner)
+	}
+}
+
 // sampled takes in the member's metrics. The reading is empty if they could not be read.
 func (m *member) sampled(r etcdmetrics.Reading, diskLatency time.Duration) {
 	if m.metricsSayLearner && !r.Learner {
-		m.learner = false // It was promoted or has stopped. Quorum checks resume and will tell.
+		m.learner, m.identified = false, false // It was promoted or has stopped. Quorum checks resume and will tell.
 	}
 	m.metricsSayLearner, m.diskLatency = r.Learner, diskLatency
 }

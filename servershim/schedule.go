@@ -72,6 +72,9 @@ func (m *member) quorumCheckInterval(now time.Time) time.Duration {
 	case m.learner:
 		// Only a check can show the promotion, which is most likely soon after the start.
 		return min(max(m.refused.Sub(m.learnerSince), minLearnerInterval), maxLearnerInterval)
+	case m.firstIsOut:
+		// The member may be distant, and would then log every further check too.
+		return cmp.Or(m.fixedInterval, distantInterval)
 	case m.isOverdue(now):
 		return m.baseInterval()
 	default:

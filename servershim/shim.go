@@ -106,14 +106,15 @@ func (s *Shim) Run(ctx context.Context) {
 
 		var state healthsvc.State
 		var checkAfter, readAfter time.Duration
+		var identified bool
 		drained := s.health.Draining()
 		s.update(func(m *member) {
-			m.drained = drained
+			m.drained, identified = drained, m.identified
 			state, checkAfter, readAfter = m.state(now), m.quorumCheckInterval(now), m.localReadInterval(now)
 		})
 		if now.Sub(checked) > checkAfter-healthsvc.Beat/2 {
 			checked = now
-			calls.start(s.checkQuorum, now)
+			calls.start(s.nextCheck(identified), now)
 		}
 		if now.Sub(read) > readAfter-healthsvc.Beat/2 {
 			read = now
@@ -165,8 +166,7 @@ func (s *Shim) checkQuorum(ctx context.Context, began time.Time) {
 	r, err := s.src.CheckQuorum(ctx)
 	ended := time.Now()
 	if err != nil {
-		s.metrics.checkFailed(err)
-		s.update(func(m *member) { m.failed(began, r, err) })
+		s.checkFailed(began, r, err)
 		return
 	}
 	var ask bool
@@ -179,6 +179,11 @@ func (s *Shim) checkQuorum(ctx context.Context, began time.Time) {
 	said, err := s.src.Status(ctx)
 	s.update(func(m *member) { m.answered(ended, said, err) })
 	s.reportLogin(err)
+}
+
+func (s *Shim) checkFailed(began time.Time, r membership.Report, err error) {
+	s.metrics.checkFailed(err)
+	s.update(func(m *member) { m.failed(began, r, err) })
 }
 
 func (s *Shim) checkRead(ctx context.Context, began time.Time) {

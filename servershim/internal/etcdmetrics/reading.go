@@ -16,6 +16,7 @@ const (
 	fsyncMetric   = "etcd_disk_wal_fsync_duration_seconds"
 	learnerMetric = "etcd_server_is_learner"
 	idMetric      = "etcd_server_id"
+	versionMetric = "etcd_server_version"
 )
 
 // Source provides the metrics of one member.
@@ -27,6 +28,7 @@ type Source interface {
 type Reading struct {
 	Member    membership.ID // zero unless the process has run exactly one member
 	Learner   bool
+	Version   string        // of etcd, or empty
 	Fsyncs    uint64        // WAL fsyncs since the process started
 	FsyncTime time.Duration // their total duration
 }
@@ -45,13 +47,22 @@ func Extract(families []*dto.MetricFamily) (Reading, error) {
 	}
 	r := Reading{
 		Learner:   byName[learnerMetric].GetGauge().GetValue() == 1,
+		Version:   label(byName[versionMetric], "server_version"),
 		Fsyncs:    fsyncs.GetSampleCount(),
 		FsyncTime: time.Duration(fsyncs.GetSampleSum() * float64(time.Second)),
 	}
-	for _, label := range byName[idMetric].GetLabel() {
-		if id, err := strconv.ParseUint(label.GetValue(), 16, 64); err == nil && label.GetName() == "server_id" {
-			r.Member = membership.ID(id)
-		}
+	if id, err := strconv.ParseUint(label(byName[idMetric], "server_id"), 16, 64); err == nil {
+		r.Member = membership.ID(id)
 	}
 	return r, nil
+}
+
+// label returns the value of a label, which is empty if the series or the label is missing.
+func label(series *dto.Metric, name string) string {
+	for _, pair := range series.GetLabel() {
+		if pair.GetName() == name {
+			return pair.GetValue()
+		}
+	}
+	return ""
 }

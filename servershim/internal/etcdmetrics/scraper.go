@@ -126,5 +126,7 @@ func parse(page io.Reader) (Reading, error) {
 
 func isWanted(line []byte) bool {
 	line = bytes.TrimPrefix(line, []byte("# TYPE "))
-	return bytes.HasPrefix(line, []byte(fsyncMetric)) || bytes.HasPrefix(line, []byte(learnerMetric)) || bytes.HasPrefix(line, []byte(idMetric))
+	return slices.ContainsFunc([]string{fsyncMetric, learnerMetric, idMetric, versionMetric}, func(name string) bool {
+		return bytes.HasPrefix(line, []byte(name))
+	})
 }

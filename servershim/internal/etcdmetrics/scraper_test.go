@@ -19,6 +19,8 @@ etcd_disk_wal_fsync_duration_seconds_count 1.5e+06
 etcd_server_id{server_id="ab"} 1
 # TYPE etcd_server_is_learner gauge
 etcd_server_is_learner 1
+# TYPE etcd_server_version gauge
+etcd_server_version{server_version="3.7.4"} 1
 go_goroutines 7
 `
 
@@ -43,7 +45,7 @@ func TestScrape(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := NewScraper(address, nil).ReadMetrics(t.Context())
-		want := Reading{Member: 0xab, Learner: true, Fsyncs: 1_500_000, FsyncTime: 2500 * time.Millisecond}
+		want := Reading{Member: 0xab, Learner: true, Version: "3.7.4", Fsyncs: 1_500_000, FsyncTime: 2500 * time.Millisecond}
 		if tt.problem == "" && got != want {
 			t.Errorf("got %+v, %v; want %+v", got, err, want)
 		}

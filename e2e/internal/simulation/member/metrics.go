@@ -6,6 +6,7 @@ import (
 	grpcmetrics "github.com/grpc-ecosystem/go-grpc-middleware/providers/prometheus"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"go.etcd.io/etcd/api/v3/version"
 	"go.etcd.io/etcd/server/v3/etcdserver"
 )
 
@@ -23,6 +24,7 @@ func newMetrics(server *etcdserver.EtcdServer) *metrics {
 	}
 	m.registry.MustRegister(m.calls, m.syncs,
 		truth("etcd_server_id", prometheus.Labels{"server_id": server.MemberID().String()}, func() bool { return true }),
+		truth("etcd_server_version", prometheus.Labels{"server_version": version.Version}, func() bool { return true }),
 		truth("etcd_server_has_leader", nil, func() bool { return server.Leader() != 0 }),
 		truth("etcd_server_is_learner", nil, func() bool {
 			own := server.Cluster().Member(server.MemberID())

@@ -1,0 +1,88 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/healthsvc"
+)
+
+// failedRanges returns how many Range calls the member has failed.
+func failedRanges(t *testing.T, m *cluster.Member) float64 {
+	ctx := harnessContext(t, setupTimeout)
+	all, err := m.Metric(ctx, "grpc_server_handled_total", `grpc_method="Range"`)
+	must(t, err)
+	passed, err := m.Metric(ctx, "grpc_server_handled_total", `grpc_method="Range"`, `grpc_code="OK"`)
+	must(t, err)
+	return all - passed
+}
+
+func TestShimsStartQuietlyBesideDistantMembers(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		auth     bool
+		warnings int
+	}{
+		"open": {false, 0},
+		"auth": {true, 2}, // The first check does not wait for a login, so each follower logs it.
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := start(t, cluster.Config{Shims: 3, Auth: tt.auth})
+				for _, m := range c.Members() {
+					m.Shim().Kill()
+					must(t, c.SetPeerFault(m, cluster.Fault{Delay: 30 * time.Millisecond}))
+				}
+				time.Sleep(2 * time.Second)
+				for _, m := range c.Members() {
+					must(t, m.StartShim())
+				}
+				const during = 5 * time.Second
+				if n := int(math.Round(shimLogRate(c, "took too long", during) * during.Seconds())); n > tt.warnings {
+					t.Errorf("the members have logged %d slow requests, want at most %d", n, tt.warnings)
+				}
+				for _, m := range c.Members() {
+					shimAwait(t, c, m, "it serves", shimServes)
+				}
+			})
+		})
+	}
+}
+
+// A simulated learner does not count the calls that it refuses.
+func TestShimStartsBesideALearnerWithoutAFailedRange(t *testing.T) {
+	t.Parallel()
+	c := start(t, cluster.Config{Members: 1, Shims: 2})
+	ctx := harnessContext(t, 2*setupTimeout)
+	learner, err := c.Add(ctx, true)
+	must(t, err)
+	var counted float64
+	requireNoFailure := func(when string) {
+		shimAwait(t, c, learner, "it is a learner", func(s healthsvc.State) bool { return s.Learner && s.Read })
+		time.Sleep(2500 * time.Millisecond) // The shim reads the metrics every 2 s.
+		failed := failedRanges(t, learner)
+		if failed > counted {
+			t.Errorf("%s: %.0f Range calls have failed", when, failed-counted)
+		}
+		counted = failed
+	}
+	requireNoFailure("started together")
+
+	learner.Shim().Kill()
+	must(t, learner.StartShim())
+	requireNoFailure("after a restart of the shim")
+
+	learner.Etcd().Kill()
+	time.Sleep(3 * time.Second)
+	must(t, learner.Start())
+	counted = 0
+	must(t, learner.Ready(ctx))
+	requireNoFailure("after a restart of etcd")
+
+	must(t, c.Promote(ctx, learner))
+	shimAwait(t, c, learner, "it serves after its promotion", shimServes)
+}
