@@ -160,7 +160,16 @@ func TestTokenInUseOutlivesALeaderChangeInEitherHeader(t *testing.T) {
 	}
 }
 
-// A member forgets all simple tokens when it restarts. The others must still know them one lifetime later.
+// restartAFollower returns a member that has forgotten all simple tokens.
+func restartAFollower(t *testing.T, c *cluster.Cluster) *cluster.Member {
+	follower := followersOf(t, c)[0]
+	follower.Etcd().Kill()
+	must(t, follower.Start())
+	must(t, follower.Ready(harnessContext(t, setupTimeout)))
+	return follower
+}
+
+// The other members must still know the tokens one lifetime after the leader change.
 func TestClientsThatLogInOnceOutlastARestartedLeader(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const clients = 6
@@ -171,10 +180,7 @@ func TestClientsThatLogInOnceOutlastARestartedLeader(t *testing.T) {
 		renewals, reopened := renewalsOf(all)
 		repeatFor(2*time.Second, puts, renewals)
 
-		follower := followersOf(t, c)[0]
-		follower.Etcd().Kill()
-		must(t, follower.Start())
-		must(t, follower.Ready(harnessContext(t, setupTimeout)))
+		follower := restartAFollower(t, c)
 		repeatFor(6*time.Second, puts, renewals, reopened)
 		must(t, c.Transfer(t.Context(), follower))
 		repeatFor(pastTokenLifetime, puts, renewals, reopened)
@@ -185,6 +191,32 @@ func TestClientsThatLogInOnceOutlastARestartedLeader(t *testing.T) {
 		direct := puts.failed[clients:]
 		if t.Logf("direct writers: %d of %d have failed", direct.count(), len(direct)); direct.count() == 0 {
 			t.Error("the restarted member still knows the tokens, so the test shows nothing")
+		}
+	})
+}
+
+// The restarted member has the fewest streams, so spreading alone would send every new one there.
+func TestNewWatchesAvoidAMemberThatHasForgottenTheirToken(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const watches, limit = 6, 250 * time.Millisecond
+		c := startWithTokens(t, simpleTokens)
+		g := grpcGatewayStart(t, c)
+		client := logInAtEach(t, headerToken, []string{g.address})[0]
+		for range watches {
+			client.openWatch("older").expectCreated(0)
+		}
+		time.Sleep(time.Second) // A member repeats the logins that it had not yet written to its database.
+		restartAFollower(t, c)
+		time.Sleep(3 * time.Second)
+		g.awaitHealthy()
+
+		began := time.Now()
+		for range watches {
+			client.openWatch("new").expectCreated(0)
+		}
+		took := time.Since(began)
+		if t.Logf("%d watches were created in %v", watches, took); took > limit {
+			t.Errorf("want at most %v", limit)
 		}
 	})
 }
