@@ -91,8 +91,17 @@ func justifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
 	if plan.Obstacle.PreventsConnections() {
 		causes = append(causes, "discovery_failed", "cannot_connect", "members_unreachable")
 	}
+	if neverConnects(plan) {
+		causes = append(causes, prober.CauseChecksFail)
+	}
 	if plan.Has(draw.Replacement) {
 		causes = append(causes, prober.CauseLeaderNotListed) // The new member is among no client's endpoints.
 	}
 	return causes
+}
+
+// neverConnects reports whether the client that is asked for its health first connects when that has become impossible.
+// With dial options, gRPC connects only for a login, a call or a question.
+func neverConnects(plan draw.Plan) bool {
+	return plan.Obstacle.PreventsConnections() && plan.Habits.Health.Idle && plan.Entry == draw.DialOptions && !plan.Auth
 }

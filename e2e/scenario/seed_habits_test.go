@@ -8,6 +8,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
+	"github.com/quorumwise/quorumwise/prober"
 )
 
 func second(n int) time.Time { return time.Unix(int64(n), 0) }
@@ -39,6 +40,26 @@ func TestTruthFollowsTheIncidents(t *testing.T) {
 		}
 		if !calm(5) || calm(20) || calm(50) != c.calmAfter {
 			t.Errorf("%s: calm before, during and after it: %v, %v, %v; want true, false, %v", name, calm(5), calm(20), calm(50), c.calmAfter)
+		}
+	}
+}
+
+func TestOnlyAClientThatNeverConnectsMayWarnOfFailingChecksWithoutAFault(t *testing.T) {
+	for name, c := range map[string]struct {
+		change    func(*draw.Plan)
+		justified bool
+	}{
+		"it never connects":      {func(*draw.Plan) {}, true},
+		"it can connect later":   {func(p *draw.Plan) { p.Obstacle = draw.PermissionRevoked }, false},
+		"client.New connects it": {func(p *draw.Plan) { p.Entry = draw.New }, false},
+		"its login connects it":  {func(p *draw.Plan) { p.Auth = true }, false},
+		"its calls connect it":   {func(p *draw.Plan) { p.Habits.Health.Idle = false }, false},
+	} {
+		plan := draw.Plan{Members: 3, Entry: draw.DialOptions, Obstacle: draw.CertificateExpired}
+		plan.Habits.Health.Idle = true
+		c.change(&plan)
+		if got := slices.Contains(justifiedWarnings(plan), prober.CauseChecksFail); got != c.justified {
+			t.Errorf("%s: the warning is justified: %t, want %t", name, got, c.justified)
 		}
 	}
 }
