@@ -25,6 +25,8 @@ const (
 	catchUpEntries = 100
 	// missedWrites outnumber those, and the 512 messages that a leader sends without an answer.
 	missedWrites = 900
+	// clientsFollow is the time in which clients find a new leader, or connect to a restarted member.
+	clientsFollow = 2 * time.Second
 )
 
 // eventFlags are what etcd needs for the draws of a simulated seed. dir gets the key of the tokens.
@@ -48,7 +50,7 @@ func (r *run) eventActs(kind draw.Kind) []Act {
 	case draw.Snapshot:
 		return []Act{both(cut(failing(r.aimed)), 0, r.outrunTarget)}
 	case draw.RestartAndLead:
-		return []Act{restartAndLead}
+		return []Act{r.restartAndLead}
 	case draw.RollingRestart:
 		return []Act{rolling(func(ctx context.Context, s *Stage, m *cluster.Member) error {
 			_, err := failing(m)(ctx, s)
@@ -90,9 +92,24 @@ func (r *run) outrunTarget(ctx context.Context, _ *Stage) (func() error, error) 
 	return nil, writes.Wait()
 }
 
+// sharedFollower returns a follower that both applications use. Behind a shared endpoint the official client has a
+// single connection, which is at the target, so the target has to give up the leadership if it has that.
+func (r *run) sharedFollower(ctx context.Context, s *Stage) (*cluster.Member, error) {
+	if !r.scenario.plan.Topology.Shared() || !slices.Contains(s.Cluster.Members(), s.aimed) {
+		return lastFollower(ctx, s)
+	}
+	other, err := follower(ctx, s)
+	if err != nil || other == s.aimed {
+		return other, err
+	}
+	err = s.Cluster.Transfer(ctx, other)
+	clock.Sleep(ctx, clientsFollow)
+	return s.aimed, err
+}
+
 // restartAndLead gives the leadership to a member that has forgotten all simple tokens.
-func restartAndLead(ctx context.Context, s *Stage) (func() error, error) {
-	m, err := s.hit(ctx, lastFollower)
+func (r *run) restartAndLead(ctx context.Context, s *Stage) (func() error, error) {
+	m, err := s.hit(ctx, r.sharedFollower)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +118,7 @@ func restartAndLead(ctx context.Context, s *Stage) (func() error, error) {
 	if err := errors.Join(m.Start(), m.Ready(ctx)); err != nil {
 		return nil, err
 	}
-	clock.Sleep(ctx, 2*time.Second) // Clients connect to it again.
+	clock.Sleep(ctx, clientsFollow)
 	return nil, s.Cluster.Transfer(ctx, m)
 }
 

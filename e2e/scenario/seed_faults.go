@@ -53,7 +53,7 @@ func (r *run) injectDrawnFaults(ctx context.Context, _ *Stage) (func() error, er
 
 // inject records an incident. It returns what is still to be healed after an error.
 func (r *run) inject(ctx context.Context, f draw.Fault, act Act) (func() error, error) {
-	r.note("fault: " + string(f.Kind))
+	r.note("fault: " + r.scenario.plan.Describe(f.Kind))
 	began, earlier := time.Now(), len(r.hits)
 	if heal, err := repeat(1, act, f.For, 0)(ctx, r.Stage); err != nil {
 		return heal, err

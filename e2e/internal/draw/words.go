@@ -25,13 +25,21 @@ func (p Plan) String() string {
 		if f.Rest > 0 {
 			faults = append(faults, fmt.Sprint("a rest of ", f.Rest))
 		}
-		faults = append(faults, string(f.Kind)+when(f.For > 0, fmt.Sprintf(" for %g s", f.For.Seconds()))+when(f.AtRest, " (at rest)"))
+		faults = append(faults, p.Describe(f.Kind)+when(f.For > 0, fmt.Sprintf(" for %g s", f.For.Seconds()))+when(f.AtRest, " (at rest)"))
 	}
 	if p.FinalRest > 0 {
 		faults = append(faults, fmt.Sprint("a rest of ", p.FinalRest))
 	}
 	return fmt.Sprintf("Deployment: %s. Application: %s. Latent: %s. Faults, with %s as the target: %s.", deployment, application,
 		cmp.Or(latent, "nothing"), cmp.Or(when(p.TargetLeads, "the leader"), "a follower"), strings.Join(faults, ", then "))
+}
+
+// Describe says what a kind of fault does in this plan. The text of a kind is part of its draw, and so cannot vary.
+func (p Plan) Describe(kind Kind) string {
+	if kind == RestartAndLead && p.Topology.Shared() {
+		return "the target restarts as a follower and then leads"
+	}
+	return string(kind)
 }
 
 func when(condition bool, text string) string {
