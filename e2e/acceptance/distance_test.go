@@ -4,6 +4,7 @@ package acceptance
 
 import (
 	"context"
+	"errors"
 	"net"
 	"slices"
 	"strings"
@@ -12,9 +13,12 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
@@ -188,5 +192,31 @@ func TestDistantPutThatNeedsABarrierMeetsItsDeadline(t *testing.T) {
 		eventually(t, setupTimeout, "the client has noticed that its checks fail", func() bool {
 			return slices.ContainsFunc(client.Warnings(cli), checksFail)
 		})
+	})
+}
+
+// A renewal is repeated at another member before a distant one can refuse it. The caller must still learn of the
+// refusal, because clientv3 logs in again only when its stream has ended.
+func TestDistantKeepAliveStreamEndsWhenItsTokenIsRefused(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const streams, maxWait = 20, 3 * time.Second
+		c := start(t, cluster.Config{Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}})
+		leases := pb.NewLeaseClient(rawDial(t, grpcGatewayStart(t, c).address, nil))
+		lease, err := newOfficialClient(t, c.AdminConfig()).Grant(t.Context(), 600)
+		must(t, err)
+		setClientFaults(t, c, c.Members(), cluster.Fault{Delay: distantRTT / 2})
+		time.Sleep(10 * time.Second) // The gateway gets used to the distance.
+		for range streams { // Chance decides each race between the members.
+			ctx := metadata.AppendToOutgoingContext(harnessContext(t, setupTimeout), rpctypes.TokenFieldNameGRPC, "expired.1")
+			stream, err := leases.LeaseKeepAlive(ctx)
+			must(t, err)
+			began := time.Now()
+			must(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: int64(lease.ID)}))
+			_, err = stream.Recv()
+			took := time.Since(began)
+			if t.Logf("the stream has ended after %v: %v", took, err); !errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken) || took > maxWait {
+				t.Errorf("want the refusal within %v", maxWait)
+			}
+		}
 	})
 }
