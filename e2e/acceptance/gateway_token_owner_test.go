@@ -3,7 +3,6 @@
 package acceptance
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +11,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
@@ -43,7 +44,7 @@ func (w rawWatch) expectEnd(what string) {
 	err := w.awaitEvent()
 	if w.t.Logf("%s: %v", what, err); err == nil {
 		w.t.Errorf("%s has delivered an event", what)
-	} else if w.Context().Err() == context.DeadlineExceeded {
+	} else if status.Code(err) == codes.DeadlineExceeded {
 		w.t.Errorf("%s has not ended", what)
 	}
 }
