@@ -38,11 +38,7 @@ func Stream() grpc.StreamClientInterceptor {
 		case method == pb.Lease_LeaseKeepAlive_FullMethodName:
 			return lease.Open(ctx, opener, route.IsProxied(opts))
 		}
-		s, err := route.OpenStream(ctx, route.StreamConfig{Method: method, Open: opener, Proxied: route.IsProxied(opts)})
-		if err != nil {
-			return nil, err
-		}
-		return s, nil
+		return route.OpenUnmovable(ctx, route.StreamConfig{Method: method, Open: opener, Proxied: route.IsProxied(opts)})
 	}
 }
 

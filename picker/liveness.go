@@ -2,6 +2,7 @@ package picker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -17,6 +18,10 @@ const (
 	// to connect again, a dead one is left well within 15 s.
 	pingAfter   = 8 * time.Second
 	pingTimeout = time.Second
+	// pingInOutageAfter lets an ordinary election pass without pings.
+	pingInOutageAfter = 2 * time.Second
+	// spareWait is how much later than a new connection the old one may answer, when their member resumes.
+	spareWait = 250 * time.Millisecond
 )
 
 // liveness finds out whether a data connection still works, which the checks of its member cannot show.
@@ -25,8 +30,20 @@ type liveness struct {
 	sent         time.Time       // When the latest ping was.
 	ping         context.Context // It ends with the answer. Nil before the first.
 	cancel       context.CancelFunc
-	failing      bool // The member was failing at the last step.
+	doubts       doubts // As of the last step.
 	unresponsive bool
+	answered     time.Time // Since when it has answered while another connection does not, or zero.
+}
+
+// doubts are the reasons to ping a connection that has not been silent for long. Each causes one ping.
+type doubts struct {
+	ejected bool // After an outage, TCP's backoff can keep it silent for long after its member has passed a check.
+	outage  bool // Without a quorum, the checks do not tell a member that answers from one that is out of reach.
+	others  bool // What has killed another connection, such as a NAT, has often killed all.
+}
+
+func (d doubts) addTo(earlier doubts) bool {
+	return d.ejected && !earlier.ejected || d.outage && !earlier.outage || d.others && !earlier.others
 }
 
 func (l *liveness) awaitsAnswer() bool { return l.ping != nil && l.ping.Err() == nil }
@@ -46,17 +63,24 @@ func (l *liveness) silentSince(conn *route.Conn) time.Time {
 	return l.sent
 }
 
-// advance reports whether to send a ping now. One goes out with each ejection too: after an outage,
-// TCP's backoff can keep the connection silent for long after its member has passed a check.
-func (l *liveness) advance(now time.Time, conn *route.Conn, failing bool, wake *route.Schedule) (ping bool) {
-	ejected := failing && !l.failing
-	l.failing = failing
+// observe takes in the answer to a ping, or its timeout.
+func (l *liveness) observe(conn *route.Conn, wake *route.Schedule) {
+	l.unresponsive = l.awaitsAnswer() && !wake.WaitUntil(l.silentSince(conn).Add(pingTimeout))
+}
+
+// advance reports whether to send a ping now.
+func (l *liveness) advance(now time.Time, conn *route.Conn, d doubts, wake *route.Schedule) (ping bool) {
+	newDoubt := d.addTo(l.doubts)
+	if l.doubts = d; l.unresponsive || !d.others {
+		l.answered = time.Time{}
+	}
 	if l.awaitsAnswer() {
-		l.unresponsive = !wake.WaitUntil(l.silentSince(conn).Add(pingTimeout))
 		return false
 	}
-	l.unresponsive = false
-	if silent := conn.Busy() && !wake.WaitUntil(l.silentSince(conn).Add(pingAfter)); !ejected && !silent {
+	if d.others && !newDoubt && l.answered.IsZero() {
+		l.answered = now
+	}
+	if silent := conn.IsOwedAnAnswer() && !wake.WaitUntil(l.silentSince(conn).Add(pingAfter)); !newDoubt && !silent {
 		wake.WaitUntil(now.Add(pingAfter)) // New calls do not wake the policy.
 		return false
 	}
@@ -75,9 +99,14 @@ func ping(ctx context.Context, ready balancer.Picker) {
 
 // checkConnections pings silent connections, and replaces an unresponsive one once a new one works.
 func (e *endpointSet) checkConnections(now time.Time, snapshot *prober.Snapshot, wake *route.Schedule) {
+	for _, s := range e.slots {
+		s.liveness.observe(s.conn, wake)
+	}
+	outage := !snapshot.Lost.IsZero() && !wake.WaitUntil(snapshot.Lost.Add(pingInOutageAfter))
+	someIsSilent := slices.ContainsFunc(e.slots, func(s *slot) bool { return s.liveness.unresponsive })
 	for i, s := range e.slots {
 		failing := isFailing(s.healthAmong(e.slots, snapshot))
-		if s.isReady() && s.liveness.advance(now, s.conn, failing, wake) {
+		if s.isReady() && s.liveness.advance(now, s.conn, doubts{ejected: failing, outage: outage, others: someIsSilent}, wake) {
 			ctx, answered, ready := s.liveness.ping, s.liveness.cancel, s.state.Picker
 			e.calling.Go(func() {
 				defer e.changed()
@@ -90,7 +119,11 @@ func (e *endpointSet) checkConnections(now time.Time, snapshot *prober.Snapshot,
 			s.dropSpare()
 		case spare == nil:
 			s.spare = e.newSlot(s.endpoint, s.origin) // Its state listener causes the next step.
-		case spare.isUsable(e.adoption.offered):
+		case !spare.isUsable(e.adoption.offered):
+		case spare.usableSince.IsZero():
+			spare.usableSince = now
+			wake.WaitUntil(now.Add(spareWait))
+		case !wake.WaitUntil(spare.usableSince.Add(spareWait)):
 			e.slots[i], s.spare = spare, nil
 			s.close()
 		}

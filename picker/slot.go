@@ -1,6 +1,8 @@
 package picker
 
 import (
+	"time"
+
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/connectivity"
 
@@ -30,6 +32,8 @@ type slot struct {
 	liveness liveness // of the current connection
 	spare    *slot    // is being connected to replace an unresponsive one; may be nil
 	reach    reachability
+
+	usableSince time.Time // as a spare
 }
 
 // observe records the state of the connection. Each connection has its own picker.

@@ -57,6 +57,7 @@ func (a *attempt) update(change func()) (inUse bool) {
 
 func (a *attempt) open(config route.StreamConfig) (*route.Stream, error) {
 	config.Method, config.Open, config.Mover = pb.Lease_LeaseKeepAlive_FullMethodName, a.owner.open, a
+	config.Proxied = a.owner.proxied
 	return route.OpenStream(a.ctx, config)
 }
 

@@ -32,7 +32,7 @@ const (
 type stream struct {
 	ctx     context.Context
 	open    route.Opener
-	reopens bool // A broken stream is replaced too.
+	proxied bool // A broken stream is replaced too.
 
 	mu      sync.Mutex // Guards the following, and the fields of all attempts.
 	changed sync.Cond
@@ -41,6 +41,7 @@ type stream struct {
 	replacement *attempt // May be nil.
 	hedge       *time.Timer
 	hedgeDelay  time.Duration
+	refusers    route.Refusers // Since the last response.
 
 	unanswered []*pb.LeaseKeepAliveRequest // etcd answers them in order.
 	answered   int                         // How many came before those.
@@ -50,9 +51,9 @@ type stream struct {
 }
 
 // Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails.
-// A broken stream is left to the caller unless reopens is set, because clientv3 logs in before the next.
-func Open(ctx context.Context, open route.Opener, reopens bool) (grpc.ClientStream, error) {
-	s := &stream{ctx: ctx, open: open, reopens: reopens, hedgeDelay: minHedgeDelay}
+// A broken stream is left to the caller unless that is a proxy, because clientv3 logs in before the next.
+func Open(ctx context.Context, open route.Opener, proxied bool) (grpc.ClientStream, error) {
+	s := &stream{ctx: ctx, open: open, proxied: proxied, hedgeDelay: minHedgeDelay}
 	s.changed.L = &s.mu
 	first := s.newAttempt()
 	opened, err := first.open(route.StreamConfig{})
@@ -90,7 +91,7 @@ func (s *stream) update(change func()) {
 func (s *stream) openReplacement() {
 	s.dropReplacement()
 	s.replacement = s.newAttempt()
-	go s.replacement.run(s.current.broken, route.StreamConfig{Replaces: s.current.stream, Elsewhere: s.current.advice < route.Leave})
+	go s.replacement.run(s.current.broken, route.StreamConfig{Replaces: s.current.stream, Refusers: s.refusers, Elsewhere: s.current.advice < route.Leave})
 }
 
 func (s *stream) dropReplacement() {
@@ -133,25 +134,37 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	if len(s.unanswered) > 0 {
 		s.unanswered, s.answered = s.unanswered[1:], s.answered+1
 	}
-	s.responses, s.hedgeDelay = append(s.responses, r), minHedgeDelay
+	s.responses, s.hedgeDelay, s.refusers = append(s.responses, r), minHedgeDelay, nil
 	s.restartHedgeTimer()
 }
 
 func (s *stream) onEnd(a *attempt, err error) {
+	reopens, fault := route.CanReopen(err), route.TokenFaultOf(err.Error())
+	if a.stream != nil && fault == route.TokenUnknown {
+		s.refusers, reopens = a.stream.Refused(s.refusers)
+	}
+	// A replacement would have the same token, while clientv3 logs in for each of its own.
+	needsLogin := s.proxied && fault != route.TokenNotAtFault && !reopens
 	switch next := s.replacement; {
-	case a == next && s.ctx.Err() == nil:
+	case s.ctx.Err() != nil, needsLogin && a == s.current:
+		s.fail(err)
+	case a == next && (reopens || !s.current.broken):
 		s.dropReplacement()
-	case next != nil && next.stream != nil && s.ctx.Err() == nil:
+	case a != next && next != nil && next.stream != nil:
 		s.promote()
-	case s.reopens && route.CanReopen(err) && s.ctx.Err() == nil:
+	case s.proxied && reopens:
 		s.dropReplacement()
 		a.advice, a.broken = route.Ejected, true
 	default:
-		s.err = err
-		s.hedge.Stop()
-		s.current.cancel()
-		s.dropReplacement()
+		s.fail(err)
 	}
+}
+
+func (s *stream) fail(err error) {
+	s.err = err
+	s.hedge.Stop()
+	s.current.cancel()
+	s.dropReplacement()
 }
 
 // SendMsg implements grpc.ClientStream. RecvMsg reports a failure to send.

@@ -265,12 +265,26 @@ func TestFailureToOpenTheFirstStreamIsReturned(t *testing.T) {
 }
 
 func TestRefusalEndsTheGatewaysStream(t *testing.T) {
-	for _, refusal := range []error{rpctypes.ErrGRPCNoLeader, rpctypes.ErrGRPCInvalidAuthToken} {
+	for _, refusal := range []error{rpctypes.ErrGRPCNoLeader, rpctypes.ErrGRPCAuthOldRevision} {
 		withStream(t, gateway, func(f *fixture) {
 			f.first.fail(refusal)
 			f.expectEnd(refusal)
 		})
 	}
+}
+
+func TestUnknownTokenTriesEachMemberOnce(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		refusers := map[*fakeMember]bool{}
+		for i := range 3 {
+			f.sleep(time.Second)
+			refusers[f.channel.streams[i].member] = true
+			f.channel.streams[i].fail(rpctypes.ErrGRPCInvalidAuthToken)
+		}
+		if f.expectEnd(rpctypes.ErrGRPCInvalidAuthToken); len(refusers) != 3 {
+			f.Errorf("%d members were tried, want all three", len(refusers))
+		}
+	})
 }
 
 func TestCancellationEndsAStreamThatIsBeingReopened(t *testing.T) {

@@ -39,22 +39,35 @@ const (
 	keep      verdict = iota
 	moveReads         // the member is suspect
 	vacate            // it should be left, but may still answer: what can move does, and the rest finishes
-	retire            // it is no longer an endpoint, so it is vacated and its state is unknown
+	retire            // it is no longer an endpoint or out of reach, so it is vacated and its state is unknown
 	eject             // it has failed
 )
 
 // judge returns the verdict on c. No call leaves a member unless a better one is known to work.
-func judge(c candidate, all []candidate) verdict {
+func judge(c candidate, all []candidate, wake *Schedule) verdict {
 	better := func(o candidate) bool { return o.hasQuorum() && o.rank() < c.rank() }
 	switch {
 	case !slices.ContainsFunc(all, better):
-		return keep
+		return judgeWithoutQuorum(c, all, wake)
 	case c.health.State == prober.Suspect:
 		return moveReads
 	case c.memberRank() < rankFailing:
 		return vacate
 	}
 	return eject
+}
+
+// judgeWithoutQuorum prefers a member that answers to one that does not. A write is given up only when
+// that member would have timed it out itself, as the silent one may just be later to recover.
+func judgeWithoutQuorum(c candidate, all []candidate, wake *Schedule) verdict {
+	i := slices.IndexFunc(all, func(o candidate) bool { return !o.answered.IsZero() && o.rank() < c.rank() })
+	switch {
+	case !c.unresponsive || i < 0:
+		return keep
+	case wake.WaitUntil(all[i].answered.Add(retryLimit)):
+		return moveReads
+	}
+	return retire
 }
 
 // advice is what the verdict means for the streams that move themselves.
@@ -128,7 +141,7 @@ func (s situation) stuckAt(c callState) (time.Time, bool) {
 		return time.Time{}, false
 	case c.reopened():
 		return time.Time{}, s.verdict >= vacate
-	case c.repeatable():
+	case c.repeatable(), c.kind == barrier:
 		return s.repeatAt(c)
 	case s.verdict == retire && c.kind == write:
 		return c.started.Add(abandonAfter + s.allowance), true

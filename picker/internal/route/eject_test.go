@@ -13,7 +13,7 @@ func TestVerdictOnTheFirstMember(t *testing.T) {
 		"S H": moveReads, "D H": vacate, "F H": vacate, "U H": eject, "U D": eject, "E H": eject,
 	} {
 		_, all := clusterOf(members, 0)
-		if got := judge(all[0], all); got != want {
+		if got := judge(all[0], all, new(NewSchedule(time.Now()))); got != want {
 			t.Errorf("%s: verdict %d, want %d", members, got, want)
 		}
 	}

@@ -50,10 +50,10 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 // sendAttempts makes a call, and reports whether its last attempt was sent to a member.
 func sendAttempts(ctx context.Context, r request, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts []grpc.CallOption) (sent bool, _ error) {
 	var pauses backoff.BackOff
-	var refusedBy *Conn
+	var refusers Refusers
 	for attempt := 0; ; attempt++ {
 		c := newCall(ctx, r)
-		c.attempt, c.required, c.refusedBy = attempt, requiredConn(opts), refusedBy
+		c.attempt, c.required, c.refusers = attempt-len(refusers), requiredConn(opts), refusers
 		err := invoke(c, method, req, reply, cc, opts...)
 		if err == nil {
 			c.observe(reply)
@@ -78,8 +78,13 @@ func sendAttempts(ctx context.Context, r request, method string, req, reply any,
 		case c.wasSent() && r.mayBeAheadOfMember(err):
 			r.atNewest = true
 			continue
+		case IsProxied(opts) && c.required == nil && TokenFaultOf(err.Error()) == TokenUnknown:
+			var tryAnother bool
+			if refusers, tryAnother = c.refused(refusers); tryAnother {
+				continue
+			}
+			return c.wasSent(), err
 		case IsProxied(opts) && proxyRetries(c, err):
-			refusedBy = tokenRefuser(c, err)
 		case !c.wasSent(), !shouldRetry(method, r, err):
 			return c.wasSent(), err
 		}

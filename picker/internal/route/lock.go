@@ -69,9 +69,6 @@ func (m *Conn) forgetDeletedKeys(worksSince time.Time, wake *Schedule) {
 	}
 }
 
-// carriesLocks reports whether the end of the connection would cancel a Lock or Campaign.
-func (m *Conn) carriesLocks() bool { return m.count(lock) > 0 }
-
 // chooseForLock spreads the calls, so that the restart of one member fails only its share. Like any write, they
 // wait while there may be no leader.
 func (p *picker) chooseForLock(now time.Time, call *call) (*candidate, error) {
@@ -80,11 +77,8 @@ func (p *picker) chooseForLock(now time.Time, call *call) (*candidate, error) {
 			return c, nil
 		}
 	}
-	if writer, err := p.chooseForWrite(now); err != nil || p.needsBarrier {
+	if writer, err := p.chooseForWrite(now, call); err != nil || p.needsBarrier {
 		return writer, err
-	}
-	if call.refusedBy != nil {
-		return nextAfter(p.calls, call.refusedBy), nil
 	}
 	return leastLoaded(p.calls, p.turns.locks.Add(1), func(c *candidate) int32 { return c.conn.count(lock) }), nil
 }

@@ -62,23 +62,20 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	all := l.updateLinks(now, t)
 	l.leadership = l.leadership.observe(now, t.Snapshot)
 	l.spreading = l.spreading.observe(now, all)
-	running := runningSince(all)
-	for m := range l.conns {
-		m.runningSince.Store(running)
-	}
 	r, next := planRoutes(now, t.Snapshot, all, t.Nearest)
 	wake := &Schedule{now: now, Next: next}
 	r.resting = l.waking.holdsWrites(t, wake)
-	l.publish(balancer.State{
-		ConnectivityState: t.Overall.ConnectivityState,
-		Picker:            &picker{routes: r, all: all, created: now, snapshot: t.Snapshot, report: t.Report, child: t.Overall.Picker, turns: l.turns, newest: &l.newest},
-	})
+	p := &picker{routes: r, all: all, created: now, snapshot: t.Snapshot, report: t.Report, child: t.Overall.Picker, turns: l.turns, newest: &l.newest}
+	for m := range l.conns {
+		m.picker.Store(p)
+	}
+	l.publish(balancer.State{ConnectivityState: t.Overall.ConnectivityState, Picker: p})
 	for _, c := range all {
 		traffic := c.conn.traffic()
 		if !r.needsBarrier {
 			releaseBarriers(traffic.calls)
 		}
-		l.eject(c, judge(c, all), traffic, len(r.local), wake)
+		l.eject(c, judge(c, all, wake), traffic, len(r.local), wake)
 	}
 	for conn := range l.conns {
 		if !slices.ContainsFunc(all, func(c candidate) bool { return c.conn == conn }) {
@@ -98,7 +95,7 @@ func (l *Loop) updateLinks(now time.Time, t Topology) []candidate {
 			l.conns[c.Conn] = record
 		}
 		record.update(now, c.State, c.Conn.socket.Load())
-		record.id, record.unresponsive = c.Health.ID, c.Unresponsive
+		record.id, record.unresponsive, record.answered = c.Health.ID, c.Unresponsive, c.Answered
 		all[i] = candidate{conn: c.Conn, health: c.Health, link: record.link}
 	}
 	return all
@@ -190,7 +187,7 @@ func (r *connRecord) judgeRemoved(all []candidate, busy bool, wake *Schedule) ve
 	switch {
 	case r.unresponsive && replaced:
 		return vacate
-	case slices.ContainsFunc(all, func(c candidate) bool { return c.health.ID == r.id && judge(c, all) == eject }):
+	case slices.ContainsFunc(all, func(c candidate) bool { return c.health.ID == r.id && judge(c, all, wake) == eject }):
 		return retire // Its member fails at another endpoint, as when Sync has replaced a load balancer.
 	case !wake.WaitUntil(r.removed.Add(abandonAfter)) && replaced:
 		return retire

@@ -24,6 +24,9 @@ func pickerOfAll(members string) *picker {
 	p := pickerOf(members)
 	_, p.all = clusterOf(members, time.Hour)
 	p.routes, _ = planRoutes(stepTime, &prober.Snapshot{}, p.all, false)
+	for _, c := range p.all {
+		c.conn.picker.Store(p)
+	}
 	return p
 }
 
@@ -76,9 +79,16 @@ func TestReadFollowsALeaderInDoubtOnlyWhileItAnswers(t *testing.T) {
 
 // A member that has restarted knows no earlier token, and has the fewest locks.
 func TestCallWithAnUnknownTokenTriesTheOtherMembers(t *testing.T) {
-	for method, message := range map[string]proto.Message{pb.KV_Range_FullMethodName: &pb.RangeRequest{Serializable: true}, "/v3lockpb.Lock/Lock": nil} {
+	for method, tt := range map[string]struct {
+		message proto.Message
+		want    string
+	}{
+		pb.KV_Range_FullMethodName: {&pb.RangeRequest{Serializable: true}, "2013"},
+		pb.KV_Put_FullMethodName:   {&pb.PutRequest{}, "0123"},
+		"/v3lockpb.Lock/Lock":      {nil, "2013"},
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := pickerOfAll("*H H H")
+			p := pickerOfAll("*H H H S U E h")
 			p.all[0].conn.inFlight[lock].Store(5)
 			p.all[1].conn.inFlight[lock].Store(5)
 			answered(p, 2, login, 10)
@@ -89,8 +99,8 @@ func TestCallWithAnUnknownTokenTriesTheOtherMembers(t *testing.T) {
 				tried += ctx.(*call).conn.Address
 				return rpctypes.ErrGRPCInvalidAuthToken
 			}
-			if _ = Unary(t.Context(), method, message, nil, nil, invoke, ProxyOption{}); tried != "2012" {
-				t.Errorf("%s has tried the members %s, want 2012", method, tried)
+			if _ = Unary(t.Context(), method, tt.message, nil, nil, invoke, ProxyOption{}); tried != tt.want {
+				t.Errorf("%s has tried the members %s, want %s", method, tried, tt.want)
 			}
 		})
 	}

@@ -1,16 +1,14 @@
 package route
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
-
-// newTokenAttempts is how often a proxy sends a call whose token is refused. The member that has issued
-// a token can be one entry ahead of the one that gets the next call, which a client with one connection never sees.
-const newTokenAttempts = 4
 
 // ProxyOption marks the calls of a proxy. Its clients are not clientv3, so the policy does what that would.
 type ProxyOption struct{ grpc.EmptyCallOption }
@@ -23,21 +21,51 @@ func IsProxied(opts []grpc.CallOption) bool {
 	})
 }
 
-// proxyRetries reports whether to repeat a call of a proxy. etcd checks the token before it proposes a write.
-func proxyRetries(c *call, err error) bool {
-	switch {
-	case !c.wasSent():
-		return status.Code(err) == codes.Unavailable
-	case TokenFaultOf(err.Error()) == TokenUnknown:
-		return c.attempt+1 < newTokenAttempts
-	}
-	return c.kind == read && isTransient(err)
+// Caller is a call option with what a proxy knows about the client of a watch stream. A proxy keeps no
+// passwords, but it sees the logins on the client's connection.
+type Caller interface {
+	// UserOf returns the user whose login has returned the token, or "".
+	UserOf(token string) string
+	// NewestToken returns the token from the latest login of the user, or "".
+	NewestToken(user string) string
+	// CanLogIn reports whether the latest login has succeeded.
+	CanLogIn() bool
+	// Stopping ends when the proxy begins to shut down.
+	Stopping() context.Context
 }
 
-// tokenRefuser returns the member that has not known the token of a call, or nil.
-func tokenRefuser(c *call, err error) *Conn {
-	if member, _ := c.latestSend(); TokenFaultOf(err.Error()) == TokenUnknown {
-		return member
+// CallerOf returns nil if the call is not that of a proxy.
+func CallerOf(opts []grpc.CallOption) Caller {
+	for _, o := range opts {
+		if caller, ok := o.(Caller); ok {
+			return caller
+		}
+	}
+	if IsProxied(opts) {
+		return UnknownCaller{}
 	}
 	return nil
+}
+
+// UnknownCaller is the client of a proxy that tells nothing about it.
+type UnknownCaller struct{}
+
+func (UnknownCaller) UserOf(string) string      { return "" }
+func (UnknownCaller) NewestToken(string) string { return "" }
+func (UnknownCaller) CanLogIn() bool            { return false }
+func (UnknownCaller) Stopping() context.Context { return context.Background() }
+
+// proxyRetries reports whether to repeat a call of a proxy.
+func proxyRetries(c *call, err error) bool {
+	if !c.wasSent() {
+		return status.Code(err) == codes.Unavailable
+	}
+	return c.kind == read && isTransient(err) && !c.hasTimedOut()
+}
+
+// hasTimedOut reports whether a call without a deadline has had all of etcd's request timeout at one member.
+func (c *call) hasTimedOut() bool {
+	_, hasDeadline := c.Deadline()
+	_, placed := c.latestSend()
+	return !hasDeadline && time.Since(placed.started) >= retryLimit
 }

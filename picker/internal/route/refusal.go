@@ -1,10 +1,34 @@
 package route
 
 import (
+	"context"
+	"slices"
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/quorumwise/quorumwise/prober"
 )
+
+// TokenOf returns the token that etcd will find in the metadata of a call, or "".
+func TokenOf(ctx context.Context) string {
+	md, _ := metadata.FromOutgoingContext(ctx)
+	for _, header := range []string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {
+		if values := md[header]; len(values) > 0 {
+			return strings.TrimPrefix(values[0], "Bearer ")
+		}
+	}
+	return ""
+}
+
+// WithToken replaces the token in the metadata of a call. etcd prefers this header to the other.
+func WithToken(ctx context.Context, token string) context.Context {
+	md, _ := metadata.FromOutgoingContext(ctx)
+	md = metadata.Join(md)
+	md.Set(rpctypes.TokenFieldNameGRPC, token)
+	return metadata.NewOutgoingContext(ctx, md)
+}
 
 // TokenFault is what a member has found wrong with the token of a call or watch.
 type TokenFault int
@@ -29,4 +53,57 @@ func TokenFaultOf(reason string) TokenFault {
 		return TokenUseless
 	}
 	return TokenNotAtFault
+}
+
+// Refusers are the members that have not known the token of a call or stream. A member forgets simple tokens
+// when it restarts, and lets them expire by itself. It checks the token before it does anything else, so what
+// it has refused can try each other member once.
+type Refusers []*Conn
+
+// refused adds the member of a call to its refusers, and reports whether there is another member to try.
+func (c *call) refused(earlier Refusers) (all Refusers, tryAnother bool) {
+	conn, _ := c.latestSend()
+	if conn == nil || slices.Contains(earlier, conn) {
+		return earlier, false
+	}
+	all = append(slices.Clip(earlier), conn)
+	return all, conn.picker.Load().untried(c.request, all) != nil
+}
+
+// Refused is for a stream whose token its member has not known. It returns the refusers for the next
+// stream, and whether there is a member left for that.
+func (s *Stream) Refused(earlier Refusers) (all Refusers, tryAnother bool) {
+	return s.call.refused(earlier)
+}
+
+// untried returns the best member that has not refused, or nil. A call also tries those that are suspect or
+// drain, as one of them may be the last to know the token. A stream would leave them again at once.
+func (p *picker) untried(r request, refusers Refusers) *candidate {
+	var best *candidate
+	for i := range p.all {
+		c := &p.all[i]
+		usable := slices.ContainsFunc(p.calls, c.is) || !r.reopened() && c.mayStillAnswer()
+		if usable && !slices.Contains(refusers, c.conn) && (best == nil || c.rank() < best.rank()) {
+			best = c
+		}
+	}
+	return best
+}
+
+func (c candidate) is(other candidate) bool { return c.conn == other.conn }
+
+func (c candidate) mayStillAnswer() bool {
+	return c.connected() && (c.health.State == prober.Suspect || c.health.Draining)
+}
+
+// avoidRefusers replaces the usual choice if that member has refused the call already.
+func (p *picker) avoidRefusers(c *call, usual *candidate) *candidate {
+	pinned := c.required != nil || c.kind == lock && usual.conn.mayDelete(c.key)
+	if pinned || !slices.Contains(c.refusers, usual.conn) {
+		return usual
+	}
+	if other := p.untried(c.request, c.refusers); other != nil {
+		return other
+	}
+	return usual
 }

@@ -16,6 +16,9 @@ const (
 	// leaderWait is how long writes wait for a leader that is in doubt before they look for another
 	// way. It is etcd's default election timeout.
 	leaderWait = time.Second
+	// connectWait is how long the streams of a proxy wait while no member is connected. That spares
+	// them a quick restart, and their clients hear of a longer one within etcd's request timeout.
+	connectWait = retryLimit - time.Second
 	// nearWindow is how much farther than the nearest member another one may be to count as near.
 	nearWindow = 5 * time.Millisecond
 )
@@ -36,6 +39,7 @@ type link struct {
 	downSince    time.Time       // zero while there is one
 	upSince      time.Time       // when the newest connection was made
 	unresponsive bool            // see ConnState
+	answered     time.Time       // see ConnState
 	attempted    bool            // the first attempt to connect has ended
 	distance     time.Duration   // how long the newest handshake took
 }
@@ -54,13 +58,14 @@ const (
 	rankUsable   rank = iota
 	rankDraining      // asked to be left, but it has quorum
 	rankFallback      // leads to some member, in an unknown state
-	rankFailing       // may not answer
+	rankFailing       // may have no quorum, but serves history and gives etcd's own errors
+	rankSilent        // its connection answers no ping
 	rankExcluded      // refuses calls or gives wrong answers
 )
 
 func (c candidate) rank() rank {
 	if c.unresponsive {
-		return max(c.memberRank(), rankFailing)
+		return max(c.memberRank(), rankSilent)
 	}
 	return c.memberRank()
 }
@@ -91,6 +96,7 @@ type routes struct {
 	needsBarrier bool // a write goes only to a member that has just answered a barrier read
 	resting      bool // a write wakes the prober, and waits
 	starting     bool // streams and logins wait
+	stranded     bool // the streams of a proxy are refused
 }
 
 // planRoutes returns the routes and the time at which they expire.
@@ -107,6 +113,7 @@ func planRoutes(now time.Time, s *prober.Snapshot, all []candidate, nearestOnly 
 			r.starting = true
 		}
 	}
+	r.stranded = len(r.calls) == 0 && !expiry.WaitUntil(lastDisconnected(all).Add(connectWait))
 	switch {
 	case expiry.WaitUntil(writesHeldUntil(s, all)):
 	case leaderMayBeLost(s):
@@ -131,6 +138,13 @@ func connectionWait(pending candidate, connected []candidate) time.Duration {
 		}
 	}
 	return wait
+}
+
+func lastDisconnected(all []candidate) (latest time.Time) {
+	for _, c := range all {
+		latest = later(latest, c.downSince)
+	}
+	return latest
 }
 
 func leads(c candidate) bool { return c.health.Leads }
@@ -207,6 +221,6 @@ func inDoubtSince(leader candidate) time.Time {
 // barrierOrder lists the members to try while no member passes its checks: the last leader, then
 // the best of the others. States stand still without a quorum, so a failing leader is tried too.
 func barrierOrder(all []candidate) []candidate {
-	first := func(c candidate) bool { return leads(c) && c.connected() && c.rank() != rankExcluded }
+	first := func(c candidate) bool { return leads(c) && c.connected() && c.rank() <= rankFailing }
 	return slices.Concat(filter(all, first), filter(bestRanked(all), func(c candidate) bool { return !first(c) }))
 }

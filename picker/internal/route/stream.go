@@ -2,9 +2,11 @@ package route
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -44,6 +46,8 @@ type StreamConfig struct {
 	Mover   Mover // Nil if the policy has to end the stream when it should move.
 	// Replaces, unless it is nil, is not counted among the streams of its member.
 	Replaces *Stream
+	// Refusers are avoided, see [Stream.Refused].
+	Refusers Refusers
 	// Elsewhere waits until some member passes its checks, and prefers another one than that of Replaces.
 	Elsewhere bool
 }
@@ -53,6 +57,7 @@ type streamInfo struct {
 	mover       Mover
 	replaces    *Conn
 	elsewhere   bool
+	proxied     bool
 	downloading atomic.Bool // The response of a download has begun to arrive.
 }
 
@@ -70,7 +75,7 @@ func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 		r = r.forProxy(config.Method)
 	}
 	c := newCall(ctx, r)
-	c.stream = &streamInfo{mover: config.Mover, elsewhere: config.Elsewhere}
+	c.stream, c.refusers = &streamInfo{mover: config.Mover, elsewhere: config.Elsewhere, proxied: config.Proxied}, config.Refusers
 	if config.Replaces != nil {
 		c.stream.replaces, _ = config.Replaces.call.latestSend()
 	}
@@ -92,8 +97,9 @@ func (s *Stream) RecvMsg(m any) error {
 	if err := s.ClientStream.RecvMsg(m); err != nil {
 		return s.Fail(err)
 	}
-	if s.call.kind == watch {
-		s.call.observe(m)
+	if r, ok := m.(*pb.WatchResponse); ok {
+		s.call.observe(r)
+		s.observeProgress(r)
 	}
 	return nil
 }
@@ -126,16 +132,16 @@ func requiredConn(opts []grpc.CallOption) *Conn {
 // RunningSince returns since when the cluster has certainly not been restored, or nil.
 func (s *Stream) RunningSince() *time.Time {
 	if conn, _ := s.call.latestSend(); conn != nil {
-		return conn.runningSince.Load()
+		return runningSince(conn.picker.Load().all)
 	}
 	return nil
 }
 
 // CanReopen reports whether another stream may succeed after err. It follows clientv3, which ends
-// the streams that require a leader when their member has none.
+// the streams that require a leader when their member has none. A proxy that has no member says so too.
 func CanReopen(err error) bool {
 	code := status.Code(err)
-	return (code == codes.Unavailable || code == codes.Internal) && !IsNoLeader(err)
+	return (code == codes.Unavailable || code == codes.Internal) && !IsNoLeader(err) && !errors.Is(err, errNoMember)
 }
 
 // IsNoLeader reports whether a member has refused a call that requires a leader.

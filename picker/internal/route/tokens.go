@@ -7,9 +7,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 )
 
 const (
@@ -62,15 +60,14 @@ func (s renewalStream) RecvMsg(m any) error {
 
 // noteUse shows the token of an answered call to all usable members, unless that was done lately.
 func (r *TokenRefresher) noteUse(ctx context.Context, cc *grpc.ClientConn) {
-	md, _ := metadata.FromOutgoingContext(ctx)
-	tokens := md[rpctypes.TokenFieldNameGRPC]
-	if len(tokens) == 0 || !isSimpleToken(tokens[0]) || !r.claim(tokens[0]) {
+	token := TokenOf(ctx)
+	if !isSimpleToken(token) || !r.claim(token) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(context.Background(), rpctypes.TokenFieldNameGRPC, tokens[0]), tokenRefreshInterval)
+	ctx, cancel := context.WithTimeout(WithToken(context.Background(), token), tokenRefreshInterval)
 	context.AfterFunc(ctx, func() {
 		cancel()
-		r.release(tokens[0])
+		r.release(token)
 	})
 	go func() {
 		read := &pb.RangeRequest{Key: []byte(Name), CountOnly: true, Serializable: true}

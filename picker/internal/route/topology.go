@@ -1,6 +1,8 @@
 package route
 
 import (
+	"time"
+
 	"google.golang.org/grpc/balancer"
 
 	"github.com/quorumwise/quorumwise/prober"
@@ -21,5 +23,6 @@ type ConnState struct {
 	Conn         *Conn
 	State        balancer.State // One that is not verified shows as connecting.
 	Health       prober.Member
-	Unresponsive bool // It does not answer a ping, whatever the checks say about its member.
+	Unresponsive bool      // It does not answer a ping, whatever the checks say about its member.
+	Answered     time.Time // Since when it has answered pings while another connection does not, or zero.
 }
