@@ -26,8 +26,9 @@ var policyReplaced = &prober.Snapshot{Warnings: []prober.Warning{{
 
 // binding holds what cannot travel in the JSON of a service config. Its interceptors keep it alive.
 type binding struct {
-	logger *slog.Logger
-	login  loginKey // only the credentials are set
+	logger  *slog.Logger
+	login   loginKey // only the credentials are set
+	isProxy bool
 
 	parsed   atomic.Bool // gRPC has parsed the service config, so the policy is in use
 	replaced sync.Map    // the targets of the open clients that have been reported without the policy
@@ -51,7 +52,7 @@ func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
 // do what clientv3 otherwise would. They repeat reads, wait for a connection, and reopen watch and
 // keepalive streams. They also keep the tokens that are in use alive at every member.
 func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.DialOption {
-	options := c.bind(&binding{logger: logger, login: loginKey{user: user, password: password}})
+	options := c.bind(&binding{logger: logger, login: loginKey{user: user, password: password}, isProxy: true})
 	tokens := &route.TokenRefresher{}
 	return append(options, grpc.WithDefaultCallOptions(route.ProxyOption{}),
 		grpc.WithChainUnaryInterceptor(tokens.Unary), grpc.WithChainStreamInterceptor(tokens.Stream))

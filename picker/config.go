@@ -35,6 +35,7 @@ type channelConfig struct {
 	// targeted is set for the channels of clientv3's Dial, Status, Defragment and HashKV. They stay
 	// on their endpoint, and are not reported as clients.
 	targeted bool
+	broken   compat.Broken // none for a proxy, which does not use clientv3
 
 	firstUse sync.Once
 	path     pathID       // set by firstUse
@@ -45,16 +46,23 @@ type channelConfig struct {
 func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfig, error) {
 	// Dial uses the target and the options of the client's main channel, possibly with the same
 	// endpoint, and either channel may connect first. Only the call stack tells them apart.
-	c := &channelConfig{targeted: compat.CalledBy("(*Client).Dial")}
+	c := &channelConfig{targeted: compat.IsTargetedDial()}
 	if err := json.Unmarshal(js, &c.Config); err != nil {
 		return nil, fmt.Errorf("%s: %w", Name, err)
 	}
 	if c.StallTolerance < 0 {
 		return nil, fmt.Errorf("%s: the stall tolerance %v is negative: use 0 for the default of %v", Name, c.StallTolerance, prober.DefaultStallTolerance)
 	}
-	if b := bindings.load(c.Binding); b != nil {
+	b := bindings.load(c.Binding)
+	if b != nil {
 		b.parsed.Store(true)
 		c.logger, c.credentials = b.logger, b.login
+	}
+	if b == nil || !b.isProxy {
+		c.broken = compat.Check()
+	}
+	if !c.broken.AllowsDiscovery() {
+		c.Discovery = discovery.Off
 	}
 	return c, nil
 }

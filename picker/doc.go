@@ -18,6 +18,7 @@
 //	liveness.go      when it is pinged and replaced
 //	reachability.go  what Health says while it cannot be made
 //	report.go        how Health and the metrics stay current
+//	assumptions.go   the warning about a clientv3 that has changed
 //	binding.go       what dial options pass to the policy; login.go adds the client's login
 //
 // The internal packages do the rest:

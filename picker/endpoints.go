@@ -95,6 +95,9 @@ func (e *endpointSet) startChannel() {
 	c := e.config
 	c.path = newPathID(e.opts.Dialer, e.opts.DialCreds, c.Identity)
 	if !c.targeted {
+		for _, w := range changedClientv3(c.broken) {
+			logWarning(c.logger, w)
+		}
 		c.credentials.path = c.path
 		c.login = findLogin(time.Now(), e.opts.Target.String(), c.credentials.at(e.given))
 	}

@@ -67,7 +67,7 @@ var requestedLogins sync.Map
 // client's own, unless an earlier interceptor has called on from another goroutine. So before any
 // other login starts the policy, clientv3 is asked for one.
 func interceptLogin(ctx context.Context, cc *grpc.ClientConn, request *pb.AuthenticateRequest, reply any, invoke func() error) error {
-	if ctx.Value(ownLoginKey{}) != nil || compat.CalledBy("New") {
+	if ctx.Value(ownLoginKey{}) != nil || compat.IsFirstLogin() {
 		return offerLogin(cc, request, reply, invoke)
 	}
 	if cc.GetState() == connectivity.Idle {

@@ -1,5 +1,5 @@
 // Package compat holds what the picker assumes about the internals of clientv3, which offers no API for it.
-// Each assumption has a test that fails when a new release of clientv3 breaks it.
+// [Check] tries each assumption when the program runs, so that a feature can step aside if one fails.
 package compat
 
 import (
@@ -16,8 +16,14 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// CalledBy reports whether an exported function of clientv3 is on the call stack.
-func CalledBy(function string) bool {
+// IsFirstLogin reports whether the current call is the login of clientv3.New.
+func IsFirstLogin() bool { return calledBy("New") }
+
+// IsTargetedDial reports whether the channel that is being made is for calls to one endpoint, such as Status.
+func IsTargetedDial() bool { return calledBy("(*Client).Dial") }
+
+// calledBy reports whether a function of clientv3 is on the call stack.
+func calledBy(function string) bool {
 	const depth = 128 // This leaves room for the application's interceptors.
 	var callers [depth]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
@@ -32,9 +38,14 @@ func CalledBy(function string) bool {
 }
 
 // IsWatcher reports whether a stream belongs to a clientv3.Watcher. Other callers expect to
-// see their stream break. A Watcher's context has no deadline, but returns the Unix epoch for it. If an
-// interceptor has added one, the description of the context still begins with the Watcher's type.
+// see their stream break. The call stack tells if an interceptor has hidden the context.
 func IsWatcher(ctx context.Context) bool {
+	return hasWatcherContext(ctx) || calledBy("(*watchGRPCStream).openWatchClient")
+}
+
+// hasWatcherContext relies on a Watcher's context having no deadline, but returning the Unix epoch for it. If an
+// interceptor has added one, the description of the context still begins with the Watcher's type.
+func hasWatcherContext(ctx context.Context) bool {
 	if deadline, ok := ctx.Deadline(); !ok && deadline.Equal(time.Unix(0, 0)) {
 		return true
 	}

@@ -66,7 +66,7 @@ func observedClient(t *testing.T, onLogin func()) *clientv3.Client {
 
 func TestOnlyTheFirstLoginIsCalledByNew(t *testing.T) {
 	var calledByNew []bool
-	cli := observedClient(t, func() { calledByNew = append(calledByNew, CalledBy("New")) })
+	cli := observedClient(t, func() { calledByNew = append(calledByNew, IsFirstLogin()) })
 	if _, err := cli.Authenticate(t.Context(), "other", "password"); err != nil || !slices.Equal(calledByNew, []bool{true, false}) {
 		t.Errorf("the logins were called by New: %v (%v), want only the first of two", calledByNew, err)
 	}
@@ -77,5 +77,13 @@ func TestClientv3LogsInBeforeItOpensAStream(t *testing.T) {
 	cli := observedClient(t, func() { logins++ })
 	if err := LogIn(t.Context(), cli.ActiveConnection()); err != nil || logins != 2 {
 		t.Errorf("%d logins (%v), want that of New and one more", logins, err)
+	}
+}
+
+func TestAllAssumptionsHold(t *testing.T) {
+	for range 100 {
+		if broken := checkAll(); len(broken) > 0 {
+			t.Fatalf("these do not hold: %q", broken)
+		}
 	}
 }
