@@ -45,6 +45,7 @@ type grpcMode struct {
 	endpoints  *manual.Resolver
 	channel    *grpc.ClientConn
 	server     *grpc.Server
+	beginStop  context.CancelFunc // It has watch streams tell their clients where to resume.
 	handoff    *handoff
 	relayedTLS atomic.Bool
 	refusals   rate.Sometimes
@@ -60,8 +61,11 @@ func (g *gateway) newGRPCMode(seeds []seed, startRelay func()) (*grpcMode, error
 	if m.channel, err = m.newChannel(); err != nil {
 		return nil, fmt.Errorf("--grpc: %w", err)
 	}
+	stopping, beginStop := context.WithCancel(context.Background())
+	m.beginStop = beginStop
 	m.server = forward.NewServer(forward.Config{
-		Channel: m.channel, MaxRequestBytes: cmp.Or(g.GRPC.MaxRequestBytes, defaultMaxRequestBytes), AdvertiseURL: g.GRPC.AdvertiseClientURL,
+		Stopping: stopping,
+		Channel:  m.channel, MaxRequestBytes: cmp.Or(g.GRPC.MaxRequestBytes, defaultMaxRequestBytes), AdvertiseURL: g.GRPC.AdvertiseClientURL,
 		OnPlainMemberList: sync.OnceFunc(func() {
 			g.log.Warn("a client has listed the members, and bypasses the gateway if it follows their URLs", "remedy", "give --advertise-client-url")
 		}),
@@ -146,6 +150,7 @@ func (m *grpcMode) stop() {
 	defer m.channel.Close()
 	force := time.AfterFunc(stopGrace, m.server.Stop)
 	defer force.Stop()
+	m.beginStop()
 	m.server.GracefulStop()
 }
 

@@ -222,7 +222,7 @@ func TestGRPCGatewayFailsOverWithPasswords(t *testing.T) {
 		"partition":               {false, (*watchTest).partition, 1},
 		"expired token/partition": {true, (*watchTest).partition, 2},
 		"expired token/crash":     {true, func(w *watchTest) { w.follower.Etcd().Kill() }, 2},
-		"expired token/stall":     {true, func(w *watchTest) { w.freeze(func() {}) }, 1},
+		"expired token/stall":     {true, func(w *watchTest) { w.freeze(func() {}) }, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {

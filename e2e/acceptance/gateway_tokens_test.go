@@ -225,7 +225,7 @@ func TestNewWatchesAvoidAMemberThatHasForgottenTheirToken(t *testing.T) {
 func watchStreamsStarted(t *testing.T, c *cluster.Cluster) (streams int) {
 	t.Helper()
 	for _, m := range c.Members() {
-		n, err := m.Metric(t.Context(), "grpc_server_started_total", `grpc_method="Watch"`)
+		n, err := m.Metric(t.Context(), "grpc_server_started_total", `grpc_service="etcdserverpb.Watch"`)
 		must(t, err)
 		streams += int(n)
 	}
@@ -265,4 +265,32 @@ func TestWatchesWithAnExpiredTokenAreRefusedAtOnce(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The gateway ends the stream of a clientv3 only to let it log in. That is needless if it has done so already, and
+// fatal if it no longer can.
+func TestAgedWatchKeepsItsStreamThroughAStall(t *testing.T) {
+	t.Parallel()
+	for name, passwordChanges := range map[string]bool{"after a new login": false, "after a refused login": true} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := startWithTokens(t, simpleTokens)
+				w := watchOnFollower(t, c, newOfficialClient(t, gatewayClientConfig(t, c)))
+				time.Sleep(pastTokenLifetime)
+				if passwordChanges {
+					_, err := w.admin.UserChangePassword(t.Context(), cluster.AppUser, "new")
+					must(t, err)
+					w.sync()
+				}
+				if _, err := w.app.Get(harnessContext(t, setupTimeout), "key"); (err != nil) != passwordChanges {
+					t.Fatalf("the Get has returned %v", err)
+				}
+				w.freeze(func() {})
+				revision := w.put("quiet", "new")
+				if r := w.next(w.events); len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
+					t.Errorf("got %v (%v), want the event of revision %d, and no sign of a new stream", r.Events, r.Err(), revision)
+				}
+			})
+		})
+	}
 }

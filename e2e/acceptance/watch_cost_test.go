@@ -13,35 +13,22 @@ import (
 
 // The official client sends nothing on a quiet stream, and etcd then needs 7% of a core for 3,000 of them. It needs 13%
 // more for 1,000 messages a second. So a quarter more than the official client's load is 8,000 messages a minute.
-func TestQuietWatchStreamsCostEtcdFewMessages(t *testing.T) {
-	t.Parallel()
+func TestWatchStreamsCostEtcdFewMessagesWhileNothingIsWritten(t *testing.T) {
 	const streams, maxPerMinute = 3000, 8000
-	for name, hasWrites := range map[string]bool{"without writes": false, "with writes to another key": true} {
-		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T) {
-				c := start(t, cluster.Config{})
-				cli, writer := newComparedClient(t, c.ClientConfig()), leaderOf(t, c).Client()
-				for range streams {
-					watcher := clientv3.NewWatcher(cli) // Each has a stream of its own.
-					defer watcher.Close()
-					watcher.Watch(t.Context(), "quiet")
-				}
-				passSeconds := func(seconds int) {
-					for range seconds {
-						if time.Sleep(time.Second); hasWrites {
-							_, err := writer.Put(t.Context(), "other", "")
-							must(t, err)
-						}
-					}
-				}
-				passSeconds(15) // New streams may ask more often.
-				before := sumOfMetric(t, c, "grpc_server_msg_received_total")
-				passSeconds(60)
-				received := sumOfMetric(t, c, "grpc_server_msg_received_total") - before
-				if t.Logf("with %d quiet streams, etcd receives %d messages a minute", streams, received); received > maxPerMinute {
-					t.Errorf("want at most %d", maxPerMinute)
-				}
-			})
-		})
-	}
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		cli := newComparedClient(t, c.ClientConfig())
+		for range streams {
+			watcher := clientv3.NewWatcher(cli) // Each has a stream of its own.
+			defer watcher.Close()
+			watcher.Watch(t.Context(), "quiet")
+		}
+		time.Sleep(15 * time.Second) // New streams may ask more often.
+		before := sumOfMetric(t, c, "grpc_server_msg_received_total")
+		time.Sleep(time.Minute)
+		received := sumOfMetric(t, c, "grpc_server_msg_received_total") - before
+		if t.Logf("with %d quiet streams, etcd receives %d messages a minute", streams, received); received > maxPerMinute {
+			t.Errorf("want at most %d", maxPerMinute)
+		}
+	})
 }

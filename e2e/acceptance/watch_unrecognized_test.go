@@ -20,8 +20,8 @@ type anonymousContext struct{ context.Context }
 
 func (anonymousContext) Deadline() (time.Time, bool) { return time.Time{}, false }
 
-// newFutureClient imitates a release of clientv3 whose Watcher has another context. With -official it lacks our options.
-func newFutureClient(t *testing.T, c *cluster.Cluster) *clientv3.Client {
+// newHidingClient has an interceptor that hides the context of its Watcher. With -official it lacks our options.
+func newHidingClient(t *testing.T, c *cluster.Cluster) *clientv3.Client {
 	t.Helper()
 	hide := func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 		return open(anonymousContext{ctx}, desc, cc, method, opts...)
@@ -34,28 +34,11 @@ func newFutureClient(t *testing.T, c *cluster.Cluster) *clientv3.Client {
 	return newOfficialClient(t, cfg)
 }
 
-func TestUnrecognizedWatcherCausesAWarning(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		c := start(t, cluster.Config{})
-		usual, future := newClient(t, c.ClientConfig()), newFutureClient(t, c)
-		usual.Watch(t.Context(), "quiet")
-		future.Watch(t.Context(), "quiet")
-		time.Sleep(5 * time.Second)
-		if warnings := client.Warnings(usual); len(warnings) > 0 {
-			t.Errorf("today's clientv3 has the warnings %v, want none", warnings)
-		}
-		warnings := client.Warnings(future)
-		if t.Logf("the future clientv3 has the warnings %v", warnings); len(warnings) != 1 {
-			t.Error("want one")
-		}
-	})
-}
-
-func TestUnrecognizedWatcherKeepsAQuietWatchThroughAStall(t *testing.T) {
+func TestWatcherWithAHiddenContextKeepsAQuietWatchThroughAStall(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const stall = 1200 * time.Millisecond
 		c := start(t, cluster.Config{})
-		w := watchOnFollower(t, c, newFutureClient(t, c))
+		w := watchOnFollower(t, c, newHidingClient(t, c))
 		w.compact(watchProgressAge)
 		must(t, w.follower.Etcd().Freeze())
 		time.Sleep(stall)

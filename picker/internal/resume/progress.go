@@ -45,14 +45,17 @@ type progress struct {
 	clientActive  time.Time // When it last asked or had a reply.
 }
 
-// Tick requests progress if possible, and returns when to call it again.
-func (st *Stream) Tick(now time.Time) time.Duration {
+// Tick requests progress if that can tell something new, and returns when to call it again. It takes the
+// revision that the member has just shown another stream, or zero.
+func (st *Stream) Tick(now time.Time, memberRevision int64) time.Duration {
 	p := &st.progress
 	p.stalled = p.unanswered && p.caughtUp && st.session.Undelivered() == 0 && !st.startsInTheFuture()
 	if p.clientMissed {
 		p.clientMissed, p.clientUnsent = false, max(p.clientUnsent, 1)
 	}
-	st.RequestProgress(now)
+	if !st.isCompleteThrough(memberRevision) {
+		st.RequestProgress(now)
+	}
 	if p.quietTicks++; st.recreating() {
 		p.quietTicks = 0
 	}
@@ -63,6 +66,19 @@ func (st *Stream) Tick(now time.Time) time.Duration {
 	}
 	p.interval = min(p.interval+minInterval, maxInterval)
 	return p.interval
+}
+
+// isCompleteThrough reports whether no reply is due, and one with this revision would advance no watch.
+func (st *Stream) isCompleteThrough(revision int64) bool {
+	if revision == 0 || st.progress.unanswered || st.progress.clientsTurn || !st.Complete() {
+		return false
+	}
+	for _, sub := range st.active {
+		if sub.watch.next <= revision {
+			return false
+		}
+	}
+	return true
 }
 
 // RetryInterval returns how soon to tick after a progress reply, if that has left the client waiting for another.

@@ -142,7 +142,7 @@ func (w *world) settleOn(paths ...*path) {
 func (w *world) tick() {
 	var wait time.Duration
 	for _, p := range w.paths {
-		wait = p.Tick(w.now)
+		wait = p.Tick(w.now, 0)
 	}
 	w.now = w.now.Add(wait)
 }

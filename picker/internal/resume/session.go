@@ -13,6 +13,7 @@ import (
 type Session struct {
 	watches map[int64]*watch // The announced watches by client ID.
 	pending []*watch         // The others, in the order of their requests.
+	held    int              // How many requests wait for one of those.
 	nextID  int64
 	streams []*Stream // Oldest first. Each has a subscription for every watch that has not ended.
 
@@ -20,6 +21,7 @@ type Session struct {
 	told         int64 // The highest revision of an event or notification for the client.
 	seen         int64 // See NotBefore.
 	responses    []Response
+	eventBytes   int // In responses.
 	fragmentSize int // See SplitResponses.
 }
 
@@ -89,12 +91,43 @@ func (s *Session) ConfirmWatches() {
 // ReportProgress queues a progress notification for each watch, so that the client can resume it.
 func (s *Session) ReportProgress() {
 	for _, w := range s.live() {
-		s.respond(Plain, &pb.WatchResponse{Header: s.history.header(w.start()), WatchId: w.clientID})
+		if w.next > 0 && w.start() <= s.history.revision {
+			s.respond(Plain, &pb.WatchResponse{Header: s.history.header(w.start()), WatchId: w.clientID})
+		}
 	}
+}
+
+// HasWatches reports whether some watch has not ended, including those that are being created.
+func (s *Session) HasWatches() bool {
+	for _, w := range s.watches {
+		if !w.ended {
+			return true
+		}
+	}
+	return len(s.pending) > 0
 }
 
 // OnRequest takes a request from the client.
 func (s *Session) OnRequest(now time.Time, r *pb.WatchRequest) {
+	if len(s.pending) > 0 && s.mayConcernPendingWatches(r) {
+		last := s.pending[len(s.pending)-1]
+		last.followers = append(last.followers, heldRequest{r, now})
+		s.held++
+		return
+	}
+	s.apply(now, r)
+}
+
+// mayConcernPendingWatches reports whether a request has to wait for the creations before it. etcd handles
+// requests in their order, so a client need not wait for the answer before it cancels a watch or asks for progress.
+func (s *Session) mayConcernPendingWatches(r *pb.WatchRequest) bool {
+	if cancel := r.GetCancelRequest(); cancel != nil {
+		return s.watches[cancel.GetWatchId()] == nil
+	}
+	return r.GetProgressRequest() != nil
+}
+
+func (s *Session) apply(now time.Time, r *pb.WatchRequest) {
 	switch request := r.GetRequestUnion().(type) {
 	case *pb.WatchRequest_CreateRequest:
 		w := newWatch(request.CreateRequest, s.seen)
@@ -120,9 +153,6 @@ func (s *Session) announce(w *watch, created *pb.WatchResponse) {
 	}
 	created.WatchId = w.clientID
 	s.respond(Plain, created)
-	if w.cancelled {
-		s.cancel(w.clientID)
-	}
 	s.nextPending()
 }
 
@@ -146,9 +176,13 @@ func (s *Session) isTaken(chosenID int64) bool {
 // isNext reports whether a new watch may be answered. Clients match the answers by their order.
 func (s *Session) isNext(w *watch) bool { return len(s.pending) > 0 && s.pending[0] == w }
 
-// nextPending removes the watch that has just been answered.
+// nextPending removes the watch that has just been answered, and applies the requests that have waited for it.
 func (s *Session) nextPending() {
-	if dequeue(&s.pending); len(s.pending) > 0 {
+	for w := dequeue(&s.pending); len(w.followers) > 0; s.held-- {
+		held := dequeue(&w.followers)
+		s.apply(held.arrived, held.request)
+	}
+	if len(s.pending) > 0 {
 		s.settle(s.pending[0])
 	}
 }
@@ -157,9 +191,6 @@ func (s *Session) nextPending() {
 func (s *Session) cancel(clientID int64) {
 	w := s.watches[clientID]
 	if w == nil {
-		if i := slices.IndexFunc(s.pending, func(w *watch) bool { return w.chosenID() == clientID }); i >= 0 && clientID != 0 {
-			s.pending[i].cancelled = true
-		}
 		return
 	}
 	s.end(w)
@@ -176,14 +207,18 @@ func (s *Session) end(w *watch) {
 
 func (s *Session) respond(kind Kind, r *pb.WatchResponse) {
 	s.responses = append(s.responses, Response{r, kind})
+	s.eventBytes += eventsSize(r.GetEvents())
 }
 
 // Undelivered returns how many responses wait for [Session.TakeResponse].
 func (s *Session) Undelivered() int { return len(s.responses) }
 
+// UndeliveredBytes returns about how large their events are.
+func (s *Session) UndeliveredBytes() int { return s.eventBytes }
+
 // Backlog returns how many messages wait on account of the client.
 func (s *Session) Backlog() int {
-	return len(s.responses) + len(s.pending) + len(s.streams[0].outbox) + s.streams[0].progress.clientUnsent
+	return len(s.responses) + len(s.pending) + s.held + len(s.streams[0].outbox) + s.streams[0].progress.clientUnsent
 }
 
 // TakeResponse returns the next message for the client, or false if there is none.
@@ -191,7 +226,9 @@ func (s *Session) TakeResponse() (Response, bool) {
 	if len(s.responses) == 0 {
 		return Response{}, false
 	}
-	return dequeue(&s.responses), true
+	r := dequeue(&s.responses)
+	s.eventBytes -= eventsSize(r.GetEvents())
+	return r, true
 }
 
 // dequeue removes and returns the first element of a queue that is not empty.

@@ -142,7 +142,7 @@ func TestOvertakenProgressReplyRepeatsNoEvent(t *testing.T) {
 	p.transmit()
 	w.client.requestProgress()
 	for range 5 {
-		for _, step := range []func(){p.transmit, p.receive, p.receive, p.sync, p.receive, p.sendControl, p.arrive, w.deliver} {
+		for _, step := range []func(){p.transmit, p.receive, p.receive, p.sync, p.receive, p.sendControl, p.arrive, p.transmit, w.deliver} {
 			step()
 		}
 	}

@@ -35,13 +35,24 @@ func (s *Session) respondInParts(w *watch, r *pb.WatchResponse) {
 func (s *Session) firstPart(w *watch, events []*mvccpb.Event) int {
 	size := 0
 	for i, e := range events {
-		size += eventOverhead + 2*len(e.GetKv().GetKey()) + len(e.GetKv().GetValue()) + len(e.GetPrevKv().GetValue())
+		size += eventSize(e)
 		isFull := w.request.GetFragment() && size > s.fragmentSize
 		if i > 0 && (isFull || revisionOf(e) != revisionOf(events[0])) {
 			return i
 		}
 	}
 	return len(events)
+}
+
+func eventSize(e *mvccpb.Event) int {
+	return eventOverhead + 2*len(e.GetKv().GetKey()) + len(e.GetKv().GetValue()) + len(e.GetPrevKv().GetValue())
+}
+
+func eventsSize(events []*mvccpb.Event) (size int) {
+	for _, e := range events {
+		size += eventSize(e)
+	}
+	return size
 }
 
 func revisionOf(e *mvccpb.Event) int64 { return e.GetKv().GetModRevision() }

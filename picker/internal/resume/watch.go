@@ -1,6 +1,8 @@
 package resume
 
 import (
+	"time"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
@@ -12,10 +14,10 @@ const noWatch = -1
 // watch is one watch of the client.
 type watch struct {
 	request   *pb.WatchCreateRequest
-	cancelled bool  // The client has cancelled its chosenID before the watch was announced.
-	clientID  int64 // It is noWatch until the client has been told of the creation.
-	ended     bool  // It was cancelled or has failed, and must not be recreated.
-	confirmed bool  // See ConfirmWatches.
+	followers []heldRequest // They came after the request, and wait for its answer.
+	clientID  int64         // It is noWatch until the client has been told of the creation.
+	ended     bool          // It was cancelled or has failed, and must not be recreated.
+	confirmed bool          // See ConfirmWatches.
 
 	// next is the invariant of this package: the client has every event of this watch below that
 	// revision. Zero means unknown.
@@ -25,6 +27,11 @@ type watch struct {
 	// first is where the watch begins at the earliest: after what the client had seen, or where a stream began that has
 	// reported progress.
 	first int64
+}
+
+type heldRequest struct {
+	request *pb.WatchRequest
+	arrived time.Time
 }
 
 // newWatch takes the revision that the client may have seen, or zero.

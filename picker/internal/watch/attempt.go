@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"math/rand/v2"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -35,6 +36,9 @@ type attempt struct {
 func (s *stream) newAttempt(why purpose, t token) *attempt {
 	a := &attempt{owner: s, state: s.session.Open(), began: time.Now(), purpose: why, token: t}
 	a.ctx, a.cancel = context.WithCancel(s.ctx)
+	if t.newer != "" {
+		a.ctx = route.WithToken(a.ctx, t.newer)
+	}
 	a.knownSince = a.began
 	return a
 }
@@ -51,7 +55,8 @@ func (a *attempt) Advise(advice route.Advice) {
 func (a *attempt) standing() standing {
 	return standing{
 		advice: a.advice, advised: a.advised, began: a.began, purpose: a.purpose, open: a.stream != nil,
-		complete: a.stream != nil && a.state.Complete(), stalled: a.state.Stalled(), needsClientLogin: a.owner.proxied && a.token.refused,
+		complete: a.stream != nil && a.state.Complete(), stalled: a.state.Stalled(),
+		backlogged: a.owner.isBacklogged(), needsClientLogin: a.token.needsClientLogin,
 	}
 }
 
@@ -82,7 +87,7 @@ func (a *attempt) close() {
 }
 
 func (a *attempt) open(config route.StreamConfig) (*route.Stream, error) {
-	config.Method, config.Mover = pb.Watch_Watch_FullMethodName, a
+	config.Method, config.Mover, config.Proxied = pb.Watch_Watch_FullMethodName, a, a.owner.isProxied()
 	return route.OpenStream(a.ctx, config)
 }
 
@@ -101,7 +106,9 @@ func (a *attempt) run(pause time.Duration, config route.StreamConfig) {
 func (a *attempt) serve(opened *route.Stream) {
 	a.update(func() {
 		a.stream, a.opened, a.owner.latestOpen = opened, time.Now(), opened
-		a.ticker = time.AfterFunc(a.state.Tick(a.opened), func() { a.update(a.tick) })
+		// Streams that were opened together tick apart, so that one can spare the others their requests.
+		first := a.state.Tick(a.opened, 0)
+		a.ticker = time.AfterFunc(first-rand.N(first/2), func() { a.update(a.tick) })
 	})
 	err := a.receive(opened)
 	a.update(func() { a.owner.onEnd(a, err) })
@@ -113,48 +120,54 @@ func (a *attempt) receive(opened *route.Stream) error {
 		if err := opened.RecvMsg(r); err != nil {
 			return err
 		}
-		if !verified && r.GetHeader().GetClusterId() != 0 { // grpc-proxy makes up headers without one.
-			if err := a.verifyHistory(opened, r.GetHeader()); err != nil {
-				return err
-			}
+		// grpc-proxy makes up headers without a cluster. A member that refuses the token would refuse the read too.
+		if !verified && r.GetHeader().GetClusterId() != 0 && tokenFault(r) == route.TokenNotAtFault {
+			a.verifyHistory(opened, r.GetHeader())
 			verified = true
 		}
 		a.awaitCatchUp(opened, r)
-		if !a.deliver(opened, r) {
+		continues, backlogged := a.deliver(opened, r)
+		if !continues {
 			return errResumeInClient
+		}
+		if backlogged {
+			a.update(a.awaitRoom)
 		}
 	}
 }
 
-// deliver waits until the client has room for a response. It reports false if the stream cannot continue.
-func (a *attempt) deliver(opened *route.Stream, r *pb.WatchResponse) (ok bool) {
-	s := a.owner
-	s.update(func() {
-		for a.isInUse() && s.session.Undelivered() >= maxUndelivered {
-			s.drained.Wait()
-		}
+// awaitRoom leaves the next response to gRPC's flow control until the client has read enough.
+func (a *attempt) awaitRoom() {
+	for a.isInUse() && a.owner.isBacklogged() {
+		a.owner.drained.Wait()
+	}
+}
+
+// deliver passes a response to the session.
+func (a *attempt) deliver(opened *route.Stream, r *pb.WatchResponse) (continues, backlogged bool) {
+	a.update(func() {
 		a.answered = true
 		switch {
-		case !a.isInUse():
 		case r.GetCreated() && r.GetCanceled():
-			ok = a.onRefusal(r)
+			continues = a.onRefusal(r)
 		case r.GetCreated() && !a.token.accepted:
-			a.token.accepted = true
+			a.token.accepted, a.token.refusers = true, nil
 			a.startVersionCheck(opened, r.GetHeader().GetMemberId())
 			fallthrough
 		default:
-			ok = a.state.OnResponse(r)
+			continues = a.state.OnResponse(r)
 			if wait, retries := a.state.RetryInterval(r); retries {
 				a.ticker.Reset(wait)
 			}
 		}
+		backlogged = a.owner.isBacklogged()
 	})
-	return ok
+	return continues, backlogged
 }
 
 func (a *attempt) tick() {
 	now := time.Now()
-	a.ticker.Reset(a.state.Tick(now))
+	a.ticker.Reset(a.state.Tick(now, a.stream.MemberRevision(now)))
 	if a.state.Complete() {
 		a.knownSince = a.opened
 	}

@@ -15,7 +15,8 @@ import (
 const (
 	// minRestoreTime is less than the restore of any cluster takes.
 	minRestoreTime = time.Second
-	// catchUpTimeout is how long a new watch waits for its member to reach what the client has seen.
+	// catchUpTimeout is how long responses wait for a linearizable read at their member. One that takes
+	// longer has probably no quorum, but still serves the history that it has.
 	catchUpTimeout = time.Second
 	// keyReadConcurrency limits the reads in flight that bridge a compaction.
 	keyReadConcurrency = 64
@@ -23,30 +24,47 @@ const (
 )
 
 // verifyHistory makes sure that the member still has the history that the watches have seen, given its
-// first header. Only a linearizable read tells a restored member from one that lags.
-func (a *attempt) verifyHistory(opened *route.Stream, first *pb.ResponseHeader) error {
+// first header. Only a linearizable read tells a restored member from one that lags. If that takes long,
+// the stream goes on meanwhile: without a quorum, the member has no new revisions to tell.
+func (a *attempt) verifyHistory(opened *route.Stream, first *pb.ResponseHeader) {
 	origin := a.state.Origin()
 	var keptRunning bool
 	a.update(func() { keptRunning = a.clusterKeptRunning(opened) })
 	if origin.LeadsTo(first, keptRunning) {
-		return nil
+		return
 	}
-	var check *pb.RangeRequest
-	a.update(func() { a.answered, check = true, a.owner.session.HistoryCheck() })
+	wait, verified := context.WithTimeout(a.ctx, catchUpTimeout)
+	defer verified()
+	a.update(func() {
+		a.answered = true
+		check := a.owner.session.HistoryCheck()
+		a.owner.running.Go(func() {
+			defer verified()
+			switch current, err := a.readAtMember(opened, check); {
+			case route.IsNoLeader(err):
+				a.update(func() { a.owner.onEnd(a, err) })
+			case err != nil || !origin.LeadsTo(current, keptRunning):
+				a.update(func() { a.owner.onEnd(a, errResumeInClient) })
+			}
+		})
+	})
+	<-wait.Done()
+}
+
+// readAtMember repeats a read for as long as the member of the stream is unavailable.
+func (a *attempt) readAtMember(opened *route.Stream, read *pb.RangeRequest) (*pb.ResponseHeader, error) {
 	sameMember, _ := opened.SameMember()
-	r, err := pb.NewKVClient(a.owner.conn).Range(a.ctx, check, sameMember, grpc.WaitForReady(true))
-	switch {
-	case route.CanReopen(err) || route.IsNoLeader(err):
-		return err
-	case err != nil || !origin.LeadsTo(r.GetHeader(), keptRunning):
-		return errResumeInClient
+	for {
+		r, err := pb.NewKVClient(a.owner.conn).Range(a.ctx, read, sameMember, grpc.WaitForReady(true))
+		if !route.CanReopen(err) || !route.Sleep(a.ctx, maxReopenPause) {
+			return r.GetHeader(), err
+		}
 	}
-	return nil
 }
 
 // awaitCatchUp holds back the creation of a watch while its member is behind what the client of a proxy has seen.
 func (a *attempt) awaitCatchUp(opened *route.Stream, r *pb.WatchResponse) {
-	if !a.owner.proxied || !r.GetCreated() {
+	if !a.owner.isProxied() || !r.GetCreated() {
 		return
 	}
 	var read *pb.RangeRequest

@@ -2,7 +2,8 @@
 //
 // A stream is replaced make-before-break: the old gRPC stream keeps delivering until its replacement
 // carries all watches. move.go decides when to open, promote and drop a replacement, stream.go applies
-// that, and attempt.go drives one gRPC stream. One lock per stream guards all of its state, and nothing
+// that, and attempt.go drives one gRPC stream. refusal.go renews the token, and proxy.go serves the client
+// of a proxy. One lock per stream guards all of its state, and nothing
 // that blocks runs under it.
 package watch
 
@@ -32,11 +33,15 @@ func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *
 	opener := func(opts ...grpc.CallOption) route.Opener {
 		return func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) }
 	}
-	if proxied := route.IsProxied(opts); proxied || compat.IsWatcher(ctx) {
+	caller := route.CallerOf(opts)
+	if caller == nil && !compat.Check().AllowsMovingWatches() {
+		return route.OpenUnmovable(ctx, route.StreamConfig{Method: method, Open: opener(opts...), Mover: staying{}})
+	}
+	if caller != nil || compat.IsWatcher(ctx) {
 		// etcd sends in one message what the watch has missed, and the application's limit on the size was
 		// not meant for that. Fragments would not do: they can have 2 MiB.
 		unlimited := append(slices.Clip(opts), grpc.MaxCallRecvMsgSize(math.MaxInt32))
-		return openStream(ctx, cc, opener(opts...), opener(unlimited...), proxied)
+		return openStream(ctx, cc, opener(opts...), opener(unlimited...), caller)
 	}
 	s, err := route.OpenStream(ctx, route.StreamConfig{Method: method, Open: opener(opts...)})
 	if err != nil {
@@ -44,6 +49,13 @@ func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *
 	}
 	return &rawStream{Stream: s, refused: &w.refused}, nil
 }
+
+// staying leaves a stream on its member, as the official client does. If we ended it, clientv3 would resume its
+// watches from revisions that may be compacted.
+type staying struct{}
+
+// Advise implements route.Mover.
+func (staying) Advise(route.Advice) {}
 
 // rawStream is a watch stream that its caller resumes. It ends if its member does not know a new token yet.
 type rawStream struct {

@@ -11,9 +11,6 @@ const (
 	// member can serve. The official client would wait for ever, but the application has to learn of the
 	// loss at some point. The other watches are served by the replacement meanwhile.
 	maxEjectedStay = 30 * time.Second
-	// maxStayForToken replaces it if the client of a proxy can save its watches by logging in again. It
-	// outlasts the stalls that clients which cannot do that should survive.
-	maxStayForToken = 5 * time.Second
 	// An optional replacement gets optionalLifetime to catch up, and the next one waits for optionalInterval.
 	// Together with maxHarmlessReplay, that keeps suspicions from adding to an overload.
 	optionalLifetime, optionalInterval = 5 * time.Second, 15 * time.Second
@@ -51,19 +48,17 @@ type standing struct {
 	complete bool // It is open, carries all watches and has caught up.
 	stalled  bool
 
-	needsClientLogin bool
+	backlogged       bool // The client does not read what it has been sent.
+	needsClientLogin bool // Its token is refused everywhere, and the client of a proxy would get a new one.
 }
 
 func (s standing) mustMove() bool { return s.advice >= route.Leave }
 
 func (s standing) mayMove() bool { return s.advice != route.Stay || s.stalled }
 
-// patience is how long the predecessor of an incomplete replacement may stay on an ejected member.
-func (s standing) patience() time.Duration {
-	if s.needsClientLogin {
-		return maxStayForToken
-	}
-	return maxEjectedStay
+// isGivenUpFor reports whether a stream on an ejected member is closed although its replacement is incomplete.
+func (s standing) isGivenUpFor(now time.Time, next standing) bool {
+	return s.advice == route.Ejected && (next.needsClientLogin || now.Sub(s.advised) >= maxEjectedStay)
 }
 
 // optionalMoves says when optional replacements were last considered. Spreading is kept apart, so that it
@@ -80,6 +75,8 @@ func (o *optionalMoves) latest(current standing) *time.Time {
 // planWithout decides while there is no replacement.
 func planWithout(now time.Time, current standing, optional optionalMoves) move {
 	switch {
+	case current.backlogged:
+		return wait // etcd would send the backlog again, and the client would be no further.
 	case current.mustMove():
 		return open
 	case current.mayMove() && now.Sub(*optional.latest(current)) >= optionalInterval:
@@ -93,13 +90,13 @@ func planWith(now time.Time, current, next standing) move {
 	stillUseful := (current.mayMove() || next.purpose == forToken) && now.Sub(next.began) < optionalLifetime
 	needed := current.mustMove() || !current.complete
 	// Without a member that is known to work, such a replacement never opens.
-	outlivedStall := next.purpose == forStall && !next.open && !current.mayMove()
+	awaitsMember := next.purpose == forStall && !next.open
 	switch {
-	case next.mustMove() && needed:
+	case next.mustMove() && needed, awaitsMember && current.mustMove():
 		return open
-	case next.mustMove(), outlivedStall:
+	case next.mustMove(), awaitsMember && !current.mayMove():
 		return drop
-	case next.complete, current.advice == route.Ejected && now.Sub(current.advised) >= next.patience():
+	case next.complete, current.isGivenUpFor(now, next):
 		return promote
 	case needed || stillUseful:
 		return wait

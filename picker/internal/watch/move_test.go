@@ -15,13 +15,14 @@ func TestWhenAReplacementIsOpened(t *testing.T) {
 		sinceOptional time.Duration
 		want          move
 	}{
-		"all is well":         {standing{}, time.Hour, wait},
-		"a suspicion":         {standing{advice: route.Hedge}, time.Hour, openOptional},
-		"another one soon":    {standing{advice: route.Hedge}, time.Second, wait},
-		"an ejection as soon": {standing{advice: route.Ejected}, time.Second, open},
-		"a drain":             {standing{advice: route.Leave}, time.Second, open},
-		"spreading":           {standing{advice: route.Spread}, time.Hour, openOptional},
-		"no progress reply":   {standing{stalled: true}, time.Hour, openOptional},
+		"all is well":              {standing{}, time.Hour, wait},
+		"a suspicion":              {standing{advice: route.Hedge}, time.Hour, openOptional},
+		"another one soon":         {standing{advice: route.Hedge}, time.Second, wait},
+		"an ejection as soon":      {standing{advice: route.Ejected}, time.Second, open},
+		"a drain":                  {standing{advice: route.Leave}, time.Second, open},
+		"spreading":                {standing{advice: route.Spread}, time.Hour, openOptional},
+		"the client does not read": {standing{advice: route.Ejected, backlogged: true}, time.Hour, wait},
+		"no progress reply":        {standing{stalled: true}, time.Hour, openOptional},
 	} {
 		optional := optionalMoves{spreading: now, suspicion: now}
 		*optional.latest(tt.current) = now.Add(-tt.sinceOptional)
@@ -54,12 +55,13 @@ func TestRaceBetweenAStreamAndItsReplacement(t *testing.T) {
 		"an optional one takes long":              {on(route.Spread, 0), old, drop},
 		"a required one takes long":               {on(route.Ejected, maxEjectedStay-time.Second), old, wait},
 		"the old member stays lost":               {on(route.Ejected, maxEjectedStay), old, promote},
-		"only the client can log in":              {on(route.Ejected, maxStayForToken), standing{needsClientLogin: true}, promote},
+		"only the client can log in":              {on(route.Ejected, 0), standing{needsClientLogin: true}, promote},
 		"a draining member still serves":          {on(route.Leave, time.Hour), old, wait},
 		"both members are ejected":                {on(route.Ejected, 0), on(route.Ejected, 0), open},
 		"only that of the replacement is":         {on(route.Stay, 0), on(route.Ejected, 0), drop},
 		"each has a watch that the other has not": {standing{}, old, wait},
 		"a stall ends before it has opened":       {standing{}, standing{began: now, purpose: forStall}, drop},
+		"the connection is replaced meanwhile":    {on(route.Leave, 0), standing{began: now, purpose: forStall}, open},
 		"it has a new token":                      {on(route.Stay, 0), standing{began: now, purpose: forToken}, wait},
 	} {
 		if got := planWith(now, tt.current, tt.next); got != tt.want {

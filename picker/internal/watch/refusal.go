@@ -7,7 +7,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
@@ -48,8 +47,12 @@ const staleTokenAfter = 2 * time.Second
 type token struct {
 	loggedIn time.Time // When it, or the first of a series of refused ones, was fetched. Zero if it is reused.
 	accepted bool      // The member has created a watch.
-	refused  bool      // The member has refused a watch because of it.
 	renewing bool
+
+	// These are for the client of a proxy, see proxy.go.
+	newer            string // It stands for the client's token, unless it is empty.
+	refusers         route.Refusers
+	needsClientLogin bool
 }
 
 // mayCause reports whether a new token could turn a refusal into a watch.
@@ -78,9 +81,9 @@ func (t token) successor(fetched time.Time) token {
 // onRefusal passes a refusal to the session, and keeps it from the client while a new token may help.
 func (a *attempt) onRefusal(r *pb.WatchResponse) (sameCluster bool) {
 	creation := a.state.NextCreation()
-	a.token.refused = a.token.refused || tokenFault(r) != route.TokenNotAtFault
 	switch {
-	case a.owner.proxied && tokenFault(r) == route.TokenUseless: // Only the client can log in.
+	case a.owner.isProxied():
+		return a.onProxiedRefusal(r, creation)
 	case a.token.renewing || !a.token.mayCause(time.Now(), r, creation):
 	case a == a.owner.newest():
 		a.renewToken()
@@ -91,35 +94,20 @@ func (a *attempt) onRefusal(r *pb.WatchResponse) (sameCluster bool) {
 	return a.state.OnResponse(r)
 }
 
-// isForClientToRecreate reports whether the client of a proxy should create a watch again that we could not. Only it
-// can log in, and clientv3 reports the reason of a refusal only if it has sent the request itself.
-func (s *stream) isForClientToRecreate(refusal *pb.WatchResponse) bool {
-	return tokenFault(refusal) != route.TokenNotAtFault || compat.IsProxiedWatcher(s.ctx)
-}
-
 // checkForStaleToken has the client log in if a new stream is not answered.
 func (a *attempt) checkForStaleToken(now time.Time) {
 	reused := a.token.loggedIn.IsZero() && !a.token.renewing
 	if a.answered || !reused || now.Sub(a.opened) < staleTokenAfter || !a.state.AwaitsCreation() {
 		return
 	}
-	if s := a.owner; !s.proxied {
+	if s := a.owner; !s.isProxied() {
 		a.renewToken()
-	} else if md, _ := metadata.FromOutgoingContext(s.ctx); a == s.current && len(md[rpctypes.TokenFieldNameGRPC]) > 0 {
+	} else if a == s.current && route.TokenOf(s.ctx) != "" {
 		s.fail(errResumeInClient)
 	}
 }
 
-// latestLogin is when the token was fetched that a renewal has just given. That of a proxy's client is as old as its stream.
-func (s *stream) latestLogin() time.Time {
-	if s.proxied {
-		return s.began
-	}
-	return time.Now()
-}
-
-// renewToken logs in and opens a replacement. If the login is refused, so are the watches. A proxy
-// cannot log in, and only tries the same token again.
+// renewToken logs in and opens a replacement. If the login is refused, so are the watches.
 func (a *attempt) renewToken() {
 	s := a.owner
 	a.token.renewing = true
@@ -130,7 +118,7 @@ func (a *attempt) renewToken() {
 			err = compat.LogIn(a.ctx, s.conn)
 		}
 		a.update(func() {
-			next := a.token.successor(s.latestLogin())
+			next := a.token.successor(time.Now())
 			if err == nil && a == s.newest() {
 				s.openReplacement(forToken, next)
 			}

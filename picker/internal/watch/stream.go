@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"reflect"
 	"sync"
 	"time"
@@ -23,8 +24,9 @@ import (
 const (
 	// The pause before a stream is opened grows as clientv3's does, while they follow each other within a second.
 	minReopenPause, maxReopenPause = time.Millisecond, 100 * time.Millisecond
-	// maxUndelivered is how many responses are read ahead. After that, gRPC's flow control takes over.
-	maxUndelivered = 16
+	// Responses are read ahead until there are so many, or their events have this size. After that, gRPC's
+	// flow control takes over.
+	maxUndelivered, maxUndeliveredBytes = 16, 256 << 10
 
 	// proxiedFragment is well below the 4 MiB that gRPC clients accept by default.
 	proxiedFragment = 1 << 20
@@ -42,7 +44,8 @@ type stream struct {
 	conn      grpc.ClientConnInterface // Calls on it pass clientv3's interceptors, which renew the token.
 	reopen    route.Opener
 	began     time.Time
-	proxied   bool             // The client is that of a proxy, and not clientv3.
+	caller    route.Caller     // Nil unless the client is that of a proxy.
+	user      string           // Whose token the client of a proxy has sent, if that is known.
 	running   sync.WaitGroup   // RecvMsg waits for it before it fails.
 	injection compat.Injection // Only RecvMsg uses it.
 
@@ -52,6 +55,8 @@ type stream struct {
 	session  *resume.Session
 	err      error
 
+	halfClosed bool
+
 	current     *attempt
 	replacement *attempt      // May be nil.
 	latestOpen  *route.Stream // For the header and trailer.
@@ -60,13 +65,14 @@ type stream struct {
 	pauses      backoff.BackOff
 }
 
-func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen route.Opener, proxied bool) (*stream, error) {
+func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen route.Opener, caller route.Caller) (*stream, error) {
 	s := &stream{
-		conn: conn, reopen: reopen, proxied: proxied, began: time.Now(), session: resume.NewSession(),
+		conn: conn, reopen: reopen, caller: caller, began: time.Now(), session: resume.NewSession(),
 		pauses: backoff.NewExponentialBackOff(backoff.WithInitialInterval(minReopenPause), backoff.WithMaxInterval(maxReopenPause), backoff.WithMaxElapsedTime(0)),
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
-	if proxied {
+	if s.isProxied() {
+		s.user = caller.UserOf(route.TokenOf(ctx))
 		s.session.SplitResponses(proxiedFragment)
 	}
 	s.readable.L, s.drained.L = &s.mu, &s.mu
@@ -83,7 +89,17 @@ func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen
 	})
 	// A receiver that waits for the client would not notice the end of the context.
 	context.AfterFunc(s.ctx, func() { s.update(func() { s.fail(status.FromContextError(s.ctx.Err()).Err()) }) })
+	if s.isProxied() {
+		s.handOverAtShutdown()
+	}
 	return s, nil
+}
+
+func (s *stream) isProxied() bool { return s.caller != nil }
+
+// isBacklogged reports whether no further response is to be read ahead.
+func (s *stream) isBacklogged() bool {
+	return s.session.Undelivered() >= maxUndelivered || s.session.UndeliveredBytes() >= maxUndeliveredBytes
 }
 
 // update changes the state under the lock, and starts whatever follows from that.
@@ -94,6 +110,9 @@ func (s *stream) update(change func()) {
 		change()
 	}
 	for s.err == nil && s.move() {
+	}
+	if s.err == nil && s.halfClosed && !s.session.HasWatches() {
+		s.fail(io.EOF) // Nothing can arrive any more. etcd would keep the stream, but it has no limit on their number.
 	}
 	if s.err == nil {
 		s.current.startIO()
@@ -150,7 +169,7 @@ func (s *stream) openReplacement(why purpose, t token) {
 	next.knownSince = s.current.knownSince
 	s.dropReplacement()
 	s.replacement = next
-	if !s.proxied {
+	if !s.isProxied() {
 		s.session.ConfirmWatches()
 	}
 	s.current.state.RequestProgress(next.began) // The reply may take the watches past a compaction.
@@ -159,7 +178,7 @@ func (s *stream) openReplacement(why purpose, t token) {
 	}
 	s.lastOpened = next.began
 	pause := s.pauses.NextBackOff()
-	config := route.StreamConfig{Open: s.reopen, Replaces: s.current.stream, Elsewhere: why == forStall}
+	config := route.StreamConfig{Open: s.reopen, Replaces: s.current.stream, Refusers: t.refusers, Elsewhere: why == forStall}
 	s.running.Go(func() { next.run(pause, config) })
 }
 
@@ -215,10 +234,10 @@ func (s *stream) SendMsg(m any) error {
 		return fmt.Errorf("quorumwise: cannot send a %T on a watch stream", m)
 	}
 	s.update(func() {
-		for s.proxied && s.err == nil && s.session.Backlog() >= maxProxiedBacklog {
+		for s.isProxied() && s.err == nil && s.session.Backlog() >= maxProxiedBacklog {
 			s.drained.Wait()
 		}
-		if s.proxied {
+		if s.isProxied() {
 			s.session.NotBefore(s.latestOpen.NewestRevision())
 		}
 		if s.err == nil {
@@ -241,17 +260,14 @@ func (s *stream) RecvMsg(m any) error {
 			return err
 		}
 		switch {
-		case s.proxied && r.Kind == resume.Refusal && s.isForClientToRecreate(r.WatchResponse):
+		case s.isProxied() && r.Kind == resume.Refusal && s.isForClientToRecreate(r.WatchResponse):
 			// The client does that on a new stream. It first learns where to resume each watch, for which
 			// this refusal becomes a progress notification too.
-			s.update(func() {
-				s.session.ReportProgress()
-				s.fail(errResumeInClient)
-			})
+			s.update(s.handOver)
 			message.Reset()
 			message.Header, message.WatchId = r.GetHeader(), r.GetWatchId()
 			return nil
-		case s.proxied || r.Kind == resume.Plain:
+		case s.isProxied() || r.Kind == resume.Plain:
 			// Nothing else refers to the response, so a shallow copy is safe. proto.Merge would copy all values.
 			reflect.ValueOf(message).Elem().Set(reflect.ValueOf(r.WatchResponse).Elem())
 			return nil
@@ -297,4 +313,7 @@ func (s *stream) Context() context.Context { return s.ctx }
 
 // CloseSend implements grpc.ClientStream. The stream stays open for the session's own requests;
 // etcd would keep sending events either way.
-func (s *stream) CloseSend() error { return nil }
+func (s *stream) CloseSend() error {
+	s.update(func() { s.halfClosed = true })
+	return nil
+}

@@ -103,7 +103,7 @@ func withOneWatch(t *testing.T, test func(fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fixture{T: t, fakeChannel: &fakeChannel{opened: make(chan *fakeStream, 100)}}
 		f.term.Store(5)
-		f.stream, _ = openStream(t.Context(), f.fakeChannel, f.open, f.open, false)
+		f.stream, _ = openStream(t.Context(), f.fakeChannel, f.open, f.open, nil)
 		_ = f.stream.SendMsg(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}})
 		f.first = <-f.opened
 		f.first.answer(nil)
@@ -198,7 +198,7 @@ func TestBrokenStreamIsReopenedWithANewTokenIfItHasTo(t *testing.T) {
 func TestEveryRefusalOfTheTokenCausesALogin(t *testing.T) {
 	for _, refusal := range []error{rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision, rpctypes.ErrGRPCUserEmpty} {
 		withOneWatch(t, func(f fixture) {
-			f.stream.proxied = true
+			f.stream.caller = route.UnknownCaller{}
 			close(f.first.responses)
 			go func() {
 				for ctx := f.Context(); ctx.Err() == nil; {

@@ -6,8 +6,6 @@ import (
 	"context"
 	"io"
 	"math"
-	"net"
-	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -16,7 +14,6 @@ import (
 	_ "google.golang.org/grpc/encoding/gzip" // etcd accepts compressed calls too.
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 )
 
@@ -46,6 +43,8 @@ type Config struct {
 	AdvertiseURL string
 	// OnPlainMemberList is called when a client has been told the members' own URLs.
 	OnPlainMemberList func()
+	// Stopping ends when the server begins to shut down.
+	Stopping context.Context
 }
 
 // CallOptions returns the default call options that the channel needs.
@@ -68,31 +67,13 @@ func NewServer(c Config) *grpc.Server {
 	)
 }
 
-// countedConn shows the handler how many calls its connection has, through the peer's address.
-type countedConn struct {
-	net.Conn
-	remote *countedAddr
-}
-
-type countedAddr struct {
-	net.Addr
-	calls atomic.Int32
-}
-
-// RemoteAddr implements net.Conn.
-func (c countedConn) RemoteAddr() net.Addr { return c.remote }
-
-// Count prepares a connection for the limit of [MaxCalls].
-func Count(conn net.Conn) net.Conn { return countedConn{conn, &countedAddr{Addr: conn.RemoteAddr()}} }
-
 var errTooManyCalls = status.Errorf(codes.ResourceExhausted,
 	"quorumwise: the gateway takes %d calls at once on a connection: make fewer, or open more connections", MaxCalls)
 
 func (c Config) forward(s grpc.ServerStream) error {
-	client, _ := peer.FromContext(s.Context())
-	calls := &client.Addr.(*countedAddr).calls
-	defer calls.Add(-1)
-	if calls.Add(1) > MaxCalls {
+	client := connectionOf(s.Context())
+	defer client.calls.Add(-1)
+	if client.calls.Add(1) > MaxCalls {
 		return errTooManyCalls
 	}
 	name, _ := grpc.MethodFromServerStream(s)
@@ -102,10 +83,12 @@ func (c Config) forward(s grpc.ServerStream) error {
 	switch m := methodOf(name); {
 	case name == pb.Cluster_MemberList_FullMethodName:
 		return c.forwardMemberList(ctx, s)
+	case name == pb.Auth_Authenticate_FullMethodName:
+		return c.forwardLogin(ctx, s, &client.logins)
 	case m.unary:
 		return c.forwardUnary(ctx, s, name, m.newRequest())
 	default:
-		return c.forwardStream(ctx, s, name, m)
+		return c.forwardStream(ctx, s, name, m, caller{logins: &client.logins, stopping: c.Stopping})
 	}
 }
 
@@ -124,6 +107,17 @@ func (c Config) invoke(ctx context.Context, s grpc.ServerStream, name string, re
 		return err
 	}
 	return c.Channel.Invoke(ctx, name, request, response)
+}
+
+// forwardLogin notes the result, but not the password.
+func (c Config) forwardLogin(ctx context.Context, s grpc.ServerStream, seen *logins) error {
+	request, response := &pb.AuthenticateRequest{}, &pb.AuthenticateResponse{}
+	if err := c.invoke(ctx, s, pb.Auth_Authenticate_FullMethodName, request, response); err != nil {
+		seen.noteFailure(err)
+		return err
+	}
+	seen.noteSuccess(login{user: request.GetName(), token: response.GetToken()})
+	return s.SendMsg(response)
 }
 
 // forwardMemberList keeps the clients that follow the member list on the gateway.
@@ -146,10 +140,10 @@ func (c Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) erro
 
 var bothWays = &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
 
-func (c Config) forwardStream(ctx context.Context, client grpc.ServerStream, name string, m method) error {
+func (c Config) forwardStream(ctx context.Context, client grpc.ServerStream, name string, m method, who caller) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	member, err := c.Channel.NewStream(ctx, bothWays, name, grpc.WaitForReady(true))
+	member, err := c.Channel.NewStream(ctx, bothWays, name, grpc.WaitForReady(true), who)
 	if err != nil {
 		return err
 	}

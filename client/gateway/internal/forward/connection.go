@@ -1,0 +1,97 @@
+package forward
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
+)
+
+// maxLogins is how many logins of a connection are remembered. A stream is usually opened with the latest.
+const maxLogins = 16
+
+// connection is what the calls of one client share. Handlers find it through the peer's address.
+type connection struct {
+	net.Addr
+	calls  atomic.Int32
+	logins logins
+}
+
+type trackedConn struct {
+	net.Conn
+	remote *connection
+}
+
+// RemoteAddr implements net.Conn.
+func (c trackedConn) RemoteAddr() net.Addr { return c.remote }
+
+// Count prepares a connection for the server, which counts its calls and notes its logins.
+func Count(conn net.Conn) net.Conn { return trackedConn{conn, &connection{Addr: conn.RemoteAddr()}} }
+
+func connectionOf(ctx context.Context) *connection {
+	client, _ := peer.FromContext(ctx)
+	return client.Addr.(*connection)
+}
+
+type login struct{ user, token string }
+
+// logins are the latest on one connection. No token ever passes to another connection, or to another user.
+type logins struct {
+	mu      sync.Mutex
+	recent  []login // Newest first.
+	refused bool    // A password has been wrong since.
+}
+
+func (l *logins) noteSuccess(newest login) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.recent, l.refused = slices.Insert(l.recent[:min(len(l.recent), maxLogins-1)], 0, newest), false
+}
+
+func (l *logins) noteFailure(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.refused = l.refused || rpctypes.Error(err) == rpctypes.ErrAuthFailed
+}
+
+// find returns the newest login that matches, or the zero value.
+func (l *logins) find(matches func(login) bool) login {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := slices.IndexFunc(l.recent, matches); i >= 0 {
+		return l.recent[i]
+	}
+	return login{}
+}
+
+// UserOf returns the user whose login has returned the token, or "".
+func (l *logins) UserOf(token string) string {
+	return l.find(func(known login) bool { return known.token == token }).user
+}
+
+// NewestToken returns the token from the latest login of the user, or "".
+func (l *logins) NewestToken(user string) string {
+	return l.find(func(known login) bool { return known.user == user }).token
+}
+
+// CanLogIn reports whether the latest login has succeeded.
+func (l *logins) CanLogIn() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.recent) > 0 && !l.refused
+}
+
+// caller is the call option from which the picker learns about the client of a stream.
+type caller struct {
+	grpc.EmptyCallOption
+	*logins
+	stopping context.Context
+}
+
+// Stopping ends when the server begins to shut down.
+func (c caller) Stopping() context.Context { return c.stopping }

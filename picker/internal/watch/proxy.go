@@ -1,0 +1,81 @@
+package watch
+
+import (
+	"context"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/resume"
+	"github.com/quorumwise/quorumwise/picker/internal/route"
+)
+
+// A proxy cannot log in for its client, and does not outlive its own process. This file has what it does instead.
+
+// lastProgressWait is how long a proxy that shuts down waits for a last progress reply.
+const lastProgressWait = 300 * time.Millisecond
+
+// onProxiedRefusal passes a refusal to the session, and keeps it from the client while another stream may help.
+func (a *attempt) onProxiedRefusal(r *pb.WatchResponse, of resume.Creation) (sameCluster bool) {
+	s := a.owner
+	if tokenFault(r) == route.TokenNotAtFault || of == resume.Unwanted {
+		return a.state.OnResponse(r)
+	}
+	isNewest := a == s.newest()
+	next, hasNext := a.nextToken(tokenFault(r), of)
+	if isNewest && !hasNext {
+		a.token.needsClientLogin = of == resume.Recreated && s.clientLogsInAgain()
+		return a.state.OnResponse(r)
+	}
+	a.state.HoldRefusals(true) // The replacement has the last word.
+	if sameCluster = a.state.OnResponse(r); sameCluster && isNewest {
+		s.openReplacement(forToken, next)
+	}
+	if a.isInUse() {
+		a.state.HoldRefusals(false)
+	}
+	return sameCluster
+}
+
+// nextToken tries a token at each member once. After that, the watches that etcd has allowed before may move
+// with a newer token of the same user, from a login on the same connection.
+func (a *attempt) nextToken(fault route.TokenFault, of resume.Creation) (_ token, exists bool) {
+	s := a.owner
+	if fault == route.TokenUnknown {
+		if refusers, tryAnother := a.stream.Refused(a.token.refusers); tryAnother {
+			return token{loggedIn: a.token.loggedIn, newer: a.token.newer, refusers: refusers}, true
+		}
+	}
+	newest := s.caller.NewestToken(s.user)
+	return token{newer: newest}, of == resume.Recreated && newest != "" && newest != route.TokenOf(a.ctx)
+}
+
+// clientLogsInAgain reports whether the end of the stream would cost the client nothing. clientv3 resumes its
+// watches, and logs in before each stream unless it was given a token.
+func (s *stream) clientLogsInAgain() bool {
+	return compat.IsProxiedWatcher(s.ctx) && s.caller.CanLogIn()
+}
+
+// isForClientToRecreate reports whether the client should create a watch again that we could not. Only it can
+// log in, and clientv3 reports the reason of a refusal only if it has sent the request itself.
+func (s *stream) isForClientToRecreate(refusal *pb.WatchResponse) bool {
+	return tokenFault(refusal) != route.TokenNotAtFault || compat.IsProxiedWatcher(s.ctx)
+}
+
+// handOver ends the stream after it has told the client where to resume each watch. The last revision
+// that the client knows of a quiet watch may be compacted.
+func (s *stream) handOver() {
+	s.session.ReportProgress()
+	s.fail(errResumeInClient)
+}
+
+// handOverAtShutdown lets the client resume at the next proxy from the current revision.
+func (s *stream) handOverAtShutdown() {
+	stop := context.AfterFunc(s.caller.Stopping(), func() {
+		s.update(func() { s.current.state.RequestProgress(time.Now()) })
+		route.Sleep(s.ctx, lastProgressWait)
+		s.update(s.handOver)
+	})
+	context.AfterFunc(s.ctx, func() { stop() })
+}
