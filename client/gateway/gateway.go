@@ -7,7 +7,8 @@
 // them with what discovery and the prober find.
 //
 // The gRPC mode (grpc.go) forwards each call over a channel with the picker, so that the client's connection
-// survives a failover. sniff.go leaves the connections that are not gRPC to the relay.
+// survives a failover. sniff.go leaves the connections that are not gRPC to the relay, and mixed.go divides
+// those that carry both.
 package gateway
 
 import (
@@ -41,10 +42,12 @@ const (
 
 type gateway struct {
 	Config
-	listener net.Listener
-	dialer   func(context.Context, string) (net.Conn, error)
-	login    *membership.Login
-	log      *slog.Logger
+	listener  net.Listener
+	dialer    func(context.Context, string) (net.Conn, error)
+	login     *membership.Login
+	log       *slog.Logger
+	slots     *semaphore.Weighted // One for each client, which includes a connection to a member.
+	overLimit rate.Sometimes
 
 	mu          sync.Mutex        // Guards the fields below.
 	view        view              // The relay's.
@@ -104,6 +107,7 @@ func newGateway(c Config, lis net.Listener) *gateway {
 	}
 	g := &gateway{
 		Config: c, listener: lis, dialer: dialerBeside(lis), log: slog.Default(), relays: make(map[*relay]struct{}),
+		slots: semaphore.NewWeighted(int64(c.MaxConnections)), overLimit: rate.Sometimes{Interval: logInterval},
 		order: order{prefer: c.Prefer, retry: c.RetryDelay, random: rand.Float64, load: make(map[string]int), failed: make(map[string]time.Time)},
 	}
 	if c.User != "" {
@@ -146,7 +150,7 @@ func (g *gateway) run(ctx context.Context, seeds []seed) error {
 	})
 	if g.GRPC == nil {
 		startRelay()
-		return g.accept(ctx, &running, func(client net.Conn) { g.serve(ctx, client, false) })
+		return g.accept(ctx, &running, func(client net.Conn) { g.serve(ctx, client, noTLS) })
 	}
 	mode, err := g.newGRPCMode(seeds, startRelay)
 	if err != nil {
@@ -159,8 +163,7 @@ func (g *gateway) run(ctx context.Context, seeds []seed) error {
 // accept serves each client in a goroutine of running. A client over the limit is accepted and
 // closed, because it would hang if it were left in the listen queue.
 func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup, serve func(net.Conn)) error {
-	slots := semaphore.NewWeighted(int64(g.MaxConnections))
-	failures, refusals := rate.Sometimes{Interval: logInterval}, rate.Sometimes{Interval: logInterval}
+	failures := rate.Sometimes{Interval: logInterval}
 	for {
 		client, err := g.listener.Accept()
 		switch {
@@ -171,25 +174,33 @@ func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup, serve fun
 		case err != nil:
 			failures.Do(func() { g.log.Error("cannot accept connections", "error", err) })
 			time.Sleep(acceptPause)
-		case slots.TryAcquire(1):
+		case g.takeSlot():
 			running.Go(func() {
-				defer slots.Release(1)
+				defer g.slots.Release(1)
 				serve(client)
 			})
 		default:
-			refused.Inc()
-			refusals.Do(func() {
-				g.log.Warn("connection limit reached, refusing new clients", "max_connections", g.MaxConnections,
-					"remedy", "raise --max-connections and the limit of open files, or run more gateways")
-			})
 			client.Close()
 		}
 	}
 }
 
-// serve relays one connection until either side ends it, ctx ends, or its member is ejected. With addTLS,
-// the gateway is the member's TLS client.
-func (g *gateway) serve(ctx context.Context, client net.Conn, addTLS bool) {
+// takeSlot acquires one of g.slots, or else counts and logs a refusal.
+func (g *gateway) takeSlot() bool {
+	if g.slots.TryAcquire(1) {
+		return true
+	}
+	refused.Inc()
+	g.overLimit.Do(func() {
+		g.log.Warn("connection limit reached, refusing new clients", "max_connections", g.MaxConnections,
+			"remedy", "raise --max-connections and the limit of open files, or run more gateways")
+	})
+	return false
+}
+
+// serve relays one connection until either side ends it, ctx ends, or its member is ejected. Unless
+// inner is noTLS, the gateway is the member's TLS client.
+func (g *gateway) serve(ctx context.Context, client net.Conn, inner alpn) {
 	r, err := g.connect(ctx, client)
 	if err != nil {
 		client.Close()
@@ -197,8 +208,8 @@ func (g *gateway) serve(ctx context.Context, client net.Conn, addTLS bool) {
 	}
 	defer context.AfterFunc(ctx, r.close)()
 	member := r.member
-	if addTLS {
-		member = g.secure(r)
+	if inner != noTLS {
+		member = g.secure(r, inner)
 	}
 	turnedAway := r.run(member)
 	g.mu.Lock()

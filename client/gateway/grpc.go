@@ -164,21 +164,44 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 		}
 		return
 	}
-	if spoken == protocolGRPC {
-		grpcConnections.Inc()
-		defer grpcConnections.Dec()
-		m.handoff.serve(forward.Count(client))
-		return
+	switch {
+	case spoken == protocolGRPC:
+		m.serveGRPC(client)
+	case spoken == protocolMixed, spoken == protocolHTTP2 && m.GRPC.MemberTLS == nil: // Without TLS, etcd takes all HTTP/2 for gRPC.
+		m.serveMixed(ctx, client)
+	default:
+		m.serveRelayed(ctx, client, spoken)
 	}
+}
+
+func (m *grpcMode) serveGRPC(client net.Conn) {
+	grpcConnections.Inc()
+	defer grpcConnections.Dec()
+	m.handoff.serve(forward.Count(client))
+}
+
+func (m *grpcMode) serveRelayed(ctx context.Context, client net.Conn, spoken protocol) {
 	if spoken == protocolTLS && !m.relayedTLS.Swap(true) {
 		m.log.Warn(tlsRelayed.Detail, "cause", tlsRelayed.Cause, "remedy", tlsRelayed.Remedy)
 	}
 	m.startRelay()
-	m.gateway.serve(ctx, client, spoken == protocolOther && m.GRPC.MemberTLS != nil)
+	m.gateway.serve(ctx, client, m.memberALPN(spoken))
+}
+
+// memberALPN returns the protocol to ask of a member in the gateway's own TLS handshake, if it makes one.
+func (m *grpcMode) memberALPN(spoken protocol) alpn {
+	switch {
+	case m.GRPC.MemberTLS == nil || spoken == protocolTLS:
+		return noTLS
+	case spoken == protocolHTTP2:
+		return alpnHTTP2
+	default:
+		return alpnHTTP1
+	}
 }
 
 // secure returns a TLS connection to the member of a relay. If the files cannot be read, it is a closed one.
-func (g *gateway) secure(r *relay) net.Conn {
+func (g *gateway) secure(r *relay, inner alpn) net.Conn {
 	config, err := g.GRPC.MemberTLS()
 	if err != nil {
 		g.log.Error("cannot relay a connection", "error", err)
@@ -192,6 +215,6 @@ func (g *gateway) secure(r *relay) net.Conn {
 		name = host
 	}
 	config = config.Clone()
-	config.ServerName, config.NextProtos = name, []string{http1}
+	config.ServerName, config.NextProtos = name, []string{string(inner)}
 	return tls.Client(r.member, config)
 }

@@ -6,15 +6,26 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/net/http2"
 )
 
 // sniffTimeout is how long a new client may take for its TLS handshake and first bytes.
 const sniffTimeout = 20 * time.Second
 
+// alpn names the protocol inside a TLS connection.
+type alpn string
+
 const (
-	http1, http2 = "http/1.1", "h2" // Their names in ALPN.
+	noTLS     alpn = ""
+	alpnHTTP1 alpn = "http/1.1"
+	alpnHTTP2 alpn = "h2"
+)
+
+const (
 	// prefaceStart begins an HTTP/2 connection. etcd too takes every such one in plain text for gRPC.
 	prefaceStart = "PRI"
 	tlsHandshake = 0x16 // The first byte of a TLS connection.
@@ -24,7 +35,9 @@ const (
 type protocol int
 
 const (
-	protocolGRPC protocol = iota
+	protocolGRPC  protocol = iota
+	protocolMixed          // HTTP/2 that may carry both gRPC calls and other requests.
+	protocolHTTP2          // HTTP/2 whose first request is not gRPC.
 	protocolTLS
 	protocolOther
 )
@@ -33,28 +46,37 @@ const (
 func sniff(ctx context.Context, conn net.Conn, server *tls.Config) (net.Conn, protocol, error) {
 	raw := conn
 	_ = raw.SetDeadline(time.Now().Add(sniffTimeout))
+	defer raw.SetDeadline(time.Time{})
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
+	var offered []string
 	if server != nil {
-		conn = tls.Server(conn, preferringHTTP1(server))
+		conn = tls.Server(conn, preferringHTTP2(server, &offered))
 	}
-	first := make([]byte, len(prefaceStart))
+	first := make([]byte, len(prefaceStart), len(http2.ClientPreface))
 	if _, err := io.ReadFull(conn, first); err != nil {
 		return nil, 0, err
 	}
-	_ = raw.SetDeadline(time.Time{})
-	conn = &sniffedConn{Conn: conn, unread: first}
 	switch {
-	case string(first) == prefaceStart:
-		return conn, protocolGRPC, nil
 	case first[0] == tlsHandshake:
-		return conn, protocolTLS, nil
+		return &sniffedConn{conn, first}, protocolTLS, nil
+	case string(first) != prefaceStart:
+		return &sniffedConn{conn, first}, protocolOther, nil
+	case server == nil:
+		return &sniffedConn{conn, first}, protocolGRPC, nil
 	}
-	return conn, protocolOther, nil
+	preface := first[:cap(first)]
+	if _, err := io.ReadFull(conn, preface[len(first):]); err != nil {
+		return nil, 0, err
+	}
+	o := opening{offersHTTP1: slices.Contains(offered, string(alpnHTTP1))}
+	frames, err := o.read(conn)
+	return &sniffedConn{conn, append(preface, frames...)}, o.protocol(), err
 }
 
-// preferringHTTP1 leaves HTTP/2 to the clients that offer nothing else, which are those of gRPC.
-func preferringHTTP1(server *tls.Config) *tls.Config {
+// preferringHTTP2 selects the protocol as etcd does, and stores what the client has offered.
+func preferringHTTP2(server *tls.Config, offered *[]string) *tls.Config {
 	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		*offered = hello.SupportedProtos
 		config := server
 		if server.GetConfigForClient != nil {
 			own, err := server.GetConfigForClient(hello)
@@ -64,7 +86,7 @@ func preferringHTTP1(server *tls.Config) *tls.Config {
 			config = cmp.Or(own, server)
 		}
 		config = config.Clone()
-		config.NextProtos = []string{http1, http2}
+		config.NextProtos = []string{string(alpnHTTP2), string(alpnHTTP1)}
 		return config, nil
 	}}
 }
@@ -80,11 +102,13 @@ func (c *sniffedConn) Read(p []byte) (int, error) {
 		return c.Conn.Read(p)
 	}
 	n := copy(p, c.unread)
-	c.unread = c.unread[n:]
+	if c.unread = c.unread[n:]; len(c.unread) == 0 {
+		c.unread = nil // The connection may last, and an empty slice would keep the buffer.
+	}
 	return n, nil
 }
 
-// handoff is the listener through which the gRPC server gets its connections.
+// handoff is the listener through which a server gets its connections.
 type handoff struct {
 	address net.Addr
 	conns   chan net.Conn

@@ -1,0 +1,141 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/http"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
+)
+
+// These tests run in real time, because bufconn can crash the race detector in a bubble.
+
+// mixedGateway is a gateway with TLS in front of a member whose watches never end, and which refuses other gRPC calls.
+type mixedGateway struct {
+	*testing.T
+	address string
+	client  *http.Transport
+	stop    func()
+}
+
+func startMixedGateway(t *testing.T, maxConnections int) mixedGateway {
+	member := listenOnLoopback(t)
+	etcd := &http.Server{Protocols: onlyHTTP2(), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
+		if !strings.Contains(strings.ToLower(r.URL.Path), "watch") {
+			w.Header().Set("Grpc-Status", "3")
+			return
+		}
+		w.Write(make([]byte, 5)) // In gRPC this is an empty message.
+		http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	})}
+	etcd.Protocols.SetHTTP1(true)
+	go etcd.Serve(member)
+	t.Cleanup(func() { etcd.Close() })
+
+	server, config := newTLS(t)
+	c := Config{Endpoints: []string{member.Addr().String()}, NoDiscovery: true, MaxConnections: maxConnections, GRPC: &GRPCConfig{ServerTLS: server}}
+	seeds, err := c.seeds()
+	if err != nil {
+		t.Fatal(err)
+	}
+	lis := listenOnLoopback(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { newGateway(c, lis).run(ctx, seeds) })
+	g := mixedGateway{t, lis.Addr().String(), &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}, func() {
+		cancel()
+		running.Wait()
+	}}
+	t.Cleanup(g.stop)
+	return g
+}
+
+func (g mixedGateway) get(path string, header http.Header) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(g.Context(), http.MethodGet, "https://"+g.address+path, nil)
+	if err != nil {
+		g.Fatal(err)
+	}
+	request.Header = header
+	return g.client.RoundTrip(request)
+}
+
+func (g mixedGateway) expect(path string, want int) *http.Response {
+	g.Helper()
+	response, err := g.get(path, http.Header{})
+	if err != nil || response.StatusCode != want || response.ProtoMajor != 2 {
+		g.Fatalf("%s: got %v, %v; want %d over HTTP/2", path, response, err, want)
+	}
+	return response
+}
+
+// openStream makes a gRPC call whose request does not end.
+func (g mixedGateway) openStream(method string) *http.Response {
+	g.Helper()
+	body, sending := io.Pipe()
+	g.Cleanup(func() { sending.Close() })
+	request, err := http.NewRequestWithContext(g.Context(), http.MethodPost, "https://"+g.address+method, body)
+	if err != nil {
+		g.Fatal(err)
+	}
+	request.Header.Set("Content-Type", "application/grpc")
+	response, err := g.client.RoundTrip(request)
+	if err != nil {
+		g.Fatal(err)
+	}
+	return response
+}
+
+func TestMixedConnectionKeepsTheConnectionLimit(t *testing.T) {
+	g := startMixedGateway(t, 2)
+	g.expect("/v3/watch", http.StatusOK)
+	g.expect("/v3/watch", http.StatusOK)
+	if text, _ := io.ReadAll(g.expect("/v3/watch", http.StatusServiceUnavailable).Body); !bytes.Contains(text, []byte("--max-connections")) {
+		t.Errorf("the refusal says %q", text)
+	}
+}
+
+func TestMixedConnectionKeepsTheHeaderLimit(t *testing.T) {
+	g := startMixedGateway(t, 10)
+	g.expect("/health", http.StatusOK)
+	if response, err := g.get("/health", http.Header{"Large": {strings.Repeat("x", 2*forward.MaxHeaderBytes)}}); err == nil && response.StatusCode == http.StatusOK {
+		t.Error("a large header was accepted")
+	}
+}
+
+func TestMixedConnectionEndsAStreamThatTheClientKeepsOpen(t *testing.T) {
+	g := startMixedGateway(t, 10)
+	response := g.openStream("/some.Service/Refused")
+	if _, err := io.ReadAll(response.Body); err != nil || response.Header.Get("Grpc-Status") != "3" {
+		t.Errorf("got %v, %v; want the member's error", response.Header, err)
+	}
+}
+
+func TestMixedConnectionsEndWithTheGateway(t *testing.T) {
+	g := startMixedGateway(t, 10)
+	watch, stream := g.expect("/v3/watch", http.StatusOK), g.openStream("/some.Service/Watch")
+	g.stop()
+	if _, err := io.ReadAll(stream.Body); err == nil || strings.Contains(err.Error(), "INTERNAL_ERROR") {
+		t.Errorf("the stream ends with %v, want a lost connection", err)
+	}
+	if _, err := io.ReadAll(watch.Body); err == nil {
+		t.Error("the JSON watch ends as if it were complete")
+	}
+	stacks := make([]byte, 1<<22)
+	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+		all := stacks[:runtime.Stack(stacks, true)]
+		if !bytes.Contains(all, []byte("bufconn.")) && !bytes.Contains(all, []byte("httputil.")) && !bytes.Contains(all, []byte("persistConn")) {
+			return
+		}
+		if time.Since(began) > 10*time.Second {
+			t.Fatalf("goroutines are left:\n%s", all)
+		}
+	}
+}
