@@ -206,7 +206,7 @@ func TestDistantKeepAliveStreamEndsWhenItsTokenIsRefused(t *testing.T) {
 		must(t, err)
 		setClientFaults(t, c, c.Members(), cluster.Fault{Delay: distantRTT / 2})
 		time.Sleep(10 * time.Second) // The gateway gets used to the distance.
-		for range streams { // Chance decides each race between the members.
+		for range streams {          // Chance decides each race between the members.
 			ctx := metadata.AppendToOutgoingContext(harnessContext(t, setupTimeout), rpctypes.TokenFieldNameGRPC, "expired.1")
 			stream, err := leases.LeaseKeepAlive(ctx)
 			must(t, err)
