@@ -19,6 +19,8 @@ type Snapshot struct {
 	// Resting is set while the member that would get a write has been spared, see
 	// [Handle.SetUse]. It ends one check or heartbeat after there are calls.
 	Resting bool
+	// CheckTime is about how long the leader takes to answer a check, or else the fastest member. Zero if it is not known.
+	CheckTime time.Duration
 }
 
 // Leader is the cluster's leader, according to members that have a quorum.
@@ -55,7 +57,7 @@ func (s *Snapshot) Judged() bool {
 }
 
 func (s *Snapshot) equal(other *Snapshot) bool {
-	sameCluster := s.Leader == other.Leader && s.Lost.Equal(other.Lost) && s.Resting == other.Resting
+	sameCluster := s.Leader == other.Leader && s.Lost.Equal(other.Lost) && s.Resting == other.Resting && s.CheckTime == other.CheckTime
 	return sameCluster && slices.Equal(s.Members, other.Members) && slices.Equal(s.Warnings, other.Warnings)
 }
 
@@ -84,6 +86,7 @@ func (m *machine) snapshot(now time.Time) *Snapshot {
 	s := &Snapshot{
 		Leader: Leader(m.identity.Leader()), Lost: m.health.Lost(),
 		Warnings: m.raisedWarnings(now), Resting: m.evidence.IsResting(now, cluster),
+		CheckTime: steadied(m.emitted.CheckTime, m.evidence.CheckTime(cluster)),
 	}
 	for i, found := range cluster.Members {
 		described, ejected := m.identity.Describe(i), found.State == finding.Unhealthy
@@ -101,6 +104,15 @@ func (m *machine) snapshot(now time.Time) *Snapshot {
 		s.Members = append(s.Members, shown)
 	}
 	return s
+}
+
+// steadied keeps the jitter of a duration from causing new snapshots.
+func steadied(shown, measured time.Duration) time.Duration {
+	const jitter = 10 * time.Millisecond
+	if shown > 0 && (measured-shown).Abs() < max(jitter, shown/4) {
+		return shown
+	}
+	return measured
 }
 
 // reason says why a member is not healthy. It is derived from the current evidence, so it cannot outlive its cause.

@@ -60,3 +60,19 @@ func (c *Collector) fastest(cluster finding.Cluster, latency func(*rttEstimator)
 	}
 	return least
 }
+
+// CheckTime is how long the leader has lately taken for a check, without the stalls. While that is not known, it is
+// the time of the fastest member, or zero.
+func (c *Collector) CheckTime(cluster finding.Cluster) time.Duration {
+	var least time.Duration
+	for i, found := range cluster.Members {
+		switch took := c.members[i].rtt.bestRecent(); {
+		case took == 0:
+		case found.Leads:
+			return took
+		default:
+			least = min(cmp.Or(least, took), took)
+		}
+	}
+	return least
+}

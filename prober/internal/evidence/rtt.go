@@ -103,5 +103,8 @@ func (e *rttEstimator) upperBound() time.Duration { return e.mean + 4*e.deviatio
 
 // usualBound is upperBound without the stalls. Distance and overload delay every answer, and an election only some.
 func (e *rttEstimator) usualBound() time.Duration {
-	return min(e.upperBound(), 3*min(e.recent[0], e.recent[1], e.recent[2]))
+	return min(e.upperBound(), 3*e.bestRecent())
 }
+
+// bestRecent is zero before the first answer.
+func (e *rttEstimator) bestRecent() time.Duration { return min(e.recent[0], e.recent[1], e.recent[2]) }
