@@ -2,7 +2,6 @@ package picker
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -27,24 +26,33 @@ const (
 // liveness finds out whether a data connection still works, which the checks of its member cannot show.
 // HTTP/2 keepalive can only close a connection, also when a new one would be just as silent.
 type liveness struct {
-	sent         time.Time       // When the latest ping was.
-	ping         context.Context // It ends with the answer. Nil before the first.
-	cancel       context.CancelFunc
-	doubts       doubts // As of the last step.
-	unresponsive bool
-	answered     time.Time // Since when it has answered while another connection does not, or zero.
+	sent   time.Time       // When the latest ping was.
+	ping   context.Context // It ends with the answer. Nil before the first.
+	cancel context.CancelFunc
+	doubts doubts // As of the last step.
+
+	// A ping can find a connection that has been silent for just a moment, as in a short outage of the network.
+	unanswered   bool // The ping has timed out.
+	wasEjected   bool // Its member was, since the ping was sent.
+	dead         bool // It is to be replaced.
+	unresponsive bool // It is to be avoided.
+
+	answered     time.Time // When the ping that all connections were sent was answered, or zero.
+	witnessSince time.Time // The same, once the others have had the time to answer too.
 }
 
 // doubts are the reasons to ping a connection that has not been silent for long. Each causes one ping.
 type doubts struct {
-	ejected bool // After an outage, TCP's backoff can keep it silent for long after its member has passed a check.
-	outage  bool // Without a quorum, the checks do not tell a member that answers from one that is out of reach.
-	others  bool // What has killed another connection, such as a NAT, has often killed all.
+	ejected  bool // After an outage, TCP's backoff can keep it silent for long after its member has passed a check.
+	outage   bool // Without a quorum, the checks do not tell a member that answers from one that is out of reach.
+	someDead bool // What has killed one connection, such as a NAT, has often killed all.
 }
 
 func (d doubts) addTo(earlier doubts) bool {
-	return d.ejected && !earlier.ejected || d.outage && !earlier.outage || d.others && !earlier.others
+	return rose(earlier.ejected, d.ejected) || rose(earlier.outage, d.outage) || rose(earlier.someDead, d.someDead)
 }
+
+func rose(before, now bool) bool { return now && !before }
 
 func (l *liveness) awaitsAnswer() bool { return l.ping != nil && l.ping.Err() == nil }
 
@@ -64,21 +72,27 @@ func (l *liveness) silentSince(conn *route.Conn) time.Time {
 }
 
 // observe takes in the answer to a ping, or its timeout.
-func (l *liveness) observe(conn *route.Conn, wake *route.Schedule) {
-	l.unresponsive = l.awaitsAnswer() && !wake.WaitUntil(l.silentSince(conn).Add(pingTimeout))
+func (l *liveness) observe(now time.Time, conn *route.Conn, wake *route.Schedule) {
+	l.unanswered = l.awaitsAnswer() && !wake.WaitUntil(l.silentSince(conn).Add(pingTimeout))
+	l.dead = l.unanswered && (l.wasEjected || !wake.WaitUntil(conn.LastReceived().Add(pingAfter+pingTimeout)))
+	switch allWerePinged := l.doubts.outage || l.doubts.someDead; {
+	case l.unanswered || !allWerePinged:
+		l.answered, l.witnessSince = time.Time{}, time.Time{}
+	case l.awaitsAnswer():
+	case l.answered.IsZero():
+		l.answered = now
+		wake.WaitUntil(now.Add(pingTimeout))
+	case !wake.WaitUntil(l.answered.Add(pingTimeout)):
+		l.witnessSince = l.answered
+	}
 }
 
 // advance reports whether to send a ping now.
 func (l *liveness) advance(now time.Time, conn *route.Conn, d doubts, wake *route.Schedule) (ping bool) {
 	newDoubt := d.addTo(l.doubts)
-	if l.doubts = d; l.unresponsive || !d.others {
-		l.answered = time.Time{}
-	}
+	l.doubts, l.wasEjected = d, d.ejected || l.wasEjected && l.awaitsAnswer()
 	if l.awaitsAnswer() {
 		return false
-	}
-	if d.others && !newDoubt && l.answered.IsZero() {
-		l.answered = now
 	}
 	if silent := conn.IsOwedAnAnswer() && !wake.WaitUntil(l.silentSince(conn).Add(pingAfter)); !newDoubt && !silent {
 		wake.WaitUntil(now.Add(pingAfter)) // New calls do not wake the policy.
@@ -97,35 +111,51 @@ func ping(ctx context.Context, ready balancer.Picker) {
 	})
 }
 
-// checkConnections pings silent connections, and replaces an unresponsive one once a new one works.
+// checkConnections pings silent connections, and replaces a dead one once a new one works.
 func (e *endpointSet) checkConnections(now time.Time, snapshot *prober.Snapshot, wake *route.Schedule) {
-	for _, s := range e.slots {
-		s.liveness.observe(s.conn, wake)
-	}
 	outage := !snapshot.Lost.IsZero() && !wake.WaitUntil(snapshot.Lost.Add(pingInOutageAfter))
-	someIsSilent := slices.ContainsFunc(e.slots, func(s *slot) bool { return s.liveness.unresponsive })
+	var someDead, someAnswer bool
+	for _, s := range e.slots {
+		s.liveness.observe(now, s.conn, wake)
+		someDead, someAnswer = someDead || s.liveness.dead, someAnswer || !s.liveness.witnessSince.IsZero()
+	}
 	for i, s := range e.slots {
-		failing := isFailing(s.healthAmong(e.slots, snapshot))
-		if s.isReady() && s.liveness.advance(now, s.conn, doubts{ejected: failing, outage: outage, others: someIsSilent}, wake) {
-			ctx, answered, ready := s.liveness.ping, s.liveness.cancel, s.state.Picker
-			e.calling.Go(func() {
-				defer e.changed()
-				defer answered()
-				ping(ctx, ready)
-			})
+		l, failing := &s.liveness, isFailing(s.healthAmong(e.slots, snapshot))
+		outOfReach := l.unanswered && outage && someAnswer
+		l.unresponsive = l.dead || outOfReach
+		if s.isReady() && l.advance(now, s.conn, doubts{ejected: failing, outage: outage, someDead: someDead}, wake) {
+			e.startPing(s)
 		}
-		switch spare := s.spare; {
-		case !s.liveness.unresponsive || failing:
+		if l.dead && !failing {
+			e.slots[i] = e.replace(now, s, wake)
+		} else {
 			s.dropSpare()
-		case spare == nil:
-			s.spare = e.newSlot(s.endpoint, s.origin) // Its state listener causes the next step.
-		case !spare.isUsable(e.adoption.offered):
-		case spare.usableSince.IsZero():
-			spare.usableSince = now
-			wake.WaitUntil(now.Add(spareWait))
-		case !wake.WaitUntil(spare.usableSince.Add(spareWait)):
-			e.slots[i], s.spare = spare, nil
-			s.close()
 		}
 	}
+}
+
+func (e *endpointSet) startPing(s *slot) {
+	ctx, answered, ready := s.liveness.ping, s.liveness.cancel, s.state.Picker
+	e.calling.Go(func() {
+		defer e.changed()
+		defer answered()
+		ping(ctx, ready)
+	})
+}
+
+// replace returns the spare of a slot once that works, and until then the slot.
+func (e *endpointSet) replace(now time.Time, s *slot, wake *route.Schedule) *slot {
+	switch spare := s.spare; {
+	case spare == nil:
+		s.spare = e.newSlot(s.endpoint, s.origin) // Its state listener causes the next step.
+	case !spare.isUsable(e.adoption.offered):
+	case spare.usableSince.IsZero():
+		spare.usableSince = now
+		wake.WaitUntil(now.Add(spareWait))
+	case !wake.WaitUntil(spare.usableSince.Add(spareWait)):
+		s.spare = nil
+		s.close()
+		return spare
+	}
+	return s
 }

@@ -26,7 +26,7 @@ type view struct {
 func newTopology(slots []*slot, cluster membership.ID, snapshot *prober.Snapshot, unresolved error) route.Topology {
 	t := route.Topology{Overall: failedState(unresolved), Conns: make([]route.ConnState, 0, len(slots))}
 	for _, s := range slots {
-		c := route.ConnState{Conn: s.conn, State: s.state, Health: s.healthAmong(slots, snapshot), Unresponsive: s.liveness.unresponsive, Answered: s.liveness.answered}
+		c := route.ConnState{Conn: s.conn, State: s.state, Health: s.healthAmong(slots, snapshot), Unresponsive: s.liveness.unresponsive, Answered: s.liveness.witnessSince}
 		if s.isReady() && !s.isVerified(cluster) {
 			c.State = stillConnecting
 		}

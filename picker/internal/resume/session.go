@@ -88,10 +88,11 @@ func (s *Session) ConfirmWatches() {
 	}
 }
 
-// ReportProgress queues a progress notification for each watch, so that the client can resume it.
+// ReportProgress queues a progress notification for each watch that has advanced since its last event, so that
+// the client can resume it. Older releases of clientv3 would get that event again.
 func (s *Session) ReportProgress() {
 	for _, w := range s.live() {
-		if w.next > 0 && w.start() <= s.history.revision {
+		if w.next > w.lastEvent+1 && w.start() <= s.history.revision {
 			s.respond(Plain, &pb.WatchResponse{Header: s.history.header(w.start()), WatchId: w.clientID})
 		}
 	}

@@ -39,16 +39,17 @@ const (
 	keep      verdict = iota
 	moveReads         // the member is suspect
 	vacate            // it should be left, but may still answer: what can move does, and the rest finishes
-	retire            // it is no longer an endpoint or out of reach, so it is vacated and its state is unknown
+	abandon           // it is vacated, and has been out of reach for etcd's request timeout
+	retire            // it is no longer an endpoint, so it is vacated and its state is unknown
 	eject             // it has failed
 )
 
 // judge returns the verdict on c. No call leaves a member unless a better one is known to work.
 func judge(c candidate, all []candidate, wake *Schedule) verdict {
-	better := func(o candidate) bool { return o.hasQuorum() && o.rank() < c.rank() }
+	better := func(o candidate) bool { return o.hasQuorum() && o.rank() < c.memberRank() }
 	switch {
 	case !slices.ContainsFunc(all, better):
-		return judgeWithoutQuorum(c, all, wake)
+		return judgeConnection(c, all, wake)
 	case c.health.State == prober.Suspect:
 		return moveReads
 	case c.memberRank() < rankFailing:
@@ -57,22 +58,22 @@ func judge(c candidate, all []candidate, wake *Schedule) verdict {
 	return eject
 }
 
-// judgeWithoutQuorum prefers a member that answers to one that does not. A write is given up only when
-// that member would have timed it out itself, as the silent one may just be later to recover.
-func judgeWithoutQuorum(c candidate, all []candidate, wake *Schedule) verdict {
+// judgeConnection prefers a connection that answers to one that does not, with or without a quorum. The silent one
+// may just be later to recover, so it keeps its writes until their deadline, or for as long as etcd would.
+func judgeConnection(c candidate, all []candidate, wake *Schedule) verdict {
 	i := slices.IndexFunc(all, func(o candidate) bool { return !o.answered.IsZero() && o.rank() < c.rank() })
 	switch {
 	case !c.unresponsive || i < 0:
 		return keep
-	case wake.WaitUntil(all[i].answered.Add(retryLimit)):
-		return moveReads
+	case all[i].hasQuorum() || wake.WaitUntil(later(all[i].answered, c.silent).Add(retryLimit)):
+		return vacate
 	}
-	return retire
+	return abandon
 }
 
 // advice is what the verdict means for the streams that move themselves.
 func (v verdict) advice() Advice {
-	return [...]Advice{keep: Stay, moveReads: Hedge, vacate: Leave, retire: Ejected, eject: Ejected}[v]
+	return [...]Advice{keep: Stay, moveReads: Hedge, vacate: Leave, abandon: Leave, retire: Ejected, eject: Ejected}[v]
 }
 
 // traffic is what is in flight on one member.
@@ -141,8 +142,10 @@ func (s situation) stuckAt(c callState) (time.Time, bool) {
 		return time.Time{}, false
 	case c.reopened():
 		return time.Time{}, s.verdict >= vacate
-	case c.repeatable(), c.kind == barrier:
+	case c.repeatable():
 		return s.repeatAt(c)
+	case s.verdict == abandon && c.kind == write:
+		return time.Time{}, c.timeout == 0
 	case s.verdict == retire && c.kind == write:
 		return c.started.Add(abandonAfter + s.allowance), true
 	case s.verdict != eject, s.leaderIsOnlySlow():
@@ -161,7 +164,7 @@ func (s situation) stuckAt(c callState) (time.Time, bool) {
 func (s situation) repeatAt(c callState) (time.Time, bool) {
 	silentSince := later(c.started, s.lastReceived)
 	switch {
-	case s.verdict == vacate, s.verdict == retire:
+	case s.verdict >= vacate && s.verdict != eject:
 		return silentSince.Add(abandonAfter), true
 	case c.attempt > 0:
 		return silentSince.Add(time.Duration(c.attempt) * repeatSilence), s.verdict == eject
@@ -188,7 +191,8 @@ func (s situation) orphanedAt(c callState) (time.Time, bool) {
 	l := s.leadership
 	switch c.kind {
 	case write:
-		return l.changed.Add(abandonAfter + s.allowance), c.routed.Before(l.changed)
+		// While no member works, the silence says nothing about the write.
+		return later(l.changed, l.recovered).Add(abandonAfter + s.allowance), c.routed.Before(l.changed) && l.lost.IsZero()
 	case login:
 		return later(l.mayHaveChanged.Add(leaderNewsDelay), c.started.Add(forwardTimeout)), c.routed.Before(l.mayHaveChanged)
 	}

@@ -35,6 +35,9 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 	if IsProxied(opts) {
 		r = r.forProxy(method)
 	}
+	if deadline, ok := ctx.Deadline(); ok && r.mutates() {
+		r.timeout = time.Until(deadline)
+	}
 	id, identified := writeIDOf(req, reply)
 	guarded := identified && r.mutates()
 	if guarded && !unsettledWrites.begin(id) {
@@ -80,10 +83,13 @@ func sendAttempts(ctx context.Context, r request, method string, req, reply any,
 			continue
 		case IsProxied(opts) && c.required == nil && TokenFaultOf(err.Error()) == TokenUnknown:
 			var tryAnother bool
-			if refusers, tryAnother = c.refused(refusers); tryAnother {
-				continue
+			if refusers, tryAnother = c.refused(refusers); tryAnother && r.mutates() {
+				refusers, tryAnother = findMemberForWrite(ctx, refusers, cc, invoke, opts)
 			}
-			return c.wasSent(), err
+			if !tryAnother {
+				return c.wasSent(), err
+			}
+			continue
 		case IsProxied(opts) && proxyRetries(c, err):
 		case !c.wasSent(), !shouldRetry(method, r, err):
 			return c.wasSent(), err
@@ -120,8 +126,7 @@ func awaitQuorum(ctx context.Context, cc *grpc.ClientConn, invoke grpc.UnaryInvo
 	for attempt := 0; ; attempt++ {
 		c := newCall(ctx, request{kind: barrier})
 		c.attempt = attempt
-		probe := &pb.RangeRequest{Key: []byte(Name), CountOnly: true}
-		err := invoke(c, pb.KV_Range_FullMethodName, probe, &pb.RangeResponse{}, cc, opts...)
+		err := invoke(c, pb.KV_Range_FullMethodName, barrierRead(), &pb.RangeResponse{}, cc, opts...)
 		released := c.Err() != nil
 		c.end(nil)
 		switch m, _ := c.latestSend(); {
@@ -139,6 +144,8 @@ func awaitQuorum(ctx context.Context, cc *grpc.ClientConn, invoke grpc.UnaryInvo
 		}
 	}
 }
+
+func barrierRead() *pb.RangeRequest { return &pb.RangeRequest{Key: []byte(Name), CountOnly: true} }
 
 // passedBarrier reports whether the member answered. etcd checks permissions after the read index,
 // and any other refusal is best reported for the write itself.

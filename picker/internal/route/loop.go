@@ -72,7 +72,7 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	l.publish(balancer.State{ConnectivityState: t.Overall.ConnectivityState, Picker: p})
 	for _, c := range all {
 		traffic := c.conn.traffic()
-		if !r.needsBarrier {
+		if !r.needsBarrier || c.unresponsive && !slices.ContainsFunc(r.writes, c.is) {
 			releaseBarriers(traffic.calls)
 		}
 		l.eject(c, judge(c, all, wake), traffic, len(r.local), wake)
@@ -95,6 +95,9 @@ func (l *Loop) updateLinks(now time.Time, t Topology) []candidate {
 			l.conns[c.Conn] = record
 		}
 		record.update(now, c.State, c.Conn.socket.Load())
+		if c.Unresponsive && !record.unresponsive {
+			record.silent = now
+		}
 		record.id, record.unresponsive, record.answered = c.Health.ID, c.Unresponsive, c.Answered
 		all[i] = candidate{conn: c.Conn, health: c.Health, link: record.link}
 	}
@@ -102,6 +105,7 @@ func (l *Loop) updateLinks(now time.Time, t Topology) []candidate {
 }
 
 func (r *connRecord) update(now time.Time, s balancer.State, socket *dial.Socket) {
+	r.failed = s.ConnectivityState == connectivity.TransientFailure
 	switch {
 	case s.ConnectivityState == connectivity.Ready:
 		if !r.connected() && socket != nil {
@@ -113,7 +117,7 @@ func (r *connRecord) update(now time.Time, s balancer.State, socket *dial.Socket
 		r.picker, r.downSince, r.attempted = s.Picker, time.Time{}, true
 	case r.connected():
 		r.picker, r.downSince = nil, now
-	case s.ConnectivityState == connectivity.TransientFailure:
+	case r.failed:
 		r.attempted = true
 	}
 }

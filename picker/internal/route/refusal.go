@@ -5,7 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
 	"github.com/quorumwise/quorumwise/prober"
@@ -106,4 +108,20 @@ func (p *picker) avoidRefusers(c *call, usual *candidate) *candidate {
 		return other
 	}
 	return usual
+}
+
+// findMemberForWrite sends a barrier ahead of a write that was refused. The token has more often expired than been
+// lost, and at a member that fails just then, the write would end with an unknown outcome instead of the refusal.
+func findMemberForWrite(ctx context.Context, refusers Refusers, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts []grpc.CallOption) (_ Refusers, found bool) {
+	for tryAnother := true; tryAnother && ctx.Err() == nil; {
+		c := newCall(ctx, request{kind: read})
+		c.refusers = refusers
+		err := invoke(c, pb.KV_Range_FullMethodName, barrierRead(), &pb.RangeResponse{}, cc, opts...)
+		c.end(nil)
+		if err == nil || passedBarrier(err) && TokenFaultOf(err.Error()) == TokenNotAtFault {
+			return refusers, true
+		}
+		refusers, tryAnother = c.refused(refusers)
+	}
+	return refusers, false
 }

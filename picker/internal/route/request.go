@@ -2,6 +2,7 @@ package route
 
 import (
 	"strings"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
@@ -29,11 +30,12 @@ const (
 // request is what routing and ejection need to know about an RPC.
 type request struct {
 	kind         kind
-	serializable bool // a read that a member answers without the others
-	atNewest     bool // it must not be older than an earlier response, see newest.go
-	ranged       bool // a read that can return many keys
-	ofMember     bool // it concerns the member that gets it, such as Status
-	size         int  // how many bytes of values a write carries
+	serializable bool          // a read that a member answers without the others
+	atNewest     bool          // it must not be older than an earlier response, see newest.go
+	ranged       bool          // a read that can return many keys
+	ofMember     bool          // it concerns the member that gets it, such as Status
+	size         int           // how many bytes of values a write carries
+	timeout      time.Duration // of a write, when it began; zero without a deadline
 	key          lockKey
 }
 

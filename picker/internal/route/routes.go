@@ -39,8 +39,10 @@ type link struct {
 	downSince    time.Time       // zero while there is one
 	upSince      time.Time       // when the newest connection was made
 	unresponsive bool            // see ConnState
+	silent       time.Time       // when it last became unresponsive
 	answered     time.Time       // see ConnState
 	attempted    bool            // the first attempt to connect has ended
+	failed       bool            // the latest one has failed
 	distance     time.Duration   // how long the newest handshake took
 }
 
@@ -113,7 +115,7 @@ func planRoutes(now time.Time, s *prober.Snapshot, all []candidate, nearestOnly 
 			r.starting = true
 		}
 	}
-	r.stranded = len(r.calls) == 0 && !expiry.WaitUntil(lastDisconnected(all).Add(connectWait))
+	r.stranded = len(r.calls) == 0 && isStranded(all, &expiry)
 	switch {
 	case expiry.WaitUntil(writesHeldUntil(s, all)):
 	case leaderMayBeLost(s):
@@ -140,11 +142,15 @@ func connectionWait(pending candidate, connected []candidate) time.Duration {
 	return wait
 }
 
-func lastDisconnected(all []candidate) (latest time.Time) {
+// isStranded is for a policy without a connection. It waits for an attempt to fail, because we may have reset the
+// last one ourselves, in an outage that the client's own would have survived.
+func isStranded(all []candidate, expiry *Schedule) bool {
+	var lastConnected time.Time
 	for _, c := range all {
-		latest = later(latest, c.downSince)
+		lastConnected = later(lastConnected, c.downSince)
 	}
-	return latest
+	failed := slices.ContainsFunc(all, func(c candidate) bool { return c.failed })
+	return failed && !expiry.WaitUntil(lastConnected.Add(connectWait))
 }
 
 func leads(c candidate) bool { return c.health.Leads }

@@ -72,6 +72,7 @@ func TestEveryRuleIsDocumented(t *testing.T) {
 
 var scriptRequests = map[string]request{
 	"read": {kind: read, serializable: true}, "list": {kind: read, ranged: true}, "write": {kind: write}, "login": {kind: login},
+	"timed-write": {kind: write, timeout: time.Minute}, "hurried-write": {kind: write, timeout: time.Second},
 	"lock": {kind: lock, key: lockKey{"name", 1}}, "other-lock": {kind: lock, key: lockKey{"name", 2}}, "compaction": {kind: blocking},
 	"defragment": {kind: job}, "watch": {kind: watch}, "raw-watch": {kind: watch}, "keepalive": {kind: keepalive},
 }
@@ -161,6 +162,8 @@ func (s *simulation) change(words []string) {
 	case "finish", "cancel":
 		why := map[string]error{"finish": errors.New("finished"), "cancel": status.Error(codes.Canceled, "by its caller")}[words[0]]
 		s.calls[slices.IndexFunc(s.calls, func(c *scriptCall) bool { return c.name == words[1] })].end(why)
+	case "checks-take":
+		s.topology.Snapshot.CheckTime = s.duration(words[1])
 	case "quorum":
 		s.topology.Snapshot.Lost = map[string]time.Time{"lost": time.Now()}[words[1]]
 	default:
@@ -189,6 +192,8 @@ func (s *simulation) changeMember(name, what, value string) {
 		m.Health.Unreachable, m.Unresponsive = true, true
 	case "unresponsive", "responsive":
 		m.Unresponsive = what == "unresponsive"
+	case "answers":
+		m.Answered = time.Now()
 	case "connected":
 		m.State = balancer.State{ConnectivityState: connectivity.Ready, Picker: &connected{}}
 	case "disconnected":

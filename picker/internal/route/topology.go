@@ -24,5 +24,5 @@ type ConnState struct {
 	State        balancer.State // One that is not verified shows as connecting.
 	Health       prober.Member
 	Unresponsive bool      // It does not answer a ping, whatever the checks say about its member.
-	Answered     time.Time // Since when it has answered pings while another connection does not, or zero.
+	Answered     time.Time // When it answered a ping that the others were sent too, if that is over a second ago. Else zero.
 }

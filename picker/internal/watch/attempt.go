@@ -56,7 +56,7 @@ func (a *attempt) standing() standing {
 	return standing{
 		advice: a.advice, advised: a.advised, began: a.began, purpose: a.purpose, open: a.stream != nil,
 		complete: a.stream != nil && a.state.Complete(), stalled: a.state.Stalled(),
-		backlogged: a.owner.isBacklogged(), needsClientLogin: a.token.needsClientLogin,
+		backlogged: a.owner.isBacklogged(), clientLogin: a.token.clientLogin,
 	}
 }
 
@@ -87,7 +87,7 @@ func (a *attempt) close() {
 }
 
 func (a *attempt) open(config route.StreamConfig) (*route.Stream, error) {
-	config.Method, config.Mover, config.Proxied = pb.Watch_Watch_FullMethodName, a, a.owner.isProxied()
+	config.Method, config.Mover = pb.Watch_Watch_FullMethodName, a
 	return route.OpenStream(a.ctx, config)
 }
 
@@ -120,10 +120,8 @@ func (a *attempt) receive(opened *route.Stream) error {
 		if err := opened.RecvMsg(r); err != nil {
 			return err
 		}
-		// grpc-proxy makes up headers without a cluster. A member that refuses the token would refuse the read too.
-		if !verified && r.GetHeader().GetClusterId() != 0 && tokenFault(r) == route.TokenNotAtFault {
-			a.verifyHistory(opened, r.GetHeader())
-			verified = true
+		if !verified && r.GetHeader().GetClusterId() != 0 { // grpc-proxy makes up headers without one.
+			verified = a.verifyHistory(opened, r)
 		}
 		a.awaitCatchUp(opened, r)
 		continues, backlogged := a.deliver(opened, r)

@@ -24,14 +24,17 @@ const (
 )
 
 // verifyHistory makes sure that the member still has the history that the watches have seen, given its
-// first header. Only a linearizable read tells a restored member from one that lags. If that takes long,
+// first response. Only a linearizable read tells a restored member from one that lags. If that takes long,
 // the stream goes on meanwhile: without a quorum, the member has no new revisions to tell.
-func (a *attempt) verifyHistory(opened *route.Stream, first *pb.ResponseHeader) {
+func (a *attempt) verifyHistory(opened *route.Stream, first *pb.WatchResponse) (done bool) {
 	origin := a.state.Origin()
 	var keptRunning bool
 	a.update(func() { keptRunning = a.clusterKeptRunning(opened) })
-	if origin.LeadsTo(first, keptRunning) {
-		return
+	switch {
+	case origin.LeadsTo(first.GetHeader(), keptRunning):
+		return true
+	case keptRunning && tokenFault(first) != route.TokenNotAtFault:
+		return false // The member would refuse the read too, and the refusal tells nothing of its history.
 	}
 	wait, verified := context.WithTimeout(a.ctx, catchUpTimeout)
 	defer verified()
@@ -49,6 +52,7 @@ func (a *attempt) verifyHistory(opened *route.Stream, first *pb.ResponseHeader) 
 		})
 	})
 	<-wait.Done()
+	return true
 }
 
 // readAtMember repeats a read for as long as the member of the stream is unavailable.

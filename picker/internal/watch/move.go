@@ -11,6 +11,9 @@ const (
 	// member can serve. The official client would wait for ever, but the application has to learn of the
 	// loss at some point. The other watches are served by the replacement meanwhile.
 	maxEjectedStay = 30 * time.Second
+	// maxStayForToken replaces it if the client of a proxy may save its watches by logging in again. It
+	// outlasts the stalls that clients which cannot do that should survive.
+	maxStayForToken = 10 * time.Second
 	// An optional replacement gets optionalLifetime to catch up, and the next one waits for optionalInterval.
 	// Together with maxHarmlessReplay, that keeps suspicions from adding to an overload.
 	optionalLifetime, optionalInterval = 5 * time.Second, 15 * time.Second
@@ -25,6 +28,15 @@ const (
 	forAdvice purpose = iota // The policy has asked for it, or the stream has broken.
 	forStall                 // The member passes its checks, but does not answer on this stream.
 	forToken
+)
+
+// clientLogin says whether the client of a proxy would log in and resume its watches if its stream ended.
+type clientLogin int
+
+const (
+	loginUnlikely clientLogin = iota
+	loginPossible
+	loginCertain
 )
 
 // move is what to do about the replacement of a stream.
@@ -48,17 +60,17 @@ type standing struct {
 	complete bool // It is open, carries all watches and has caught up.
 	stalled  bool
 
-	backlogged       bool // The client does not read what it has been sent.
-	needsClientLogin bool // Its token is refused everywhere, and the client of a proxy would get a new one.
+	backlogged  bool        // The client does not read what it has been sent.
+	clientLogin clientLogin // It is set once the token is refused everywhere.
 }
 
 func (s standing) mustMove() bool { return s.advice >= route.Leave }
 
 func (s standing) mayMove() bool { return s.advice != route.Stay || s.stalled }
 
-// isGivenUpFor reports whether a stream on an ejected member is closed although its replacement is incomplete.
-func (s standing) isGivenUpFor(now time.Time, next standing) bool {
-	return s.advice == route.Ejected && (next.needsClientLogin || now.Sub(s.advised) >= maxEjectedStay)
+// patience is how long the predecessor of an incomplete replacement may stay on an ejected member.
+func (s standing) patience() time.Duration {
+	return [...]time.Duration{loginUnlikely: maxEjectedStay, loginPossible: maxStayForToken, loginCertain: 0}[s.clientLogin]
 }
 
 // optionalMoves says when optional replacements were last considered. Spreading is kept apart, so that it
@@ -96,7 +108,7 @@ func planWith(now time.Time, current, next standing) move {
 		return open
 	case next.mustMove(), awaitsMember && !current.mayMove():
 		return drop
-	case next.complete, current.isGivenUpFor(now, next):
+	case next.complete, current.advice == route.Ejected && now.Sub(current.advised) >= next.patience():
 		return promote
 	case needed || stillUseful:
 		return wait

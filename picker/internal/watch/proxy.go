@@ -25,7 +25,9 @@ func (a *attempt) onProxiedRefusal(r *pb.WatchResponse, of resume.Creation) (sam
 	isNewest := a == s.newest()
 	next, hasNext := a.nextToken(tokenFault(r), of)
 	if isNewest && !hasNext {
-		a.token.needsClientLogin = of == resume.Recreated && s.clientLogsInAgain()
+		if of == resume.Recreated {
+			a.token.clientLogin = s.clientLogin()
+		}
 		return a.state.OnResponse(r)
 	}
 	a.state.HoldRefusals(true) // The replacement has the last word.
@@ -51,11 +53,20 @@ func (a *attempt) nextToken(fault route.TokenFault, of resume.Creation) (_ token
 	return token{newer: newest}, of == resume.Recreated && newest != "" && newest != route.TokenOf(a.ctx)
 }
 
-// clientLogsInAgain reports whether the end of the stream would cost the client nothing. clientv3 resumes its
-// watches, and logs in before each stream unless it was given a token.
-func (s *stream) clientLogsInAgain() bool {
-	return compat.IsProxiedWatcher(s.ctx) && s.caller.CanLogIn()
+// clientLogin relies on clientv3 resuming its watches, and logging in before each stream unless it was given a token.
+func (s *stream) clientLogin() clientLogin {
+	switch {
+	case !compat.IsProxiedWatcher(s.ctx):
+		return loginUnlikely
+	case s.caller.CanLogIn():
+		return loginCertain
+	}
+	return loginPossible // It may use several proxies.
 }
+
+// endsWithoutMembers reports whether the client is to hear that no member is connected. clientv3 would not tell
+// its application, but only resume its watches from older revisions than ours.
+func (s *stream) endsWithoutMembers() bool { return s.isProxied() && !compat.IsProxiedWatcher(s.ctx) }
 
 // isForClientToRecreate reports whether the client should create a watch again that we could not. Only it can
 // log in, and clientv3 reports the reason of a refusal only if it has sent the request itself.

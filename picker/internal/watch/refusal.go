@@ -50,9 +50,9 @@ type token struct {
 	renewing bool
 
 	// These are for the client of a proxy, see proxy.go.
-	newer            string // It stands for the client's token, unless it is empty.
-	refusers         route.Refusers
-	needsClientLogin bool
+	newer       string // It stands for the client's token, unless it is empty.
+	refusers    route.Refusers
+	clientLogin clientLogin
 }
 
 // mayCause reports whether a new token could turn a refusal into a watch.

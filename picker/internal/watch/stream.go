@@ -78,7 +78,7 @@ func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen
 	s.readable.L, s.drained.L = &s.mu, &s.mu
 	first := s.newAttempt(forAdvice, token{loggedIn: s.began})
 	s.current = first
-	opened, err := first.open(route.StreamConfig{Open: open})
+	opened, err := first.open(route.StreamConfig{Open: open, Proxied: s.isProxied()})
 	if err != nil {
 		s.update(func() { s.fail(err) })
 		return nil, err
@@ -179,6 +179,7 @@ func (s *stream) openReplacement(why purpose, t token) {
 	s.lastOpened = next.began
 	pause := s.pauses.NextBackOff()
 	config := route.StreamConfig{Open: s.reopen, Replaces: s.current.stream, Refusers: t.refusers, Elsewhere: why == forStall}
+	config.Proxied = s.endsWithoutMembers()
 	s.running.Go(func() { next.run(pause, config) })
 }
 
