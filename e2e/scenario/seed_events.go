@@ -65,7 +65,7 @@ func (r *run) eventActs(kind draw.Kind) []Act {
 	case draw.NATForgets:
 		return []Act{forgetConnections}
 	case draw.GatewayRestart:
-		return []Act{r.killGateway}
+		return []Act{r.stopGateway}
 	}
 	panic("no act for the fault: " + kind)
 }
@@ -154,8 +154,12 @@ func forgetConnections(_ context.Context, s *Stage) (func() error, error) {
 	return nil, nil
 }
 
-func (r *run) killGateway(ctx context.Context, _ *Stage) (func() error, error) {
-	r.gateway.Kill()
+// gatewayStopTimeout is more than the gateway gives the calls in flight.
+const gatewayStopTimeout = 5 * time.Second
+
+// stopGateway sends SIGTERM, as a service manager does. A gateway that is killed cannot tell its clients where to resume.
+func (r *run) stopGateway(ctx context.Context, _ *Stage) (func() error, error) {
+	r.gateway.Stop(gatewayStopTimeout)
 	return func() error {
 		_, err := r.startGateway(ctx, Hosts[load.Ours])
 		return err

@@ -75,23 +75,14 @@ func restartExceptions(p load.Play, e exposure) []Exception {
 }
 
 // resetExceptions apply if a caller gave up a write while packets were dropped, which resets its connection.
-// That costs only the other writes of that outage, unless the connection cannot be made again.
+// That costs nothing, unless the connection cannot be made again.
 func resetExceptions(plan draw.Plan, p load.Play, e exposure) []Exception {
-	const reason = "a connection is reset when a write is given up during a network outage"
-	outages := slices.DeleteFunc(slices.Clone(e.packetsDropped), func(outage period) bool { return !resetsConnection(plan, p, outage) })
-	writeInOutage := func(call load.Record) bool {
-		return call.What != load.Get && slices.ContainsFunc(outages, func(o period) bool { return call.Begin.Before(o.to) && call.End.After(o.from) })
-	}
-	switch {
-	case len(outages) == 0:
+	resets := func(outage period) bool { return resetsConnection(plan, p, outage) }
+	if !plan.Obstacle.PreventsConnections() || !slices.ContainsFunc(e.packetsDropped, resets) {
 		return nil
-	case plan.Obstacle.PreventsConnections():
-		return except(reason+", and no new one can be made",
-			judge.FailedReads, judge.FailedWrites, judge.LostWatches, judge.LostQuietWatches, judge.LostLeases, judge.LostTime)
-	case allFailedCalls(p, writeInOutage):
-		return except(reason, judge.FailedWrites)
 	}
-	return nil
+	return except("a connection is reset when a write is given up during a network outage, and no new one can be made",
+		judge.FailedReads, judge.FailedWrites, judge.LostWatches, judge.LostQuietWatches, judge.LostLeases, judge.LostTime)
 }
 
 // resetsConnection reports whether the deadline of a write passed during the outage, and a connection then ended.

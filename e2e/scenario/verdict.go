@@ -23,7 +23,7 @@ func (sc Scenario) judge(p load.Play) Try {
 	}
 	ours, official := t.Sums[load.Ours], t.Sums[load.Official]
 	violations := sc.checkGuarantees(p, ours)
-	t.Why = slices.Concat(violations, sc.checkTiming(ours, official), sc.checkHandovers(p), sc.SlowLeader.checkRecovery(p))
+	t.Why = slices.Concat(violations, sc.checkTiming(withoutAttempts(ours, p), official), sc.checkHandovers(p), sc.SlowLeader.checkRecovery(p))
 	switch {
 	case len(t.Why) > 0:
 		t.Status, t.late = Failed, len(violations) == 0
@@ -71,6 +71,16 @@ func (sc Scenario) checkGuarantees(p load.Play, ours judge.Summary) []string {
 		bad = append(bad, fmt.Sprintf("%d calls failed during a planned change: %v", n, ours.Failed))
 	}
 	return bad
+}
+
+// withoutAttempts leaves out of our summary the connections that were made after the fault. One to a stalled member
+// takes long, and is dropped unused if the old connection answers again. If it replaces that one, that one counts.
+func withoutAttempts(ours judge.Summary, p load.Play) judge.Summary {
+	older := slices.DeleteFunc(slices.Clone(p.Apps[load.Ours]), func(r load.Record) bool {
+		return r.What != load.Disconnected || r.Begin.After(p.Fault) || r.End.Before(p.Fault) || !r.End.Before(p.Ended)
+	})
+	ours.Cut = min(ours.Cut, len(older))
+	return ours
 }
 
 // checkTiming applies the rules that a busy machine can break.
