@@ -50,7 +50,8 @@ func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
 // BindProxy is like [Config.Bind], for a channel that forwards the calls of other clients. The user, who
 // may be empty, is for checks only: forwarded calls carry just their own metadata. The interceptors then
 // do what clientv3 otherwise would. They repeat reads, wait for a connection, and reopen watch and
-// keepalive streams. They also keep the tokens that are in use alive at every member.
+// keepalive streams. They also keep the tokens that are in use alive at every member, and try another member if one
+// has forgotten a token.
 func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.DialOption {
 	options := c.bind(&binding{logger: logger, login: loginKey{user: user, password: password}, isProxy: true})
 	tokens := &route.TokenRefresher{}

@@ -363,9 +363,6 @@ func TestGRPCGatewayLetsCallsFinishAfterSIGTERM(t *testing.T) {
 		if err := <-finishing; err != nil {
 			t.Errorf("the call that could finish got %v", err)
 		}
-		if resumeAt := watch.next(); len(resumeAt.Events) > 0 || resumeAt.Canceled {
-			t.Errorf("the watch got %v, want a progress notification", resumeAt)
-		}
 		_, watchErr := watch.Recv()
 		if err := <-endless; status.Code(err) != codes.Unavailable || status.Code(watchErr) != codes.Unavailable {
 			t.Errorf("the endless call got %v and the watch got %v, want Unavailable, on which clients reconnect", err, watchErr)

@@ -39,7 +39,7 @@ func TestADeadConnectionMustBeLeft(t *testing.T) {
 	}
 }
 
-func TestOnlyTheGatewayWithAStaleTokenMaySendAProgressNotification(t *testing.T) {
+func TestOnlyAGatewayThatHandsOverMaySendAProgressNotification(t *testing.T) {
 	reset := []draw.Fault{{Kind: draw.PasswordReset}}
 	for name, c := range map[string]struct {
 		plan draw.Plan
@@ -47,6 +47,8 @@ func TestOnlyTheGatewayWithAStaleTokenMaySendAProgressNotification(t *testing.T)
 	}{
 		"the gateway after a new password": {draw.Plan{Entry: draw.GRPCGateway, Auth: true, Faults: reset}, 1},
 		"the gateway with a valid token":   {draw.Plan{Entry: draw.GRPCGateway, Auth: true}, 2},
+		"a restart after a compaction":     {draw.Plan{Entry: draw.GRPCGateway, Compacted: true, Faults: []draw.Fault{{Kind: draw.GatewayRestart}}}, 1},
+		"a restart without one":            {draw.Plan{Entry: draw.GRPCGateway, Faults: []draw.Fault{{Kind: draw.GatewayRestart}}}, 2},
 		"the library":                      {draw.Plan{Entry: draw.New, Auth: true, Faults: reset}, 2},
 	} {
 		p := playOf(load.Record{What: load.QuietEvent}, load.Record{What: load.QuietEvent, Rev: 1})

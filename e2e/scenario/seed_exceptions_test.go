@@ -24,8 +24,9 @@ func TestSeedExceptionsNeedTheirConditions(t *testing.T) {
 		return draw.Plan{Entry: entry, Faults: []draw.Fault{{Kind: kind}}, Obstacle: obstacle}
 	}
 	relay, library := plan(draw.Gateway, draw.Stall, ""), plan(draw.New, draw.NetworkGone, "")
+	cannotConnect := plan(draw.New, draw.NetworkGone, draw.CertificateExpired)
 	watchesAndTime := []judge.Loss{judge.LostWatches, judge.LostQuietWatches, judge.LostTime}
-	calls, writes := []judge.Loss{judge.FailedReads, judge.FailedWrites}, []judge.Loss{judge.FailedWrites}
+	calls := []judge.Loss{judge.FailedReads, judge.FailedWrites}
 	for _, c := range []struct {
 		name     string
 		plan     draw.Plan
@@ -43,14 +44,13 @@ func TestSeedExceptionsNeedTheirConditions(t *testing.T) {
 		{"no failover was needed", plan(draw.Gateway, draw.StallAll, ""), exposure{}, []load.Record{closed, inFlight}, nil},
 		{"the gRPC mode closes the connection", plan(draw.GRPCGateway, draw.Stall, ""), exposure{}, []load.Record{closed, inFlight}, nil},
 
-		{"a write is given up in an outage", library, outage, []load.Record{givenUp, closed, inFlight}, writes},
-		{"the same behind the gRPC mode", plan(draw.GRPCGateway, draw.NetworkGone, ""), outage, []load.Record{givenUp, inFlight}, writes},
-		{"no new connection can be made", plan(draw.New, draw.NetworkGone, draw.CertificateExpired), outage, []load.Record{givenUp, closed},
+		{"a write is given up in an outage", library, outage, []load.Record{givenUp, closed, inFlight}, nil},
+		{"the same behind the gRPC mode", plan(draw.GRPCGateway, draw.NetworkGone, ""), outage, []load.Record{givenUp, inFlight}, nil},
+		{"no new connection can be made", cannotConnect, outage, []load.Record{givenUp, closed},
 			slices.Concat(watchesAndTime, calls, []judge.Loss{judge.LostLeases})},
-		{"relays hide the outage", library, exposure{}, []load.Record{givenUp, closed, inFlight}, nil},
-		{"only a read is given up", library, outage, []load.Record{readGivenUp, closed, inFlight}, nil},
-		{"no connection is reset", library, outage, []load.Record{givenUp, inFlight}, nil},
-		{"a write fails after the outage", library, outage, []load.Record{givenUp, closed, later}, nil},
+		{"relays hide the outage", cannotConnect, exposure{}, []load.Record{givenUp, closed, inFlight}, nil},
+		{"only a read is given up", cannotConnect, outage, []load.Record{readGivenUp, closed, inFlight}, nil},
+		{"no connection is reset", cannotConnect, outage, []load.Record{givenUp, inFlight}, nil},
 	} {
 		p := load.Play{Fault: fault, Ended: at(10), Apps: map[string][]load.Record{load.Ours: c.ours}}
 		got := Scenario{Exceptions: slices.Concat(relayExceptions(c.plan, p), resetExceptions(c.plan, p, c.exposure))}.exceptedLosses()

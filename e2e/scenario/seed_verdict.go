@@ -133,9 +133,10 @@ func withoutStaleStreams(plan draw.Plan, p load.Play) load.Play {
 }
 
 // withoutFarewells removes the progress notifications that the gateway sends before it ends a stream that it cannot
-// move with its token. They are wrong only where tokens last.
+// move with its token, or when it stops after a compaction.
 func withoutFarewells(plan draw.Plan, p load.Play) load.Play {
-	if plan.Entry != draw.GRPCGateway || !plan.OutlivesTokens() {
+	restartsCompacted := plan.Has(draw.GatewayRestart) && (plan.Compacted || plan.Compaction > 0)
+	if plan.Entry != draw.GRPCGateway || !plan.OutlivesTokens() && !restartsCompacted {
 		return p
 	}
 	p.Apps = maps.Clone(p.Apps)

@@ -71,6 +71,17 @@ func (s *Session) HistoryCheck() *pb.RangeRequest {
 	return &pb.RangeRequest{Key: w.key(), CountOnly: true}
 }
 
+// CompactionCheck returns a read that fails if the client could not resume some watch by itself, from its last event.
+func (s *Session) CompactionCheck() *pb.RangeRequest {
+	check := &pb.RangeRequest{Key: (&watch{}).key(), Revision: s.history.revision, CountOnly: true, Serializable: true}
+	for _, w := range s.live() {
+		if known := max(w.began, w.lastEvent); known <= check.Revision {
+			check.Key, check.Revision = w.key(), known
+		}
+	}
+	return check
+}
+
 // KeyRead is a read that may show that a compaction has taken nothing from the watches of a key.
 type KeyRead struct {
 	Request *pb.RangeRequest

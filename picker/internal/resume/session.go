@@ -152,7 +152,7 @@ func (s *Session) announce(w *watch, created *pb.WatchResponse) {
 	if w.next = w.request.GetStartRevision(); w.next == 0 {
 		w.completeThrough(created.GetHeader().GetRevision()) // A watch without a revision begins after its creation.
 	}
-	created.WatchId = w.clientID
+	created.WatchId, w.began = w.clientID, w.start()
 	s.respond(Plain, created)
 	s.nextPending()
 }

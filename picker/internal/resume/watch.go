@@ -23,6 +23,7 @@ type watch struct {
 	// revision. Zero means unknown.
 	next      int64
 	lastEvent int64
+	began     int64 // Its start when it was announced.
 	seen      int64 // What the client had seen when it asked for a watch without a revision, or zero.
 	// first is where the watch begins at the earliest: after what the client had seen, or where a stream began that has
 	// reported progress.

@@ -81,12 +81,21 @@ func (s *stream) handOver() {
 	s.fail(errResumeInClient)
 }
 
-// handOverAtShutdown lets the client resume at the next proxy from the current revision.
+// handOverAtShutdown lets the client resume at the next proxy from the current revision, unless its own will do.
+// An application that has not asked for progress may not expect a response without events.
 func (s *stream) handOverAtShutdown() {
-	stop := context.AfterFunc(s.caller.Stopping(), func() {
-		s.update(func() { s.current.state.RequestProgress(time.Now()) })
-		route.Sleep(s.ctx, lastProgressWait)
-		s.update(s.handOver)
+	var check *pb.RangeRequest
+	s.update(func() {
+		check = s.session.CompactionCheck()
+		s.current.state.RequestProgress(time.Now())
 	})
-	context.AfterFunc(s.ctx, func() { stop() })
+	if check == nil {
+		return // The stream has ended.
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, lastProgressWait)
+	defer cancel()
+	if _, err := pb.NewKVClient(s.conn).Range(ctx, check); err != nil {
+		<-ctx.Done()
+		s.update(s.handOver)
+	}
 }

@@ -90,7 +90,8 @@ func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen
 	// A receiver that waits for the client would not notice the end of the context.
 	context.AfterFunc(s.ctx, func() { s.update(func() { s.fail(status.FromContextError(s.ctx.Err()).Err()) }) })
 	if s.isProxied() {
-		s.handOverAtShutdown()
+		stop := context.AfterFunc(caller.Stopping(), s.handOverAtShutdown)
+		context.AfterFunc(s.ctx, func() { stop() })
 	}
 	return s, nil
 }
