@@ -5,6 +5,7 @@ package acceptance
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -217,6 +218,96 @@ func TestDistantKeepAliveStreamEndsWhenItsTokenIsRefused(t *testing.T) {
 			if t.Logf("the stream has ended after %v: %v", took, err); !errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken) || took > maxWait {
 				t.Errorf("want the refusal within %v", maxWait)
 			}
+		}
+	})
+}
+
+// putSteadily starts a Put of a new key below "steady/" every 50 ms, and returns their results.
+func putSteadily(t *testing.T, cli *clientv3.Client, length, timeout time.Duration) failures {
+	const interval = 50 * time.Millisecond
+	results := make(failures, length/interval)
+	var putting sync.WaitGroup
+	for i := range results {
+		putting.Go(func() { _, results[i] = cli.Put(harnessContext(t, timeout), fmt.Sprint("steady/", i), "") })
+		time.Sleep(interval)
+	}
+	putting.Wait()
+	return results
+}
+
+// A client that took its members for distant would not let its writes wait for the next leader.
+func TestSlowHandshakesDoNotKeepPutsFromWaitingForALeader(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const handshake, maxInFlight = 1500 * time.Millisecond, 2
+		c := start(t, cluster.Config{})
+		for _, m := range c.Members() {
+			must(t, m.Etcd().Freeze())
+		}
+		cli := newClient(t, withOwnDialer(c, dialTCP))
+		cli.ActiveConnection().Connect()
+		time.Sleep(handshake)
+		for _, m := range c.Members() {
+			must(t, m.Etcd().Thaw())
+		}
+		time.Sleep(30 * time.Second)
+
+		crash := time.AfterFunc(2*time.Second, leaderOf(t, c).Etcd().Kill)
+		defer crash.Stop()
+		puts := putSteadily(t, cli, 6*time.Second, 5*time.Second)
+		if t.Logf("%d of %d Puts have failed", puts.count(), len(puts)); puts.count() > maxInFlight {
+			t.Errorf("want at most the %d that can be in flight", maxInFlight)
+		}
+	})
+}
+
+// A write that has had the time to wait must not be sent when little of that is left.
+func TestPutsThatTimeOutWaitingAreNotAppliedLate(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		link := cluster.Fault{Delay: 40 * time.Millisecond}
+		c := start(t, cluster.Config{TLS: true})
+		setClientFaults(t, c, c.Members(), link)
+		cli := newComparedClient(t, c.ClientConfig())
+		_, err := cli.Put(t.Context(), "key", "")
+		must(t, err)
+		go keepReading(harnessContext(t, 5*time.Second), cli)
+		time.Sleep(3 * time.Second)
+
+		setClientFaults(t, c, c.Members(), cluster.Fault{Drop: true})
+		time.Sleep(600 * time.Millisecond)
+		puts := putSteadily(t, cli, time.Second, 500*time.Millisecond)
+		setClientFaults(t, c, c.Members(), link)
+		time.Sleep(20 * time.Second)
+		late, err := leaderOf(t, c).Client().Get(t.Context(), "steady/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+		must(t, err)
+		if puts.count() != len(puts) || late.Count > 0 {
+			t.Errorf("%d of %d Puts have failed and %d were applied, want all and none", puts.count(), len(puts), late.Count)
+		}
+	})
+}
+
+// The leader stays suspect beside followers that seem healthy, because states stand still without a quorum.
+func TestBarrierAtASuspectLeaderIsNotRepeated(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const rtt, lead = 800 * time.Millisecond, 300 * time.Millisecond
+		const limit = 5 * rtt / 2 // The barrier and the Put take one round trip each.
+		c := start(t, cluster.Config{})
+		cli := newComparedClient(t, c.ClientConfig())
+		_, err := cli.Put(t.Context(), "key", "")
+		must(t, err)
+		go keepReading(harnessContext(t, 3*time.Second+lead), cli)
+		time.Sleep(3 * time.Second)
+
+		slow := cluster.Fault{Delay: rtt / 2}
+		must(t, c.SetClientFault(leaderOf(t, c), slow))
+		time.Sleep(lead)
+		setClientFaults(t, c, c.Members(), slow)
+		time.Sleep(1200 * time.Millisecond)
+		began := time.Now()
+		_, err = cli.Put(harnessContext(t, 10*time.Second), "key", "")
+		must(t, err)
+		took := time.Since(began)
+		if t.Logf("the Put took %v", took); took > limit {
+			t.Errorf("want at most %v", limit)
 		}
 	})
 }

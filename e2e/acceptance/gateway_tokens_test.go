@@ -4,12 +4,17 @@ package acceptance
 
 import (
 	"cmp"
+	"context"
+	"errors"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
@@ -293,4 +298,156 @@ func TestAgedWatchKeepsItsStreamThroughAStall(t *testing.T) {
 			})
 		})
 	}
+}
+
+// agedWatchesLeaveACutOffFollowerLate is for clients whose login the gateway has not seen. It gives their
+// members 10 s to return, because it cannot tell whether they would log in.
+func agedWatchesLeaveACutOffFollowerLate(t *testing.T, c *cluster.Cluster, apps []*clientv3.Client, beforeAging func()) {
+	const limit = 12 * time.Second
+	w := &watchTest{T: t, cluster: c}
+	var watches []clientv3.WatchChan
+	for _, app := range apps {
+		events := app.Watch(t.Context(), "quiet", clientv3.WithCreatedNotify())
+		must(t, new(w.next(events)).Err())
+		watches = append(watches, events)
+	}
+	beforeAging()
+	time.Sleep(pastTokenLifetime)
+	atLeader := c.AdminConfig()
+	atLeader.Endpoints = leaderOf(t, c).Client().Endpoints()
+	w.admin, w.follower = newOfficialClient(t, atLeader), followersOf(t, c)[0]
+
+	w.partition()
+	cut := time.Now()
+	revision := w.put("quiet", "new")
+	for _, events := range watches {
+		w.expectEvent(events, revision)
+	}
+	silence := time.Since(cut)
+	if t.Logf("the last watch was silent for %v", silence); silence >= limit {
+		t.Errorf("want less than %v", limit)
+	}
+}
+
+// expectEvent allows for the progress notifications with which the gateway ends a stream.
+func (w *watchTest) expectEvent(events clientv3.WatchChan, revision int64) {
+	w.Helper()
+	if r := w.nextNews(events); len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
+		w.Fatalf("got %v (%v), want the event of revision %d", r.Events, r.Err(), revision)
+	}
+}
+
+// Round robin can send the login to one gateway, and the stream to the other.
+func TestAgedWatchOfAClientOfTwoGatewaysLeavesACutOffFollower(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const clients = 24
+		c := startWithTokens(t, simpleTokens)
+		cfg := gatewayClientConfig(t, c)
+		log, flags := filepath.Join(t.TempDir(), "log"), append(c.ClientFlags(), "--grpc")
+		second, address, err := cluster.Gateway(t.Context(), c.Network(), "second", "shim", directAddresses(c), log, flags...)
+		must(t, err)
+		defer second.Kill()
+		time.Sleep(2 * time.Second)
+		cfg.Endpoints = append(cfg.Endpoints, address)
+		var apps []*clientv3.Client
+		for i := range clients {
+			app := newOfficialClient(t, cfg)
+			time.Sleep(100 * time.Millisecond)
+			if i%2 == 1 { // This shifts the turns.
+				_, err := app.Get(t.Context(), "key")
+				must(t, err)
+			}
+			apps = append(apps, app)
+		}
+		agedWatchesLeaveACutOffFollowerLate(t, c, apps, func() {})
+	})
+}
+
+func TestAgedWatchFromBeforeAuthWasEnabledLeavesACutOffFollower(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := startWithTokens(t, simpleTokens)
+		cfg := gatewayClientConfig(t, c)
+		_, err := newOfficialClient(t, c.AdminConfig()).AuthDisable(t.Context())
+		must(t, err)
+		time.Sleep(time.Second)
+		var apps []*clientv3.Client
+		for range 2 * len(c.Members()) {
+			apps = append(apps, newOfficialClient(t, cfg))
+		}
+		agedWatchesLeaveACutOffFollowerLate(t, c, apps, func() {
+			_, err := newOfficialClient(t, c.AdminConfig()).AuthEnable(t.Context())
+			must(t, err)
+		})
+	})
+}
+
+// This clientv3 would resume its watch with the same token, and be refused.
+func TestAgedWatchOfAClientWithAFixedTokenOutlastsAStall(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const stall = 7 * time.Second
+		c := startWithTokens(t, simpleTokens)
+		cfg := gatewayClientConfig(t, c)
+		_, cfg.Token = logIn(t, rawDial(t, cfg.Endpoints[0], nil), cfg.Username, cfg.Password)
+		cfg.Username, cfg.Password = "", ""
+		w := watchOnFollower(t, c, newOfficialClient(t, cfg))
+		time.Sleep(pastTokenLifetime)
+
+		must(t, w.follower.Etcd().Freeze())
+		time.Sleep(stall)
+		must(t, w.follower.Etcd().Thaw())
+		time.Sleep(2 * time.Second)
+		w.mustDeliver(w.events, "quiet")
+	})
+}
+
+// The gateway does not know of the freeze yet. If it tried the Put there, clientv3 would never hear that it has to log in.
+func TestPutWithAnExpiredTokenSucceedsBesideAFrozenFollower(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := startWithTokens(t, simpleTokens)
+		app, follower := newOfficialClient(t, gatewayClientConfig(t, c)), followersOf(t, c)[0]
+		time.Sleep(2 * pastTokenLifetime)
+		must(t, follower.Etcd().Freeze())
+		time.Sleep(100 * time.Millisecond)
+		_, err := app.Put(harnessContext(t, 5*time.Second), "key", "")
+		must(t, errors.Join(err, follower.Etcd().Thaw()))
+	})
+}
+
+// These streams cannot move, but they can begin elsewhere. The restarted member leads, so it is the first choice of some.
+func TestDownloadsAvoidAMemberThatHasForgottenTheirToken(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := startWithTokens(t, simpleTokens)
+		g, admin := grpcGatewayStart(t, c), c.AdminConfig()
+		root := logInOnce(t, rawDial(t, g.address, nil), headerToken, admin.Username, admin.Password)
+		must(t, root.put("key"))
+		time.Sleep(time.Second) // A member repeats the logins that it had not yet written to its database.
+		restarted := restartAFollower(t, c)
+		must(t, c.Transfer(t.Context(), restarted))
+		time.Sleep(3 * time.Second)
+		g.awaitHealthy()
+		direct := rawDial(t, restarted.Client().Endpoints()[0], nil)
+		stranger := clientWithToken(t, root.conn, headerToken, "unknown.1")
+
+		for name, open := range map[string]streamOpener{"Snapshot": openSnapshot, "RangeStream": openRangeStream} {
+			if err := open.receiveAtMost(root.ctx, direct, 1); !errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken) {
+				t.Errorf("%s at the restarted member has returned %v, so the test shows nothing", name, err)
+			}
+			for range c.Members() {
+				if err := open.receiveAtMost(root.ctx, root.conn, 1); err != nil {
+					t.Errorf("%s has failed: %v", name, err)
+				}
+			}
+			if err := open.receiveAtMost(stranger.ctx, stranger.conn, 1); !errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken) {
+				t.Errorf("%s with a token that no member knows has returned %v, want the refusal", name, err)
+			}
+		}
+	})
+}
+
+func openRangeStream(ctx context.Context, conn *grpc.ClientConn) (func() error, error) {
+	stream, err := pb.NewKVClient(conn).RangeStream(ctx, &pb.RangeRequest{Key: []byte("key")})
+	if err != nil {
+		return nil, err
+	}
+	return receiverOf(stream), nil
 }

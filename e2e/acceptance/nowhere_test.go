@@ -326,3 +326,22 @@ func TestNewWatchGetsHistoryFromALaggingSurvivor(t *testing.T) {
 		}
 	})
 }
+
+// If its stream ended, clientv3 would resume the watch from before the compaction.
+func TestQuietWatchBehindTheGatewayOutlastsACompactionAndAClusterRestart(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const outage = 10 * time.Second
+		c := start(t, cluster.Config{})
+		w := watchOnFollower(t, c, newOfficialClient(t, grpcGatewayStart(t, c).plainConfig()), clientv3.WithPrefix())
+		w.compact(watchProgressAge + time.Second)
+		time.Sleep(time.Second)
+
+		killAll(c.Members())
+		time.Sleep(outage)
+		for _, m := range c.Members() {
+			must(t, m.Start())
+		}
+		w.admin = leaderOf(t, c).Client()
+		w.expectEvent(w.events, w.put("quiet", "new"))
+	})
+}

@@ -4,6 +4,7 @@ package acceptance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
@@ -167,5 +169,60 @@ func TestOutageOfTheOnlyMemberFailsNoCall(t *testing.T) {
 			time.Sleep(16 * time.Second)
 			must(t, etcd.Thaw())
 		})
+	})
+}
+
+// The frozen follower has been silent for long, but the outage begins only with the stall of the leader.
+func TestPutOutlastsAStallOfTheLeaderWhileAFollowerIsGone(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const gone, stall = 20 * time.Second, 6 * time.Second
+		c := start(t, cluster.Config{})
+		leader, follower := leaderOf(t, c).Etcd(), followersOf(t, c)[0].Etcd()
+		cli := newClient(t, c.ClientConfig())
+		go keepReading(harnessContext(t, gone+time.Second), cli)
+		time.Sleep(2 * time.Second)
+		must(t, follower.Freeze())
+		time.Sleep(gone)
+
+		must(t, leader.Freeze())
+		var put errgroup.Group
+		put.Go(func() error {
+			_, err := cli.Put(harnessContext(t, 15*time.Second), "key", "")
+			return err
+		})
+		time.Sleep(stall)
+		must(t, leader.Thaw())
+		must(t, errors.Join(put.Wait(), follower.Thaw()))
+	})
+}
+
+// The connections recover one after the other, and the first is no reason to leave the others.
+func TestShortStallOfAllMembersEndsNoRawWatch(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const outage = 3500 * time.Millisecond
+		c := start(t, cluster.Config{})
+		conn := newComparedClient(t, c.ClientConfig()).ActiveConnection()
+		var watches []rawWatch
+		for range 2 * len(c.Members()) {
+			watches = append(watches, openRawWatchWith(harnessContext(t, setupTimeout), t, conn, &pb.WatchCreateRequest{Key: []byte("key")}))
+		}
+		time.Sleep(10 * time.Second)
+
+		for _, m := range c.Members() {
+			must(t, m.Etcd().Freeze())
+		}
+		time.Sleep(outage)
+		for _, m := range c.Members() {
+			must(t, m.Etcd().Thaw())
+			time.Sleep(100 * time.Millisecond)
+		}
+		time.Sleep(15 * time.Second)
+		_, err := leaderOf(t, c).Client().Put(t.Context(), "key", "")
+		must(t, err)
+		var ended failures
+		for _, watch := range watches {
+			ended = append(ended, watch.awaitEvent())
+		}
+		ended.expectNone(t, "raw watches")
 	})
 }

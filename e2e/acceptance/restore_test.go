@@ -6,7 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/storage/backend"
 	"go.etcd.io/etcd/server/v3/storage/mvcc"
 	"go.etcd.io/etcd/server/v3/storage/schema"
@@ -74,4 +76,24 @@ func (b *backup) startMembers() {
 			return err == nil && hasLeader == 1
 		})
 	}
+}
+
+// The members refuse the token from before the restore, so the first answer on the new stream is a refusal.
+func TestQuietWatchWithAPasswordContinuesAfterARestore(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		c := startWatchCluster(t, cluster.Config{Dir: dir, Auth: true})
+		b := takeBackup(t, c, dir)
+		w := &watchTest{T: t, cluster: c, admin: newOfficialClient(t, c.AdminConfig())}
+		w.events = newComparedClient(t, c.ClientConfig()).Watch(t.Context(), "quiet", clientv3.WithPrefix())
+		for range 50 {
+			w.put("other", "")
+		}
+		time.Sleep(watchProgressAge)
+
+		b.restore()
+		time.Sleep(5 * time.Second)
+		w.admin = newOfficialClient(t, c.AdminConfig())
+		w.expectEvent(w.events, w.put("quiet", "new"))
+	})
 }
