@@ -201,3 +201,33 @@ func TestServerThatIsNotEtcdChoosesAllWatchIDs(t *testing.T) {
 		p.OnResponse(&pb.WatchResponse{Header: &pb.ResponseHeader{Revision: 1}, WatchId: id + 1, Created: true})
 	}
 }
+
+func cancelOf(id int64) *pb.WatchRequest {
+	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}}
+}
+
+func TestRequestsWaitForTheCreationsBeforeThem(t *testing.T) {
+	progress := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}
+	w := newWorld()
+	for _, r := range []*pb.WatchRequest{createWithID("a", 0), createWithID("b", 0), cancelOf(1), progress} {
+		w.session.OnRequest(w.now, r)
+	}
+	if backlog := w.session.Backlog(); backlog != 4 {
+		t.Errorf("the backlog is %d, want 4: two watches, and two requests that wait", backlog)
+	}
+	if got, want := w.exchange(), "created 0, created 1, cancelled 1, 0 for -1 at 1"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if backlog := w.session.Backlog(); backlog != 0 {
+		t.Errorf("a backlog of %d remains", backlog)
+	}
+}
+
+// The creation may wait for long, for a member or for a token.
+func TestCancellationOfAKnownWatchWaitsForNoCreation(t *testing.T) {
+	w := newWorld()
+	w.exchange(createWithID("a", 0))
+	if got, want := w.exchange(createWithID("b", 0), cancelOf(0)), "cancelled 0, created 1"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -139,10 +139,13 @@ func (w *world) settleOn(paths ...*path) {
 }
 
 // tick ticks all streams, and lets the time pass that the newest asks for.
-func (w *world) tick() {
+func (w *world) tick() { w.tickKnowing(func(*path) int64 { return 0 }) }
+
+// tickKnowing does so with the revision that each member has shown another stream.
+func (w *world) tickKnowing(memberRevision func(*path) int64) {
 	var wait time.Duration
 	for _, p := range w.paths {
-		wait = p.Tick(w.now, 0)
+		wait = p.Tick(w.now, memberRevision(p))
 	}
 	w.now = w.now.Add(wait)
 }
@@ -219,6 +222,8 @@ func (w *world) randomAction(r *rand.Rand, asksForProgress bool) {
 		w.settleOn(p)
 	case n < 41:
 		w.settle()
+	case n < 44:
+		w.tickKnowing(func(p *path) int64 { return p.applied })
 	default:
 		w.tick()
 	}

@@ -326,3 +326,93 @@ func BenchmarkEventAmong1000Watches(b *testing.B) {
 		w.session.TakeResponse()
 	}
 }
+
+func TestProgressIsNotRequestedIfAnotherStreamHasHadTheSameReply(t *testing.T) {
+	for name, tt := range map[string]struct {
+		before         func(*world)
+		memberRevision int64
+		requests       bool
+	}{
+		"the watch is complete through it": {func(*world) {}, 5, false},
+		"there is no such reply":           {func(*world) {}, 0, true},
+		"the member is further":            {func(w *world) { w.put("x") }, 6, true},
+		"our own request is unanswered":    {(*world).tick, 5, true},
+		"the client has had its turn": {func(w *world) {
+			w.client.requestProgress()
+			w.settle()
+			w.tick()
+			w.now = w.now.Add(clientPause)
+		}, 5, true},
+		"the stream has not caught up": {func(w *world) { w.paths[0].progress.caughtUp = false }, 5, true},
+	} {
+		w, _ := quietWorld()
+		tt.before(w)
+		p := w.paths[0]
+		before := p.progress.requests
+		if p.Tick(w.now, tt.memberRevision); (p.progress.requests > before) != tt.requests {
+			t.Errorf("%s: sent %d requests, want some: %t", name, p.progress.requests-before, tt.requests)
+		}
+	}
+}
+
+// clientv3 3.5.7 resumes at the revision of a progress notification, so it would get the last event again.
+func TestReportedProgressIsBeyondTheLastEvent(t *testing.T) {
+	w, _ := quietWorld()
+	w.put("k")
+	w.session.ReportProgress()
+	if got := w.exchange(); got != "" {
+		t.Errorf("just after an event, got %q, want nothing", got)
+	}
+	w.put("x")
+	w.tick()
+	w.settle()
+	w.session.ReportProgress()
+	if got, want := w.exchange(), "0 for 0 at 7"; got != want {
+		t.Errorf("after another revision, got %q, want %q", got, want)
+	}
+}
+
+func TestNoProgressIsReportedForAWatchInTheFuture(t *testing.T) {
+	w := newWorld()
+	w.exchange(create(keyWatch(100)))
+	w.session.ReportProgress()
+	if got := w.exchange(); got != "" {
+		t.Errorf("got %q, want nothing", got)
+	}
+}
+
+func TestSessionHasWatchesFromTheRequestUntilTheirEnd(t *testing.T) {
+	w := newWorld()
+	expect := func(when string, want bool) {
+		t.Helper()
+		if got := w.session.HasWatches(); got != want {
+			t.Errorf("%s: HasWatches is %t, want %t", when, got, want)
+		}
+	}
+	expect("at first", false)
+	w.client.watch(keyWatch(0))
+	expect("during the creation", true)
+	w.settle()
+	expect("after it", true)
+	w.store.write(mvccpb.Event_PUT, "k")
+	w.store.write(mvccpb.Event_PUT, "k")
+	w.store.compacted = w.store.revision
+	w.failOver(0)
+	w.exchange()
+	w.readKeys()
+	expect("after a compaction has ended it", false)
+}
+
+func TestUndeliveredBytesFollowTheEvents(t *testing.T) {
+	w, _ := quietWorld()
+	w.store.write(mvccpb.Event_PUT, "k")
+	for w.session.Undelivered() == 0 {
+		for _, step := range w.paths[0].steps() {
+			step()
+		}
+	}
+	waiting := w.session.UndeliveredBytes()
+	if w.settle(); waiting < eventOverhead || w.session.UndeliveredBytes() != 0 {
+		t.Errorf("%d bytes wait with an event and %d after its delivery, want some and none", waiting, w.session.UndeliveredBytes())
+	}
+}

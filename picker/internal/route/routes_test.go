@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/connectivity"
+
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -141,5 +144,27 @@ func TestWritesWaitOnlyBrieflyForTheFirstConnectionToTheLeader(t *testing.T) {
 	all[0].attempted = false
 	if r, _ := planRoutes(stepTime, s, all, false); indexes(r.writes) != "1" {
 		t.Errorf("writes go to %q, want the shared endpoint", indexes(r.writes))
+	}
+}
+
+func TestStreamsOfAProxyAreRefusedOnlyAfterAnAttemptToConnectHasFailed(t *testing.T) {
+	for _, tt := range []struct {
+		name, members string
+		down          time.Duration
+		state         connectivity.State // of the first member
+		stranded      bool
+	}{
+		{"the only member refuses connections", "n", connectWait, connectivity.TransientFailure, true},
+		{"it may just be restarting", "n", connectWait - ms, connectivity.TransientFailure, false},
+		{"we have reset its connection in an outage", "n", time.Minute, connectivity.Connecting, false},
+		{"another member is connected", "n N", time.Minute, connectivity.TransientFailure, false},
+	} {
+		s, all := clusterOf(tt.members, tt.down)
+		record := connRecord{link: all[0].link}
+		record.update(stepTime, balancer.State{ConnectivityState: tt.state}, nil)
+		all[0].link = record.link
+		if r, _ := planRoutes(stepTime, s, all, false); r.stranded != tt.stranded {
+			t.Errorf("%s: stranded is %t, want %t", tt.name, r.stranded, tt.stranded)
+		}
 	}
 }

@@ -61,3 +61,31 @@ func TestShimWithoutAnIDSpeaksForNeitherOfTwoMembersOnItsHost(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckTime(t *testing.T) {
+	const ms, noLeader = time.Millisecond, -1
+	now := time.Unix(1000, 0)
+	for _, tt := range []struct {
+		name   string
+		took   [][]time.Duration // by member
+		leader int
+		want   time.Duration
+	}{
+		{"no answer yet", [][]time.Duration{nil, nil}, 0, 0},
+		{"a distant leader", [][]time.Duration{{2 * ms}, {80 * ms}}, 1, 80 * ms},
+		{"a leader that has stalled", [][]time.Duration{{3 * ms, 900 * ms, 900 * ms}, {80 * ms}}, 0, 3 * ms},
+		{"a leader without an answer", [][]time.Duration{{80 * ms}, nil}, 1, 80 * ms},
+		{"no leader", [][]time.Duration{{80 * ms}, {30 * ms}, nil, {50 * ms}}, noLeader, 30 * ms},
+	} {
+		c, cluster := Collector{members: make([]member, len(tt.took))}, finding.Cluster{Members: make([]finding.Member, len(tt.took))}
+		for i, samples := range tt.took {
+			cluster.Members[i].Leads = i == tt.leader
+			for _, d := range samples {
+				c.members[i].rtt.record(now, answer{sent: now.Add(-d)})
+			}
+		}
+		if got := c.CheckTime(cluster); got != tt.want {
+			t.Errorf("%s: a check takes %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
