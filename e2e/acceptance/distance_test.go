@@ -273,7 +273,7 @@ func TestPutsThatTimeOutWaitingAreNotAppliedLate(t *testing.T) {
 		time.Sleep(3 * time.Second)
 
 		setClientFaults(t, c, c.Members(), cluster.Fault{Drop: true})
-		time.Sleep(600 * time.Millisecond)
+		time.Sleep(800 * time.Millisecond) // Until it has noticed the outage, the client sends writes at once.
 		puts := putSteadily(t, cli, time.Second, 500*time.Millisecond)
 		setClientFaults(t, c, c.Members(), link)
 		time.Sleep(20 * time.Second)

@@ -199,22 +199,22 @@ func TestPutOutlastsAStallOfTheLeaderWhileAFollowerIsGone(t *testing.T) {
 // The connections recover one after the other, and the first is no reason to leave the others.
 func TestShortStallOfAllMembersEndsNoRawWatch(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		const outage = 3500 * time.Millisecond
+		const outage = 4500 * time.Millisecond
 		c := start(t, cluster.Config{})
-		conn := newComparedClient(t, c.ClientConfig()).ActiveConnection()
+		cli, members := newComparedClient(t, c.ClientConfig()), append(followersOf(t, c), leaderOf(t, c))
 		var watches []rawWatch
 		for range 2 * len(c.Members()) {
-			watches = append(watches, openRawWatchWith(harnessContext(t, setupTimeout), t, conn, &pb.WatchCreateRequest{Key: []byte("key")}))
+			watches = append(watches, openRawWatchWith(harnessContext(t, setupTimeout), t, cli.ActiveConnection(), &pb.WatchCreateRequest{Key: []byte("key")}))
 		}
-		time.Sleep(10 * time.Second)
+		keepReading(harnessContext(t, 10*time.Second), cli)
 
-		for _, m := range c.Members() {
+		for _, m := range members {
 			must(t, m.Etcd().Freeze())
 		}
 		time.Sleep(outage)
-		for _, m := range c.Members() {
+		for _, m := range members {
 			must(t, m.Etcd().Thaw())
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(200 * time.Millisecond)
 		}
 		time.Sleep(15 * time.Second)
 		_, err := leaderOf(t, c).Client().Put(t.Context(), "key", "")
