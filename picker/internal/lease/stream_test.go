@@ -340,3 +340,31 @@ func TestMessageOfAnotherTypeIsRejected(t *testing.T) {
 		}
 	})
 }
+
+// A replacement has the same token, so only the caller can help, by logging in.
+func TestOutdatedTokenEndsTheStreamOfAProxyDuringARace(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		f.startRace(1)
+		f.first.fail(rpctypes.ErrGRPCAuthOldRevision)
+		f.expectEnd(rpctypes.ErrGRPCAuthOldRevision)
+	})
+}
+
+func TestReplacementTakesOverFromAStreamThatFailsDuringARace(t *testing.T) {
+	for openedBy, err := range map[caller]error{officialClient: rpctypes.ErrGRPCAuthOldRevision, gateway: rpctypes.ErrGRPCNoLeader} {
+		withStream(t, openedBy, func(f *fixture) {
+			replacement := f.startRace(1)
+			f.first.fail(err)
+			replacement.answer(1)
+			f.expectAnswers(1)
+		})
+	}
+}
+
+func TestRefusedReplacementLeavesAWorkingStreamAlone(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		f.startRace(1).fail(rpctypes.ErrGRPCAuthOldRevision)
+		f.first.answer(1)
+		f.expectAnswers(1)
+	})
+}

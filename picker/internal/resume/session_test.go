@@ -416,3 +416,19 @@ func TestUndeliveredBytesFollowTheEvents(t *testing.T) {
 		t.Errorf("%d bytes wait with an event and %d after its delivery, want some and none", waiting, w.session.UndeliveredBytes())
 	}
 }
+
+// The session's own progress does not count, because the client has not heard of it.
+func TestCompactionCheckReadsAtTheOldestRevisionThatTheClientKnows(t *testing.T) {
+	w, _ := quietWorld()
+	w.client.watch(&pb.WatchCreateRequest{Key: []byte("x")})
+	w.settle()
+	expect := func(key string, revision int64) {
+		t.Helper()
+		if check := w.session.CompactionCheck(); string(check.Key) != key || check.Revision != revision {
+			t.Errorf("got %v, want a read of %s at revision %d", check, key, revision)
+		}
+	}
+	expect("k", 2)
+	w.put("k")
+	expect("x", 5)
+}

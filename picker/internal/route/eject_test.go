@@ -1,7 +1,9 @@
 package route
 
 import (
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumwise/quorumwise/prober"
@@ -158,5 +160,51 @@ func TestSlowLeaderKeepsItsAllowanceJustAfterTheChange(t *testing.T) {
 		if got := newSituation(eject, prober.Member{}, traffic{calls: []callState{c}, writeLatency: time.Second}, l).allowance; got != want {
 			t.Errorf("a write sent %v after the change gets %v, want %v", since, got, want)
 		}
+	}
+}
+
+func TestOnlyASilentConnectionIsLeftWithoutAQuorum(t *testing.T) {
+	for _, tt := range []struct {
+		name, members string // The second answers its ping.
+		unresponsive  bool   // The first does not.
+		want          verdict
+	}{
+		{"a silent connection", "N N", true, abandon},
+		{"a failing member that answers", "U N", false, keep},
+		{"only an excluded member answers", "N E", true, keep},
+	} {
+		_, all := clusterOf(tt.members, time.Minute)
+		all[0].unresponsive, all[1].answered = tt.unresponsive, ago(time.Minute)
+		if got := judge(all[0], all, new(NewSchedule(stepTime))); got != tt.want {
+			t.Errorf("%s: the verdict is %d, want %d", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestWriteToAFormerLeaderIsNotGivenUpDuringAnOutage(t *testing.T) {
+	c := callState{request: request{kind: write}, placement: placement{routed: ago(time.Hour)}}
+	for lost, want := range map[time.Time]bool{{}: true, ago(time.Second): false} {
+		s := situation{leadership: leadership{changed: ago(time.Minute), lost: lost}}
+		if _, orphaned := s.orphanedAt(c); orphaned != want {
+			t.Errorf("with the quorum lost at %v, it is given up: %t, want %t", lost, orphaned, want)
+		}
+	}
+}
+
+func TestBarrierLeavesASilentConnectionOnlyForAnother(t *testing.T) {
+	for silent, released := range map[string]bool{"a": true, "a b c": false} {
+		synctest.Test(t, func(t *testing.T) {
+			sim := newSimulation(t)
+			sim.change([]string{"quorum", "lost"})
+			sim.run(2 * leaderWait)
+			read := newCall(t.Context(), request{kind: barrier})
+			sim.member("a").Conn.track(read, placement{started: time.Now()})
+			for _, name := range strings.Fields(silent) {
+				sim.change([]string{name, "unresponsive"})
+			}
+			if sim.step(); (read.Err() != nil) != released {
+				t.Errorf("with %s silent, the barrier at a has the error %v", silent, read.Err())
+			}
+		})
 	}
 }

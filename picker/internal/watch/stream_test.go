@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -21,9 +22,11 @@ import (
 
 // fakeChannel opens fake streams, and answers logins and reads. Its members have no reliable progress replies.
 type fakeChannel struct {
-	opened chan *fakeStream
-	logins atomic.Int32
-	term   atomic.Uint64 // In all headers.
+	opened     chan *fakeStream
+	logins     atomic.Int32
+	term       atomic.Uint64 // In all headers.
+	reads      atomic.Int32
+	readErrors chan error // What the next reads fail with.
 }
 
 func (c *fakeChannel) header() *pb.ResponseHeader {
@@ -34,6 +37,9 @@ func (c *fakeChannel) Invoke(_ context.Context, _ string, _, reply any, _ ...grp
 	switch r := reply.(type) {
 	case *pb.RangeResponse:
 		r.Header = c.header()
+		if c.reads.Add(1); len(c.readErrors) > 0 {
+			return <-c.readErrors
+		}
 	case *pb.StatusResponse:
 		r.Header = c.header()
 	}
@@ -99,11 +105,14 @@ type fixture struct {
 	first  *fakeStream
 }
 
-func withOneWatch(t *testing.T, test func(fixture)) {
+func withOneWatch(t *testing.T, test func(fixture)) { withOneWatchOf(t, nil, nil, test) }
+
+// withOneWatchOf takes the client of a proxy or nil, and the metadata of its stream.
+func withOneWatchOf(t *testing.T, caller route.Caller, md metadata.MD, test func(fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := fixture{T: t, fakeChannel: &fakeChannel{opened: make(chan *fakeStream, 100)}}
+		f := fixture{T: t, fakeChannel: &fakeChannel{opened: make(chan *fakeStream, 100), readErrors: make(chan error, 10)}}
 		f.term.Store(5)
-		f.stream, _ = openStream(t.Context(), f.fakeChannel, f.open, f.open, nil)
+		f.stream, _ = openStream(metadata.NewOutgoingContext(t.Context(), md), f.fakeChannel, f.open, f.open, caller)
 		_ = f.stream.SendMsg(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}})
 		f.first = <-f.opened
 		f.first.answer(nil)

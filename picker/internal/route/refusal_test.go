@@ -1,0 +1,106 @@
+package route
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/balancer"
+)
+
+func TestWhoIsTriedAfterARefusal(t *testing.T) {
+	for _, tt := range []struct {
+		name, members string // The first has refused.
+		kind          kind
+		want          string
+	}{
+		{"the best of the others", "H S H", read, "2"},
+		{"a member that drains", "H U D", read, "2"},
+		{"no member without a connection", "H s d", read, ""},
+		{"no member that a stream would leave", "H S D", watch, ""},
+	} {
+		p, got := pickerOfAll(tt.members), ""
+		if next := p.untried(request{kind: tt.kind}, Refusers{p.all[0].conn}); next != nil {
+			got = next.conn.Address
+		}
+		if got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+// The first call may still delete the key at its member, see lock.go.
+func TestRefusedLockStaysAtTheMemberThatMayDeleteItsKey(t *testing.T) {
+	p, r := pickerOfAll("*H H H"), request{kind: lock, key: lockKey{"name", 1}}
+	member := &p.all[1]
+	member.conn.track(newCall(t.Context(), r), placement{started: time.Now()})
+	again := newCall(t.Context(), r)
+	again.refusers = Refusers{member.conn}
+	if err := pick(again, p); err != nil || again.conn != member.conn {
+		t.Fatalf("the call goes to %v (%v), want member 1", again.conn, err)
+	}
+	if _, tryAnother := again.refused(again.refusers); tryAnother {
+		t.Error("the call would be sent to that member for ever")
+	}
+}
+
+// putAgainst makes a Put to three members, of which the first leads, and returns what was sent to whom.
+func putAgainst(ctx context.Context, answers map[string]error, opts func(*picker) []grpc.CallOption) (string, error) {
+	p := pickerOfAll("*H H H")
+	var sent []string
+	invoke := func(ctx context.Context, method string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
+		picked, err := p.Pick(balancer.PickInfo{Ctx: ctx})
+		if err != nil {
+			return err
+		}
+		picked.Done(balancer.DoneInfo{})
+		member := ctx.(*call).conn.Address
+		sent = append(sent, path.Base(method)+member)
+		return answers[member]
+	}
+	err := Unary(ctx, pb.KV_Put_FullMethodName, &pb.PutRequest{}, &pb.PutResponse{}, nil, invoke, opts(p)...)
+	return strings.Join(sent, " "), err
+}
+
+func TestRefusedWriteGoesOnlyToAMemberThatHasAnsweredARead(t *testing.T) {
+	refusal := rpctypes.ErrGRPCInvalidAuthToken
+	proxied := func(*picker) []grpc.CallOption { return []grpc.CallOption{ProxyOption{}} }
+	for _, tt := range []struct {
+		name    string
+		answers map[string]error // by member
+		opts    func(*picker) []grpc.CallOption
+		sent    string
+		want    error
+	}{
+		{"one member knows the token", map[string]error{"0": refusal, "1": refusal}, proxied, "Put0 Range1 Range2 Put2", nil},
+		{"one member fails", map[string]error{"0": refusal, "1": rpctypes.ErrGRPCTimeout, "2": refusal}, proxied, "Put0 Range1 Range2", refusal},
+		{"clientv3 logs in by itself", map[string]error{"0": refusal}, func(*picker) []grpc.CallOption { return nil }, "Put0", refusal},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			if sent, err := putAgainst(t.Context(), tt.answers, tt.opts); sent != tt.sent || !errors.Is(err, tt.want) {
+				t.Errorf("%s: sent %q and got %v, want %q and %v", tt.name, sent, err, tt.sent, tt.want)
+			}
+		})
+	}
+}
+
+func TestRefusedCallForOneMemberTriesNoOther(t *testing.T) {
+	p, sent := pickerOfAll("*H H H"), 0
+	sameMember, _ := (&Stream{call: &call{conn: p.all[1].conn}}).SameMember()
+	invoke := func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
+		sent++
+		return cmp.Or(pick(ctx, p), rpctypes.ErrGRPCInvalidAuthToken)
+	}
+	err := Unary(t.Context(), pb.KV_Range_FullMethodName, &pb.RangeRequest{}, &pb.RangeResponse{}, nil, invoke, ProxyOption{}, sameMember)
+	if sent != 1 || !errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken) {
+		t.Errorf("got %v after %d attempts, want the refusal after one", err, sent)
+	}
+}

@@ -1,0 +1,45 @@
+package watch
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+)
+
+// reopenInALowerTerm returns a stream to a member that may lag, or may have been restored. Its header has the
+// term of the first stream again once it has caught up.
+func (f fixture) reopenInALowerTerm() *fakeStream {
+	term := f.term.Load()
+	close(f.first.responses)
+	second := <-f.opened
+	<-second.requests
+	created := &pb.WatchResponse{Header: f.header(), Created: true}
+	created.Header.RaftTerm = term - 1
+	second.responses <- created
+	return second
+}
+
+func TestHistoryCheckIsRepeatedWhileTheMemberIsUnavailable(t *testing.T) {
+	withOneWatch(t, func(f fixture) {
+		f.readErrors <- rpctypes.ErrGRPCTimeout
+		second := f.reopenInALowerTerm()
+		if time.Sleep(time.Second); f.reads.Load() != 2 || second.ctx.Err() != nil {
+			f.Errorf("after %d reads the stream has the error %v, want two and none", f.reads.Load(), second.ctx.Err())
+		}
+	})
+}
+
+func TestRefusedHistoryCheckEndsTheStream(t *testing.T) {
+	for refusal, want := range map[error]error{rpctypes.ErrGRPCNoLeader: rpctypes.ErrGRPCNoLeader, rpctypes.ErrGRPCPermissionDenied: errResumeInClient} {
+		withOneWatch(t, func(f fixture) {
+			f.readErrors <- refusal
+			f.reopenInALowerTerm()
+			if err := f.awaitEnd(); !errors.Is(err, want) {
+				f.Errorf("after %v, the stream ends with %v, want %v", refusal, err, want)
+			}
+		})
+	}
+}
