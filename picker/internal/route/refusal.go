@@ -15,9 +15,8 @@ import (
 
 // TokenOf returns the token that etcd will find in the metadata of a call, or "".
 func TokenOf(ctx context.Context) string {
-	md, _ := metadata.FromOutgoingContext(ctx)
 	for _, header := range []string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {
-		if values := md[header]; len(values) > 0 {
+		if values := metadata.ValueFromOutgoingContext(ctx, header); len(values) > 0 {
 			return strings.TrimPrefix(values[0], "Bearer ")
 		}
 	}
