@@ -33,24 +33,36 @@ func writeIDOf(request, reply any) (writeID, bool) {
 // resendGuard keeps clientv3 from resending a write after the timeout of an interceptor before ours.
 // We cannot tell that timeout from the caller's own, which must keep its status code, so it is the
 // second attempt that is refused.
-type resendGuard struct{ writes sync.Map }
+type resendGuard struct {
+	mu     sync.Mutex
+	writes map[writeID]struct{} // A sync.Map would allocate for each write.
+}
 
-var unsettledWrites resendGuard
+var unsettledWrites = resendGuard{writes: map[writeID]struct{}{}}
 
 // begin reports false if an earlier attempt is in flight or was given up. A third attempt is let
 // through: after the refusal, clientv3 makes one only for calls that are safe to repeat, such as Grant.
 func (g *resendGuard) begin(id writeID) bool {
-	_, unsettled := g.writes.LoadOrStore(id, struct{}{})
-	if unsettled {
-		g.writes.Delete(id)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if _, unsettled := g.writes[id]; unsettled {
+		delete(g.writes, id)
+		return false
 	}
-	return !unsettled
+	g.writes[id] = struct{}{}
+	return true
 }
 
 func (g *resendGuard) end(id writeID, givenUp bool) {
 	if givenUp {
-		time.AfterFunc(resendWindow, func() { g.writes.Delete(id) })
+		time.AfterFunc(resendWindow, func() { g.forget(id) })
 	} else {
-		g.writes.Delete(id)
+		g.forget(id)
 	}
+}
+
+func (g *resendGuard) forget(id writeID) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.writes, id)
 }
