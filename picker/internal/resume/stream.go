@@ -141,5 +141,7 @@ func (st *Stream) onNews(sub *subscription, r *pb.WatchResponse) {
 	sub.completeThrough(revision)
 	s.told, r.WatchId = max(s.told, revision), w.clientID
 	s.respondInParts(w, r)
-	s.settle(w)
+	if len(s.streams) > 1 || sub.leavesGap() { // Otherwise its only subscription is this one, which works.
+		s.settle(w)
+	}
 }

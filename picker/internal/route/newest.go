@@ -67,7 +67,10 @@ func (s *Stream) NewestRevision() int64 {
 const progressLifetime = time.Second
 
 func (s *Stream) observeProgress(r *pb.WatchResponse) {
-	if conn, _ := s.call.latestSend(); conn != nil && r.GetWatchId() < 0 && !r.GetCreated() {
+	if r.GetWatchId() >= 0 || r.GetCreated() {
+		return
+	}
+	if conn, _ := s.call.latestSend(); conn != nil {
 		conn.progress.Store(&sighting{revision: r.GetHeader().GetRevision(), at: time.Now()})
 	}
 }
