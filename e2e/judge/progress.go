@@ -70,7 +70,7 @@ func stuckWorker(p load.Play, kind habit.Kind, truth habit.Truth, faultsExcepted
 	for _, worker := range slices.Sorted(maps.Keys(ours)) {
 		for _, silence := range ours[worker] {
 			from, to, margin := silence[0], silence[1], waitMargin
-			if to.Sub(from) <= margin {
+			if to.Sub(from) <= margin || truth.HoldsCall(kind, from) {
 				continue
 			}
 			if !truth.Calm(habit.Period{From: from, To: to}, settleTime) {

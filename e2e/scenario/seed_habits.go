@@ -60,6 +60,9 @@ func truthOf(plan draw.Plan, p load.Play, e exposure) habit.Truth {
 			disturbed.To = p.Ended
 		}
 		truth.Disturbed = append(truth.Disturbed, disturbed)
+		if plan.Members == 1 && i.kind == draw.Restart {
+			truth.Unconnected = append(truth.Unconnected, disturbed)
+		}
 		truth.Impaired = append(truth.Impaired, impairments(i, p)...)
 	}
 	return truth

@@ -1,6 +1,7 @@
 package habit
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorumwise/quorumwise/prober"
@@ -15,6 +16,8 @@ type Truth struct {
 	Disturbed []Period
 	// Impaired lists when a member certainly could not serve the client.
 	Impaired []Impairment
+	// Unconnected is when the gateway could connect to no member, so that calls waited until their deadline.
+	Unconnected []Period
 	// Warnings are the causes that the deployment justifies without any fault.
 	Warnings []prober.Cause
 }
@@ -49,4 +52,11 @@ func (t Truth) ImpairedFor(member uint64, at time.Time) (longest time.Duration) 
 		}
 	}
 	return longest
+}
+
+// HoldsCall reports whether the gateway had no member for the unary call of a raw stub that began at this time.
+// A direct connection fails such a call at once, and clientv3 waits either way.
+func (t Truth) HoldsCall(kind Kind, began time.Time) bool {
+	isUnary := kind == StubGet || kind == StubPut || kind == StubRereader
+	return isUnary && slices.ContainsFunc(t.Unconnected, func(p Period) bool { return !began.Before(p.From) && began.Before(p.To) })
 }
