@@ -90,6 +90,19 @@ func TestExec(t *testing.T) {
 			c.run(t, partition, app)
 		})
 	}
+	for name, laterChecks := range map[string]string{"fails": "false", "hangs": "sleep 60"} {
+		t.Run("check "+name+" without a fault", func(t *testing.T) {
+			t.Parallel()
+			args := strings.Fields("exec follower-cut --start-timeout 2s --check-timeout 4s --max-downtime 1m --check")
+			cmd := exec.Command(partition, append(args, "mkdir first || "+laterChecks, "--", "sleep", "60")...)
+			cmd.Dir = t.TempDir()
+			out, _ := cmd.CombinedOutput()
+			const want = "failed: the check was failing at the end, although there was no fault: the application used no member"
+			if cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), want) {
+				t.Errorf("%s, want 1 and %q in:\n%s", cmd.ProcessState, want, out)
+			}
+		})
+	}
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
 		t.Run("cleans up when "+sig.String(), func(t *testing.T) {
 			t.Parallel()

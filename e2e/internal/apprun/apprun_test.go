@@ -52,6 +52,29 @@ func TestLimitOrStrictRequiresRecovery(t *testing.T) {
 	}
 }
 
+func TestLastCheckCountsInARunWithoutAFault(t *testing.T) {
+	pass, fail := checkResult{passed: true}, checkResult{}
+	for name, c := range map[string]struct {
+		config  Config
+		results []checkResult
+		want    scenario.Status
+	}{
+		"with a limit":           {Config{MaxDowntime: time.Hour}, []checkResult{pass, fail}, scenario.Failed},
+		"strict":                 {Config{Strict: true}, []checkResult{pass, fail}, scenario.Failed},
+		"with neither":           {Config{}, []checkResult{pass, fail}, scenario.Inconclusive},
+		"failed during start-up": {Config{MaxDowntime: time.Nanosecond}, []checkResult{fail, pass}, scenario.Inconclusive},
+		"no check has finished":  {Config{MaxDowntime: time.Hour}, nil, scenario.Inconclusive},
+	} {
+		for _, o := range []outcome{{missed: "no member is used"}, {exited: true}} {
+			c.config.Out = io.Discard
+			r := run{Config: c.config, outcome: o, checkers: []*checker{{source: fromCheck, results: c.results}}}
+			if got, reason := r.conclude(); got != c.want {
+				t.Errorf("%s, exited %t: %s (%s), want %s", name, o.exited, got, reason, c.want)
+			}
+		}
+	}
+}
+
 func TestInvariantCountsFromItsFirstPass(t *testing.T) {
 	results := []checkResult{{}, {}, {passed: true}, {message: "2 primaries"}, {passed: true}}
 	if got := firstViolation(results[:3]); got != nil {

@@ -53,6 +53,10 @@ func firstViolation(results []checkResult) *checkResult {
 	return nil
 }
 
+func endsWithFailure(results []checkResult) bool {
+	return len(results) > 0 && !results[len(results)-1].passed
+}
+
 func (c *checker) start(ctx context.Context) {
 	c.passed, c.done = make(chan struct{}), make(chan struct{})
 	ctx, c.cancel = context.WithCancel(ctx)

@@ -102,9 +102,12 @@ func (r *run) conclude() (status scenario.Status, reason string) {
 	fmt.Fprintln(r.Out)
 	o := &r.outcome
 	for _, c := range r.checkers {
-		if c.source == fromInvariant {
+		switch {
+		case c.source == fromInvariant:
 			o.violation = firstViolation(c.results)
-		} else if !o.faultAt.IsZero() {
+		case o.faultAt.IsZero():
+			o.downtime.downAtEnd = endsWithFailure(c.results) // Downtime counts only from the fault on.
+		default:
 			o.downtime = measureDowntime(c.results, o.faultAt, o.endAt, o.leaderless)
 			fmt.Fprintln(r.Out, o.downtime)
 		}
@@ -163,6 +166,9 @@ func (r *run) addChecker(from source, command string) {
 
 func (r *run) runScenario(ctx context.Context, meter *meter) error {
 	target, err := r.aim(ctx, meter)
+	if errors.As(err, new(missed)) {
+		r.finishChecks()
+	}
 	if err != nil {
 		return err
 	}
@@ -180,10 +186,14 @@ func (r *run) runScenario(ctx context.Context, meter *meter) error {
 	r.outcome.healedAt = time.Now()
 	r.timeline.eventf("the fault is healed")
 	clock.Sleep(ctx, r.Scenario.After)
+	r.finishChecks()
+	return nil
+}
+
+func (r *run) finishChecks() {
 	for _, c := range r.checkers {
 		c.finish()
 	}
-	return nil
 }
 
 // aim finds the member that the application depends on most, and gives it the role that the scenario hits.

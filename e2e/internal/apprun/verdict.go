@@ -1,6 +1,7 @@
 package apprun
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -11,6 +12,8 @@ import (
 type missed string
 
 func (m missed) Error() string { return string(m) }
+
+const endedEarly missed = "the command ended before the fault; it must stay in the foreground and keep using etcd"
 
 // outcome is what was observed in a run.
 type outcome struct {
@@ -25,6 +28,7 @@ type outcome struct {
 }
 
 func (o outcome) verdict(maxDowntime time.Duration, strict bool) (status scenario.Status, reason string) {
+	mustRecover := maxDowntime > 0 || strict
 	switch {
 	case o.exitErr != nil && o.faultAt.IsZero():
 		return scenario.Failed, fmt.Sprintf("the command failed before the fault: %v", o.exitErr)
@@ -32,14 +36,16 @@ func (o outcome) verdict(maxDowntime time.Duration, strict bool) (status scenari
 		return scenario.Failed, fmt.Sprintf("the command failed: %v", o.exitErr)
 	case o.violation != nil:
 		return scenario.Failed, "the invariant failed: " + o.violation.message
-	case o.downtime.downAtEnd && (maxDowntime > 0 || strict):
+	case o.downtime.downAtEnd && mustRecover && o.faultAt.IsZero():
+		return scenario.Failed, "the check was failing at the end, although there was no fault: " + string(cmp.Or(o.missed, endedEarly))
+	case o.downtime.downAtEnd && mustRecover:
 		return scenario.Failed, "the application did not recover: its check was still failing at the end; raise --after if it needs more time"
 	case maxDowntime > 0 && o.downtime.total.For > maxDowntime:
 		return scenario.Failed, fmt.Sprintf("the downtime exceeds --max-downtime %v", maxDowntime)
 	case o.missed != "":
 		return scenario.Inconclusive, string(o.missed)
 	case o.faultAt.IsZero():
-		return scenario.Inconclusive, "the command ended before the fault; it must stay in the foreground and keep using etcd"
+		return scenario.Inconclusive, string(endedEarly)
 	case o.exited:
 		return scenario.Passed, "the command succeeded"
 	case o.downtime.downAtEnd:
