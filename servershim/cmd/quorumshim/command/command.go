@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -85,15 +84,13 @@ func newCommand() *cobra.Command {
 
 Every flag can also be set in the environment: --etcd-endpoint as QUORUMSHIM_ETCD_ENDPOINT. A flag
 overrides its variable. The status and drain commands also read etcdctl's ETCDCTL_* variables.`,
+		Version:           version(),
 		SilenceErrors:     true, // They are printed by execute.
 		SilenceUsage:      true,
 		PersistentPreRunE: applyEnvironment,
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
 	}
-	if info, ok := debug.ReadBuildInfo(); ok {
-		cmd.Version = info.Main.Version
-	}
-	cmd.AddCommand(newServeCommand(), newStatusCommand(), newDrainCommand(), newGatewayCommand())
+	cmd.AddCommand(newServeCommand(), newStatusCommand(), newDrainCommand(), newGatewayCommand(), newVersionCommand())
 	return cmd
 }
 

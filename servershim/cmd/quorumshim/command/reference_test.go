@@ -78,6 +78,9 @@ func findInSource(t *testing.T, pattern string) (found []string) {
 
 func TestReferenceListsFlagsAndDefaults(t *testing.T) {
 	for _, cmd := range newCommand().Commands() {
+		if !cmd.HasFlags() {
+			continue
+		}
 		t.Run(cmd.Name(), func(t *testing.T) {
 			rows := referenceRows(t, "All commands", cmd.CommandPath())
 			var names []string
