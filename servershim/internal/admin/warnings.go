@@ -41,7 +41,7 @@ func missingShim(shim Shim) healthsvc.Warning {
 	}
 	return healthsvc.Warning{
 		Cause:  CauseNoShim,
-		Detail: fmt.Sprintf("no shim is reachable on port %s; without one, failover is slower, drain moves no clients and late writes are not dropped", shim.Address.Port),
+		Detail: fmt.Sprintf("no shim is reachable on port %s; without one, each client runs its own quorum checks, drain moves no clients and late writes are not dropped", shim.Address.Port),
 		Remedy: fmt.Sprintf("run 'quorumshim serve --listen :%s' on the member's host and open that port, or correct --shim-port", shim.Address.Port),
 	}
 }
