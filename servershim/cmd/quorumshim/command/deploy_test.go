@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,7 +16,7 @@ import (
 // deployed are the files that start a shim or a gateway, or show what they export.
 func deployed(t *testing.T) map[string]string {
 	files := map[string]string{}
-	for _, pattern := range []string{"../../../deploy/*.*", "../../../deploy/Dockerfile", "../../../../client/gateway/*.service", "../../../../client/gateway/*.yaml"} {
+	for _, pattern := range []string{"../../../deploy/*.*", "../../../deploy/Dockerfile", "../../../../client/gateway/*.service", "../../../../client/gateway/*.env", "../../../../client/gateway/*.yaml"} {
 		names, _ := filepath.Glob(pattern)
 		if len(names) == 0 {
 			t.Errorf("no files %s", pattern)
@@ -51,6 +52,30 @@ func TestDeployedFlagsExist(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+// A misspelled variable would be ignored without a word.
+func TestGatewaysEnvironmentFileNamesItsFlags(t *testing.T) {
+	var known []string
+	for _, name := range flagNames(newGatewayCommand().Flags()) {
+		known = append(known, ownEnvironment.variable(name))
+	}
+	for _, variable := range regexp.MustCompile(`QUORUMSHIM_\w+`).FindAllString(deployed(t)["quorumshim-gateway.env"], -1) {
+		if !slices.Contains(known, variable) {
+			t.Errorf("%s sets no flag of the gateway", variable)
+		}
+	}
+}
+
+// An upgrade replaces the unit and keeps the environment file.
+func TestOnlyTheEnvironmentFileSetsTheGatewaysMode(t *testing.T) {
+	files := deployed(t)
+	if !regexp.MustCompile(`(?m)^QUORUMSHIM_GRPC=true\s`).MatchString(files["quorumshim-gateway.env"]) {
+		t.Error("a new installation gets the relay")
+	}
+	if line := regexp.MustCompile(`(?im)^\w+=.*grpc.*`).FindString(files["quorumshim-gateway.service"]); line != "" {
+		t.Errorf("%s would change the mode of an existing installation", line)
 	}
 }
 
