@@ -1,0 +1,90 @@
+# What a release consists of. `.ci/run release` builds and tests a snapshot: see docs/contributing.md.
+version: 2
+project_name: quorumshim
+dist: bin/release
+
+before:
+  hooks:
+  # The units name /usr/local/bin, which is the administrator's. A package installs into /usr/bin.
+  - mkdir -p bin/units
+  - sh -c 'sed s,/usr/local/bin/,/usr/bin/, client/gateway/quorumshim-gateway.service >bin/units/quorumshim-gateway.service'
+  - sh -c 'sed s,/usr/local/bin/,/usr/bin/, servershim/deploy/quorumshim.service >bin/units/quorumshim.service'
+
+# There are three builds so that ONLY_LINUX=amd64 or ONLY_LINUX=arm64 can skip all other targets.
+builds:
+- &build
+  id: linux-amd64
+  targets: [linux_amd64]
+  skip: '{{ eq (envOrDefault "ONLY_LINUX" "") "arm64" }}'
+  main: ./servershim/cmd/quorumshim
+  env: [CGO_ENABLED=0]
+  flags: [-trimpath]
+  ldflags: ['-s -w -X {{ .ModulePath }}/servershim/cmd/quorumshim/command.release=v{{ .Version }}']
+  mod_timestamp: '{{ .CommitTimestamp }}'
+- <<: *build
+  id: linux-arm64
+  targets: [linux_arm64]
+  skip: '{{ eq (envOrDefault "ONLY_LINUX" "") "amd64" }}'
+- <<: *build
+  id: others
+  targets: [darwin_amd64, darwin_arm64, windows_amd64, windows_arm64]
+  skip: '{{ isEnvSet "ONLY_LINUX" }}'
+
+archives:
+- formats: [tar.gz]
+  format_overrides:
+  - {goos: windows, formats: [zip]}
+  wrap_in_directory: true
+  files:
+  - LICENSE
+  - README.md
+  - CHANGELOG.md
+  - docs
+  - {src: client/gateway/quorumshim-gateway.*, dst: systemd, strip_parent: true}
+  - {src: servershim/deploy/quorumshim.service, dst: systemd, strip_parent: true}
+
+# The packages have no scripts, so they start, enable and restart nothing.
+nfpms:
+- formats: [deb, rpm]
+  description: Failover for etcd clients when a member loses its quorum
+  license: Apache-2.0
+  section: net
+  maintainer: '{{ envOrDefault "PACKAGE_MAINTAINER" "quorumwise" }}'
+  homepage: '{{ envOrDefault "PACKAGE_HOMEPAGE" "" }}'
+  contents:
+  - {src: bin/units/quorumshim.service, dst: /usr/lib/systemd/system/quorumshim.service, file_info: {mode: 0644}}
+  - {src: bin/units/quorumshim-gateway.service, dst: /usr/lib/systemd/system/quorumshim-gateway.service, file_info: {mode: 0644}}
+  - {src: client/gateway/quorumshim-gateway.socket, dst: /usr/lib/systemd/system/quorumshim-gateway.socket, file_info: {mode: 0644}}
+  - {src: servershim/deploy/quorumshim.preset, dst: /usr/lib/systemd/system-preset/90-quorumshim.preset, file_info: {mode: 0644}}
+  - {src: LICENSE, dst: /usr/share/doc/quorumshim/copyright, file_info: {mode: 0644}}
+  - src: client/gateway/quorumshim-gateway.env
+    dst: /etc/quorumshim-gateway.env
+    type: config|noreplace
+    file_info: {mode: 0600} # It can hold a password.
+
+checksum:
+  name_template: checksums.txt
+
+# The release workflow sets IMAGE.
+dockers:
+- &image
+  goarch: amd64
+  image_templates: ['{{ .Env.IMAGE }}:{{ .Tag }}-amd64']
+  build_flag_templates: [--platform=linux/amd64]
+  dockerfile: servershim/deploy/Dockerfile
+  use: buildx
+- <<: *image
+  goarch: arm64
+  image_templates: ['{{ .Env.IMAGE }}:{{ .Tag }}-arm64']
+  build_flag_templates: [--platform=linux/arm64]
+
+docker_manifests:
+- name_template: '{{ .Env.IMAGE }}:{{ .Tag }}'
+  image_templates: ['{{ .Env.IMAGE }}:{{ .Tag }}-amd64', '{{ .Env.IMAGE }}:{{ .Tag }}-arm64']
+
+changelog:
+  disable: true
+
+release:
+  prerelease: auto
+  header: CHANGELOG.md lists the changes, and docs/upgrading.md the steps to take. Both are in each archive.
