@@ -1,12 +1,18 @@
 package picker
 
 import (
+	"context"
 	"net"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/connectivity"
+
 	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/prober"
 )
 
 // talkativeSocket has a byte for each read.
@@ -90,5 +96,73 @@ func TestAnswerSpeaksAgainstTheOthersOnlyIfTheyHaveHadAPingAndTheTime(t *testing
 				l.Errorf("%+v: the answer counts since %v, want it to count: %t", d, l.witnessSince, allArePinged)
 			}
 		})
+	}
+}
+
+// answeringConn is its own picker, subchannel and producer. It answers each call at once.
+type answeringConn struct {
+	balancer.SubConn
+	grpc.ClientConnInterface
+}
+
+func (c *answeringConn) Pick(balancer.PickInfo) (balancer.PickResult, error) {
+	return balancer.PickResult{SubConn: c}, nil
+}
+
+func (c *answeringConn) GetOrBuildProducer(balancer.ProducerBuilder) (balancer.Producer, func()) {
+	return c, func() {}
+}
+
+func (*answeringConn) Invoke(context.Context, string, any, any, ...grpc.CallOption) error { return nil }
+
+var readyState = balancer.State{ConnectivityState: connectivity.Ready, Picker: &answeringConn{}}
+
+func checkNow(e *endpointSet, lost time.Time) {
+	e.checkConnections(time.Now(), &prober.Snapshot{Lost: lost}, new(route.NewSchedule(time.Now())))
+	e.calling.Wait()
+}
+
+func TestOrdinaryElectionCausesNoPing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &slot{conn: &route.Conn{}, state: readyState}
+		e, lost := &endpointSet{slots: []*slot{s}, changed: func() {}}, time.Now()
+		time.Sleep(pingInOutageAfter - time.Millisecond)
+		if checkNow(e, lost); s.liveness.ping != nil {
+			t.Error("there is a ping in the election")
+		}
+		time.Sleep(time.Millisecond)
+		if checkNow(e, lost); s.liveness.ping == nil {
+			t.Error("there is none in the outage")
+		}
+	})
+}
+
+func TestBriefSilenceCountsOnlyInAnOutageInWhichAnotherConnectionAnswers(t *testing.T) {
+	for _, tt := range []struct{ outage, otherAnswers, unresponsive bool }{{true, true, true}, {true, false, false}, {false, true, false}} {
+		withLiveness(t, func(l *livenessTest) {
+			var lost time.Time
+			if tt.outage {
+				lost = time.Now().Add(-pingInOutageAfter)
+			}
+			l.stepAfter(0, doubts{outage: true})
+			silent, other := &slot{conn: &l.conn, liveness: l.liveness}, &slot{conn: &route.Conn{}}
+			if tt.otherAnswers {
+				other.liveness = liveness{doubts: l.doubts, answered: time.Now()}
+			}
+			time.Sleep(pingTimeout)
+			if checkNow(&endpointSet{slots: []*slot{silent, other}}, lost); silent.liveness.unresponsive != tt.unresponsive {
+				l.Errorf("%+v: unresponsive is %t", tt, silent.liveness.unresponsive)
+			}
+		})
+	}
+}
+
+// When a member resumes, it may accept the spare a moment before it answers on the old connection.
+func TestSpareDoesNotReplaceAConnectionAtOnce(t *testing.T) {
+	e, old, now := &endpointSet{}, &slot{spare: &slot{state: readyState}}, time.Now()
+	for _, at := range []time.Time{now, now.Add(spareWait - time.Millisecond)} {
+		if e.replace(at, old, new(route.NewSchedule(at))) != old {
+			t.Fatalf("it is replaced after %v", at.Sub(now))
+		}
 	}
 }

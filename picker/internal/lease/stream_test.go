@@ -368,3 +368,12 @@ func TestRefusedReplacementLeavesAWorkingStreamAlone(t *testing.T) {
 		f.expectAnswers(1)
 	})
 }
+
+func TestRefusalEndsAStreamThatIsBeingReopened(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		f.first.fail(errBroken)
+		f.sleep(time.Second)
+		f.newest().fail(rpctypes.ErrGRPCNoLeader)
+		f.expectEnd(rpctypes.ErrGRPCNoLeader)
+	})
+}

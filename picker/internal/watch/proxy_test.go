@@ -9,9 +9,12 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 
 	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/prober"
 )
 
 // fakeCaller is the client of a proxy, with at most one user.
@@ -31,6 +34,10 @@ var (
 
 func (f fixture) requestAnotherWatch() {
 	_ = f.stream.SendMsg(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("other")}}})
+}
+
+func (f fixture) cancelWatch() {
+	_ = f.stream.SendMsg(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{}}})
 }
 
 // awaitEnd discards the responses, and returns the error of the stream.
@@ -104,10 +111,62 @@ func TestHalfClosedStreamEndsWithItsLastWatch(t *testing.T) {
 		f.expectEvent(12)
 	})
 	withOneWatchOf(t, fakeCaller{}, ofRawClient, func(f fixture) {
-		_ = f.stream.SendMsg(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{}}})
+		f.cancelWatch()
 		_ = f.stream.CloseSend()
 		if r, err := f.receive(), f.awaitEnd(); !r.Canceled || err != io.EOF {
 			f.Errorf("got %v and %v, want the cancellation and EOF", r, err)
+		}
+	})
+}
+
+type readyPicker struct{}
+
+func (readyPicker) Pick(balancer.PickInfo) (balancer.PickResult, error) {
+	return balancer.PickResult{}, nil
+}
+
+// breakFirstStream returns its replacement. From then on, the real rules assign streams to three healthy members.
+func (f fixture) breakFirstStream() *fakeStream {
+	topology := route.Topology{Snapshot: &prober.Snapshot{}}
+	for range 3 {
+		ready := balancer.State{ConnectivityState: connectivity.Ready, Picker: readyPicker{}}
+		topology.Conns = append(topology.Conns, route.ConnState{Conn: &route.Conn{}, State: ready, Health: prober.Member{State: prober.Healthy}})
+	}
+	route.NewLoop(func(s balancer.State) { f.picker = s.Picker }).Step(time.Now(), topology)
+	close(f.first.responses)
+	return <-f.opened
+}
+
+func TestAnotherMemberIsTriedOnlyIfThatCanSaveAWatch(t *testing.T) {
+	for _, tt := range []struct {
+		name             string
+		refusal          error
+		cancelled, tries bool
+	}{
+		{"an unknown token", rpctypes.ErrGRPCInvalidAuthToken, false, true},
+		{"a token that is outdated everywhere", rpctypes.ErrGRPCAuthOldRevision, false, false},
+		{"a watch that was cancelled meanwhile", rpctypes.ErrGRPCInvalidAuthToken, true, false},
+	} {
+		withOneWatchOf(t, fakeCaller{}, ofRawClient, func(f fixture) {
+			second := f.breakFirstStream()
+			if synctest.Wait(); tt.cancelled {
+				f.cancelWatch()
+			}
+			second.answer(tt.refusal)
+			if time.Sleep(time.Second); (len(f.opened) > 0) != tt.tries {
+				f.Errorf("%s: %d more streams were opened, want some: %t", tt.name, len(f.opened), tt.tries)
+			}
+		})
+	}
+}
+
+// The check of its history would be refused too, and that would end the stream.
+func TestLaggingMemberThatRefusesTheTokenIsLeftForAnother(t *testing.T) {
+	withOneWatchOf(t, fakeCaller{}, ofRawClient, func(f fixture) {
+		f.readErrors <- rpctypes.ErrGRPCInvalidAuthToken
+		f.breakFirstStream().answer(rpctypes.ErrGRPCInvalidAuthToken) // Its revision is below that of the last event.
+		if time.Sleep(time.Second); len(f.opened) != 1 || f.reads.Load() > 0 {
+			f.Errorf("%d more streams were opened after %d reads, want one and none", len(f.opened), f.reads.Load())
 		}
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -22,6 +23,7 @@ import (
 
 // fakeChannel opens fake streams, and answers logins and reads. Its members have no reliable progress replies.
 type fakeChannel struct {
+	picker     balancer.Picker // Nil unless the streams are assigned to members.
 	opened     chan *fakeStream
 	logins     atomic.Int32
 	term       atomic.Uint64 // In all headers.
@@ -52,6 +54,11 @@ func (c *fakeChannel) NewStream(context.Context, *grpc.StreamDesc, string, ...gr
 }
 
 func (c *fakeChannel) open(ctx context.Context) (grpc.ClientStream, error) {
+	if c.picker != nil {
+		if _, err := c.picker.Pick(balancer.PickInfo{Ctx: ctx}); err != nil {
+			return nil, err
+		}
+	}
 	s := &fakeStream{ctx: ctx, channel: c, requests: make(chan *pb.WatchRequest, 10), responses: make(chan *pb.WatchResponse, 100)}
 	c.opened <- s
 	return s, nil
