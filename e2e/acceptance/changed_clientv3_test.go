@@ -28,10 +28,13 @@ type clientv3Change struct {
 	name              string
 	file, code, patch string // The patch replaces the code, and may use what patchSupport declares.
 	assumption        string // As the warning names it.
+	consequence       string // What the warning adds, if anything.
 }
 
+const watchesStay = "; watches do not fail over"
+
 var watcherContextChange = clientv3Change{
-	name: "context", assumption: "the streams of a Watcher have a context of its own type",
+	name: "context", assumption: "the streams of a Watcher have a context of its own type", consequence: watchesStay,
 	file: "watch.go", code: "ctx, cancel := context.WithCancel(&valCtx{inctx})",
 	patch: `var detached context.Context = &valCtx{inctx}
 		if change == "context" { detached = context.WithoutCancel(inctx) }
@@ -41,13 +44,13 @@ var watcherContextChange = clientv3Change{
 var clientv3Changes = []clientv3Change{
 	watcherContextChange,
 	{
-		name: "fragments", assumption: "a Watcher dispatches the first fragment of a response",
+		name: "fragments", assumption: "a Watcher dispatches the first fragment of a response", consequence: watchesStay,
 		file: "watch.go", code: "cur = pbresp\n",
 		patch: `cur = pbresp
 			if change == "fragments" { cur = copyOfResponse(pbresp) }` + "\n",
 	},
 	{
-		name: "stream login", assumption: "it logs in before each stream",
+		name: "stream login", assumption: "it logs in before each stream", consequence: watchesStay,
 		file: "retry_interceptor.go", code: "err := c.getToken(ctx)",
 		patch: `var err error
 			if change != "stream login" { err = c.getToken(ctx) }`,
@@ -59,7 +62,8 @@ var clientv3Changes = []clientv3Change{
 	},
 	{
 		name: "dial", assumption: "Dial makes its channel on the caller's goroutine",
-		file: "client.go", code: "return c.dial(creds, grpc.WithResolvers(resolver.New(ep)))",
+		consequence: "; members behind a shared endpoint are not discovered",
+		file:        "client.go", code: "return c.dial(creds, grpc.WithResolvers(resolver.New(ep)))",
 		patch: `var conn *grpc.ClientConn
 			var err error
 			runDetachedIf(change == "dial", func() { conn, err = c.dial(creds, grpc.WithResolvers(resolver.New(ep))) })
@@ -140,7 +144,7 @@ func buildWithPatchedClientv3(t *testing.T, pkg string) string {
 
 var (
 	watchingLine       = regexp.MustCompile(`(?m)^watching at member (\d+)\n`)
-	changedWarningLine = regexp.MustCompile(`(?m)^warning clientv3_changed: .*(\[.*\])`)
+	changedWarningLine = regexp.MustCompile(`(?m)^warning clientv3_changed: .*(\[.*)$`)
 )
 
 // runWatchOnce runs testdata/watchonce, expects its calls to work, and returns its output. While the watch is
@@ -185,14 +189,14 @@ func compactAndStall(w *watchTest) {
 	must(w, w.follower.Etcd().Thaw())
 }
 
-func expectChangeWarnings(t *testing.T, output string, assumptions ...string) {
+func expectChangeWarnings(t *testing.T, output string, change clientv3Change) {
 	t.Helper()
 	var got, want []string
 	for _, match := range changedWarningLine.FindAllStringSubmatch(output, -1) {
 		got = append(got, match[1])
 	}
-	if len(assumptions) > 0 {
-		want = []string{fmt.Sprintf("%q", assumptions)}
+	if change.assumption != "" {
+		want = []string{fmt.Sprintf("[%q]%s", change.assumption, change.consequence)}
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the warnings name %s, want %s", got, want)
@@ -207,7 +211,7 @@ func TestChangedClientv3CausesAWarningAndStillWorks(t *testing.T) {
 	t.Parallel()
 	c := startWatchCluster(t, cluster.Config{Auth: true})
 	t.Run("none", func(t *testing.T) {
-		expectChangeWarnings(t, runWatchOnce(t, c, program, clientv3Change{}, func(*watchTest) {}))
+		expectChangeWarnings(t, runWatchOnce(t, c, program, clientv3Change{}, func(*watchTest) {}), clientv3Change{})
 	})
 	for _, change := range clientv3Changes {
 		t.Run(change.name, func(t *testing.T) {
@@ -215,7 +219,7 @@ func TestChangedClientv3CausesAWarningAndStillWorks(t *testing.T) {
 			if change == watcherContextChange {
 				meanwhile = compactAndStall
 			}
-			expectChangeWarnings(t, runWatchOnce(t, c, program, change, meanwhile), change.assumption)
+			expectChangeWarnings(t, runWatchOnce(t, c, program, change, meanwhile), change)
 		})
 	}
 }

@@ -164,9 +164,27 @@ func TestAnotherMemberIsTriedOnlyIfThatCanSaveAWatch(t *testing.T) {
 func TestLaggingMemberThatRefusesTheTokenIsLeftForAnother(t *testing.T) {
 	withOneWatchOf(t, fakeCaller{}, ofRawClient, func(f fixture) {
 		f.readErrors <- rpctypes.ErrGRPCInvalidAuthToken
-		f.breakFirstStream().answer(rpctypes.ErrGRPCInvalidAuthToken) // Its revision is below that of the last event.
+		refusal := &pb.WatchResponse{Header: f.header(), WatchId: -1, Created: true, Canceled: true, CancelReason: rpctypes.ErrGRPCInvalidAuthToken.Error()}
+		refusal.Header.Revision--
+		second := f.breakFirstStream()
+		<-second.requests
+		second.responses <- refusal
 		if time.Sleep(time.Second); len(f.opened) != 1 || f.reads.Load() > 0 {
 			f.Errorf("%d more streams were opened after %d reads, want one and none", len(f.opened), f.reads.Load())
+		}
+	})
+}
+
+// A login would not save the older watch, which lasts if its member returns.
+func TestRefusedTokenOfANewWatchDoesNotShortenTheStayOfAnother(t *testing.T) {
+	withOneWatchOf(t, fakeCaller{canLogIn: true}, ofClientv3, func(f fixture) {
+		f.advise(route.Ejected)
+		second := <-f.opened
+		second.answer(rpctypes.ErrGRPCPermissionDenied)
+		f.requestAnotherWatch()
+		second.answer(rpctypes.ErrGRPCInvalidAuthToken)
+		if time.Sleep(maxStayForToken); f.first.ctx.Err() != nil {
+			f.Error("the stream has left its member")
 		}
 	})
 }
