@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"strings"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumwise/quorumwise/client"
@@ -39,9 +41,7 @@ func run(cfg clientv3.Config, key string) error {
 	}
 	fmt.Printf("read %s\n", got.Kvs[0].Value)
 
-	// Without the prefix, a read of the key could take the watch past a compaction.
-	events := cli.Watch(ctx, key, clientv3.WithPrefix(), clientv3.WithRev(put.Header.Revision+1), clientv3.WithCreatedNotify())
-	created := <-events
+	events, created := watch(ctx, cli, key, put.Header.Revision+1)
 	if !created.Created {
 		return fmt.Errorf("the watch was not created: %w", created.Err())
 	}
@@ -56,4 +56,20 @@ func run(cfg clientv3.Config, key string) error {
 		fmt.Printf("warning %s: %s\n", w.Cause, w.Detail)
 	}
 	return nil
+}
+
+// watch tries again if the member has not yet applied the login that precedes the stream. The official client has that
+// race too, and the library does not hide it while it leaves watches to clientv3.
+func watch(ctx context.Context, cli *clientv3.Client, key string, revision int64) (events clientv3.WatchChan, first clientv3.WatchResponse) {
+	const attempts = 5
+	for range attempts {
+		// Without the prefix, a read of the key could take the watch past a compaction.
+		events = cli.Watch(ctx, key, clientv3.WithPrefix(), clientv3.WithRev(revision), clientv3.WithCreatedNotify())
+		first = <-events
+		if err := first.Err(); err == nil || !strings.Contains(err.Error(), rpctypes.ErrInvalidAuthToken.Error()) {
+			break
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	return events, first
 }
