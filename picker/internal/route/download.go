@@ -8,17 +8,14 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// observeMethod is the only stream of etcd besides the downloads that has a single request.
-const observeMethod = "/v3electionpb.Election/Observe"
-
-// OpenUnmovable opens a stream that cannot continue on another member. For a proxy, it can still begin there if
+// OpenUnmovable opens a stream that cannot continue on another member. The download of a proxy can still begin there if
 // its token is refused.
 func OpenUnmovable(ctx context.Context, config StreamConfig) (grpc.ClientStream, error) {
 	first, err := OpenStream(ctx, config)
 	if err != nil {
 		return nil, err
 	}
-	if !config.Proxied || first.call.kind != download && config.Method != observeMethod {
+	if !config.Proxied || first.call.kind != download {
 		return first, nil
 	}
 	s := &singleRequestStream{config: config}

@@ -99,7 +99,7 @@ func (c candidate) mayStillAnswer() bool {
 
 // avoidRefusers replaces the usual choice if that member has refused the call already.
 func (p *picker) avoidRefusers(c *call, usual *candidate) *candidate {
-	pinned := c.required != nil || c.kind == lock && usual.conn.mayDelete(c.key)
+	pinned := c.kind == lock && usual.conn.mayDelete(c.key)
 	if pinned || !slices.Contains(c.refusers, usual.conn) {
 		return usual
 	}
@@ -112,7 +112,7 @@ func (p *picker) avoidRefusers(c *call, usual *candidate) *candidate {
 // findMemberForWrite sends a barrier ahead of a write that was refused. The token has more often expired than been
 // lost, and at a member that fails just then, the write would end with an unknown outcome instead of the refusal.
 func findMemberForWrite(ctx context.Context, refusers Refusers, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts []grpc.CallOption) (_ Refusers, found bool) {
-	for tryAnother := true; tryAnother && ctx.Err() == nil; {
+	for tryAnother := true; tryAnother; {
 		c := newCall(ctx, request{kind: read})
 		c.refusers = refusers
 		err := invoke(c, pb.KV_Range_FullMethodName, barrierRead(), &pb.RangeResponse{}, cc, opts...)
