@@ -17,8 +17,20 @@ type cause struct {
 	findings *regexp.Regexp       // It is matched against "rule: text".
 }
 
-// knownCauses is empty while no such fault is known.
-var knownCauses []cause
+var knownCauses = []cause{
+	{
+		name: "a leader has forgotten the token, and the deadline of a distant write has no room for a login",
+		needs: func(p draw.Plan) bool {
+			return p.Auth && !p.JWT && p.Has(draw.Restart) && 2*p.RTT > p.Habits.Rare.Deadline
+		},
+		findings: regexp.MustCompile(`the first: rare 0's put .*deadline exceeded`),
+	},
+	{
+		name:     "clientv3 does not log in when a Lock or Campaign is refused for an outdated JWT, and no broken stream makes ours",
+		needs:    func(p draw.Plan) bool { return p.JWT && p.OutlivesTokens() },
+		findings: regexp.MustCompile(`^losses without a fault: .*the first: (lockrpc|campaign) .*revision of auth store is old`),
+	},
+}
 
 // withoutKnown removes the findings of a seed that the causes explain, and returns those that did.
 func (a attempt) withoutKnown(j job, causes []cause) (rest attempt, found []cause) {
