@@ -53,6 +53,7 @@ type output struct {
 	endpoints   map[serial]Endpoint // The members to be connected to. Nil if they have not changed.
 	requests    []request
 	transitions []transition
+	recovered   bool      // An outage that was reported has ended.
 	raised      []Warning // Warnings that the previous snapshot did not have.
 	snapshot    *Snapshot // Nil if nothing has changed.
 	wakeAt      time.Time // When to call advance again, unless an event comes first.
@@ -61,8 +62,9 @@ type output struct {
 
 // transition is a change of a member's state.
 type transition struct {
-	from State
-	to   Member
+	from     State
+	to       Member
+	ofOutage bool // It only follows from the beginning or the end of an outage, which is logged once for all members.
 }
 
 // event is something that the I/O loop has observed about one member.

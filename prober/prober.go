@@ -175,18 +175,28 @@ func (p *Prober) awaitQuorum(ctx context.Context) {
 
 func (p *Prober) log(ctx context.Context, out output) {
 	logger := cmp.Or(p.config.Logger, slog.Default())
+	if out.recovered {
+		logger.InfoContext(ctx, "quorumwise: etcd has a quorum again")
+	}
 	for _, t := range out.transitions {
-		logger.Log(ctx, t.level(), "quorumwise: etcd member is "+string(t.to.State), "endpoint", t.to.Endpoint, "member", t.to.ID, "reason", t.to.Reason)
+		logger.Log(ctx, t.level(), t.message(), "endpoint", t.to.Endpoint, "member", t.to.ID, "reason", t.to.Reason)
 	}
 	for _, w := range out.raised {
 		logger.WarnContext(ctx, "quorumwise: "+w.Detail, "cause", w.Cause, "remedy", w.Remedy)
 	}
 }
 
+func (t transition) message() string {
+	if t.to.State == Unknown {
+		return "quorumwise: the health of an etcd member is unknown"
+	}
+	return "quorumwise: etcd member is " + string(t.to.State)
+}
+
 // level keeps a passing suspicion, which is common under load, out of ordinary logs.
 func (t transition) level() slog.Level {
 	switch {
-	case t.to.State == Suspect, t.to.State == Healthy && t.from == Suspect:
+	case t.ofOutage, t.to.State == Suspect, t.to.State == Healthy && t.from == Suspect:
 		return slog.LevelDebug
 	case t.to.State == Healthy:
 		return slog.LevelInfo

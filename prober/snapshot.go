@@ -61,15 +61,22 @@ func (s *Snapshot) equal(other *Snapshot) bool {
 	return sameCluster && slices.Equal(s.Members, other.Members) && slices.Equal(s.Warnings, other.Warnings)
 }
 
+func (s *Snapshot) reportsOutage() bool {
+	return slices.ContainsFunc(s.Warnings, func(w Warning) bool { return w.Cause == CauseChecksFail })
+}
+
 // emitSnapshot adds the snapshot to the output if it has changed, together with the changes to log.
 func (m *machine) emitSnapshot(now time.Time, out *output) {
 	s := m.snapshot(now)
 	if s.equal(m.emitted) {
 		return
 	}
+	explainedByOutage := !s.Lost.IsZero() && len(m.identity.UnlistedURLs()) == 0 // Otherwise the reason says where the cluster is.
+	out.recovered = m.emitted.reportsOutage() && !s.reportsOutage() && s.Lost.IsZero()
 	for i, shown := range s.Members {
 		if before := m.members[i].emitted.State; shown.State != before {
-			out.transitions = append(out.transitions, transition{from: before, to: shown})
+			forgotten, returned := shown.State == Unknown && explainedByOutage, shown.State == Healthy && out.recovered
+			out.transitions = append(out.transitions, transition{from: before, to: shown, ofOutage: forgotten || returned})
 		}
 		m.members[i].emitted = shown
 	}
