@@ -21,7 +21,7 @@ func (builder) Name() string { return Name }
 
 // Build implements balancer.Builder.
 func (builder) Build(cc balancer.ClientConn, opts balancer.BuildOptions) balancer.Balancer {
-	p := &policy{channel: cc, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	p := &policy{channel: cc, target: opts.Target.String(), report: &clientReport{}, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	p.endpoints = newEndpointSet(opts, newConnector(cc, opts, p.changed), p.changed)
 	p.running.Go(p.run)
 	return p
@@ -30,7 +30,9 @@ func (builder) Build(cc balancer.ClientConn, opts balancer.BuildOptions) balance
 // policy is the gRPC balancer. Its loop combines the state of the connections with the prober's snapshots.
 type policy struct {
 	channel   balancer.ClientConn
+	target    string
 	endpoints *endpointSet
+	report    *clientReport
 
 	wake    chan struct{} // asks the loop for another step
 	done    chan struct{} // closed by Close
@@ -39,6 +41,9 @@ type policy struct {
 
 // UpdateClientConnState implements balancer.Balancer.
 func (p *policy) UpdateClientConnState(s balancer.ClientConnState) error {
+	if config, ok := s.BalancerConfig.(*channelConfig); ok && !config.targeted {
+		listReport(p.target, p.report)
+	}
 	return p.endpoints.update(s)
 }
 
@@ -53,6 +58,7 @@ func (p *policy) UpdateSubConnState(balancer.SubConn, balancer.SubConnState) {}
 
 // Close implements balancer.Balancer.
 func (p *policy) Close() {
+	unlistReport(p.target, p.report)
 	close(p.done)
 	p.running.Wait()
 	p.endpoints.close()
@@ -71,7 +77,7 @@ func (p *policy) run() {
 	defer loop.Close()
 	timer := time.NewTimer(route.IdleRefresh)
 	defer timer.Stop()
-	report, isCounted := &clientReport{}, false
+	report, isCounted := p.report, false
 	defer protection.remove(report)
 	var t view
 	for {

@@ -111,11 +111,13 @@ func (b *binding) reportReplaced(cc *grpc.ClientConn) {
 	b.logOnce.Do(func() { logWarning(b.logger, policyReplaced.Warnings[0]) })
 	report := &clientReport{snapshot: policyReplaced}
 	protection.add(report)
+	listReport(cc.CanonicalTarget(), report)
 	go func() {
 		for state := cc.GetState(); state != connectivity.Shutdown; state = cc.GetState() {
 			cc.WaitForStateChange(context.Background(), state)
 		}
 		protection.remove(report)
+		unlistReport(cc.CanonicalTarget(), report)
 		b.replaced.Delete(cc.Target())
 	}()
 }

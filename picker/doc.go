@@ -17,7 +17,7 @@
 //	adoption.go      whether the discovered members belong to this client's cluster
 //	liveness.go      when it is pinged and replaced
 //	reachability.go  what Health says while it cannot be made
-//	report.go        how Health and the metrics stay current
+//	report.go        how Health and the metrics stay current; directory.go finds the report of a channel
 //	assumptions.go   the warning about a clientv3 that has changed
 //	binding.go       what dial options pass to the policy; login.go adds the client's login
 //

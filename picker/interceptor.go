@@ -10,7 +10,6 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/lease"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/picker/internal/watch"
-	"github.com/quorumwise/quorumwise/prober"
 )
 
 // Unary is the interceptor for unary calls. It tells the policy what kind of request each call is.
@@ -40,12 +39,6 @@ func Stream() grpc.StreamClientInterceptor {
 		}
 		return route.OpenUnmovable(ctx, route.StreamConfig{Method: method, Open: opener, Proxied: route.IsProxied(opts)})
 	}
-}
-
-// Snapshot returns what the policy of conn knows about the members, or nil if conn has another policy.
-// It counts as [prober.Handle.NoteInterest], and after a rest waits up to 750 ms for a round of checks.
-func Snapshot(ctx context.Context, conn grpc.ClientConnInterface) *prober.Snapshot {
-	return route.Snapshot(ctx, conn)
 }
 
 // interceptedOption marks a call that one of our interceptors on a channel has taken on.

@@ -80,11 +80,11 @@ func (o *observer) unary(context.Context, string, any, any, *grpc.ClientConn, gr
 	return nil
 }
 
-func (o *observer) stream(_ context.Context, desc *grpc.StreamDesc, _ *grpc.ClientConn, _ string, _ grpc.Streamer, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+func (o *observer) stream(ctx context.Context, desc *grpc.StreamDesc, _ *grpc.ClientConn, _ string, _ grpc.Streamer, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 	if desc != LoginOnly {
 		return nil, errors.New("the stream has lost its mark")
 	}
-	return nil, ErrLoggedIn
+	return LoggedIn(ctx), nil
 }
 
 // observingPolicy stands in the place of our policy, which learns of a Dial when gRPC parses its config.

@@ -4,8 +4,8 @@ package compat
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"io"
 	"runtime"
 	"strings"
 	"time"
@@ -15,6 +15,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 )
+
+// TargetPrefix begins the target of clientv3's channels. The address of the client follows.
+const TargetPrefix = "etcd-endpoints://"
 
 // IsFirstLogin reports whether the current call is the login of clientv3.New.
 func IsFirstLogin() bool { return calledBy("New") }
@@ -59,16 +62,28 @@ func IsProxiedWatcher(ctx context.Context) bool {
 	return len(md[rpctypes.MetadataClientAPIVersionKey]) > 0
 }
 
-// LoginOnly marks a stream that is not to be opened. The stream interceptor returns ErrLoggedIn for it.
+// LoginOnly marks a stream that is not to be opened. The stream interceptor returns [LoggedIn] for it.
 var LoginOnly = &grpc.StreamDesc{StreamName: "Watch", ClientStreams: true, ServerStreams: true}
 
-// ErrLoggedIn ends a [LoginOnly] stream.
-var ErrLoggedIn = errors.New("quorumwise: the stream was opened only to renew the token")
+// LoggedIn returns a stream that has ended well, so that the interceptors before ours record no failure.
+func LoggedIn(ctx context.Context) grpc.ClientStream { return endedStream{ctx} }
+
+type endedStream struct{ ctx context.Context }
+
+func (endedStream) Header() (metadata.MD, error) { return nil, nil }
+func (endedStream) Trailer() metadata.MD         { return nil }
+func (endedStream) CloseSend() error             { return nil }
+func (s endedStream) Context() context.Context   { return s.ctx }
+func (endedStream) SendMsg(any) error            { return io.EOF }
+func (endedStream) RecvMsg(any) error            { return io.EOF }
 
 // LogIn has clientv3 fetch a new token, which it does before it opens any stream.
 func LogIn(ctx context.Context, conn grpc.ClientConnInterface) error {
-	if _, err := conn.NewStream(ctx, LoginOnly, pb.Watch_Watch_FullMethodName); !errors.Is(err, ErrLoggedIn) {
-		return err
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s, err := conn.NewStream(ctx, LoginOnly, pb.Watch_Watch_FullMethodName)
+	if err == nil && s.CloseSend() == nil {
+		_ = s.RecvMsg(&pb.WatchResponse{}) // An interceptor learns of the end here.
 	}
-	return nil
+	return err
 }

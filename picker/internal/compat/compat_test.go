@@ -47,11 +47,11 @@ func observedClient(t *testing.T, onLogin func()) *clientv3.Client {
 		onLogin()
 		return nil
 	}
-	stream := func(_ context.Context, desc *grpc.StreamDesc, _ *grpc.ClientConn, _ string, _ grpc.Streamer, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+	stream := func(ctx context.Context, desc *grpc.StreamDesc, _ *grpc.ClientConn, _ string, _ grpc.Streamer, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 		if desc != LoginOnly {
 			return nil, errors.New("the stream has lost its mark")
 		}
-		return nil, ErrLoggedIn
+		return LoggedIn(ctx), nil
 	}
 	cli, err := clientv3.New(clientv3.Config{
 		Endpoints: []string{"unix:unused"}, Username: "user", Password: "password", Logger: zap.NewNop(),

@@ -28,7 +28,7 @@ type Interceptor struct {
 // Intercept is the grpc.StreamClientInterceptor for watch streams.
 func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	if desc == compat.LoginOnly {
-		return nil, compat.ErrLoggedIn
+		return compat.LoggedIn(ctx), nil
 	}
 	opener := func(opts ...grpc.CallOption) route.Opener {
 		return func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) }

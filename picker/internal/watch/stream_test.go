@@ -48,9 +48,9 @@ func (c *fakeChannel) Invoke(_ context.Context, _ string, _, reply any, _ ...grp
 	return nil
 }
 
-func (c *fakeChannel) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c *fakeChannel) NewStream(ctx context.Context, _ *grpc.StreamDesc, _ string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 	c.logins.Add(1)
-	return nil, compat.ErrLoggedIn
+	return compat.LoggedIn(ctx), nil
 }
 
 func (c *fakeChannel) open(ctx context.Context) (grpc.ClientStream, error) {
