@@ -28,7 +28,7 @@ func New(cfg clientv3.Config, opts ...Option) (*clientv3.Client, error) {
 }
 
 // DialOptions are for code that calls clientv3.New itself: append them to clientv3.Config.DialOptions.
-// They bring a load-balancing policy, interceptors and a faster reconnection backoff.
+// They bring a load-balancing policy, interceptors, a faster reconnection backoff and no idle timeout.
 //
 // A grpc.WithDefaultServiceConfig after them replaces the policy, which [Warnings] reports. A
 // grpc.WithContextDialer works before or after them; while HTTPS_PROXY is set, it must come after them.

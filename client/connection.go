@@ -34,7 +34,8 @@ func withDefaultKeepAlive(cfg clientv3.Config) clientv3.Config {
 // replaces any dialer among the options before them.
 func (s *settings) connectionOptions() []grpc.DialOption {
 	// gRPC's own proxy support would replace the address of every member with that of the proxy.
-	options := []grpc.DialOption{grpc.WithConnectParams(prober.Reconnect), grpc.WithNoProxy()}
+	// It would also close the policy of a client that only asks for its health, as that is no call.
+	options := []grpc.DialOption{grpc.WithConnectParams(prober.Reconnect), grpc.WithNoProxy(), grpc.WithIdleTimeout(0)}
 	switch {
 	case s.dial != nil:
 		return append(options, grpc.WithContextDialer(picker.Dialer(s.dial)))

@@ -3,6 +3,8 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"time"
@@ -110,4 +112,54 @@ func ExampleHealth() {
 		fmt.Println(m.State, "because", m.Reason)
 	}
 	// Output: unknown because a single endpoint is not probed: there is none to compare it with
+}
+
+// A readiness probe takes this process out of service while it reaches no quorum, and says why.
+func ExampleReady() {
+	endpoint, stop := etcd()
+	defer stop()
+	cli, err := client.New(clientv3.Config{Endpoints: []string{endpoint}})
+	if err != nil {
+		panic(err)
+	}
+	defer cli.Close()
+
+	readyz := func(w http.ResponseWriter, r *http.Request) {
+		if err := client.Ready(r.Context(), cli); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+	}
+
+	response := httptest.NewRecorder() // In a server: http.HandleFunc("GET /readyz", readyz)
+	readyz(response, httptest.NewRequest(http.MethodGet, "/readyz", nil))
+	fmt.Println(response.Code, response.Body)
+	// Output: 200 ok
+}
+
+// Changes replaces a loop that polls Health and Warnings.
+func ExampleChanges() {
+	endpoint, stop := etcd()
+	defer stop()
+	cli, err := client.New(clientv3.Config{Endpoints: []string{endpoint}})
+	if err != nil {
+		panic(err)
+	}
+	defer cli.Close()
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	for status := range client.Changes(ctx, cli) {
+		for _, m := range status.Members {
+			if m.State == client.Unhealthy {
+				fmt.Println("avoiding", m.Endpoint, "because", m.Reason)
+			}
+		}
+		if len(status.Warnings) > 0 {
+			fmt.Println("unprotected:", status.Warnings[0].Cause)
+			return
+		}
+	}
+	// Output: unprotected: single_member
 }

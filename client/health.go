@@ -12,9 +12,20 @@ import (
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-// Member is what a client knows about one member: its State ("healthy", "suspect", "unhealthy",
-// "excluded" or "unknown"), since when and why, and whether it leads.
+// Member is what a client knows about one member: its [State], since when and why, and whether it leads.
 type Member = prober.Member
+
+// State says whether a member gets calls.
+type State = prober.State
+
+// The states of a [Member]. Suspect, unhealthy and excluded members get no new calls while another one is usable.
+const (
+	Healthy   = prober.Healthy   // It has passed its latest quorum check.
+	Suspect   = prober.Suspect   // It has missed a check that another member passed.
+	Unhealthy = prober.Unhealthy // It has missed several, and its reads and streams have moved.
+	Excluded  = prober.Excluded  // It is a learner, drains, is corrupt, was removed or belongs to another cluster.
+	Unknown   = prober.Unknown   // It cannot be compared: it is new or the only one, or no member has had a quorum for seconds.
+)
 
 // Warning says why failover or leader routing cannot work, and what to do about it.
 type Warning = prober.Warning
@@ -23,17 +34,20 @@ type Warning = prober.Warning
 // several members share is replaced by those members. It is empty for a client that is closed, or was made
 // without [New] or [DialOptions].
 //
-// The answer is current, because each question keeps all members checked for three minutes. The first one
+// It makes no call through the client. The answer is current, because each question keeps all members checked for three minutes. The first one
 // after that waits for a round of checks if the client was idle: usually a round trip, and at most 750 ms.
-func Health(cli *clientv3.Client) []Member { return slices.Clone(snapshot(cli).Members) }
+func Health(cli *clientv3.Client) []Member { return slices.Clone(snapshot(cli.Ctx(), cli).Members) }
 
 // Warnings returns the reasons why the client is not fully protected, at most one per cause. They
 // are found in the background, so a new client may have none yet. Like [Health], it can wait briefly
 // after a rest, and is empty for a client that is closed or was made without this package.
-func Warnings(cli *clientv3.Client) []Warning { return slices.Clone(snapshot(cli).Warnings) }
+func Warnings(cli *clientv3.Client) []Warning { return slices.Clone(snapshot(cli.Ctx(), cli).Warnings) }
 
-func snapshot(cli *clientv3.Client) *prober.Snapshot {
-	ctx, cancel := context.WithTimeout(cli.Ctx(), time.Second)
+func snapshot(ctx context.Context, cli *clientv3.Client) *prober.Snapshot {
+	if cli.ActiveConnection() == nil {
+		return &prober.Snapshot{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if s := picker.Snapshot(ctx, cli.ActiveConnection()); s != nil {
 		return s

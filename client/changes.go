@@ -1,0 +1,86 @@
+package client
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// changeInterval is how often [Changes] looks at what the client knows, which makes no call.
+const changeInterval = 100 * time.Millisecond
+
+// Status is what a client knows about its cluster at one moment.
+type Status struct {
+	Members  []Member  // See [Health].
+	Leader   uint64    // The leader's member ID, or zero while no leader is known to have a quorum.
+	Warnings []Warning // See [Warnings].
+}
+
+// Changes sends the client's status at once, and then within about 100 ms of each change in the members, their states,
+// the leader or the warnings. The channel is closed when ctx ends or the client is closed.
+//
+// A receiver may be as slow as it likes. It blocks nothing, and gets the latest status instead of those that it has
+// missed. Like [Health], Changes keeps all members checked.
+func Changes(ctx context.Context, cli *clientv3.Client) <-chan Status {
+	changes := make(chan Status)
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(cli.Ctx(), cancel)
+	go func() {
+		defer close(changes)
+		defer cancel()
+		defer stop()
+		sendChanges(ctx, cli, changes)
+	}()
+	return changes
+}
+
+func sendChanges(ctx context.Context, cli *clientv3.Client, changes chan<- Status) {
+	ticker := time.NewTicker(changeInterval)
+	defer ticker.Stop()
+	var sent *Status
+	for {
+		latest := statusOf(ctx, cli)
+		if ctx.Err() != nil || cli.Ctx().Err() != nil {
+			return
+		}
+		receiver := changes
+		if sent != nil && sent.equal(latest) {
+			receiver = nil
+		}
+		select {
+		case receiver <- latest.clone(): // The receiver may modify it.
+			sent = &latest
+		case <-ticker.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func statusOf(ctx context.Context, cli *clientv3.Client) Status {
+	s := snapshot(ctx, cli)
+	status := Status{Members: s.Members, Warnings: s.Warnings}
+	if s.Lost.IsZero() {
+		status.Leader = uint64(s.Leader.ID)
+	}
+	return status
+}
+
+func (s Status) clone() Status {
+	return Status{Members: slices.Clone(s.Members), Leader: s.Leader, Warnings: slices.Clone(s.Warnings)}
+}
+
+// equal ignores the times, and the wording of reasons.
+func (s Status) equal(other Status) bool {
+	type summary struct {
+		endpoint        string
+		id              uint64
+		state           State
+		leads, draining bool
+	}
+	summarize := func(m Member) summary { return summary{m.Endpoint, uint64(m.ID), m.State, m.Leads, m.Draining} }
+	sameMember := func(a, b Member) bool { return summarize(a) == summarize(b) }
+	sameCause := func(a, b Warning) bool { return a.Cause == b.Cause }
+	return s.Leader == other.Leader && slices.EqualFunc(s.Members, other.Members, sameMember) && slices.EqualFunc(s.Warnings, other.Warnings, sameCause)
+}

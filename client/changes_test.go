@@ -1,0 +1,84 @@
+package client_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/client"
+	"github.com/quorumwise/quorumwise/e2e/fakemember"
+)
+
+func stateOf(s client.Status, endpoint string) client.State {
+	return s.Members[slices.IndexFunc(s.Members, func(m client.Member) bool { return m.Endpoint == endpoint })].State
+}
+
+// awaitStatus fails unless a status that matches arrives in time.
+func awaitStatus(t *testing.T, changes <-chan client.Status, limit time.Duration, what string, matches func(client.Status) bool) {
+	t.Helper()
+	for timeout := time.After(limit); ; {
+		select {
+		case s := <-changes:
+			if matches(s) {
+				return
+			}
+		case <-timeout:
+			t.Fatalf("no status within %v in which %s", limit, what)
+		}
+	}
+}
+
+func TestChangesTellOfMembersLeaderAndWarnings(t *testing.T) {
+	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
+		a, b := c.Members[0], c.Members[1]
+		changes := client.Changes(t.Context(), cli)
+		awaitStatus(t, changes, time.Second, "a leads", func(s client.Status) bool { return s.Leader == a.ID })
+		select {
+		case s := <-changes:
+			t.Errorf("got %v, although nothing has changed", s)
+		case <-time.After(31 * time.Minute):
+		}
+		c.Elect(b)
+		awaitStatus(t, changes, time.Second, "b leads", func(s client.Status) bool { return s.Leader == b.ID })
+		c.Set(func() { a.Lost = true })
+		awaitStatus(t, changes, 2*time.Second, "a is unhealthy", func(s client.Status) bool { return stateOf(s, a.Address) == client.Unhealthy })
+		setAllLost(c, true)
+		awaitStatus(t, changes, 10*time.Second, "there is a warning and no leader", func(s client.Status) bool { return len(s.Warnings) == 1 && s.Leader == 0 })
+	})
+}
+
+func TestSlowReceiverGetsTheLatestStatusAndBlocksNothing(t *testing.T) {
+	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
+		unread, read := client.Changes(t.Context(), cli), client.Changes(t.Context(), cli)
+		for _, leader := range []*fakemember.Member{c.Members[1], c.Members[0], c.Members[2]} {
+			c.Elect(leader)
+			awaitStatus(t, read, time.Second, "the new leader leads", func(s client.Status) bool { return s.Leader == leader.ID })
+		}
+		time.Sleep(time.Second)
+		if s := <-unread; s.Leader != c.Members[2].ID {
+			t.Errorf("got the leader %d, want the latest", s.Leader)
+		}
+	})
+}
+
+func TestChangesEndWithTheirContextOrTheirClient(t *testing.T) {
+	using(t, func(t *testing.T, _ *fakemember.Cluster, cli *clientv3.Client) {
+		ctx, cancel := context.WithCancel(t.Context())
+		ofContext, ofClient := client.Changes(ctx, cli), client.Changes(t.Context(), cli)
+		cancel()
+		time.Sleep(time.Millisecond)
+		if s, open := <-ofContext; open {
+			t.Errorf("got %v after the end of the context", s)
+		}
+		cli.Close()
+		time.Sleep(time.Millisecond)
+		for _, changes := range []<-chan client.Status{ofClient, client.Changes(t.Context(), cli)} {
+			if s, open := <-changes; open {
+				t.Errorf("got %v from a closed client", s)
+			}
+		}
+	})
+}

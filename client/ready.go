@@ -1,0 +1,84 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/connectivity"
+
+	"github.com/quorumwise/quorumwise/picker"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// readyTimeout limits the read of [Ready]. It is twice etcd's default election timeout.
+const readyTimeout = 2 * time.Second
+
+var errClosed = errors.New("quorumwise: the client is closed")
+
+// Ready returns nil if the client reaches a member that has a quorum, and otherwise an error that says why not.
+// It is meant for readiness probes. The answer is as current as that of [Health].
+//
+// While a member passes its checks, Ready makes no call. Otherwise, as with a single endpoint, one linearizable read
+// decides, for which the user needs no permission. That takes at most 2 s. If ctx ends first, the error wraps ctx.Err().
+func Ready(ctx context.Context, cli *clientv3.Client) error {
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("quorumwise: cannot tell whether etcd has a quorum: %w", err)
+	}
+	conn := cli.ActiveConnection()
+	if conn == nil || cli.Ctx().Err() != nil {
+		return errClosed
+	}
+	if s := picker.Snapshot(ctx, conn); showsQuorum(s) && conn.GetState() == connectivity.Ready {
+		return nil
+	}
+	err := readThroughQuorum(ctx, pb.NewKVClient(conn))
+	if err == nil {
+		return nil
+	}
+	over, cancel := context.WithCancel(ctx)
+	cancel() // The reasons are those known by now.
+	return fmt.Errorf("quorumwise: no etcd member with a quorum can be reached%s: %w", reasons(picker.Snapshot(over, conn)), err)
+}
+
+func showsQuorum(s *prober.Snapshot) bool {
+	hasQuorum := func(m Member) bool { return m.State == Healthy || m.Draining }
+	return s != nil && s.Lost.IsZero() && slices.ContainsFunc(s.Members, hasQuorum)
+}
+
+func readThroughQuorum(ctx context.Context, kv pb.KVClient) error {
+	limited, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), readyTimeout)
+	defer cancel()
+	_, err := kv.Range(limited, &pb.RangeRequest{Key: []byte(picker.Name), CountOnly: true})
+	switch err = rpctypes.Error(err); {
+	case err == nil, errors.Is(err, rpctypes.ErrPermissionDenied), errors.Is(err, rpctypes.ErrUserEmpty):
+		return nil // etcd checks permissions after it has reached its quorum.
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case limited.Err() != nil:
+		return fmt.Errorf("no answer to a linearizable read within %v", readyTimeout)
+	}
+	return err
+}
+
+// reasons lists in parentheses what is known against each member.
+func reasons(s *prober.Snapshot) string {
+	if s == nil || len(s.Members) < 2 {
+		return ""
+	}
+	var all []string
+	for _, m := range s.Members {
+		reason := m.Reason
+		if reason == "" {
+			reason = "it has not passed its latest quorum check"
+		}
+		all = append(all, m.Endpoint+": "+reason)
+	}
+	return " (" + strings.Join(all, "; ") + ")"
+}
