@@ -98,7 +98,7 @@ var policy = &observingPolicy{Builder: balancer.Get(pickfirst.Name)}
 func init() { balancer.Register(policy) }
 
 // Name implements balancer.Builder.
-func (*observingPolicy) Name() string { return "quorumwise_check" }
+func (*observingPolicy) Name() string { return "quorumwise-check" }
 
 // ParseConfig implements balancer.ConfigParser.
 func (p *observingPolicy) ParseConfig(json.RawMessage) (serviceconfig.LoadBalancingConfig, error) {
