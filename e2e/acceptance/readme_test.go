@@ -39,14 +39,14 @@ func TestReadmeProgramReadsThroughAPartition(t *testing.T) {
 	t.Logf("%s", out)
 	must(t, err)
 
-	_, sinceFault, _ := strings.Cut(string(out), "fault leader-cut")
+	_, sinceFault, _ := strings.Cut(string(out), "fault follower-cut")
 	duringFault, _, healed := strings.Cut(sinceFault, "healed")
 	if !healed {
 		t.Fatal("the output shows no fault that was injected and healed")
 	}
-	// One answer can be from just before the partition.
-	if answers := strings.Count(duringFault, "answered by member"); answers < 2 {
-		t.Errorf("%d reads were answered during the partition, want at least 2", answers)
+	// The program reads once a second, and the partition lasts 10 s.
+	if answers := strings.Count(duringFault, "answered by member"); answers < 7 {
+		t.Errorf("%d reads were answered during the partition, want at least 7", answers)
 	}
 	if strings.Contains(string(out), "failed: ") {
 		t.Error("a read has failed")
