@@ -30,6 +30,7 @@ var contenders = []contender{
 	{name: load.Official + ", tuned", open: openWithKeepalive, retries: true},
 	{name: load.Official + " behind HAProxy", open: openOfficial, proxy: startHAProxy, needs: "haproxy"},
 	{name: load.Official + " behind the gateway", open: openOfficial, proxy: startGateway},
+	{name: load.Official + " behind the gateway with --grpc", open: openOfficial, proxy: startGRPCGateway},
 	{name: load.Ours + " without shims", open: openWithoutShims},
 	{name: load.Ours + " with shims", open: openWithShims},
 }
@@ -72,6 +73,10 @@ func openWithShims(b *testbed, cfg clientv3.Config) (*clientv3.Client, error) {
 
 func startGateway(ctx context.Context, b *testbed) (*cluster.Process, string, error) {
 	return cluster.Gateway(ctx, b.network, "gateway", "shim", b.endpoints, filepath.Join(b.dir, "gateway.log"), "--prefer", "first")
+}
+
+func startGRPCGateway(ctx context.Context, b *testbed) (*cluster.Process, string, error) {
+	return cluster.Gateway(ctx, b.network, "grpc-gateway", "shim", b.endpoints, filepath.Join(b.dir, "grpc-gateway.log"), "--grpc")
 }
 
 // haproxyConfig is the configuration of docs/gateway.md, except that it prefers the first member.
