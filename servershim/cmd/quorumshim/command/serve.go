@@ -68,7 +68,7 @@ func (o *serveOptions) register(f *pflag.FlagSet) {
 	c := &o.config
 	o.connection.register(f, connect.DefaultTimeout)
 	o.logs.register(f)
-	f.StringVar(&o.etcdConfig, "etcd-config", "", "take defaults from etcd's YAML or environment `file`")
+	f.StringVar(&o.etcdConfig, "etcd-config", "", "take defaults from etcd's YAML, environment, systemd unit or pod manifest `file`")
 	f.StringVar(&c.EtcdEndpoint, "etcd-endpoint", defaultEndpoint, "client `URL` of the member beside this shim")
 	f.StringVar(&c.EtcdMetricsURL, "etcd-metrics-url", "", "`URL` of the member's metrics, for its disk latency (default: --etcd-endpoint)")
 	f.StringVar(&o.electionTimeout, "election-timeout", "1000", "etcd's election timeout, in milliseconds or as a `duration` such as 1s")
