@@ -49,7 +49,19 @@ func (b Broken) AllowsDiscovery() bool { return !slices.Contains(b, DialMakesIts
 
 // Check tries each assumption on the clientv3 that the program was built with, once and without a network.
 // Users upgrade it without running our tests.
-var Check = sync.OnceValue(func() Broken {
+func Check() Broken {
+	if isChecking() {
+		return nil // A patched clientv3 gives our options to every client, also to that of the check.
+	}
+	return checkOnce()
+}
+
+func isChecking() bool { return isOnStack("/compat.checkClient") }
+
+// checkSawDial is what [IsTargetedDial] has said of the check's latest channel.
+var checkSawDial atomic.Bool
+
+var checkOnce = sync.OnceValue(func() Broken {
 	result := make(chan Broken)
 	go func() { result <- checkAll() }() // The caller's own stack can include clientv3.New.
 	return <-result
@@ -88,10 +100,7 @@ func (o *observer) stream(ctx context.Context, desc *grpc.StreamDesc, _ *grpc.Cl
 }
 
 // observingPolicy stands in the place of our policy, which learns of a Dial when gRPC parses its config.
-type observingPolicy struct {
-	balancer.Builder
-	parsedInDial atomic.Bool // For the latest channel.
-}
+type observingPolicy struct{ balancer.Builder }
 
 var policy = &observingPolicy{Builder: balancer.Get(pickfirst.Name)}
 
@@ -101,8 +110,8 @@ func init() { balancer.Register(policy) }
 func (*observingPolicy) Name() string { return "quorumwise-check" }
 
 // ParseConfig implements balancer.ConfigParser.
-func (p *observingPolicy) ParseConfig(json.RawMessage) (serviceconfig.LoadBalancingConfig, error) {
-	p.parsedInDial.Store(IsTargetedDial())
+func (*observingPolicy) ParseConfig(json.RawMessage) (serviceconfig.LoadBalancingConfig, error) {
+	IsTargetedDial()
 	return nil, nil
 }
 
@@ -122,7 +131,7 @@ func checkClient(ctx context.Context) (held []Assumption) {
 		return nil
 	}
 	defer cli.Close()
-	loginsOfNew, newLooksLikeDial := o.logins.Load(), policy.parsedInDial.Load()
+	loginsOfNew, newLooksLikeDial := o.logins.Load(), checkSawDial.Load()
 	if o.newFirst.Load() {
 		held = append(held, NewLogsIn)
 	}
@@ -132,7 +141,7 @@ func checkClient(ctx context.Context) (held []Assumption) {
 	if conn, err := cli.Dial(endpoint); err == nil {
 		_ = conn.Close()
 	}
-	if policy.parsedInDial.Load() && !newLooksLikeDial {
+	if checkSawDial.Load() && !newLooksLikeDial {
 		held = append(held, DialMakesItsChannel)
 	}
 	return held

@@ -23,17 +23,25 @@ const TargetPrefix = "etcd-endpoints://"
 func IsFirstLogin() bool { return calledBy("New") }
 
 // IsTargetedDial reports whether the channel that is being made is for calls to one endpoint, such as Status.
-func IsTargetedDial() bool { return calledBy("(*Client).Dial") }
+func IsTargetedDial() bool {
+	targeted := calledBy("(*Client).Dial")
+	if isChecking() {
+		checkSawDial.Store(targeted)
+	}
+	return targeted
+}
 
 // calledBy reports whether a function of clientv3 is on the call stack.
-func calledBy(function string) bool {
+func calledBy(function string) bool { return isOnStack("go.etcd.io/etcd/client/v3." + function) }
+
+func isOnStack(function string) bool {
 	const depth = 128 // This leaves room for the application's interceptors.
 	var callers [depth]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
 	for more := true; more; {
 		var frame runtime.Frame
 		frame, more = frames.Next()
-		if strings.HasSuffix(frame.Function, "go.etcd.io/etcd/client/v3."+function) {
+		if strings.HasSuffix(frame.Function, function) {
 			return true
 		}
 	}
