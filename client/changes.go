@@ -25,12 +25,8 @@ type Status struct {
 // missed. Like [Health], Changes keeps all members checked.
 func Changes(ctx context.Context, cli *clientv3.Client) <-chan Status {
 	changes := make(chan Status)
-	ctx, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(cli.Ctx(), cancel)
 	go func() {
 		defer close(changes)
-		defer cancel()
-		defer stop()
 		sendChanges(ctx, cli, changes)
 	}()
 	return changes
@@ -39,10 +35,13 @@ func Changes(ctx context.Context, cli *clientv3.Client) <-chan Status {
 func sendChanges(ctx context.Context, cli *clientv3.Client, changes chan<- Status) {
 	ticker := time.NewTicker(changeInterval)
 	defer ticker.Stop()
+	var latest Status
 	var sent *Status
-	for {
-		latest := statusOf(ctx, cli)
-		if ctx.Err() != nil || cli.Ctx().Err() != nil {
+	for hasPolicy := true; ; {
+		if hasPolicy { // Asking a client without it is a call, and tells nothing.
+			latest, hasPolicy = statusOf(ctx, cli)
+		}
+		if ctx.Err() != nil || isClosed(cli) {
 			return
 		}
 		receiver := changes
@@ -51,20 +50,20 @@ func sendChanges(ctx context.Context, cli *clientv3.Client, changes chan<- Statu
 		}
 		select {
 		case receiver <- latest.clone(): // The receiver may modify it.
-			sent = &latest
+			sent = new(latest)
 		case <-ticker.C:
 		case <-ctx.Done():
 		}
 	}
 }
 
-func statusOf(ctx context.Context, cli *clientv3.Client) Status {
+func statusOf(ctx context.Context, cli *clientv3.Client) (_ Status, hasPolicy bool) {
 	s := snapshot(ctx, cli)
 	status := Status{Members: s.Members, Warnings: s.Warnings}
 	if s.Lost.IsZero() {
 		status.Leader = uint64(s.Leader.ID)
 	}
-	return status
+	return status, s != noPolicy
 }
 
 func (s Status) clone() Status {

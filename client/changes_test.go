@@ -3,10 +3,14 @@ package client_test
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
@@ -74,11 +78,46 @@ func TestChangesEndWithTheirContextOrTheirClient(t *testing.T) {
 			t.Errorf("got %v after the end of the context", s)
 		}
 		cli.Close()
-		time.Sleep(time.Millisecond)
+		time.Sleep(200 * time.Millisecond)
 		for _, changes := range []<-chan client.Status{ofClient, client.Changes(t.Context(), cli)} {
 			if s, open := <-changes; open {
 				t.Errorf("got %v from a closed client", s)
 			}
+		}
+	})
+}
+
+func TestChangesOfAnOfficialClientAskItOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := fakemember.New(threeMembers...)
+		defer c.Close()
+		var calls atomic.Int32
+		cli, err := clientv3.New(clientv3.Config{Endpoints: threeMembers, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithContextDialer(c.Dial), countCalls(&calls)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cli.Close()
+		status := <-client.Changes(t.Context(), cli)
+		if time.Sleep(time.Minute); len(status.Members) > 0 || calls.Load() > 1 {
+			t.Errorf("got %v after %d calls, want no members and one call at most", status, calls.Load())
+		}
+	})
+}
+
+func TestQuestionsOutlastTheContextOfTheConfig(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := fakemember.New(threeMembers...)
+		defer c.Close()
+		dialing, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		cli, err := client.New(clientv3.Config{Context: dialing, Endpoints: threeMembers, Logger: zap.NewNop()}, client.WithDialer(c.Dial))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cli.Close()
+		cancel()
+		if status, err := <-client.Changes(t.Context(), cli), client.Ready(t.Context(), cli); len(status.Members) != 3 || err != nil {
+			t.Errorf("got %v and %v, want three members and no error", status, err)
 		}
 	})
 }

@@ -17,8 +17,10 @@ import (
 func New(cfg clientv3.Config, opts ...Option) (*clientv3.Client, error) {
 	cfg = withDefaultKeepAlive(cfg)
 	options, policy := dialOptions(append([]Option{withCredentials(cfg)}, opts...))
+	// gRPC would disconnect a client that only asks for its health, as that is no call.
+	defaults := []grpc.DialOption{grpc.WithContextDialer(picker.Dial), grpc.WithIdleTimeout(0)}
 	// Of two dial options of the same kind, the later one wins.
-	cfg.DialOptions = slices.Concat([]grpc.DialOption{grpc.WithContextDialer(picker.Dial)}, options, cfg.DialOptions, policy)
+	cfg.DialOptions = slices.Concat(defaults, options, cfg.DialOptions, policy)
 	cli, err := clientv3.New(cfg)
 	if err != nil {
 		return nil, err
@@ -28,7 +30,7 @@ func New(cfg clientv3.Config, opts ...Option) (*clientv3.Client, error) {
 }
 
 // DialOptions are for code that calls clientv3.New itself: append them to clientv3.Config.DialOptions.
-// They bring a load-balancing policy, interceptors, a faster reconnection backoff and no idle timeout.
+// They bring a load-balancing policy, interceptors and a faster reconnection backoff.
 //
 // A grpc.WithDefaultServiceConfig after them replaces the policy, which [Warnings] reports. A
 // grpc.WithContextDialer works before or after them; while HTTPS_PROXY is set, it must come after them.

@@ -34,8 +34,7 @@ func withDefaultKeepAlive(cfg clientv3.Config) clientv3.Config {
 // replaces any dialer among the options before them.
 func (s *settings) connectionOptions() []grpc.DialOption {
 	// gRPC's own proxy support would replace the address of every member with that of the proxy.
-	// It would also close the policy of a client that only asks for its health, as that is no call.
-	options := []grpc.DialOption{grpc.WithConnectParams(prober.Reconnect), grpc.WithNoProxy(), grpc.WithIdleTimeout(0)}
+	options := []grpc.DialOption{grpc.WithConnectParams(prober.Reconnect), grpc.WithNoProxy()}
 	switch {
 	case s.dial != nil:
 		return append(options, grpc.WithContextDialer(picker.Dialer(s.dial)))

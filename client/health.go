@@ -43,16 +43,19 @@ func Health(cli *clientv3.Client) []Member { return slices.Clone(snapshot(cli.Ct
 // after a rest, and is empty for a client that is closed or was made without this package.
 func Warnings(cli *clientv3.Client) []Warning { return slices.Clone(snapshot(cli.Ctx(), cli).Warnings) }
 
+// noPolicy is the snapshot of a client that is closed, or was made without this package.
+var noPolicy = &prober.Snapshot{}
+
 func snapshot(ctx context.Context, cli *clientv3.Client) *prober.Snapshot {
 	if cli.ActiveConnection() == nil {
-		return &prober.Snapshot{}
+		return noPolicy
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if s := picker.Snapshot(ctx, cli.ActiveConnection()); s != nil {
 		return s
 	}
-	return &prober.Snapshot{}
+	return noPolicy
 }
 
 // Metrics are to be registered once, for all clients of the process:

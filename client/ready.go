@@ -22,8 +22,17 @@ const readyTimeout = 2 * time.Second
 
 var errClosed = errors.New("quorumwise: the client is closed")
 
+// refusalsAfterQuorum are the errors of a read whose credentials etcd checks once it has reached its quorum.
+var refusalsAfterQuorum = []error{rpctypes.ErrPermissionDenied, rpctypes.ErrUserEmpty, rpctypes.ErrInvalidAuthToken, rpctypes.ErrAuthOldRevision}
+
+// isClosed does not ask the client's context, because calls go on working when that of its Config has ended.
+func isClosed(cli *clientv3.Client) bool {
+	conn := cli.ActiveConnection()
+	return conn == nil || conn.GetState() == connectivity.Shutdown
+}
+
 // Ready returns nil if the client reaches a member that has a quorum, and otherwise an error that says why not.
-// It is meant for readiness probes. The answer is as current as that of [Health].
+// It is meant for readiness probes, and does not test credentials. The answer is as current as that of [Health].
 //
 // While a member passes its checks, Ready makes no call. Otherwise, as with a single endpoint, one linearizable read
 // decides, for which the user needs no permission. That takes at most 2 s. If ctx ends first, the error wraps ctx.Err().
@@ -31,10 +40,10 @@ func Ready(ctx context.Context, cli *clientv3.Client) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("quorumwise: cannot tell whether etcd has a quorum: %w", err)
 	}
-	conn := cli.ActiveConnection()
-	if conn == nil || cli.Ctx().Err() != nil {
+	if isClosed(cli) {
 		return errClosed
 	}
+	conn := cli.ActiveConnection()
 	if s := picker.Snapshot(ctx, conn); showsQuorum(s) && conn.GetState() == connectivity.Ready {
 		return nil
 	}
@@ -52,13 +61,14 @@ func showsQuorum(s *prober.Snapshot) bool {
 	return s != nil && s.Lost.IsZero() && slices.ContainsFunc(s.Members, hasQuorum)
 }
 
+// readThroughQuorum does not require a leader. A member that is cut off would then refuse the read before it can move.
 func readThroughQuorum(ctx context.Context, kv pb.KVClient) error {
-	limited, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), readyTimeout)
+	limited, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	_, err := kv.Range(limited, &pb.RangeRequest{Key: []byte(picker.Name), CountOnly: true})
 	switch err = rpctypes.Error(err); {
-	case err == nil, errors.Is(err, rpctypes.ErrPermissionDenied), errors.Is(err, rpctypes.ErrUserEmpty):
-		return nil // etcd checks permissions after it has reached its quorum.
+	case err == nil, slices.Contains(refusalsAfterQuorum, err):
+		return nil
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case limited.Err() != nil:

@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
@@ -102,16 +103,20 @@ func TestReadyOfAnOnlyMember(t *testing.T) {
 	}
 }
 
+func countCalls(calls *atomic.Int32) grpc.DialOption {
+	return grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+		calls.Add(1)
+		return invoke(ctx, method, req, reply, cc, opts...)
+	})
+}
+
 func TestQuestionsAreNoCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := fakemember.New(threeMembers...)
 		defer c.Close()
 		var calls atomic.Int32
-		count := grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-			calls.Add(1)
-			return invoke(ctx, method, req, reply, cc, opts...)
-		})
-		options := append(append([]grpc.DialOption{count}, client.DialOptions(client.WithDialer(c.Dial))...), count, grpc.WithIdleTimeout(time.Minute))
+		before := []grpc.DialOption{countCalls(&calls), grpc.WithIdleTimeout(time.Minute)}
+		options := append(append(before, client.DialOptions(client.WithDialer(c.Dial))...), countCalls(&calls))
 		cli, err := clientv3.New(clientv3.Config{Endpoints: threeMembers, Logger: zap.NewNop(), DialOptions: options})
 		if err != nil {
 			t.Fatal(err)
@@ -119,7 +124,13 @@ func TestQuestionsAreNoCalls(t *testing.T) {
 		defer cli.Close()
 		for _, rest := range []time.Duration{0, 2 * time.Minute} { // gRPC has no policy for a new channel, or for one that has been idle.
 			time.Sleep(rest)
+			if state := cli.ActiveConnection().GetState(); state != connectivity.Idle {
+				t.Errorf("after %v the channel is %v, want the application's idle timeout to hold", rest, state)
+			}
 			members := len(client.Health(cli))
+			if states := askHealth(t, cli); rest > 0 && states != "healthy healthy healthy" {
+				t.Errorf("the members are %s after a rest, want all healthy", states)
+			}
 			time.Sleep(time.Second)
 			ctx, cancel := context.WithCancel(t.Context())
 			status, warnings, err := <-client.Changes(ctx, cli), client.Warnings(cli), client.Ready(ctx, cli)

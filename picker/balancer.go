@@ -42,6 +42,7 @@ type policy struct {
 // UpdateClientConnState implements balancer.Balancer.
 func (p *policy) UpdateClientConnState(s balancer.ClientConnState) error {
 	if config, ok := s.BalancerConfig.(*channelConfig); ok && !config.targeted {
+		p.report.afterIdle.Store(config.wasIdle.Load())
 		listReport(p.target, p.report)
 	}
 	return p.endpoints.update(s)

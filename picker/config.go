@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/serviceconfig"
@@ -37,6 +38,7 @@ type channelConfig struct {
 	targeted bool
 	broken   compat.Broken // none for a proxy, which does not use clientv3
 
+	wasIdle  atomic.Bool // gRPC has closed a policy of this channel
 	firstUse sync.Once
 	path     pathID       // set by firstUse
 	login    channelLogin // set by firstUse, and replaced with the endpoints

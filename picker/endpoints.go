@@ -297,6 +297,7 @@ func (e *endpointSet) closeProber() {
 
 // close is called after the policy's loop has ended.
 func (e *endpointSet) close() {
+	e.config.wasIdle.Store(true)
 	for _, s := range e.slots {
 		s.close()
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumwise/quorumwise/prober"
@@ -16,6 +17,8 @@ const maxReportWait = 750 * time.Millisecond
 // clientReport is what one client tells the application about the members. Reading it is a use of the prober, so
 // that old knowledge is never reported as current.
 type clientReport struct {
+	afterIdle atomic.Bool // The policy is that of a channel which gRPC had disconnected, so its first round is awaited.
+
 	mu        sync.Mutex // Guards the following.
 	snapshot  *prober.Snapshot
 	probes    *prober.Handle // Nil if the client has no prober.
@@ -25,7 +28,9 @@ type clientReport struct {
 
 // isOutdated also holds before the first snapshot. It requires the lock.
 func (r *clientReport) isOutdated() bool {
-	return r.snapshot == nil || slices.ContainsFunc(r.snapshot.Members, func(m prober.Member) bool { return m.Outdated })
+	awaitsFirstRound := r.afterIdle.Load() && r.probes != nil
+	isOld := func(m prober.Member) bool { return m.Outdated || awaitsFirstRound && m.Since.IsZero() }
+	return r.snapshot == nil || slices.ContainsFunc(r.snapshot.Members, isOld)
 }
 
 func (r *clientReport) publish(s *prober.Snapshot, probes *prober.Handle) {

@@ -29,3 +29,30 @@ func TestHealthOfAnIdleClientShowsFrozenMembers(t *testing.T) {
 		}
 	})
 }
+
+// No member has been judged when a program asks at its start, so the read of Ready can go to the one that is cut off.
+func TestNewClientIsReadyBesideAPartitionedFollower(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		for _, follower := range followersOf(t, c) {
+			must(t, c.SetPeerFault(follower, cluster.Fault{Drop: true}))
+			time.Sleep(10 * time.Second)
+			for range 10 {
+				cli := newClient(t, c.ClientConfig())
+				must(t, client.Ready(t.Context(), cli))
+				cli.Close()
+				time.Sleep(time.Second)
+			}
+			must(t, c.SetPeerFault(follower, cluster.Fault{}))
+			time.Sleep(5 * time.Second)
+		}
+	})
+}
+
+func TestReadyDoesNotTakeARefusedTokenForALostQuorum(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		cfg := start(t, cluster.Config{Members: 1, Auth: true}).ClientConfig()
+		cfg.Username, cfg.Password, cfg.Token = "", "", "expired.1"
+		must(t, client.Ready(t.Context(), newClient(t, cfg)))
+	})
+}
