@@ -253,7 +253,7 @@ func timeRefusals(client onceClient, streams, watchesPerStream int) time.Duratio
 	return time.Since(began)
 }
 
-func TestWatchesWithAnExpiredTokenAreRefusedAtOnce(t *testing.T) {
+func TestNewWatchesWithAnExpiredTokenAreRefusedAtOnce(t *testing.T) {
 	simulateWithEachTokenKind(t, func(t *testing.T, c *cluster.Cluster) {
 		const watches, atOnce = 200, 250 * time.Millisecond
 		clients := logInAtEach(t, headerToken, []string{grpcGatewayStart(t, c).address, directAddresses(c)[0]})

@@ -79,7 +79,7 @@ func failedCalls(ctx context.Context, cli *clientv3.Client, call rareCall, last 
 	}
 }
 
-func TestWatchLeavesAConnectionThatANATHasForgotten(t *testing.T) {
+func TestQuietWatchLeavesAConnectionThatANATHasForgotten(t *testing.T) {
 	t.Parallel()
 	const clients, maxSilence = 24, 15 * time.Second
 	for name, cfg := range map[string]cluster.Config{

@@ -163,7 +163,7 @@ func TestGatewayStreamsEndWhileAllMembersAreDown(t *testing.T) {
 }
 
 // The errors that the gateway gives meanwhile must be ones after which clientv3 tries again.
-func TestWatchAndLeaseBehindTheGatewayContinueWhenAllMembersReturn(t *testing.T) {
+func TestStreamsBehindTheGatewayContinueWhenAllMembersReturn(t *testing.T) {
 	t.Parallel()
 	for name, hasPasswords := range map[string]bool{"without passwords": false, "with passwords": true} {
 		t.Run(name, func(t *testing.T) {

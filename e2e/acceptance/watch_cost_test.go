@@ -13,7 +13,7 @@ import (
 
 // The official client sends nothing on a quiet stream, and etcd then needs 7% of a core for 3,000 of them. It needs 13%
 // more for 1,000 messages a second. So a quarter more than the official client's load is 8,000 messages a minute.
-func TestWatchStreamsCostEtcdFewMessagesWhileNothingIsWritten(t *testing.T) {
+func TestQuietStreamsCostEtcdFewMessagesWhileNothingIsWritten(t *testing.T) {
 	const streams, maxPerMinute = 3000, 8000
 	simulate(t, func(t *testing.T) {
 		c := start(t, cluster.Config{})

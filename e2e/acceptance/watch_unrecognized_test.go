@@ -34,7 +34,7 @@ func newHidingClient(t *testing.T, c *cluster.Cluster) *clientv3.Client {
 	return newOfficialClient(t, cfg)
 }
 
-func TestWatcherWithAHiddenContextKeepsAQuietWatchThroughAStall(t *testing.T) {
+func TestHiddenWatcherContextKeepsAQuietWatchThroughAStall(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const stall = 1200 * time.Millisecond
 		c := start(t, cluster.Config{})
