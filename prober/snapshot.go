@@ -57,8 +57,10 @@ func (s *Snapshot) Judged() bool {
 }
 
 func (s *Snapshot) equal(other *Snapshot) bool {
-	sameCluster := s.Leader == other.Leader && s.Lost.Equal(other.Lost) && s.Resting == other.Resting && s.CheckTime == other.CheckTime
-	return sameCluster && slices.Equal(s.Members, other.Members) && slices.Equal(s.Warnings, other.Warnings)
+	sameCluster := s.Leader == other.Leader && s.Lost.Equal(other.Lost)
+	sameChecks := s.Resting == other.Resting && s.CheckTime == other.CheckTime
+	sameLists := slices.Equal(s.Members, other.Members) && slices.Equal(s.Warnings, other.Warnings)
+	return sameCluster && sameChecks && sameLists
 }
 
 func (s *Snapshot) reportsOutage() bool {

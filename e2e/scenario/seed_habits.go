@@ -106,5 +106,6 @@ func justifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
 // neverConnects reports whether the client that is asked for its health first connects when that has become impossible.
 // With dial options, gRPC connects only for a login, a call or a question.
 func neverConnects(plan draw.Plan) bool {
-	return plan.Obstacle.PreventsConnections() && plan.Habits.Health.Idle && plan.Entry == draw.DialOptions && !plan.Auth
+	connectsLate := plan.Habits.Health.Idle && plan.Entry == draw.DialOptions && !plan.Auth
+	return connectsLate && plan.Obstacle.PreventsConnections()
 }

@@ -77,7 +77,8 @@ func (sc Scenario) checkGuarantees(p load.Play, ours judge.Summary) []string {
 // takes long, and is dropped unused if the old connection answers again. If it replaces that one, that one counts.
 func withoutAttempts(ours judge.Summary, p load.Play) judge.Summary {
 	older := slices.DeleteFunc(slices.Clone(p.Apps[load.Ours]), func(r load.Record) bool {
-		return r.What != load.Disconnected || r.Begin.After(p.Fault) || r.End.Before(p.Fault) || !r.End.Before(p.Ended)
+		endedInThePlay := !r.End.Before(p.Fault) && r.End.Before(p.Ended)
+		return r.What != load.Disconnected || r.Begin.After(p.Fault) || !endedInThePlay
 	})
 	ours.Cut = min(ours.Cut, len(older))
 	return ours

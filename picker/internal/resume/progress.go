@@ -70,7 +70,8 @@ func (st *Stream) Tick(now time.Time, memberRevision int64) time.Duration {
 
 // isCompleteThrough reports whether no reply is due, and one with this revision would advance no watch.
 func (st *Stream) isCompleteThrough(revision int64) bool {
-	if revision == 0 || st.progress.unanswered || st.progress.clientsTurn || !st.Complete() {
+	replyIsDue := st.progress.unanswered || st.progress.clientsTurn
+	if revision == 0 || replyIsDue || !st.Complete() {
 		return false
 	}
 	for _, sub := range st.active {

@@ -84,7 +84,8 @@ func (p *picker) untried(r request, refusers Refusers) *candidate {
 	for i := range p.all {
 		c := &p.all[i]
 		usable := slices.ContainsFunc(p.calls, c.is) || !r.reopened() && c.mayStillAnswer()
-		if usable && !slices.Contains(refusers, c.conn) && (best == nil || c.rank() < best.rank()) {
+		isBetter := best == nil || c.rank() < best.rank()
+		if usable && isBetter && !slices.Contains(refusers, c.conn) {
 			best = c
 		}
 	}

@@ -141,7 +141,8 @@ func (s *Stream) RunningSince() *time.Time {
 // the streams that require a leader when their member has none. A proxy that has no member says so too.
 func CanReopen(err error) bool {
 	code := status.Code(err)
-	return (code == codes.Unavailable || code == codes.Internal) && !IsNoLeader(err) && !errors.Is(err, errNoMember)
+	isAnAnswer := IsNoLeader(err) || errors.Is(err, errNoMember)
+	return (code == codes.Unavailable || code == codes.Internal) && !isAnAnswer
 }
 
 // IsNoLeader reports whether a member has refused a call that requires a leader.

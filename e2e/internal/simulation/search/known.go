@@ -21,7 +21,8 @@ var knownCauses = []cause{
 	{
 		name: "a leader has forgotten the token, and the deadline of a distant write has no room for a login",
 		needs: func(p draw.Plan) bool {
-			return p.Auth && !p.JWT && p.Has(draw.Restart) && 2*p.RTT > p.Habits.Rare.Deadline
+			forgetsTokens := p.Auth && !p.JWT && p.Has(draw.Restart)
+			return forgetsTokens && 2*p.RTT > p.Habits.Rare.Deadline
 		},
 		findings: regexp.MustCompile(`the first: rare 0's put .*deadline exceeded`),
 	},
