@@ -189,3 +189,24 @@ func TestOutageIsLoggedOnceAndSoIsItsEnd(t *testing.T) {
 		}
 	})
 }
+
+func TestMembersAreLoggedWhenTheyFirstWorkAfterAStartInAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := fakemember.New(threeMembers...)
+		defer c.Close()
+		setAllLost(c, true)
+		log := &logLines{}
+		cli, err := client.New(clientv3.Config{Endpoints: threeMembers, Logger: zap.NewNop()}, client.WithDialer(c.Dial), client.WithLogger(slog.New(slog.NewTextHandler(log, nil))))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cli.Close()
+		client.Changes(t.Context(), cli)
+		time.Sleep(time.Minute)
+		setAllLost(c, false)
+		time.Sleep(time.Minute)
+		if lines := strings.Join(log.take(), ""); strings.Count(lines, "etcd member is healthy") != len(threeMembers) {
+			t.Errorf("want each member to be called healthy once:\n%s", lines)
+		}
+	})
+}

@@ -29,9 +29,10 @@ type machine struct {
 
 // member is one endpoint.
 type member struct {
-	endpoint Endpoint
-	serial   serial
-	emitted  Member // As the latest snapshot showed it.
+	endpoint   Endpoint
+	serial     serial
+	emitted    Member // As the latest snapshot showed it.
+	wasHealthy bool   // It has been logged as healthy, so the end of an outage need not say that again.
 }
 
 func newMachine(now time.Time, c Config) *machine {

@@ -77,10 +77,11 @@ func (m *machine) emitSnapshot(now time.Time, out *output) {
 	out.recovered = m.emitted.reportsOutage() && !s.reportsOutage() && s.Lost.IsZero()
 	for i, shown := range s.Members {
 		if before := m.members[i].emitted.State; shown.State != before {
-			forgotten, returned := shown.State == Unknown && explainedByOutage, shown.State == Healthy && out.recovered
+			forgotten, returned := shown.State == Unknown && explainedByOutage, shown.State == Healthy && out.recovered && m.members[i].wasHealthy
 			out.transitions = append(out.transitions, transition{from: before, to: shown, ofOutage: forgotten || returned})
 		}
 		m.members[i].emitted = shown
+		m.members[i].wasHealthy = m.members[i].wasHealthy || shown.State == Healthy
 	}
 	for _, w := range s.Warnings {
 		if !slices.Contains(m.emitted.Warnings, w) {
