@@ -77,7 +77,8 @@ func (m *machine) emitSnapshot(now time.Time, out *output) {
 	out.recovered = m.emitted.reportsOutage() && !s.reportsOutage() && s.Lost.IsZero()
 	for i, shown := range s.Members {
 		if before := m.members[i].emitted.State; shown.State != before {
-			forgotten, returned := shown.State == Unknown && explainedByOutage, shown.State == Healthy && out.recovered && m.members[i].wasHealthy
+			forgotten := shown.State == Unknown && explainedByOutage
+			returned := shown.State == Healthy && out.recovered && m.members[i].wasHealthy
 			out.transitions = append(out.transitions, transition{from: before, to: shown, ofOutage: forgotten || returned})
 		}
 		m.members[i].emitted = shown
