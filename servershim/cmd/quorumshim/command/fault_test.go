@@ -81,7 +81,7 @@ func listen(t *testing.T, dir, name string, clients *x509.Certificate) string {
 			cfg.ClientCAs, cfg.ClientAuth = x509.NewCertPool(), tls.RequireAndVerifyClientCert
 			cfg.ClientCAs.AddCert(clients)
 		}
-		creds = credentials.NewTLS(cfg)
+		creds = lingeringCredentials{credentials.NewTLS(cfg)}
 	}
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
