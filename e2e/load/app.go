@@ -41,7 +41,7 @@ type Config struct {
 	LockRPCs     bool          // more workers contend for locks by etcd's Lock and Campaign RPCs
 	LockDeadline time.Duration // they give a call up after so long, and repeat it; 0: they wait
 
-	Habits habit.Set // for the simulation
+	Habits habit.Set // for the scenarios of this module
 }
 
 // App is an application that runs.

@@ -33,8 +33,14 @@ func (a *app) key() string { return a.Prefix + "shared/" + strconv.Itoa(rand.Int
 
 // call makes a call and records it.
 func (a *app) call(r Record, call func(context.Context, *Record) error) error {
+	return a.callWithin(a.Profile.Deadline, r, call)
+}
+
+func (a *app) callWithin(timeout time.Duration, r Record, call func(context.Context, *Record) error) error {
 	r.Begin = time.Now()
-	err := a.do(func(ctx context.Context) error { return call(ctx, &r) })
+	ctx, cancel := context.WithTimeout(a.cli.Ctx(), timeout)
+	defer cancel()
+	err := call(ctx, &r)
 	if err != nil {
 		r.Err, r.Maybe = err.Error(), r.What != Get && a.maybe(err)
 	}
@@ -209,6 +215,15 @@ func (a *app) lock(i int) {
 	}
 }
 
+// lockTimes returns how long a worker waits for the lock, and how long it keeps it.
+func (a *app) lockTimes() (timeout, hold time.Duration) {
+	if a.Habits.Contended {
+		// The timeout has room for the holder's calls too.
+		return 2 * a.Profile.Deadline, a.callInterval() * 3 / 2
+	}
+	return a.Profile.Deadline, pace / 10
+}
+
 // hold takes the lock and gives it back until the session ends. The first call without its lease shows that before its
 // keepalives do.
 func (a *app) hold(worker string, s *concurrency.Session) {
@@ -222,16 +237,17 @@ func (a *app) hold(worker string, s *concurrency.Session) {
 			return true
 		}
 	}
+	timeout, hold := a.lockTimes()
 	for alive() && a.pause(a.stop, a.callInterval()) {
 		r.What = Locked
-		err := a.call(r, func(ctx context.Context, _ *Record) error { return m.Lock(ctx) })
+		err := a.callWithin(timeout, r, func(ctx context.Context, _ *Record) error { return m.Lock(ctx) })
 		if errors.Is(err, rpctypes.ErrLeaseNotFound) {
 			return
 		}
 		if err != nil {
 			continue
 		}
-		time.Sleep(pace / 10)
+		time.Sleep(hold)
 		r.What = Unlocked
 		for alive() && a.call(r, func(ctx context.Context, _ *Record) error { return m.Unlock(ctx) }) != nil {
 			time.Sleep(pace / 10) // A call that fails at once must not keep virtual time from advancing.

@@ -12,8 +12,6 @@ type Exception struct {
 var (
 	writesAtLostLeader = []Exception{{judge.FailedWrites,
 		"all our writes in flight are at the leader when it is lost, and a write cannot be repeated safely"}}
-	slowLocks = []Exception{{judge.FailedLocks,
-		"a contended lock takes about as long as its deadline here, with either client"}}
 	gatewayWatches = []Exception{{judge.LostQuietWatches,
 		"the gateway does not read the stream, so the client resumes a quiet watch from a compacted revision"}}
 )

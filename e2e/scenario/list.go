@@ -167,7 +167,7 @@ var List = []Scenario{
 	{Name: "machine-busy", About: "Busy loops compete for the CPUs that all members and applications share.",
 		Act: busy, For: 30 * time.Second, Shims: all, Calm: true, unsimulated: workTakesNoTime},
 	{Name: "answers-late", About: "Packets between the clients and all members are delayed by 1 s.",
-		Act: clients(nil, cluster.Fault{Delay: time.Second}), For: long, Shims: all, Calm: true, Needs: Delays, Exceptions: slowLocks},
+		Act: clients(nil, cluster.Fault{Delay: time.Second}), For: long, Shims: all, Calm: true, Needs: Delays},
 	{Name: "shim-frozen", About: "A shim is frozen for 2 s, five times; its member stays healthy.",
 		Hits: HitsFollower, Act: repeat(5, one(follower, freezeShim, thawShim), 2*time.Second, time.Second), Shims: all, Calm: true},
 	{Name: "shim-killed", About: "A shim is killed; its member stays healthy.",
@@ -213,5 +213,5 @@ var List = []Scenario{
 		Act: staysBecause(noFasterVoter, both(slowDisks(mildSync), 0, addLearner)), For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderStays},
 	{Name: "slow-leader-others-drain", About: "The leader is slow, but both followers drain; --move-slow-leader keeps it.",
 		Hits: HitsLeader, Act: staysBecause(noFasterVoter, both(slowDisk(leader, slowSync), 0, both(drain(follower), 0, drain(lastFollower)))), ShimFlags: []string{"--drain-time", "1h"},
-		For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderStays, Exceptions: slowLocks},
+		For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderStays},
 }

@@ -126,6 +126,9 @@ func (r *run) startApp(ctx context.Context, client string) (err error) {
 		cfg.Profile.Target = r.aimed.ID()
 		cfg.NameShims = r.options.hasBalancer() && sc.plan.Shims
 	}
+	// Where calls are slow, chance would decide whether an application's contenders take turns or wait for each
+	// other, which takes ten times as long.
+	cfg.Habits.Contended = sc.slowsCalls()
 	if sc.Gateway != nil {
 		cfg.Client = cmp.Or(sc.Client, load.Official)
 	}
@@ -141,6 +144,9 @@ func (r *run) startApp(ctx context.Context, client string) (err error) {
 	}
 	return err
 }
+
+// slowsCalls reports whether a call can take longer than the pause between two.
+func (sc Scenario) slowsCalls() bool { return sc.Needs == SlowDisks || sc.Needs == Delays }
 
 // startGateway returns the address of a gateway that prefers the scenario's member, or the leader
 // if the scenario is about late writes. The preference concerns only relayed connections.

@@ -10,6 +10,8 @@ type Set struct {
 	Pace *Pace `json:"-"`
 	// Sparse makes the standard workers pause longer between two calls, which saves CPU time.
 	Sparse bool
+	// Contended makes the standard workers hold their lock for longer than they pause, so that each waits for the other.
+	Contended bool
 
 	STM       bool          // transfer between two keys by concurrency.NewSTM
 	Ordering  bool          // read serializably through clientv3/ordering
