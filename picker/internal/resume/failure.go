@@ -47,20 +47,22 @@ func (sub *subscription) leavesGap() bool { return sub.dropBelow > sub.watch.nex
 
 // settle creates a watch again where it has been cured or would leave a gap, and ends it if it has failed on all streams.
 func (s *Session) settle(w *watch) {
-	var newest *subscription
+	var cause *subscription
 	lost := 0
 	for _, st := range s.streams {
 		switch sub := st.subs[w]; {
 		case sub == nil:
 		case sub.isCured(), sub.failure == nil && sub.leavesGap():
 			st.subscribe(w)
+			st.subs[w].compaction = sub.failure
 		case sub.failure != nil && st.isHopeless(sub):
-			newest = sub
-			lost++
+			if lost++; cause == nil || cause.compaction == nil {
+				cause = sub
+			}
 		}
 	}
 	if lost == len(s.streams) && (w.announced() || s.isNext(w)) {
-		s.report(newest)
+		s.report(cause)
 	}
 }
 
@@ -73,10 +75,13 @@ func (s *Session) settleAll() {
 	}
 }
 
-// report ends one watch with the failure of its subscription. An announced watch keeps its ID until
-// the client cancels it.
+// report ends one watch with the failure of its subscription, or with the compaction that this could not undo. An
+// announced watch keeps its ID until the client cancels it.
 func (s *Session) report(sub *subscription) {
 	w, r, kind := sub.watch, sub.failure, Plain
+	if r.GetCreated() && sub.compaction != nil {
+		r = sub.compaction
+	}
 	s.end(w)
 	r.WatchId = w.clientID
 	if w.announced() && r.GetCreated() {
