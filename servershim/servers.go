@@ -1,6 +1,7 @@
 package servershim
 
 import (
+	"errors"
 	"net"
 	"sync"
 
@@ -40,6 +41,9 @@ func (all servers) serve() error {
 	for server, lis := range all {
 		running.Go(func() error {
 			err := server.Serve(lis)
+			if errors.Is(err, grpc.ErrServerStopped) {
+				return nil // The shim was told to stop before this server had started.
+			}
 			if err != nil {
 				all.stop()
 			}
