@@ -125,9 +125,10 @@ func TestImageHoldsWhatIsBuilt(t *testing.T) {
 
 func TestDeployedMetricsExist(t *testing.T) {
 	member, shim, gateway := listen(t, "", "", nil), testport.Free(t), testport.Free(t)
-	start(t, "serve", "--etcd-endpoint", member, "--listen", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+shim, "--drain-time", "0")
-	log, _ := start(t, "gateway", "--endpoints", member, "--listen-addr", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+gateway)
-	says(t, log, "etcd member is healthy")
+	shimLog, _ := start(t, "serve", "--etcd-endpoint", member, "--listen", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+shim, "--drain-time", "0")
+	gatewayLog, _ := start(t, "gateway", "--endpoints", member, "--listen-addr", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+gateway)
+	says(t, shimLog, "msg=listening")
+	says(t, gatewayLog, "etcd member is healthy")
 	exported := new(output)
 	for _, port := range []string{shim, gateway} {
 		resp, err := http.Get("http://127.0.0.1:" + port + "/metrics")

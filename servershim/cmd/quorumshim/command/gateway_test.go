@@ -143,6 +143,7 @@ func TestGatewayTellsItsHealth(t *testing.T) {
 	member, metrics := listen(t, "", "", nil), testport.Free(t)
 	log, _ := start(t, "gateway", "--listen-addr", "127.0.0.1:0", "--endpoints", member, "--metrics-listen", "127.0.0.1:"+metrics)
 	says(t, log, "etcd member is healthy")
+	says(t, log, "msg=listening") // The gateway verifies its endpoints beside the first check.
 	client, err := net.Dial("tcp", regexp.MustCompile(`address=(\S+)`).FindStringSubmatch(log.String())[1])
 	if err != nil {
 		t.Fatal(err)
