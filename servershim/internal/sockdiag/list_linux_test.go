@@ -3,10 +3,14 @@ package sockdiag
 import (
 	"net"
 	"testing"
+
+	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
 func TestConnectionsAreFoundByPort(t *testing.T) {
-	for _, address := range []string{"127.0.0.1:0", "[::1]:0"} {
+	for _, host := range []string{"127.0.0.1", "::1"} {
+		// Another program could have a port that the system picks, on another address.
+		address := net.JoinHostPort(host, testport.Free(t))
 		lis, err := net.Listen("tcp", address)
 		if err != nil {
 			t.Log(err)
