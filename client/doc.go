@@ -7,15 +7,16 @@
 // without a gap, and leases are renewed there. A member is ejected only while another one passes
 // its quorum checks, so an election or an overload of all members ejects none.
 //
-// Writes go to the leader, and are sent again only if etcd has refused them. A write that is in flight when the leader is
-// lost fails, and [OutcomeUnknown] reports that it may have been applied. New writes wait for the
-// next leader, within their deadline.
+// Writes go to the leader, and are sent again only if etcd has refused them. A write that is in
+// flight when the leader is lost fails, and [OutcomeUnknown] reports that it may have been applied.
+// New writes wait for the next leader, within their deadline.
 //
 // The endpoints can be a list of members, a DNS name with one address per member, or a TCP load
 // balancer. The address of one member means that member only, unless [WithDiscovery] is set. Checks
 // use the client's own TLS configuration and login, and clients of a process with equal endpoints
 // and settings share them.
 //
-// [Ready] says whether the client reaches a quorum. [Health] returns the state of each member, [Warnings] says why
-// failover or leader routing cannot work, and [Changes] announces changes in either. Both are also logged, see [WithLogger], and exported, see [Metrics].
+// [Ready] says whether the client reaches a quorum. [Health] returns the state of each member,
+// [Warnings] says why failover or leader routing cannot work, and [Changes] announces changes in
+// either. States and warnings are also logged, see [WithLogger], and exported, see [Metrics].
 package client
