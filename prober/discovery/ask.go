@@ -57,7 +57,7 @@ func (a *asker) sample(ctx context.Context, target prober.Endpoint, ask question
 		case r := <-replies:
 			ended++
 			if r.err != nil {
-				found.problem = membership.FailureOf(r.err)
+				found.problem = membership.FailureOf(r.err).After(found.problem)
 			} else {
 				found.answers = append(found.answers, r.answer)
 			}

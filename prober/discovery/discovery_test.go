@@ -2,10 +2,12 @@ package discovery_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http/httptrace"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -423,6 +425,23 @@ func TestSteadyStateIsSharedAndCheap(t *testing.T) {
 		expect(t, last, 10*time.Minute, pinned)
 		if dials := n.Dials(""); dials > 80 {
 			t.Errorf("%d connections in ten minutes, want at most 80", dials)
+		}
+	})
+}
+
+func TestAResetDoesNotHideTheAlertBeforeIt(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		var alerted atomic.Bool
+		h := discovery.Open(discovery.Config{Endpoints: endpoints("etcd"), LookupHost: n.lookup, Logger: n.logger, Dial: func(context.Context, string) (net.Conn, error) {
+			if alerted.Swap(true) {
+				return nil, errors.New("connection reset by peer")
+			}
+			return nil, errors.New("remote error: tls: certificate required")
+		}})
+		defer h.Close()
+		time.Sleep(10 * time.Second)
+		if n.logged("wants a client certificate: give one") == 0 {
+			t.Error("the alert is not logged")
 		}
 	})
 }
