@@ -190,6 +190,7 @@ func TestOutageIsLoggedOnceAndSoIsItsEnd(t *testing.T) {
 	})
 }
 
+// The last member is suspect before its first pass.
 func TestMembersAreLoggedWhenTheyFirstWorkAfterAStartInAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := fakemember.New(threeMembers...)
@@ -203,6 +204,10 @@ func TestMembersAreLoggedWhenTheyFirstWorkAfterAStartInAnOutage(t *testing.T) {
 		defer cli.Close()
 		client.Changes(t.Context(), cli)
 		time.Sleep(time.Minute)
+		c.Set(func() { c.Members[0].Lost, c.Members[1].Lost = false, false })
+		for client.Health(cli)[2].State != client.Suspect {
+			time.Sleep(time.Millisecond)
+		}
 		setAllLost(c, false)
 		time.Sleep(time.Minute)
 		if lines := strings.Join(log.take(), ""); strings.Count(lines, "etcd member is healthy") != len(threeMembers) {

@@ -62,9 +62,10 @@ type output struct {
 
 // transition is a change of a member's state.
 type transition struct {
-	from     State
-	to       Member
-	ofOutage bool // It only follows from the beginning or the end of an outage, which is logged once for all members.
+	to Member
+	// minor is the beginning or end of a suspicion, which is common under load, or of an outage, which is logged
+	// once for all members. A member's first pass is never minor.
+	minor bool
 }
 
 // event is something that the I/O loop has observed about one member.

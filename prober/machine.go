@@ -32,7 +32,7 @@ type member struct {
 	endpoint   Endpoint
 	serial     serial
 	emitted    Member // As the latest snapshot showed it.
-	wasHealthy bool   // It has been logged as healthy, so the end of an outage need not say that again.
+	wasHealthy bool   // It has been logged as healthy, so the end of a suspicion or an outage need not say that again.
 }
 
 func newMachine(now time.Time, c Config) *machine {

@@ -193,10 +193,9 @@ func (t transition) message() string {
 	return "quorumwise: etcd member is " + string(t.to.State)
 }
 
-// level keeps a passing suspicion, which is common under load, out of ordinary logs.
 func (t transition) level() slog.Level {
 	switch {
-	case t.ofOutage, t.to.State == Suspect, t.to.State == Healthy && t.from == Suspect:
+	case t.minor:
 		return slog.LevelDebug
 	case t.to.State == Healthy:
 		return slog.LevelInfo

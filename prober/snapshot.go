@@ -78,8 +78,10 @@ func (m *machine) emitSnapshot(now time.Time, out *output) {
 	for i, shown := range s.Members {
 		if before := m.members[i].emitted.State; shown.State != before {
 			forgotten := shown.State == Unknown && explainedByOutage
-			returned := shown.State == Healthy && out.recovered && m.members[i].wasHealthy
-			out.transitions = append(out.transitions, transition{from: before, to: shown, ofOutage: forgotten || returned})
+			healthyAgain := shown.State == Healthy && m.members[i].wasHealthy
+			returned := healthyAgain && (before == Suspect || out.recovered)
+			minor := shown.State == Suspect || forgotten || returned
+			out.transitions = append(out.transitions, transition{to: shown, minor: minor})
 		}
 		m.members[i].emitted = shown
 		m.members[i].wasHealthy = m.members[i].wasHealthy || shown.State == Healthy
