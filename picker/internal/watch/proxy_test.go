@@ -3,6 +3,7 @@ package watch
 import (
 	"errors"
 	"io"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -185,6 +186,76 @@ func TestRefusedTokenOfANewWatchDoesNotShortenTheStayOfAnother(t *testing.T) {
 		second.answer(rpctypes.ErrGRPCInvalidAuthToken)
 		if time.Sleep(maxStayForToken); f.first.ctx.Err() != nil {
 			f.Error("the stream has left its member")
+		}
+	})
+}
+
+// sharedCaller is a connection on which two users have logged in.
+type sharedCaller struct {
+	route.UnknownCaller
+	owners map[string]string // By token.
+	newest map[string]string // By user.
+}
+
+func (c sharedCaller) UserOf(token string) string     { return c.owners[token] }
+func (c sharedCaller) NewestToken(user string) string { return c.newest[user] }
+
+func TestWatchMovesOnlyWithANewerTokenOfItsOwnUser(t *testing.T) {
+	caller := sharedCaller{
+		owners: map[string]string{"ann1": "ann", "ann2": "ann", "bob1": "bob", "bob2": "bob"},
+		newest: map[string]string{"ann": "ann2", "bob": "bob2"},
+	}
+	for own, want := range map[string][]string{"ann1": {"ann2"}, "bob1": {"bob2"}, "bob2": nil, "of no login": nil} {
+		withOneWatchOf(t, caller, metadata.Pairs(rpctypes.TokenFieldNameGRPC, own), func(f fixture) {
+			close(f.first.responses)
+			(<-f.opened).answer(rpctypes.ErrGRPCAuthOldRevision)
+			var tried []string
+			for time.Sleep(time.Second); len(f.opened) > 0; {
+				tried = append(tried, route.TokenOf((<-f.opened).ctx))
+			}
+			if !slices.Equal(tried, want) {
+				f.Errorf("after the token %q was refused, it has tried %q, want %q", own, tried, want)
+			}
+		})
+	}
+}
+
+// The client would get a response without events, which it has not asked for.
+func TestShutdownTellsNothingToAClientThatCanResumeByItself(t *testing.T) {
+	withOneWatchOf(t, fakeCaller{}, ofClientv3, func(f fixture) {
+		f.stream.handOverAtShutdown()
+		time.Sleep(2 * lastProgressWait)
+		f.first.sendEvent(12)
+		if f.expectEvent(12); f.reads.Load() != 1 {
+			f.Errorf("%d reads, want one that looks for a compaction", f.reads.Load())
+		}
+	})
+}
+
+func TestShutdownTellsTheClientWhereToResumeAfterACompaction(t *testing.T) {
+	withOneWatchOf(t, fakeCaller{}, ofClientv3, func(f fixture) {
+		f.requestAnotherWatch()
+		<-f.first.requests
+		f.first.responses <- &pb.WatchResponse{Header: f.header(), Created: true, WatchId: 1}
+		quiet := f.receive().WatchId
+		f.readErrors <- rpctypes.ErrGRPCCompacted
+		go f.stream.handOverAtShutdown()
+		time.Sleep(lastProgressWait / 2) // The stream still takes responses, among which can be a progress reply.
+		f.first.sendEvent(12)
+		f.expectEvent(12)
+		defer time.AfterFunc(lastProgressWait, f.stream.cancel).Stop()
+		if r, err := f.receive(), f.awaitEnd(); r.WatchId != quiet || r.Header.Revision != 10 || !errors.Is(err, errResumeInClient) {
+			f.Errorf("got %v and %v, want the revision of the quiet watch and the end of the stream", r, err)
+		}
+	})
+}
+
+func TestShutdownReadsNothingForAStreamThatHasEnded(t *testing.T) {
+	withOneWatchOf(t, fakeCaller{}, ofClientv3, func(f fixture) {
+		f.stream.cancel()
+		synctest.Wait()
+		if f.stream.handOverAtShutdown(); f.reads.Load() > 0 {
+			f.Errorf("%d reads, want none", f.reads.Load())
 		}
 	})
 }
