@@ -121,3 +121,13 @@ func TestQuestionsOutlastTheContextOfTheConfig(t *testing.T) {
 		}
 	})
 }
+
+func TestReceiverMayModifyItsStatus(t *testing.T) {
+	using(t, func(t *testing.T, _ *fakemember.Cluster, cli *clientv3.Client) {
+		const modified = "modified"
+		(<-client.Changes(t.Context(), cli)).Members[0].Endpoint = modified
+		if got := client.Health(cli)[0]; got.Endpoint == modified {
+			t.Errorf("the client reports %+v", got)
+		}
+	})
+}

@@ -215,3 +215,40 @@ func TestMembersAreLoggedWhenTheyFirstWorkAfterAStartInAnOutage(t *testing.T) {
 		}
 	})
 }
+
+// The latest round of checks is older than the loss of the connections.
+func TestReadyNeedsAConnection(t *testing.T) {
+	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
+		client.Health(cli)
+		time.Sleep(1100 * time.Millisecond) // This is between two rounds.
+		for _, m := range c.Members {
+			c.Set(func() { m.Down = true })
+			m.Stop()
+		}
+		synctest.Wait()
+		if err := client.Ready(t.Context(), cli); err == nil {
+			t.Error("the client is ready without a connection")
+		}
+	})
+}
+
+func TestClientWithoutAChannelIsNotReady(t *testing.T) {
+	if err := client.Ready(t.Context(), clientv3.NewCtxClient(t.Context())); err == nil {
+		t.Error("got no error")
+	}
+}
+
+// Both channels have the same target.
+func TestQuestionsAreNotAnsweredByTheChannelOfADial(t *testing.T) {
+	using(t, func(t *testing.T, _ *fakemember.Cluster, cli *clientv3.Client) {
+		conn, err := cli.Dial("b:2379")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		conn.Connect()
+		if time.Sleep(time.Second); len(client.Health(cli)) != 3 {
+			t.Errorf("got %+v, want the client's three members", client.Health(cli))
+		}
+	})
+}

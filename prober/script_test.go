@@ -63,6 +63,7 @@ type transcript struct {
 	summary bool
 	counts  map[string]int
 	lines   []string
+	outputs []output // Those with a snapshot.
 }
 
 func (r *transcript) add(now time.Time, text string) {
@@ -80,6 +81,7 @@ func (r *transcript) addCalls(now time.Time, calls []string) {
 }
 
 func (r *transcript) addChanges(now time.Time, before *Snapshot, out output) {
+	r.outputs = append(r.outputs, out)
 	after := out.snapshot
 	if after.equal(before) {
 		r.add(now, "snapshot without a change")
