@@ -59,6 +59,8 @@ func removeDeadDisks() {
 			left := &disk{dir: strings.TrimSpace(string(dir)), hung: true}
 			left.heal()
 			left.remove()
+			// Processes on other hosts have copies of the mount, which go only with the empty directory.
+			os.Remove(left.dir)
 		}
 	}
 }

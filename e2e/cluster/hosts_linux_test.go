@@ -58,7 +58,7 @@ func killed() {
 }
 
 func TestNothingIsLeft(t *testing.T) {
-	network(t, NewHosts) // skips
+	other := network(t, NewHosts) // skips
 	dir := t.TempDir()
 	t.Cleanup(func() { exec.Command("fsfreeze", "-u", dir).Run() }) // if the test fails, so that it ends
 	cmd, err := Role(NewRelays(), "", "killed", dir)
@@ -80,10 +80,33 @@ func TestNothingIsLeft(t *testing.T) {
 	if left(t, id) == "" {
 		t.Error("nothing is seen of a network and a disk")
 	}
+	startBystander(t, other)
 	p.Kill()
 	network(t, NewHosts)
 	if after := left(t, id); after != "" {
 		t.Error("the next network leaves of a process that was killed:\n" + after)
+	}
+}
+
+// startBystander starts a process on a host, where it has a copy of every mount that exists now.
+func startBystander(t *testing.T, n Network) {
+	cmd, err := n.Command("m1", "sh", "-c", "echo started; exec sleep 60")
+	if err != nil {
+		t.Fatal(err)
+	}
+	output, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		cmd.Process.Kill()
+		cmd.Wait()
+	})
+	if _, err := output.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
 	}
 }
 
