@@ -68,22 +68,3 @@ func TestOnlyClientv3MayFailALockOnAStaleStream(t *testing.T) {
 		}
 	}
 }
-
-func TestOnlyADistantLockMayTakeTwoRoundTripsMore(t *testing.T) {
-	for _, c := range []struct {
-		ours load.Record
-		rtt  time.Duration
-		want bool
-	}{
-		{load.Record{Worker: "lock 0", What: load.Locked, End: second(11)}, time.Second, true},
-		{load.Record{Worker: "lock 0", What: load.Locked, End: second(12)}, time.Second, false},
-		{load.Record{Worker: "get 0", What: load.Get, End: second(11)}, time.Second, false},
-		{load.Record{Worker: "lock 0", What: load.Locked, End: second(11)}, draw.MaxNearRTT, false},
-	} {
-		p := playOf(c.ours)
-		p.Apps[load.Official] = []load.Record{{Worker: "lock 0", What: load.Locked, End: second(8)}}
-		if got := isLockRhythm(draw.Plan{RTT: c.rtt}, p); got != c.want {
-			t.Errorf("%s waits %d s at %v RTT: got %v, want %v", c.ours.Worker, c.ours.End.Unix(), c.rtt, got, c.want)
-		}
-	}
-}

@@ -40,9 +40,7 @@ func (sc Scenario) judgeSeed(p load.Play, target uint64, e exposure) Try {
 	ours, official := judge.Sum(p.Apps[load.Ours], p, p.Fault), judge.Sum(p.Apps[load.Official], p, p.Fault)
 	t := Try{Play: whole, Status: Passed, Exceptions: sc.Exceptions, Sums: map[string]judge.Summary{load.Ours: ours, load.Official: official}}
 	for _, f := range judge.Compare(p, sc.exceptedLosses()...) {
-		if f.Rule != waitRule || !isLockRhythm(*sc.plan, p) {
-			t.fail(f.Rule, f.Text)
-		}
+		t.fail(f.Rule, f.Text)
 	}
 	t.fail(timingRule, sc.checkSeedTiming(withoutAttempts(ours, p), official)...)
 	t.fail(timingRule, checkDeadConnections(*sc.plan, p, e)...)
@@ -72,22 +70,6 @@ func (sc Scenario) checkSeedTiming(ours, official judge.Summary) []string {
 		return Scenario{}.checkTiming(calls, official)
 	}
 	return nil
-}
-
-// The rule of [judge.Compare] for the longest wait, and its margin.
-const (
-	waitRule   judge.Rule = "longest wait"
-	waitMargin            = time.Second
-)
-
-// isLockRhythm reports whether only locks of a distant client exceed the margin, by at most two round trips. Two
-// contenders of clientv3's Mutex settle into three round trips for each lock, or into five if each finds the other's
-// key still there. Their start decides which, with either client.
-func isLockRhythm(plan draw.Plan, p load.Play) bool {
-	allowed := judge.LongestWait(judge.Waits(p.Apps[load.Official], p), "").For + waitMargin
-	return plan.RTT > draw.MaxNearRTT && !slices.ContainsFunc(judge.Waits(p.Apps[load.Ours], p), func(w judge.Wait) bool {
-		return w.For > allowed && (w.Kind != "lock" || w.For > allowed+2*plan.RTT)
-	})
 }
 
 // deadConnectionWait is how long reads and watches may wait on a connection that has died silently, by docs/guarantees.md.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -146,7 +147,12 @@ func (r *run) startApp(ctx context.Context, client string) (err error) {
 }
 
 // slowsCalls reports whether a call can take longer than the pause between two.
-func (sc Scenario) slowsCalls() bool { return sc.Needs == SlowDisks || sc.Needs == Delays }
+func (sc Scenario) slowsCalls() bool {
+	if sc.plan != nil {
+		return sc.plan.RTT > draw.MaxNearRTT
+	}
+	return sc.Needs == SlowDisks || sc.Needs == Delays
+}
 
 // startGateway returns the address of a gateway that prefers the scenario's member, or the leader
 // if the scenario is about late writes. The preference concerns only relayed connections.
