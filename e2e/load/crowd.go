@@ -19,16 +19,7 @@ const busyPrefix = "/busy/"
 // crowd opens the profile's watches on one stream. The first, the middle and the last one are busy,
 // and show when the stream delivers. The others are quiet. None is reopened.
 func (a *app) crowd(ready func()) {
-	var first clientv3.WatchChan
-	watcher, err := atMember(a.Profile.Target, func() (clientv3.Watcher, uint64, error) {
-		w := clientv3.NewWatcher(a.cli)
-		first = a.crowdWatch(w, 0, BusyKey, busyPrefix)
-		created := <-first // A refusal is retried: a member can refuse a token that another has only just issued.
-		if created.Err() != nil {
-			return w, 0, nil
-		}
-		return w, created.Header.GetMemberId(), nil
-	})
+	watcher, first, err := a.openCrowdAtTarget()
 	if err != nil {
 		a.fail(err)
 		ready()
@@ -51,6 +42,27 @@ func (a *app) crowd(ready func()) {
 	}
 	ready()
 	watches.Wait()
+}
+
+// openCrowdAtTarget returns a watcher whose stream is at [Profile.Target], and its first watch.
+func (a *app) openCrowdAtTarget() (watcher clientv3.Watcher, first clientv3.WatchChan, err error) {
+	user := a.cli.Username
+	watcher, err = atMember(a.Profile.Target, func() (clientv3.Watcher, uint64, error) {
+		w := clientv3.NewWatcher(a.cli)
+		first = a.crowdWatch(w, 0, BusyKey, busyPrefix)
+		created := <-first
+		if created.Err() != nil {
+			// clientv3 logs in before each stream, and a member can refuse each token that another has only just
+			// issued. Without a user name, it keeps the token that it has.
+			a.cli.Username = ""
+			return w, 0, nil
+		}
+		return w, created.Header.GetMemberId(), nil
+	})
+	if a.cli.Username != user { // Otherwise the client may be reading it.
+		a.cli.Username = user
+	}
+	return watcher, first, err
 }
 
 func (a *app) crowdWatch(w clientv3.Watcher, i int, key, prefix string) clientv3.WatchChan {
