@@ -47,22 +47,20 @@ func (sub *subscription) leavesGap() bool { return sub.dropBelow > sub.watch.nex
 
 // settle creates a watch again where it has been cured or would leave a gap, and ends it if it has failed on all streams.
 func (s *Session) settle(w *watch) {
-	var cause *subscription
+	var newest *subscription
 	lost := 0
 	for _, st := range s.streams {
 		switch sub := st.subs[w]; {
 		case sub == nil:
 		case sub.isCured(), sub.failure == nil && sub.leavesGap():
 			st.subscribe(w)
-			st.subs[w].compaction = sub.failure
 		case sub.failure != nil && st.isHopeless(sub):
-			if lost++; cause == nil || cause.compaction == nil {
-				cause = sub
-			}
+			newest = sub
+			lost++
 		}
 	}
 	if lost == len(s.streams) && (w.announced() || s.isNext(w)) {
-		s.report(cause)
+		s.report(newest)
 	}
 }
 
@@ -75,13 +73,10 @@ func (s *Session) settleAll() {
 	}
 }
 
-// report ends one watch with the failure of its subscription, or with the compaction that this could not undo. An
-// announced watch keeps its ID until the client cancels it.
+// report ends one watch with the failure of its subscription. An announced watch keeps its ID until
+// the client cancels it.
 func (s *Session) report(sub *subscription) {
 	w, r, kind := sub.watch, sub.failure, Plain
-	if r.GetCreated() && sub.compaction != nil {
-		r = sub.compaction
-	}
 	s.end(w)
 	r.WatchId = w.clientID
 	if w.announced() && r.GetCreated() {

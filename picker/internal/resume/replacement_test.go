@@ -182,21 +182,3 @@ func TestEventBelowTheCreationRevisionDoesNotFollowLaterProgress(t *testing.T) {
 		t.Errorf("got the revisions %v, want only the notification", watch.revisions)
 	}
 }
-
-// A member that catches up by snapshot cancels its quiet watches as compacted. After a refusal, a clientv3 behind a
-// proxy would have to create all its watches again.
-func TestCompactedWatchThatIsThenRefusedEndsAsCompacted(t *testing.T) {
-	for _, hasReplacement := range []bool{false, true} {
-		w, watch := quietWorld()
-		w.revoked["k"] = true
-		old := w.paths[0]
-		if hasReplacement {
-			w.settleOn(w.open(0))
-		}
-		w.store.compacted = 4
-		old.watchers[0].synced, old.watchers[0].next = false, 3
-		if w.settle(); !watch.compacted || watch.refused {
-			t.Errorf("with a replacement: %t; got %+v, want the compaction", hasReplacement, watch)
-		}
-	}
-}

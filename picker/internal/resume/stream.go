@@ -42,9 +42,8 @@ type subscription struct {
 	serverID  int64 // It is noWatch unless the member has the watch.
 	createdAt int64 // The member's revision when it confirmed that.
 
-	failure    *pb.WatchResponse
-	compaction *pb.WatchResponse // The failure of the subscription that this one has replaced, if any.
-	reading    bool              // A key read may still cure the failure.
+	failure *pb.WatchResponse
+	reading bool // A key read may still cure the failure.
 }
 
 // completeThrough takes in progress that the client may be told. Another stream must not go back before it.
