@@ -43,6 +43,7 @@ func (sc Scenario) judgeSeed(p load.Play, target uint64, e exposure) Try {
 		t.fail(f.Rule, f.Text)
 	}
 	t.fail(timingRule, sc.checkSeedTiming(withoutAttempts(ours, p), official)...)
+	t.fail(timingRule, sc.checkOtherWaits(p)...)
 	t.fail(timingRule, checkDeadConnections(*sc.plan, p, e)...)
 	if canFailOver(*sc.plan) {
 		t.fail(guaranteeRule, sc.checkGuarantees(p, ours)...)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/judge"
@@ -23,7 +24,7 @@ func (sc Scenario) judge(p load.Play) Try {
 	}
 	ours, official := t.Sums[load.Ours], t.Sums[load.Official]
 	violations := sc.checkGuarantees(p, ours)
-	t.Why = slices.Concat(violations, sc.checkTiming(withoutAttempts(ours, p), official), sc.checkHandovers(p), sc.SlowLeader.checkRecovery(p))
+	t.Why = slices.Concat(violations, sc.checkTiming(withoutAttempts(ours, p), official), sc.checkOtherWaits(p), sc.checkHandovers(p), sc.SlowLeader.checkRecovery(p))
 	switch {
 	case len(t.Why) > 0:
 		t.Status, t.late = Failed, len(violations) == 0
@@ -108,6 +109,17 @@ func (sc Scenario) checkTiming(ours, official judge.Summary) (bad []string) {
 		bad = append(bad, fmt.Sprintf("%s waited %.1f s, not counting leaderless time", worst.Worker, worst.For.Seconds()))
 	}
 	return bad
+}
+
+// checkOtherWaits judges the other workers again without a lock that is always contended. The official client's wait
+// for it would excuse as long a wait of any of ours.
+func (sc Scenario) checkOtherWaits(p load.Play) []string {
+	if !sc.slowsCalls() {
+		return nil
+	}
+	p = without(p, func(r load.Record) bool { return strings.HasPrefix(r.Worker, "lock ") })
+	ours, official := judge.Sum(p.Apps[load.Ours], p, p.Fault), judge.Sum(p.Apps[load.Official], p, p.Fault)
+	return sc.checkSeedTiming(withoutAttempts(ours, p), official)
 }
 
 // failoverHelps reports whether another member could have ended a wait without failing a call.

@@ -58,7 +58,7 @@ func distinctIDs(answers []answer, field func(answer) membership.ID) []membershi
 type site struct {
 	serverName  string // the name against which its certificate was verified
 	answers     []answer
-	problem     membership.Failure // why the latest connection without an answer failed
+	problem     membership.Failure // why the connections without an answer failed
 	proxyTested bool
 }
 
