@@ -13,8 +13,12 @@ import (
 
 // A proxy cannot log in for its client, and does not outlive its own process. This file has what it does instead.
 
-// lastProgressWait is how long a proxy that shuts down waits for a last progress reply.
-const lastProgressWait = 300 * time.Millisecond
+const (
+	// lastProgressWait is how much longer than for a read a proxy that shuts down waits for a last progress reply.
+	lastProgressWait = 300 * time.Millisecond
+	// maxHandOverWait limits both. The gateway closes its connections about 100 ms later.
+	maxHandOverWait = 800 * time.Millisecond
+)
 
 // onProxiedRefusal passes a refusal to the session, and keeps it from the client while another stream may help.
 func (a *attempt) onProxiedRefusal(r *pb.WatchResponse, of resume.Creation) (sameCluster bool) {
@@ -92,10 +96,10 @@ func (s *stream) handOverAtShutdown() {
 	if check == nil {
 		return // The stream has ended.
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, lastProgressWait)
+	ctx, cancel := context.WithTimeout(s.ctx, maxHandOverWait)
 	defer cancel()
 	if _, err := pb.NewKVClient(s.conn).Range(ctx, check); err != nil {
-		<-ctx.Done()
+		route.Sleep(ctx, lastProgressWait)
 		s.update(s.handOver)
 	}
 }

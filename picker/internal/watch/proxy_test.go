@@ -232,6 +232,20 @@ func TestShutdownTellsNothingToAClientThatCanResumeByItself(t *testing.T) {
 	})
 }
 
+func TestShutdownWaitsForADistantMemberButNotForASilentOne(t *testing.T) {
+	for readTime, handsOver := range map[time.Duration]bool{600 * time.Millisecond: false, time.Minute: true} {
+		withOneWatchOf(t, fakeCaller{}, ofClientv3, func(f fixture) {
+			f.readTime = readTime
+			began := time.Now()
+			f.stream.handOverAtShutdown()
+			took := time.Since(began)
+			if err := f.awaitEnd(); errors.Is(err, errResumeInClient) != handsOver || took > maxHandOverWait {
+				f.Errorf("a read takes %v: got %v after %v, want a handover: %t", readTime, err, took, handsOver)
+			}
+		})
+	}
+}
+
 func TestShutdownTellsTheClientWhereToResumeAfterACompaction(t *testing.T) {
 	withOneWatchOf(t, fakeCaller{}, ofClientv3, func(f fixture) {
 		f.requestAnotherWatch()

@@ -29,15 +29,19 @@ type fakeChannel struct {
 	term       atomic.Uint64 // In all headers.
 	reads      atomic.Int32
 	readErrors chan error // What the next reads fail with.
+	readTime   time.Duration
 }
 
 func (c *fakeChannel) header() *pb.ResponseHeader {
 	return &pb.ResponseHeader{ClusterId: 1, MemberId: 1, RaftTerm: c.term.Load(), Revision: 10}
 }
 
-func (c *fakeChannel) Invoke(_ context.Context, _ string, _, reply any, _ ...grpc.CallOption) error {
+func (c *fakeChannel) Invoke(ctx context.Context, _ string, _, reply any, _ ...grpc.CallOption) error {
 	switch r := reply.(type) {
 	case *pb.RangeResponse:
+		if c.readTime > 0 && !route.Sleep(ctx, c.readTime) {
+			return ctx.Err()
+		}
 		r.Header = c.header()
 		if c.reads.Add(1); len(c.readErrors) > 0 {
 			return <-c.readErrors
