@@ -218,6 +218,7 @@ func (c *Cluster) Promote(ctx context.Context, m *Member) error {
 	if err := again(ctx, func() error { _, err := leader.client.MemberPromote(ctx, m.id); return err }); err != nil {
 		return err
 	}
+	m.awaitPromotion(ctx)
 	return c.SetTargets(c.members...)
 }
 

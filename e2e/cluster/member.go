@@ -22,6 +22,9 @@ import (
 // quickly is how a member that starts is found soon after it listens.
 var quickly = backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1, MaxDelay: 50 * time.Millisecond}
 
+// promotionWait bounds the wait for a member to hear of its own promotion.
+const promotionWait = 2 * time.Second
+
 // Member is one member of a cluster.
 type Member struct {
 	Name    string // also that of its host
@@ -216,6 +219,19 @@ func (m *Member) founded(ctx context.Context) {
 		default:
 		}
 		if _, err := os.Stat(filepath.Join(m.dir, "data", "member", "wal")); err == nil {
+			return
+		}
+	}
+}
+
+// awaitPromotion waits until the member has applied its promotion, before which it refuses calls. A member that a
+// fault keeps from it has been promoted all the same, so the wait is short and cannot fail.
+func (m *Member) awaitPromotion(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, promotionWait)
+	defer cancel()
+	for {
+		s, err := m.status(ctx, promotionWait)
+		if err != nil || !s.IsLearner || !clock.Sleep(ctx, 10*time.Millisecond) {
 			return
 		}
 	}
