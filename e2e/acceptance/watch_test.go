@@ -60,6 +60,7 @@ func watchOnFollower(t *testing.T, c *cluster.Cluster, app *clientv3.Client, opt
 	w.follower = w.member(created.Header.GetMemberId())
 	if w.follower == leaderOf(t, c) {
 		must(t, c.Transfer(t.Context(), followersOf(t, c)[0]))
+		time.Sleep(time.Second) // With passwords, a quiet client polls for the leader, which can take over a second.
 	}
 	w.admin = leaderOf(t, c).Client()
 	time.Sleep(time.Second) // Nobody is ejected just after an election.
