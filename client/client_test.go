@@ -80,8 +80,9 @@ func TestMemberWithoutQuorum(t *testing.T) {
 		}
 		time.Sleep(1100 * time.Millisecond) // between two rounds
 		for i := range 200 {
-			if i == 10 {
-				c.Set(func() { c.Members[1].Lost, c.Members[2].Lost = true, true })
+			// A Get that is repeated at a second lost member waits longer there, so they are lost in turn.
+			if i == 10 || i == 100 {
+				c.Set(func() { c.Members[1].Lost, c.Members[2].Lost = true, i == 100 })
 			}
 			began := time.Now()
 			// Any member answers a serializable Get. A round begins every 250 ms, and takes 100.
