@@ -246,8 +246,14 @@ func TestShim(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		expect(t, p, "a minute and an election", "hhh")
-		if n := reads(c) - first; n > 40 {
+		// Up to 13 rounds fall into those 3 s. The first two shims can each start another, for the members lost so far.
+		if n := reads(c) - first; n > 13*3+1+2 {
 			t.Errorf("%d reads, want only those of the 3 s in which no shim vouched", n)
+		}
+		first = reads(c)
+		time.Sleep(time.Second)
+		if n := reads(c) - first; n > 0 {
+			t.Errorf("%d reads after all shims vouched again, want none", n)
 		}
 		c.Set(func() { s.state[1].Draining = true })
 		time.Sleep(time.Second)
