@@ -74,6 +74,15 @@ func (n *network) open(t *testing.T, c discovery.Config) *discovery.Handle {
 	return h
 }
 
+// balanceInTurn makes each address go round its members.
+func (n *network) balanceInTurn() {
+	turns := map[string]int{}
+	n.Balance = func(address string, members []*fakemember.Member) *fakemember.Member {
+		turns[address]++
+		return members[turns[address]%len(members)]
+	}
+}
+
 func hideMembers(n *network) { n.advertise("http://hidden#:2379") }
 
 type topologyCase struct {
@@ -144,6 +153,7 @@ func TestSharedEndpointIsReplacedByItsMembers(t *testing.T) {
 			hideMembers(n)
 			n.headless(n.Members[:2]...)
 			n.Routes["192.0.2.1:2379"], n.Routes["192.0.2.2:2379"] = n.Members, n.Members
+			n.balanceInTurn() // By chance, the first record could miss a member.
 		}},
 		{name: "second load balancer that all advertise", always: true, want: direct, never: "other:2379", setup: func(n *network) {
 			n.advertise("http://other:2379 http://m#:2379")
