@@ -90,22 +90,3 @@ func firstWritesInAHandover(t *testing.T, c *cluster.Cluster) int32 {
 	must(t, leader.SlowDisk(0))
 	return failed.Load()
 }
-
-// The watch cannot move past the compaction, so it depends on the connection that holds the write.
-func TestGivenUpWriteEndsNoWatchThatWaitsForItsMember(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		w := startWatchTest(t, cluster.Config{}, clientv3.WithPrefix())
-		stalled := w.follower
-		must(t, w.cluster.Transfer(t.Context(), stalled))
-		time.Sleep(2 * time.Second)
-		w.compact(0)
-		must(t, stalled.Etcd().Freeze())
-		if _, err := w.app.Put(harnessContext(t, 300*time.Millisecond), "other", ""); err == nil {
-			t.Fatal("the frozen leader has taken a write")
-		}
-		time.Sleep(6 * time.Second)
-		must(t, stalled.Etcd().Thaw())
-		time.Sleep(10 * time.Second) // The reads that were waiting for the old leader can stall the new one.
-		w.mustDeliver(w.events, "quiet")
-	})
-}

@@ -36,29 +36,6 @@ func TestSocketIsNotResetUnderACallThatCannotBeRepeated(t *testing.T) {
 	}
 }
 
-func TestSocketIsNotResetUnderAWatchThatHasYetToLeaveAnEjectedMember(t *testing.T) {
-	for name, tt := range map[string]struct {
-		kind    kind
-		mover   Mover
-		ejected bool
-		resets  bool
-	}{
-		"a watch that is moving":          {watch, &scriptCall{}, true, false},
-		"a watch with nowhere else to go": {watch, &scriptCall{}, false, true},
-		"a watch that its caller resumes": {watch, nil, true, true},
-		"a keepalive stream":              {keepalive, &scriptCall{}, true, true},
-	} {
-		m, _, _ := dialedConn(t)
-		c := callOf(t.Context(), request{kind: tt.kind})
-		c.stream.mover = tt.mover
-		m.track(c, placement{started: time.Now()})
-		m.ejected.Store(tt.ejected)
-		if got := m.socket.Load().Reset(); got != tt.resets {
-			t.Errorf("under %s, Reset returns %t, want %t", name, got, tt.resets)
-		}
-	}
-}
-
 func TestConnectionIsOwedAnAnswerUntilAByteArrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, ours, members := dialedConn(t)

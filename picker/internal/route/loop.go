@@ -143,7 +143,6 @@ func (l *Loop) apply(c candidate, v verdict, t traffic, why error, choices int, 
 		record.verdict = v
 		wake.WaitUntil(wake.now.Add(minPoll)) // A call that the previous routes have picked may still arrive.
 	}
-	c.conn.ejected.Store(v.advice() == Ejected)
 	plan := planEjection(wake.now, v, c.health, t, l.leadership)
 	wake.WaitUntil(plan.next)
 	endCalls(plan.stuck, why)
