@@ -48,6 +48,9 @@ func gatewayStart(t *testing.T, c *cluster.Cluster, endpoints []string, flags ..
 			t.Log(process.Output())
 		}
 	})
+	// The gateway relays the connection that has found it listening. If that dial met the test's first fault, its
+	// member would come last for --retry-delay.
+	time.Sleep(20 * time.Millisecond)
 	return &gatewayRun{process, t, c, address, metrics}
 }
 
