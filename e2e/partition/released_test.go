@@ -1,6 +1,6 @@
 package main
 
-// These tests list what scripts written for the releases eba8bf5, 00099d6 and a1c0de1 rely on.
+// These tests list what scripts written for the releases eba8bf5, 00099d6, a1c0de1 and 30de249 rely on.
 // Entries may be added, but never changed or removed.
 
 import (
@@ -67,7 +67,7 @@ func TestReleasedFlags(t *testing.T) {
 	}
 }
 
-// The names on the last line came with a1c0de1.
+// The gateway-grpc scenarios came with a1c0de1, and those with lock-rpcs with 30de249.
 func TestReleasedScenarioNames(t *testing.T) {
 	for name := range strings.FieldsSeq(`all quick
 		follower-cut follower-cut-no-shims follower-cut-one-shim follower-cut-of-five follower-deaf follower-mute
@@ -83,7 +83,9 @@ func TestReleasedScenarioNames(t *testing.T) {
 		leader-slow-disk leader-low-bandwidth leader-packet-loss client-low-bandwidth client-packet-loss quiet-watches-stall
 		quiet-watches-cut quiet-watches-crash slow-leader-moved slow-leader-all-slow slow-leader-spike slow-leader-cpu-overload
 		slow-leader-fast-learner slow-leader-others-drain
-		gateway-grpc-follower-cut gateway-grpc-leader-cut gateway-grpc-follower-frozen`) {
+		gateway-grpc-follower-cut gateway-grpc-leader-cut gateway-grpc-follower-frozen
+		lock-rpcs-leader-cut lock-rpcs-follower-cut lock-rpcs-deadline-follower-cut gateway-grpc-lock-rpcs-leader-cut
+		gateway-grpc-lock-rpcs-follower-cut gateway-grpc-lock-rpcs-deadline-follower-cut`) {
 		if _, err := choose([]string{name}); err != nil {
 			t.Error(err)
 		}

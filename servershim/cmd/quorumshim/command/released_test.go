@@ -1,7 +1,7 @@
 package command
 
 // These tests list what scripts, dashboards and health checkers written for the releases eba8bf5,
-// 00099d6 and a1c0de1 rely on. Entries may be added, but never changed or removed.
+// 00099d6, a1c0de1 and 30de249 rely on. Entries may be added, but never changed or removed.
 // `.ci/run api` checks the Go API.
 
 import (
@@ -92,6 +92,9 @@ var releasedFlags = []releasedFlag{
 	{"gateway", "key-file", "", "server.key"},
 	{"gateway", "lend-certificate", "false", "true"},
 	{"gateway", "max-request-bytes", "0", "1024"},
+
+	// This value came with 30de249.
+	{"serve", "listen", "localhost:2378", "127.0.0.1:2378,127.0.0.2:2378"},
 }
 
 // parsedFlag returns the value that a command would run with.
@@ -129,6 +132,17 @@ func TestReleasedFlagsAndVariables(t *testing.T) {
 	}
 }
 
+// The command came with 30de249.
+func TestReleasedVersionCommand(t *testing.T) {
+	var out bytes.Buffer
+	cmd := newCommand()
+	cmd.SetOut(&out)
+	cmd.SetArgs([]string{"version"})
+	if err := cmd.Execute(); err != nil || !strings.HasPrefix(out.String(), "quorumshim version ") {
+		t.Errorf("got %q, %v", &out, err)
+	}
+}
+
 func TestReleasedEtcdctlVariables(t *testing.T) {
 	for _, v := range []struct{ variable, flag, example string }{
 		{"ETCDCTL_ENDPOINTS", "endpoints", "a:2379,b:2379"},
@@ -157,19 +171,20 @@ func TestReleasedWarningCauses(t *testing.T) {
 	causes := findInSource(t, `\bCause = "(\w+)"`)
 	for cause := range strings.FieldsSeq(`no_shim slow_disk no_tls no_login certificate_user late_writes late_writes_off
 		no_metrics leader_transfer checks_fail single_endpoint single_member same_member members_unreachable mixed_clusters
-		grpc_proxy discovery_failed leader_unknown leader_not_listed unknown_user policy_replaced cannot_connect tls_relayed`) {
+		grpc_proxy discovery_failed leader_unknown leader_not_listed unknown_user policy_replaced cannot_connect tls_relayed
+		clientv3_changed`) {
 		if !slices.Contains(causes, cause) {
 			t.Errorf("the cause %s is gone", cause)
 		}
 	}
 }
 
-// Clients in other languages spell these out. The last two are request headers, and came with a1c0de1.
+// Clients in other languages spell these out. The last three are request headers, and came with a1c0de1 and 30de249.
 func TestReleasedHealthHeaders(t *testing.T) {
 	headers := findInSource(t, `\bheader\w+ += "([a-z-]+)"`)
 	for header := range strings.FieldsSeq(`etcd-cluster-id etcd-member-id etcd-leader-id etcd-raft-term etcd-alarm etcd-health-reason
 		etcd-proof-age-ms etcd-proof-rtt-us etcd-health-age-ms etcd-draining etcd-learner etcd-corrupt etcd-disk-latency-us
-		etcd-leader-moved-age-ms etcd-shim-warning etcd-hold-drain etcd-sparse-heartbeats`) {
+		etcd-leader-moved-age-ms etcd-shim-warning etcd-hold-drain etcd-sparse-heartbeats etcd-fleet-heartbeats`) {
 		if !slices.Contains(headers, header) {
 			t.Errorf("the header %s is gone", header)
 		}
