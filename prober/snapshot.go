@@ -41,6 +41,8 @@ type Member struct {
 	Leads    bool
 	// Draining is set if the member is excluded only because it drains, and still has a quorum.
 	Draining bool
+	// NotInCluster is set if the member is excluded because it was removed, or belongs to another cluster.
+	NotInCluster bool
 	// Unreachable is set for an ejected leader that does not even answer a ping, as opposed to one that is slow.
 	Unreachable bool
 	// SlowPass is when an unhealthy member last completed a check, however slowly. It needs [Config.SlowChecks].
@@ -106,10 +108,11 @@ func (m *machine) snapshot(now time.Time) *Snapshot {
 		shown := Member{
 			Endpoint: m.members[i].endpoint.Address, ID: described.ID, State: State(found.State), Since: found.Since,
 			Reason: m.reason(now, i, found), Leads: found.Leads,
-			Draining:    described.Exclusion.Cause == identity.Draining && !ejected,
-			Unreachable: found.Leads && ejected && m.health.IgnoresPings(i),
-			SlowPass:    m.health.SlowPass(i),
-			Outdated:    m.isOutdated(now, i, found),
+			Draining:     described.Exclusion.Cause == identity.Draining && !ejected,
+			NotInCluster: described.Exclusion.Cause == identity.Removed || described.Exclusion.Cause == identity.Foreign,
+			Unreachable:  found.Leads && ejected && m.health.IgnoresPings(i),
+			SlowPass:     m.health.SlowPass(i),
+			Outdated:     m.isOutdated(now, i, found),
 		}
 		if found.Excluded {
 			shown.State, shown.Since = Excluded, described.Exclusion.Since

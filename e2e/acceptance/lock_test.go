@@ -47,7 +47,10 @@ type contender struct {
 
 // contend returns when the contender's key exists. Its first call ends with firstCall.
 func contend(firstCall context.Context, t *testing.T, c *cluster.Cluster, rpc lockRPC, conn *grpc.ClientConn) contender {
-	const retryPause = 300 * time.Millisecond
+	return contendWithPause(firstCall, t, c, rpc, conn, 300*time.Millisecond)
+}
+
+func contendWithPause(firstCall context.Context, t *testing.T, c *cluster.Cluster, rpc lockRPC, conn *grpc.ClientConn, retryPause time.Duration) contender {
 	who := contender{lease: grantLease(t, conn), holds: make(chan struct{})}
 	go func() {
 		for ctx := firstCall; rpc.call(ctx, conn, who.lease) != nil; ctx = t.Context() {
@@ -73,6 +76,21 @@ func (c contender) isHolder() bool {
 	default:
 		return false
 	}
+}
+
+// expectOneHolderAtATime wants both contenders to get the lock, one after the other.
+func expectOneHolderAtATime(t *testing.T, c *cluster.Cluster, holder, waiter contender) {
+	t.Helper()
+	eventually(t, setupTimeout, "a contender holds the lock", func() bool { return holder.isHolder() || waiter.isHolder() })
+	if time.Sleep(10 * time.Second); holder.isHolder() && waiter.isHolder() {
+		t.Fatal("both contenders hold the lock")
+	}
+	if waiter.isHolder() {
+		holder, waiter = waiter, holder
+	}
+	_, err := leaderOf(t, c).Client().Delete(t.Context(), holder.key())
+	must(t, err)
+	eventually(t, setupTimeout, "the other contender gets the lock", waiter.isHolder)
 }
 
 // lockRoute is how contenders reach the cluster.
@@ -130,17 +148,7 @@ func TestLockRPCsHaveOneHolder(t *testing.T) {
 				_, err = cutOff.Client().Get(harnessContext(t, setupTimeout), "key")
 				must(t, err)
 
-				eventually(t, setupTimeout, "a contender holds the lock", func() bool { return b.isHolder() || third.isHolder() })
-				if time.Sleep(2 * time.Second); b.isHolder() && third.isHolder() {
-					t.Fatal("both contenders hold the lock")
-				}
-				holder, waiter := b, third
-				if third.isHolder() {
-					holder, waiter = third, b
-				}
-				_, err = admin.Delete(t.Context(), holder.key())
-				must(t, err)
-				eventually(t, setupTimeout, "the other contender gets the lock", waiter.isHolder)
+				expectOneHolderAtATime(t, c, b, third)
 			})
 		})
 	}

@@ -98,15 +98,20 @@ func (s *Socket) DiscardOnClose() {
 	}
 }
 
-// Reset ends the connection and discards its unsent bytes, unless it is Needed. It does not block.
+// Reset aborts the connection, unless it is Needed.
 func (s *Socket) Reset() (done bool) {
 	if s.Needed != nil && s.Needed() {
 		return false
 	}
+	s.Abort()
+	return true
+}
+
+// Abort ends the connection and discards its unsent bytes. It does not block.
+func (s *Socket) Abort() {
 	s.DiscardOnClose()
 	_ = s.conn.SetDeadline(time.Unix(1, 0))
 	go s.conn.Close() // A connection from the user's dialer may block in Close.
-	return true
 }
 
 type observedConn struct {

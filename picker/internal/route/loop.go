@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -10,7 +11,6 @@ import (
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/connectivity"
 
-	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/picker/internal/dial"
 	"github.com/quorumwise/quorumwise/prober"
 )
@@ -41,9 +41,10 @@ type Loop struct {
 // connRecord is what the loop remembers about a connection between steps.
 type connRecord struct {
 	link
-	id      membership.ID // of the etcd member, as last known
-	verdict verdict
-	removed time.Time // when it ceased to be part of the topology
+	health      prober.Member // as last known
+	usableSince time.Time     // zero while its member may be unable to commit a write
+	verdict     verdict
+	removed     time.Time // when it ceased to be part of the topology
 }
 
 // NewLoop returns a loop that publishes its routes through gRPC's UpdateState.
@@ -60,12 +61,14 @@ func NewLoop(publish func(balancer.State)) *Loop {
 // that a repeated call does not return to the same member.
 func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	all := l.updateLinks(now, t)
+	retired := l.noteRetired(now, all)
 	l.leadership = l.leadership.observe(now, t.Snapshot)
 	l.spreading = l.spreading.observe(now, all)
 	r, next := planRoutes(now, t.Snapshot, all, t.Nearest)
 	wake := &Schedule{now: now, Next: next}
 	r.resting = l.waking.holdsWrites(t, wake)
-	p := &picker{routes: r, all: all, created: now, snapshot: t.Snapshot, report: t.Report, child: t.Overall.Picker, turns: l.turns, newest: &l.newest}
+	l.unpinLocks(all, wake)
+	p := &picker{routes: r, all: all, retired: retired, created: now, snapshot: t.Snapshot, report: t.Report, child: t.Overall.Picker, turns: l.turns, newest: &l.newest}
 	for m := range l.conns {
 		m.picker.Store(p)
 	}
@@ -77,12 +80,38 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 		}
 		l.eject(c, judge(c, all, wake), traffic, len(r.local), wake)
 	}
-	for conn := range l.conns {
-		if !slices.ContainsFunc(all, func(c candidate) bool { return c.conn == conn }) {
-			l.retire(conn, all, wake)
-		}
+	for _, c := range retired {
+		l.retire(c.conn, all, wake)
 	}
 	return wake.Next
+}
+
+// noteRetired returns the connections that have left the topology, and records when they did.
+func (l *Loop) noteRetired(now time.Time, all []candidate) (retired []candidate) {
+	for conn, record := range l.conns {
+		if c := record.candidate(conn); !slices.ContainsFunc(all, c.is) {
+			record.removed, retired = cmp.Or(record.removed, now), append(retired, c)
+		}
+	}
+	return retired
+}
+
+// unpinLocks forgets the keys that their member has had the time to delete. Nothing more can be learned about a
+// member without an endpoint, so its time runs from the removal.
+func (l *Loop) unpinLocks(all []candidate, wake *Schedule) {
+	for conn, record := range l.conns {
+		since := record.removed
+		switch member := wayTo(record.candidate(conn), all); {
+		case member == nil:
+		case member.health.NotInCluster:
+			since = member.health.Since
+		default:
+			since = l.conns[member.conn].usableSince
+		}
+		if !since.IsZero() {
+			conn.forgetDeletedKeys(since, wake)
+		}
+	}
 }
 
 // updateLinks records the state of the connections and returns the members as candidates.
@@ -98,10 +127,19 @@ func (l *Loop) updateLinks(now time.Time, t Topology) []candidate {
 		if c.Unresponsive && !record.unresponsive {
 			record.silent = now
 		}
-		record.id, record.unresponsive, record.answered = c.Health.ID, c.Unresponsive, c.Answered
-		all[i] = candidate{conn: c.Conn, health: c.Health, link: record.link}
+		record.health, record.unresponsive, record.answered = c.Health, c.Unresponsive, c.Answered
+		all[i] = record.candidate(c.Conn)
+		if all[i].rank() < rankFailing && t.Snapshot.Lost.IsZero() {
+			record.usableSince = cmp.Or(record.usableSince, now)
+		} else {
+			record.usableSince = time.Time{}
+		}
 	}
 	return all
+}
+
+func (r *connRecord) candidate(conn *Conn) candidate {
+	return candidate{conn: conn, health: r.health, link: r.link}
 }
 
 func (r *connRecord) update(now time.Time, s balancer.State, socket *dial.Socket) {
@@ -128,9 +166,6 @@ func (l *Loop) eject(c candidate, v verdict, t traffic, choices int, wake *Sched
 		Departures.WithLabelValues(EndpointLabel(c.health.Endpoint), string(c.health.State)).Inc()
 	}
 	l.apply(c, v, t, leftError{c.health, wake.now}, choices, wake)
-	if v == keep {
-		c.conn.forgetDeletedKeys(c.health.Since, wake)
-	}
 	// A socket that the kernel shows us stops late writes itself.
 	if socket := c.conn.socket.Load(); v == eject && c.unresponsive && socket != nil && socket.MayHideAbandonedWrite() {
 		socket.Reset()
@@ -162,16 +197,13 @@ func (l *Loop) apply(c candidate, v verdict, t traffic, why error, choices int, 
 // gRPC would leave it its streams.
 func (l *Loop) retire(conn *Conn, all []candidate, wake *Schedule) {
 	record := l.conns[conn]
-	if record.removed.IsZero() {
-		record.removed = wake.now
-	}
 	t := conn.traffic()
 	releaseBarriers(t.calls)
 	v := record.judgeRemoved(all, len(t.calls) > 0, wake)
 	switch {
 	case v < vacate || len(t.calls) > 0 && !record.isDead(t.lastReceived, wake):
 		l.apply(candidate{conn: conn, health: prober.Member{Since: record.removed}}, v, t, errNoEndpoint, 0, wake)
-	case conn.close(record.reasonForClosing()):
+	case conn.close(record.reasonForClosing()) && !conn.hasLockKeys():
 		delete(l.conns, conn)
 	default:
 		wake.WaitUntil(wake.now.Add(maxPoll))
@@ -191,7 +223,7 @@ func (r *connRecord) judgeRemoved(all []candidate, busy bool, wake *Schedule) ve
 	switch {
 	case r.unresponsive && replaced:
 		return vacate
-	case slices.ContainsFunc(all, func(c candidate) bool { return c.health.ID == r.id && judge(c, all, wake) == eject }):
+	case slices.ContainsFunc(all, func(c candidate) bool { return c.health.ID == r.health.ID && judge(c, all, wake) == eject }):
 		return retire // Its member fails at another endpoint, as when Sync has replaced a load balancer.
 	case !wake.WaitUntil(r.removed.Add(abandonAfter)) && replaced:
 		return retire

@@ -100,8 +100,7 @@ func (c candidate) mayStillAnswer() bool {
 
 // avoidRefusers replaces the usual choice if that member has refused the call already.
 func (p *picker) avoidRefusers(c *call, usual *candidate) *candidate {
-	pinned := c.kind == lock && usual.conn.mayDelete(c.key)
-	if pinned || !slices.Contains(c.refusers, usual.conn) {
+	if _, isPinned := p.pinnedMember(c.key); isPinned || !slices.Contains(c.refusers, usual.conn) {
 		return usual
 	}
 	if other := p.untried(c.request, c.refusers); other != nil {

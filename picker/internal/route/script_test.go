@@ -183,6 +183,12 @@ func (s *simulation) changeMember(name, what, value string) {
 		m.Health.State, m.Health.Since, m.Health.Reason, m.Health.Draining = prober.State(what), time.Now(), "as scripted", false
 	case "draining":
 		m.Health.State, m.Health.Since, m.Health.Reason, m.Health.Draining = prober.Excluded, time.Now(), "drains", true
+	case "outside":
+		s.changeMember(name, "excluded", "")
+		m.Health.NotInCluster = true
+	case "replaced":
+		s.step()
+		m.Conn = &Conn{Address: name}
 	case "leads":
 		for i := range s.topology.Conns {
 			s.topology.Conns[i].Health.Leads = &s.topology.Conns[i] == m
