@@ -213,3 +213,40 @@ func TestMadeUpOrExpiredTokenGainsNothingFromALogin(t *testing.T) {
 		}
 	})
 }
+
+// Both callers share one connection, as they do behind a service mesh.
+func TestNewWatchOnAnOldStreamGainsNothingFromANewerLogin(t *testing.T) {
+	t.Parallel()
+	for name, movesFirst := range map[string]bool{"at its first member": false, "after a failover": true} {
+		t.Run(name, func(t *testing.T) {
+			simulateWithEachTokenKind(t, func(t *testing.T, c *cluster.Cluster) {
+				const newPassword = "new-password"
+				addLimitedUser(t, c, "allowed")
+				conn, member := rawDial(t, grpcGatewayStart(t, c, gatewayAsRoot).address, nil), followersOf(t, c)[0].ID()
+				watch := logInOnce(t, conn, headerToken, limitedUser, limitedUser).watchAt(member, "allowed")
+				admin := leaderOf(t, c).Client()
+				_, err := admin.UserChangePassword(t.Context(), limitedUser, newPassword)
+				must(t, err)
+				_, err = admin.RoleGrantPermission(t.Context(), limitedUser, "secret", "", clientv3.PermissionType(clientv3.PermReadWrite))
+				must(t, err)
+				newOwner := logInOnce(t, conn, headerToken, limitedUser, newPassword)
+				must(t, newOwner.put("secret"))
+				if time.Sleep(time.Second); movesFirst {
+					breakStreamsAt(t, c, member)
+				}
+
+				for _, key := range []string{"secret", "secret", "allowed"} {
+					request := createRequest(key)
+					request.GetCreateRequest().StartRevision = 1
+					must(t, watch.Send(request))
+					if r := watch.next(); !r.Created || !r.Canceled || !isAuthRefusal(r.CancelReason) {
+						t.Fatalf("the new watch of %q got %v, want etcd's refusal", key, r)
+					}
+					time.Sleep(2 * time.Second)
+				}
+				must(t, newOwner.put("allowed"))
+				must(t, watch.awaitEvent()) // etcd has allowed this watch.
+			})
+		})
+	}
+}

@@ -46,6 +46,10 @@ func (st *Stream) canCreate() bool {
 	return len(st.unsent) > 0 && (len(st.sent) == 0 || st.peer.isMember)
 }
 
+// RefuseNewWatches limits the stream to the watches that a member has allowed on another. The rest are refused for
+// the given reason, and never sent. It is for a stream with other credentials than the client's.
+func (st *Stream) RefuseNewWatches(reason string) { st.refusalOfNew = reason }
+
 // takeCreations chooses the start revisions as late as possible.
 func (st *Stream) takeCreations() (requests []*pb.WatchRequest) {
 	if len(st.unsent) > 1 && len(st.sent) == 0 {
@@ -54,6 +58,11 @@ func (st *Stream) takeCreations() (requests []*pb.WatchRequest) {
 	for st.canCreate() {
 		sub := dequeue(&st.unsent)
 		if !st.isCurrent(sub) {
+			continue
+		}
+		if st.refusalOfNew != "" && sub.watch.isNew() {
+			header := st.session.history.header(st.session.history.revision)
+			st.fail(sub, &pb.WatchResponse{Header: header, Created: true, Canceled: true, CancelReason: st.refusalOfNew})
 			continue
 		}
 		request := sub.watch.createRequest(st.nextServerID())

@@ -76,13 +76,15 @@ func (s *Session) settleAll() {
 // report ends one watch with the failure of its subscription. An announced watch keeps its ID until
 // the client cancels it.
 func (s *Session) report(sub *subscription) {
-	w, r, kind := sub.watch, sub.failure, Plain
+	w, r := sub.watch, sub.failure
 	s.end(w)
 	r.WatchId = w.clientID
 	if w.announced() && r.GetCreated() {
-		r.Header, r.Created, r.Canceled, kind = s.history.header(w.start()), false, true, Refusal
+		r.Header, r.Created, r.Canceled = s.history.header(w.start()), false, true
+		s.responses = append(s.responses, Response{WatchResponse: r, Kind: Refusal, Progress: s.progressOf(w)})
+		return
 	}
-	if s.respond(kind, r); !w.announced() {
+	if s.respond(Plain, r); !w.announced() {
 		s.nextPending()
 	}
 }

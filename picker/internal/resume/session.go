@@ -29,6 +29,8 @@ type Session struct {
 type Response struct {
 	*pb.WatchResponse
 	Kind Kind
+	// Progress is what [Session.ReportProgress] would have said of the watch of a [Refusal]. It may be nil.
+	Progress *pb.WatchResponse
 }
 
 // Kind tells the responses that etcd could have sent from those that clientv3 must get in another way.
@@ -88,14 +90,23 @@ func (s *Session) ConfirmWatches() {
 	}
 }
 
-// ReportProgress queues a progress notification for each watch that has advanced since its last event, so that
-// the client can resume it. Older releases of clientv3 would get that event again.
+// ReportProgress queues a progress notification for each watch that has advanced, so that the client can resume it.
 func (s *Session) ReportProgress() {
 	for _, w := range s.live() {
-		if w.next > w.lastEvent+1 && w.start() <= s.history.revision {
-			s.respond(Plain, &pb.WatchResponse{Header: s.history.header(w.start()), WatchId: w.clientID})
+		if notification := s.progressOf(w); notification != nil {
+			s.respond(Plain, notification)
 		}
 	}
+}
+
+// progressOf returns nil if the watch has not advanced. Older releases of clientv3 resume at the revision that they
+// are told, so they would get the last event again, or one from before the watch's start.
+func (s *Session) progressOf(w *watch) *pb.WatchResponse {
+	hasAdvanced := w.next > max(w.lastEvent+1, w.request.GetStartRevision())
+	if !hasAdvanced || w.start() > s.history.revision {
+		return nil
+	}
+	return &pb.WatchResponse{Header: s.history.header(w.start()), WatchId: w.clientID}
 }
 
 // HasWatches reports whether some watch has not ended, including those that are being created.
@@ -207,7 +218,7 @@ func (s *Session) end(w *watch) {
 }
 
 func (s *Session) respond(kind Kind, r *pb.WatchResponse) {
-	s.responses = append(s.responses, Response{r, kind})
+	s.responses = append(s.responses, Response{WatchResponse: r, Kind: kind})
 	s.eventBytes += eventsSize(r.GetEvents())
 }
 

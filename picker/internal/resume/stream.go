@@ -25,6 +25,7 @@ type Stream struct {
 	reached       int64 // The member has shown this revision.
 	awaited       int64 // A catch-up read has been made for this revision.
 	holdsRefusals bool
+	refusalOfNew  string                     // See RefuseNewWatches.
 	keyReads      map[string][]*subscription // The reads that have not been taken yet, by key.
 	outbox        []*pb.WatchRequest         // The requests other than creations.
 	fragments     []*mvccpb.Event            // etcd sends the fragments of a response without anything in between.

@@ -50,6 +50,9 @@ func (w *watch) chosenID() int64 { return w.request.GetWatchId() }
 // announced reports whether the client knows that the watch exists.
 func (w *watch) announced() bool { return w.clientID != noWatch }
 
+// isNew reports whether the client waits for the creation of the watch.
+func (w *watch) isNew() bool { return !w.announced() && w.request != proxyProbe }
+
 // start is the revision to recreate the watch from: the last complete one, whose events are dropped.
 // etcd accepts a watch that starts at the compaction revision, although it has discarded the previous
 // values of that revision, and in older releases its deletes. It also ignores progress requests while a

@@ -81,7 +81,7 @@ func sendAttempts(ctx context.Context, r request, method string, req, reply any,
 		case c.wasSent() && r.mayBeAheadOfMember(err):
 			r.atNewest = true
 			continue
-		case IsProxied(opts) && c.required == nil && TokenFaultOf(err.Error()) == TokenUnknown:
+		case IsProxied(opts) && c.required == nil && hidesRefusal(ctx, CallerOf(opts), err):
 			var tryAnother bool
 			if refusers, tryAnother = c.refused(refusers); tryAnother && r.mutates() {
 				refusers, tryAnother = findMemberForWrite(ctx, refusers, cc, invoke, opts)

@@ -21,7 +21,7 @@ func IsProxied(opts []grpc.CallOption) bool {
 	})
 }
 
-// Caller is a call option with what a proxy knows about the client of a watch stream. A proxy keeps no
+// Caller is a call option with what a proxy knows about its client. A proxy keeps no
 // passwords, but it sees the logins on the client's connection.
 type Caller interface {
 	// UserOf returns the user whose login has returned the token, or "".

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -54,6 +55,13 @@ func TokenFaultOf(reason string) TokenFault {
 		return TokenUseless
 	}
 	return TokenNotAtFault
+}
+
+// hidesRefusal reports whether another member should get a call whose token one member has not known. A clientv3
+// that has a password is told instead: it logs in and repeats the call, and all members know its new token.
+func hidesRefusal(ctx context.Context, caller Caller, err error) bool {
+	logsIn := compat.IsProxiedClientv3(ctx) && caller.CanLogIn() && caller.UserOf(TokenOf(ctx)) != ""
+	return TokenFaultOf(err.Error()) == TokenUnknown && !logsIn
 }
 
 // Refusers are the members that have not known the token of a call or stream. A member forgets simple tokens

@@ -36,8 +36,9 @@ type attempt struct {
 func (s *stream) newAttempt(why purpose, t token) *attempt {
 	a := &attempt{owner: s, state: s.session.Open(), began: time.Now(), purpose: why, token: t}
 	a.ctx, a.cancel = context.WithCancel(s.ctx)
-	if t.newer != "" {
-		a.ctx = route.WithToken(a.ctx, t.newer)
+	if t.newer != nil {
+		a.ctx = route.WithToken(a.ctx, t.newer.value)
+		a.state.RefuseNewWatches(t.newer.refusal)
 	}
 	a.knownSince = a.began
 	return a

@@ -27,7 +27,7 @@ func (a *attempt) onProxiedRefusal(r *pb.WatchResponse, of resume.Creation) (sam
 		return a.state.OnResponse(r)
 	}
 	isNewest := a == s.newest()
-	next, hasNext := a.nextToken(tokenFault(r), of)
+	next, hasNext := a.nextToken(r, of)
 	if isNewest && !hasNext {
 		if of == resume.Recreated {
 			a.token.clientLogin = s.clientLogin()
@@ -44,23 +44,29 @@ func (a *attempt) onProxiedRefusal(r *pb.WatchResponse, of resume.Creation) (sam
 	return sameCluster
 }
 
+// newerToken stands for the client's own. It can be another caller's, so it creates no new watch.
+type newerToken struct {
+	value   string
+	refusal string // Why the members have refused the token before it. New watches are told that.
+}
+
 // nextToken tries a token at each member once. After that, the watches that etcd has allowed before may move
 // with a newer token of the same user, from a login on the same connection.
-func (a *attempt) nextToken(fault route.TokenFault, of resume.Creation) (_ token, exists bool) {
+func (a *attempt) nextToken(refusal *pb.WatchResponse, of resume.Creation) (_ token, exists bool) {
 	s := a.owner
-	if fault == route.TokenUnknown {
+	if tokenFault(refusal) == route.TokenUnknown {
 		if refusers, tryAnother := a.stream.Refused(a.token.refusers); tryAnother {
 			return token{loggedIn: a.token.loggedIn, newer: a.token.newer, refusers: refusers}, true
 		}
 	}
 	newest := s.caller.NewestToken(s.user)
-	return token{newer: newest}, of == resume.Recreated && newest != "" && newest != route.TokenOf(a.ctx)
+	return token{newer: &newerToken{newest, refusal.GetCancelReason()}}, of == resume.Recreated && newest != "" && newest != route.TokenOf(a.ctx)
 }
 
 // clientLogin relies on clientv3 resuming its watches, and logging in before each stream unless it was given a token.
 func (s *stream) clientLogin() clientLogin {
 	switch {
-	case !compat.IsProxiedWatcher(s.ctx):
+	case !compat.IsProxiedClientv3(s.ctx):
 		return loginUnlikely
 	case s.caller.CanLogIn():
 		return loginCertain
@@ -70,12 +76,12 @@ func (s *stream) clientLogin() clientLogin {
 
 // endsWithoutMembers reports whether the client is to hear that no member is connected. clientv3 would not tell
 // its application, but only resume its watches from older revisions than ours.
-func (s *stream) endsWithoutMembers() bool { return s.isProxied() && !compat.IsProxiedWatcher(s.ctx) }
+func (s *stream) endsWithoutMembers() bool { return s.isProxied() && !compat.IsProxiedClientv3(s.ctx) }
 
 // isForClientToRecreate reports whether the client should create a watch again that we could not. Only it can
 // log in, and clientv3 reports the reason of a refusal only if it has sent the request itself.
 func (s *stream) isForClientToRecreate(refusal *pb.WatchResponse) bool {
-	return tokenFault(refusal) != route.TokenNotAtFault || compat.IsProxiedWatcher(s.ctx)
+	return tokenFault(refusal) != route.TokenNotAtFault || compat.IsProxiedClientv3(s.ctx)
 }
 
 // handOver ends the stream after it has told the client where to resume each watch. The last revision

@@ -50,7 +50,7 @@ type token struct {
 	renewing bool
 
 	// These are for the client of a proxy, see proxy.go.
-	newer       string // It stands for the client's token, unless it is empty.
+	newer       *newerToken // Nil if the stream has the client's own token.
 	refusers    route.Refusers
 	clientLogin clientLogin
 }

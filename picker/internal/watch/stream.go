@@ -263,12 +263,12 @@ func (s *stream) RecvMsg(m any) error {
 		}
 		switch {
 		case s.isProxied() && r.Kind == resume.Refusal && s.isForClientToRecreate(r.WatchResponse):
-			// The client does that on a new stream. It first learns where to resume each watch, for which
-			// this refusal becomes a progress notification too.
-			s.update(s.handOver)
-			message.Reset()
-			message.Header, message.WatchId = r.GetHeader(), r.GetWatchId()
-			return nil
+			// The client does that on a new stream. It first learns where to resume each watch, also this one.
+			if s.update(s.handOver); r.Progress == nil {
+				continue
+			}
+			r.WatchResponse = r.Progress
+			fallthrough
 		case s.isProxied() || r.Kind == resume.Plain:
 			// Nothing else refers to the response, so a shallow copy is safe. proto.Merge would copy all values.
 			reflect.ValueOf(message).Elem().Set(reflect.ValueOf(r.WatchResponse).Elem())

@@ -86,11 +86,15 @@ func (l *logins) CanLogIn() bool {
 	return len(l.recent) > 0 && !l.refused
 }
 
-// caller is the call option from which the picker learns about the client of a stream.
+// caller is the call option from which the picker learns about the client of a call.
 type caller struct {
 	grpc.EmptyCallOption
 	*logins
 	stopping context.Context
+}
+
+func (c Config) callerOf(ctx context.Context) caller {
+	return caller{logins: &connectionOf(ctx).logins, stopping: c.Stopping}
 }
 
 // Stopping ends when the server begins to shut down.

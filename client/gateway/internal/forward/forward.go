@@ -88,7 +88,7 @@ func (c Config) forward(s grpc.ServerStream) error {
 	case m.unary:
 		return c.forwardUnary(ctx, s, name, m.newRequest())
 	default:
-		return c.forwardStream(ctx, s, name, m, caller{logins: &client.logins, stopping: c.Stopping})
+		return c.forwardStream(ctx, s, name, m)
 	}
 }
 
@@ -106,7 +106,7 @@ func (c Config) invoke(ctx context.Context, s grpc.ServerStream, name string, re
 	} else if err != nil {
 		return err
 	}
-	return c.Channel.Invoke(ctx, name, request, response)
+	return c.Channel.Invoke(ctx, name, request, response, c.callerOf(ctx))
 }
 
 // forwardLogin notes the result, but not the password.
@@ -140,10 +140,10 @@ func (c Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) erro
 
 var bothWays = &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
 
-func (c Config) forwardStream(ctx context.Context, client grpc.ServerStream, name string, m method, who caller) error {
+func (c Config) forwardStream(ctx context.Context, client grpc.ServerStream, name string, m method) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	member, err := c.Channel.NewStream(ctx, bothWays, name, grpc.WaitForReady(true), who)
+	member, err := c.Channel.NewStream(ctx, bothWays, name, grpc.WaitForReady(true), c.callerOf(ctx))
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,73 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// A clientv3 with a fixed token cannot log in, so the gateway still has to find a member that knows it.
+func TestClientv3LogsInWhenTheLeaderHasForgottenItsToken(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const puts = 300
+		c := startWithTokens(t, simpleTokens)
+		cfg := gatewayClientConfig(t, c)
+		withPassword := newOfficialClient(t, cfg)
+		_, cfg.Token = logIn(t, rawDial(t, cfg.Endpoints[0], nil), cfg.Username, cfg.Password)
+		cfg.Username, cfg.Password = "", ""
+		withToken := newOfficialClient(t, cfg)
+		_, err := withPassword.Put(t.Context(), "key", "")
+		must(t, err)
+		time.Sleep(time.Second) // A member repeats the logins that it had not yet written to its database.
+		leader := restartAFollower(t, c)
+		must(t, c.Transfer(t.Context(), leader))
+		time.Sleep(5 * time.Second)
+
+		elsewhere := 0
+		for range puts {
+			r, err := withPassword.Put(t.Context(), "key", "")
+			if must(t, err); r.Header.MemberId != leader.ID() {
+				elsewhere++
+			}
+		}
+		if elsewhere > 0 {
+			t.Errorf("the leader has refused %d of %d Puts, which then went to a follower", elsewhere, puts)
+		}
+		r, err := withToken.Put(t.Context(), "key", "")
+		if must(t, err); r.Header.MemberId == leader.ID() {
+			t.Error("the restarted leader still knows the tokens, so the test shows nothing")
+		}
+	})
+}
+
+// clientv3 up to 3.5.7 resumes at the revision of a progress notification, and not after it.
+func TestHandOverNamesNoRevisionThatWouldRepeatAnEvent(t *testing.T) {
+	t.Parallel()
+	for name, startAfterNow := range map[string]int64{"after an event": 0, "from the next revision": 1, "from a future revision": 1000} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := startWithTokens(t, simpleTokens)
+				w := &watchTest{T: t, cluster: c, admin: leaderOf(t, c).Client()}
+				client := logInAtEach(t, headerToken, []string{grpcGatewayStart(t, c).address})[0]
+				create := &pb.WatchCreateRequest{Key: []byte("key")}
+				if startAfterNow > 0 {
+					create.StartRevision = w.put("key", "") + startAfterNow
+				}
+				watch := openRawWatchWith(client.ctx, t, client.conn, create)
+				member := watch.expectCreated(0)
+				if time.Sleep(pastTokenLifetime); startAfterNow == 0 {
+					w.put("key", "")
+					must(t, watch.awaitEvent())
+				}
+
+				breakStreamsAt(t, c, member)
+				if r, err := watch.Recv(); err == nil {
+					t.Errorf("got %v, want only the end of the stream", r)
+				}
+			})
+		})
+	}
+}
