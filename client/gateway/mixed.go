@@ -53,8 +53,7 @@ func (m *grpcMode) serveMixed(ctx context.Context, client net.Conn) {
 		MaxIdleConnsPerHost: maxIdleRelays, DisableCompression: true,
 	}
 	serveHTTP2(ctx, client, &httputil.ReverseProxy{
-		Transport: c, BufferPool: copyBuffers{}, ErrorLog: unlogged,
-		Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "gateway" },
+		Transport: c, BufferPool: copyBuffers{}, ErrorLog: unlogged, Rewrite: rewriteForPipe,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			http.Error(w, "quorumwise: "+err.Error(), http.StatusServiceUnavailable)
 		},
@@ -63,6 +62,15 @@ func (m *grpcMode) serveMixed(ctx context.Context, client net.Conn) {
 	closePipes()
 	c.mu.Unlock()
 	c.pipes.Wait()
+}
+
+// rewriteForPipe gives the transport the client's own request body. When a response ends, the transport closes that
+// body and waits for its reader. ReverseProxy's wrapper does not interrupt the read, and so holds the trailers back.
+func rewriteForPipe(r *httputil.ProxyRequest) {
+	r.Out.URL.Scheme, r.Out.URL.Host = "http", "gateway"
+	if r.Out.Body != nil {
+		r.Out.Body = r.In.Body
+	}
 }
 
 // RoundTrip implements http.RoundTripper.

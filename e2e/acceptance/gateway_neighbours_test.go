@@ -13,11 +13,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 // The clients of a gateway share its connections to the members. These tests check that none pays for another.
@@ -176,5 +178,35 @@ func TestGRPCGatewayLimitsTheBytesOfAStreamThatIsNotRead(t *testing.T) {
 			t.Errorf("want at most %.1f MB", maxMegabytes)
 		}
 		unread.expectAllEvents()
+	})
+}
+
+// The progress replies of the slow streams wait behind their events, and are old when the gateway reads them.
+func TestSlowReadersCostNoOtherClientItsQuietWatch(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const slowStreams, writes, writesKept, interval = 60, 160, 40, 250 * time.Millisecond
+		c := start(t, cluster.Config{})
+		g := grpcGatewayStart(t, c)
+		w := watchOnFollower(t, c, newOfficialClient(t, g.plainConfig()), clientv3.WithPrefix())
+		conn, err := grpc.NewClient(g.address, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithStaticStreamWindowSize(1<<16))
+		must(t, err)
+		defer conn.Close()
+		for i := range time.Duration(slowStreams) {
+			slow := openRawWatchWith(t.Context(), t, conn, &pb.WatchCreateRequest{Key: []byte("busy")})
+			go func() {
+				for slow.awaitEvent() == nil && clock.Sleep(t.Context(), 2*interval+i*5*time.Millisecond) {
+				}
+			}()
+		}
+		var revision int64
+		for range writes {
+			revision = w.put("busy", strings.Repeat("x", 64<<10))
+			time.Sleep(interval)
+		}
+		_, err = w.admin.Compact(t.Context(), revision-writesKept)
+		must(t, err)
+
+		w.follower.Etcd().Kill()
+		w.mustDeliver(w.events, "quiet")
 	})
 }

@@ -20,6 +20,7 @@ type attempt struct {
 	cancel context.CancelFunc
 
 	stream *route.Stream // Nil until it is open.
+	move   route.Move
 	advice route.Advice
 	broken bool
 	next   int // The number of the next renewal to send.

@@ -39,6 +39,7 @@ type stream struct {
 
 	current     *attempt // Open, or broken while its replacement opens.
 	replacement *attempt // May be nil.
+	latestMove  route.Move
 	hedge       *time.Timer
 	hedgeDelay  time.Duration
 	refusers    route.Refusers // Since the last response.
@@ -90,7 +91,8 @@ func (s *stream) update(change func()) {
 
 func (s *stream) openReplacement() {
 	s.dropReplacement()
-	s.replacement = s.newAttempt()
+	s.replacement, s.latestMove = s.newAttempt(), s.latestMove.Next(time.Now())
+	s.replacement.move = s.latestMove
 	go s.replacement.run(s.current.broken, route.StreamConfig{Replaces: s.current.stream, Refusers: s.refusers, Elsewhere: s.current.advice < route.Leave})
 }
 
@@ -139,7 +141,8 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 }
 
 func (s *stream) onEnd(a *attempt, err error) {
-	reopens, fault := route.CanReopen(err), route.TokenFaultOf(err.Error())
+	awaitsLeader := a.move.AwaitsLeader(time.Now(), err)
+	reopens, fault := route.CanReopen(err) || awaitsLeader, route.TokenFaultOf(err.Error())
 	if a.stream != nil && fault == route.TokenUnknown {
 		s.refusers, reopens = a.stream.Refused(s.refusers)
 	}
@@ -152,7 +155,7 @@ func (s *stream) onEnd(a *attempt, err error) {
 		s.dropReplacement()
 	case a != next && next != nil && next.stream != nil:
 		s.promote()
-	case s.proxied && reopens:
+	case s.proxied && reopens, awaitsLeader:
 		s.dropReplacement()
 		a.advice, a.broken = route.Ejected, true
 	default:

@@ -372,8 +372,10 @@ func TestRefusedReplacementLeavesAWorkingStreamAlone(t *testing.T) {
 func TestRefusalEndsAStreamThatIsBeingReopened(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
 		f.first.fail(errBroken)
-		f.sleep(time.Second)
-		f.newest().fail(rpctypes.ErrGRPCNoLeader)
+		for range 5 { // etcd would have ended an established stream between the last two.
+			f.sleep(700 * time.Millisecond)
+			f.newest().fail(rpctypes.ErrGRPCNoLeader)
+		}
 		f.expectEnd(rpctypes.ErrGRPCNoLeader)
 	})
 }

@@ -8,14 +8,13 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// OpenUnmovable opens a stream that cannot continue on another member. The download of a proxy can still begin there if
-// its token is refused.
+// OpenUnmovable opens a stream that cannot continue on another member. A download can still begin there.
 func OpenUnmovable(ctx context.Context, config StreamConfig) (grpc.ClientStream, error) {
 	first, err := OpenStream(ctx, config)
 	if err != nil {
 		return nil, err
 	}
-	if !config.Proxied || first.call.kind != download {
+	if first.call.kind != download {
 		return first, nil
 	}
 	s := &singleRequestStream{config: config}
@@ -23,7 +22,7 @@ func OpenUnmovable(ctx context.Context, config StreamConfig) (grpc.ClientStream,
 	return s, nil
 }
 
-// singleRequestStream sends its request to one member after another until one knows the token.
+// singleRequestStream is repeated like a read until its first response.
 type singleRequestStream struct {
 	current atomic.Pointer[Stream]
 	resend  atomic.Pointer[func(*Stream)] // Nil before the request, and after the first response.
@@ -45,12 +44,8 @@ func (s *singleRequestStream) RecvMsg(m any) error {
 		current := s.current.Load()
 		err := current.RecvMsg(m)
 		resend := s.resend.Load()
-		if err == nil || resend == nil || TokenFaultOf(err.Error()) != TokenUnknown {
+		if resend == nil || !s.prepareRepetition(current, err) {
 			s.resend.Store(nil)
-			return err
-		}
-		var tryAnother bool
-		if s.config.Refusers, tryAnother = current.Refused(s.config.Refusers); !tryAnother {
 			return err
 		}
 		next, err := OpenStream(current.caller, s.config)
@@ -60,6 +55,20 @@ func (s *singleRequestStream) RecvMsg(m any) error {
 		(*resend)(next)
 		s.current.Store(next)
 	}
+}
+
+// prepareRepetition takes the first result of a stream, and reports whether another member should get the request.
+// A stream that the policy has ended can still return a response, but not all of them.
+func (s *singleRequestStream) prepareRepetition(of *Stream, err error) (repeats bool) {
+	switch why := context.Cause(of.call); {
+	case of.caller.Err() != nil:
+	case why != nil && why != context.Canceled:
+		s.config.attempt++
+		return true
+	case s.config.Proxied && err != nil && TokenFaultOf(err.Error()) == TokenUnknown:
+		s.config.Refusers, repeats = of.Refused(s.config.Refusers)
+	}
+	return repeats
 }
 
 // CloseSend implements grpc.ClientStream. It may run beside a repetition, which closes its own stream.

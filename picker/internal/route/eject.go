@@ -142,9 +142,9 @@ func (s situation) stuckAt(c callState) (time.Time, bool) {
 		return time.Time{}, false
 	case c.reopened():
 		return time.Time{}, s.verdict >= vacate
-	case c.repeatable():
+	case c.repeatable(), c.kind == download && !c.downloading:
 		return s.repeatAt(c)
-	case s.verdict == abandon && c.kind == write:
+	case s.verdict == abandon && c.mutates():
 		return time.Time{}, c.timeout == 0
 	case s.verdict == retire && c.kind == write:
 		return c.started.Add(abandonAfter + s.allowance), true
@@ -168,7 +168,7 @@ func (s situation) repeatAt(c callState) (time.Time, bool) {
 		return silentSince.Add(abandonAfter), true
 	case c.attempt > 0:
 		return silentSince.Add(time.Duration(c.attempt) * repeatSilence), s.verdict == eject
-	case s.verdict == moveReads && (c.kind == login || c.ranged):
+	case s.verdict == moveReads && (c.kind != read || c.ranged):
 		// A burst of costly requests makes members suspect. Repeating it would overload the others.
 		return time.Time{}, false
 	case s.downloading:

@@ -90,7 +90,8 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 		{"compaction, failed member", flying(blocking), eject, follower, time.Hour, 1700 * ms},
 		{"Lock, failed member", flying(lock), eject, follower, time.Hour, notEnded},
 		{"Defragment", flying(job), eject, follower, time.Hour, notEnded},
-		{"Snapshot without a response", flying(download), eject, follower, time.Hour, 1700 * ms},
+		{"Snapshot without a response at a suspect member", flying(download), moveReads, follower, time.Hour, notEnded},
+		{"Snapshot without a response", flying(download), eject, follower, time.Hour, 0},
 		{"Snapshot under way", snapshot, eject, follower, time.Hour, notEnded},
 	} {
 		if got := endedAfter(tt.verdict, tt.health, traffic{calls: []callState{tt.call}, lastReceived: ago(tt.silence)}, time.Time{}); got != tt.want {

@@ -63,28 +63,6 @@ func (s *Stream) NewestRevision() int64 {
 	return 0
 }
 
-// progressLifetime is how long the progress reply on one stream stands for the others on its connection.
-const progressLifetime = time.Second
-
-func (s *Stream) observeProgress(r *pb.WatchResponse) {
-	if r.GetWatchId() >= 0 || r.GetCreated() {
-		return
-	}
-	if conn, _ := s.call.latestSend(); conn != nil {
-		conn.progress.Store(&sighting{revision: r.GetHeader().GetRevision(), at: time.Now()})
-	}
-}
-
-// MemberRevision returns the revision in a recent progress reply on the stream's connection, or zero.
-func (s *Stream) MemberRevision(now time.Time) int64 {
-	if conn, _ := s.call.latestSend(); conn != nil {
-		if seen := conn.progress.Load(); seen != nil && now.Sub(seen.at) < progressLifetime {
-			return seen.revision
-		}
-	}
-	return 0
-}
-
 // mayBeAheadOfMember reports whether a read was refused for a revision that its caller may have from another member.
 func (r request) mayBeAheadOfMember(err error) bool {
 	return r.serializable && !r.atNewest && errors.Is(err, rpctypes.ErrGRPCFutureRev)

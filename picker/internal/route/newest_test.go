@@ -105,20 +105,3 @@ func TestCallWithAnUnknownTokenTriesTheOtherMembers(t *testing.T) {
 		})
 	}
 }
-
-func TestProgressReplyStandsBrieflyForTheStreamsOfItsConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		conn := &Conn{}
-		asking, beside, elsewhere := &Stream{call: &call{conn: conn}}, &Stream{call: &call{conn: conn}}, &Stream{call: &call{conn: &Conn{}}}
-		asking.observeProgress(&pb.WatchResponse{Header: &pb.ResponseHeader{Revision: 5}, WatchId: -1})
-		asking.observeProgress(&pb.WatchResponse{Header: &pb.ResponseHeader{Revision: 6}, WatchId: 0})
-		asking.observeProgress(&pb.WatchResponse{Header: &pb.ResponseHeader{Revision: 7}, WatchId: -1, Created: true, Canceled: true})
-		now := time.Now()
-		if got := beside.MemberRevision(now); got != 5 {
-			t.Errorf("a stream on the connection gets revision %d, want 5, which is that of the only progress reply", got)
-		}
-		if other, old := elsewhere.MemberRevision(now), beside.MemberRevision(now.Add(progressLifetime)); other != 0 || old != 0 {
-			t.Errorf("another connection gets revision %d and a later tick %d, want none", other, old)
-		}
-	})
-}

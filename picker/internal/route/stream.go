@@ -50,6 +50,8 @@ type StreamConfig struct {
 	Refusers Refusers
 	// Elsewhere waits until some member passes its checks, and prefers another one than that of Replaces.
 	Elsewhere bool
+
+	attempt int // See call.
 }
 
 // streamInfo is what a call has in addition if it is a stream.
@@ -66,6 +68,8 @@ type Stream struct {
 	grpc.ClientStream
 	caller context.Context
 	call   *call
+
+	progressRequested atomic.Pointer[time.Time] // See noteRequest.
 }
 
 // OpenStream opens a tracked stream.
@@ -75,6 +79,7 @@ func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 		r = r.forProxy(config.Method)
 	}
 	c := newCall(ctx, r)
+	c.attempt = config.attempt
 	c.stream, c.refusers = &streamInfo{mover: config.Mover, elsewhere: config.Elsewhere, proxied: config.Proxied}, config.Refusers
 	if config.Replaces != nil {
 		c.stream.replaces, _ = config.Replaces.call.latestSend()
@@ -86,6 +91,14 @@ func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 	return &Stream{ClientStream: s, caller: ctx, call: c}, nil
 }
 
+// SendMsg implements grpc.ClientStream.
+func (s *Stream) SendMsg(m any) error {
+	if r, ok := m.(*pb.WatchRequest); ok {
+		s.noteRequest(r)
+	}
+	return s.ClientStream.SendMsg(m)
+}
+
 // RecvMsg implements grpc.ClientStream.
 func (s *Stream) RecvMsg(m any) error {
 	if s.call.kind == download {
@@ -94,6 +107,7 @@ func (s *Stream) RecvMsg(m any) error {
 		_, _ = s.Header()
 		s.call.stream.downloading.Store(true)
 	}
+	s.progressRequested.Store(nil)
 	if err := s.ClientStream.RecvMsg(m); err != nil {
 		return s.Fail(err)
 	}

@@ -19,6 +19,7 @@ type attempt struct {
 	state   *resume.Stream
 	began   time.Time
 	purpose purpose
+	move    route.Move
 
 	stream     *route.Stream // Nil until it is open.
 	opened     time.Time

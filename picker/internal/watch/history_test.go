@@ -3,6 +3,7 @@ package watch
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -33,13 +34,27 @@ func TestHistoryCheckIsRepeatedWhileTheMemberIsUnavailable(t *testing.T) {
 }
 
 func TestRefusedHistoryCheckEndsTheStream(t *testing.T) {
-	for refusal, want := range map[error]error{rpctypes.ErrGRPCNoLeader: rpctypes.ErrGRPCNoLeader, rpctypes.ErrGRPCPermissionDenied: errResumeInClient} {
-		withOneWatch(t, func(f fixture) {
-			f.readErrors <- refusal
-			f.reopenInALowerTerm()
-			if err := f.awaitEnd(); !errors.Is(err, want) {
-				f.Errorf("after %v, the stream ends with %v, want %v", refusal, err, want)
-			}
-		})
-	}
+	withOneWatch(t, func(f fixture) {
+		f.readErrors <- rpctypes.ErrGRPCPermissionDenied
+		f.reopenInALowerTerm()
+		if err := f.awaitEnd(); !errors.Is(err, errResumeInClient) {
+			f.Errorf("the stream ends with %v, want the client to resume", err)
+		}
+	})
+}
+
+func TestHistoryCheckWithoutALeaderEndsTheStreamWhenEtcdWould(t *testing.T) {
+	withOneWatch(t, func(f fixture) {
+		began := time.Now()
+		f.term.Store(2)
+		close(f.first.responses)
+		for f.stream.ctx.Err() == nil && time.Since(began) < time.Minute {
+			f.readErrors <- rpctypes.ErrGRPCNoLeader
+			(<-f.opened).answer(nil)
+			synctest.Wait()
+		}
+		if err, took := f.awaitEnd(), time.Since(began); !errors.Is(err, rpctypes.ErrGRPCNoLeader) || took.Round(time.Second) != 3*time.Second {
+			f.Errorf("the stream ends with %v after %v, want no leader after 3s", err, took)
+		}
+	})
 }

@@ -273,3 +273,19 @@ func TestShutdownReadsNothingForAStreamThatHasEnded(t *testing.T) {
 		}
 	})
 }
+
+func TestRefusedWatchThatHasAdvancedIsToldWhereToResume(t *testing.T) {
+	withOneWatchOf(t, fakeCaller{}, ofClientv3, func(f fixture) {
+		progress := &pb.WatchResponse{Header: f.header()}
+		progress.Header.Revision = 20
+		f.first.responses <- progress
+		f.receive()
+		close(f.first.responses)
+		second := <-f.opened
+		<-second.requests
+		second.responses <- &pb.WatchResponse{Header: progress.Header, WatchId: -1, Created: true, Canceled: true, CancelReason: rpctypes.ErrGRPCAuthOldRevision.Error()}
+		if r, err := f.receive(), f.awaitEnd(); r.Canceled || r.Header.Revision != 20 || !errors.Is(err, errResumeInClient) {
+			f.Errorf("got %v and %v, want revision 20 and the end of the stream", r, err)
+		}
+	})
+}

@@ -61,7 +61,7 @@ type stream struct {
 	replacement *attempt      // May be nil.
 	latestOpen  *route.Stream // For the header and trailer.
 	optional    optionalMoves
-	lastOpened  time.Time
+	latestMove  route.Move
 	pauses      backoff.BackOff
 }
 
@@ -174,10 +174,10 @@ func (s *stream) openReplacement(why purpose, t token) {
 		s.session.ConfirmWatches()
 	}
 	s.current.state.RequestProgress(next.began) // The reply may take the watches past a compaction.
-	if next.began.Sub(s.lastOpened) > time.Second {
+	s.latestMove = s.latestMove.Next(next.began)
+	if next.move = s.latestMove; next.move.IsFirstAttempt() {
 		s.pauses.Reset()
 	}
-	s.lastOpened = next.began
 	pause := s.pauses.NextBackOff()
 	config := route.StreamConfig{Open: s.reopen, Replaces: s.current.stream, Refusers: t.refusers, Elsewhere: why == forStall}
 	config.Proxied = s.endsWithoutMembers()
@@ -198,18 +198,20 @@ func (s *stream) promote() {
 
 // onEnd handles the end of a gRPC stream that we have not closed.
 func (s *stream) onEnd(a *attempt, err error) {
+	reopens := route.CanReopen(err) || a.move.AwaitsLeader(time.Now(), err)
+	isForClient := err == errResumeInClient || route.IsNoLeader(err) && !reopens
 	switch {
 	case s.ctx.Err() != nil:
 		s.fail(err)
-	case a == s.replacement && err == errResumeInClient && s.current.standing().mustMove():
+	case a == s.replacement && isForClient && s.current.standing().mustMove():
 		s.fail(err)
-	case a == s.replacement && route.CanReopen(err) && !s.current.standing().complete:
+	case a == s.replacement && reopens && !s.current.standing().complete:
 		s.openReplacement(forAdvice, token{}) // It may be the only one that carries some watches.
 	case a == s.replacement:
 		s.dropReplacement()
 	case s.replacement != nil && s.replacement.stream != nil:
 		s.promote()
-	case err == errResumeInClient || !route.CanReopen(err):
+	case isForClient || !reopens:
 		s.fail(err)
 	default:
 		a.stream = nil // It no longer counts at its member.

@@ -229,9 +229,8 @@ func TestEveryRefusalOfTheTokenCausesALogin(t *testing.T) {
 					}
 				}
 			}()
-			resumeAt := f.receive()
-			if err := f.stream.RecvMsg(&pb.WatchResponse{}); resumeAt.Canceled || resumeAt.Header.Revision != 11 || err != errResumeInClient {
-				f.Errorf("%v: the client of a proxy got %v and %v, want to learn its revision and open a new stream", refusal, resumeAt, err)
+			if err := f.stream.RecvMsg(&pb.WatchResponse{}); err != errResumeInClient {
+				f.Errorf("%v: the client of a proxy got %v, want it to resume after its last event on a new stream", refusal, err)
 			}
 		})
 	}
