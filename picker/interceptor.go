@@ -7,6 +7,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
+	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/election"
 	"github.com/quorumwise/quorumwise/picker/internal/lease"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/picker/internal/watch"
@@ -22,22 +24,25 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 	return route.Unary(ctx, method, req, reply, cc, invoke, opts...)
 }
 
-// Stream returns the stream interceptor for one client. It moves watch and keepalive streams to
+// Stream returns the stream interceptor for one client. It moves watch, keepalive and Observe streams to
 // another member, and lets the policy end other streams one by one.
 func Stream() grpc.StreamClientInterceptor {
 	watches := &watch.Interceptor{}
 	return func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 		opts, first := interceptOnce(cc, opts)
 		opener := func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) }
+		config := route.StreamConfig{Method: method, Open: opener, Proxied: route.IsProxied(opts)}
 		switch {
 		case !first:
 			return opener(ctx)
 		case method == pb.Watch_Watch_FullMethodName:
 			return watches.Intercept(ctx, desc, cc, method, open, opts...)
 		case method == pb.Lease_LeaseKeepAlive_FullMethodName:
-			return lease.Open(ctx, opener, route.IsProxied(opts))
+			return lease.Open(ctx, opener, config.Proxied)
+		case method == election.ObserveMethod:
+			return election.Open(ctx, config, func(ctx context.Context) { _ = compat.LogIn(ctx, cc) })
 		}
-		return route.OpenUnmovable(ctx, route.StreamConfig{Method: method, Open: opener, Proxied: route.IsProxied(opts)})
+		return route.OpenUnmovable(ctx, config)
 	}
 }
 

@@ -24,6 +24,11 @@ type lockRequest struct{ mvccpb.KeyValue }
 func (r *lockRequest) GetName() []byte { return r.Key }
 func (r *lockRequest) GetLease() int64 { return r.CreateRevision }
 
+// leaderResponse is the response of Observe. A PutResponse has the same fields.
+type leaderResponse struct{ pb.PutResponse }
+
+func (r *leaderResponse) GetKv() *mvccpb.KeyValue { return r.PrevKv }
+
 func newMessage[T any]() message { return new(T) }
 
 var (
@@ -55,6 +60,7 @@ func knownMethods() map[string]method {
 	for _, name := range []string{locks + "Lock", elections + "Campaign"} {
 		known[name] = method{unary: true, newRequest: newMessage[lockRequest]}
 	}
+	known[elections+"Observe"] = method{newRequest: newMessage[rawRequest], newResponse: newMessage[leaderResponse]}
 	maps.Copy(known, map[string]method{
 		pb.KV_Range_FullMethodName:             {unary: true, newRequest: newMessage[pb.RangeRequest]},
 		pb.KV_Put_FullMethodName:               {unary: true, newRequest: newMessage[pb.PutRequest]},

@@ -1,0 +1,113 @@
+package election
+
+import (
+	"context"
+	"reflect"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/quorumwise/quorumwise/picker/internal/route"
+)
+
+// The pause before a replacement grows with each one that has failed.
+const failurePause, maxFailurePause = 100 * time.Millisecond, time.Second
+
+// attempt is one gRPC stream of an Observe stream. Its owner ends its goroutine with cancel.
+type attempt struct {
+	owner  *stream
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	answered time.Time // When it had its first response. Only RecvMsg uses it.
+
+	mu      sync.Mutex // Guards the following.
+	advice  route.Advice
+	advised time.Time
+}
+
+// result is a response, or the end of an attempt.
+type result struct {
+	from     *attempt
+	response message
+	err      error
+}
+
+func (s *stream) newAttempt() *attempt {
+	a := &attempt{owner: s}
+	a.ctx, a.cancel = context.WithCancel(s.ctx)
+	return a
+}
+
+// Advise implements route.Mover.
+func (a *attempt) Advise(advice route.Advice) {
+	if a.setAdvice(advice) {
+		select {
+		case a.owner.advised <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (a *attempt) setAdvice(advice route.Advice) (changed bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if changed = advice != a.advice; changed {
+		a.advice, a.advised = advice, time.Now()
+	}
+	return changed
+}
+
+func (a *attempt) latestAdvice() (_ route.Advice, since time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.advice, a.advised
+}
+
+func (a *attempt) mustMove() bool {
+	advice, _ := a.latestAdvice()
+	return advice >= route.Leave
+}
+
+func (a *attempt) open() (*route.Stream, error) {
+	config := a.owner.config
+	config.Mover = a
+	return route.OpenStream(a.ctx, config)
+}
+
+// run opens and serves a replacement. etcd does not say that it has refused a token, so the first failure causes a login.
+func (a *attempt) run(earlierFailures int) {
+	if earlierFailures == 1 {
+		a.owner.logIn(a.ctx)
+	}
+	route.Sleep(a.ctx, min(time.Duration(earlierFailures)*failurePause, maxFailurePause))
+	select {
+	case <-a.owner.requested:
+	case <-a.ctx.Done():
+		return
+	}
+	opened, err := a.open()
+	if err != nil {
+		a.report(nil, err)
+		return
+	}
+	_ = opened.SendMsg(a.owner.request) // RecvMsg reports a failure to send.
+	_ = opened.CloseSend()
+	a.receive(opened)
+}
+
+func (a *attempt) receive(opened grpc.ClientStream) {
+	for err := error(nil); err == nil; {
+		response := reflect.New(a.owner.responseType).Interface()
+		err = opened.RecvMsg(response)
+		a.report(response, err)
+	}
+}
+
+func (a *attempt) report(response message, err error) {
+	select {
+	case a.owner.results <- result{a, response, err}:
+	case <-a.ctx.Done():
+	}
+}
