@@ -111,7 +111,7 @@ func ExampleHealth() {
 	for _, m := range client.Health(cli) {
 		fmt.Println(m.State, "because", m.Reason)
 	}
-	// Output: unknown because a single endpoint is not probed: there is none to compare it with
+	// Output: unknown because it is the only endpoint, so there is none to compare it with
 }
 
 // A readiness probe takes this process out of service while it reaches no quorum, and says why.

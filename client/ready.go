@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/picker"
 	"github.com/quorumwise/quorumwise/prober"
 )
@@ -21,9 +22,6 @@ import (
 const readyTimeout = 2 * time.Second
 
 var errClosed = errors.New("quorumwise: the client is closed")
-
-// refusalsAfterQuorum are the errors of a read whose credentials etcd checks once it has reached its quorum.
-var refusalsAfterQuorum = []error{rpctypes.ErrPermissionDenied, rpctypes.ErrUserEmpty, rpctypes.ErrInvalidAuthToken, rpctypes.ErrAuthOldRevision}
 
 // isClosed does not ask the client's context, because calls go on working when that of its Config has ended.
 func isClosed(cli *clientv3.Client) bool {
@@ -67,8 +65,8 @@ func readThroughQuorum(ctx context.Context, kv pb.KVClient) error {
 	defer cancel()
 	_, err := kv.Range(limited, &pb.RangeRequest{Key: []byte(picker.Name), CountOnly: true})
 	switch err = rpctypes.Error(err); {
-	case err == nil, slices.Contains(refusalsAfterQuorum, err):
-		return nil
+	case err == nil, membership.IsAuthError(err):
+		return nil // etcd checks the token once it has reached its quorum, and only then does clientv3 log in again.
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case limited.Err() != nil:

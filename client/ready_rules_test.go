@@ -52,6 +52,7 @@ func TestReadyTakesRefusedCredentialsForAQuorum(t *testing.T) {
 		rpctypes.ErrGRPCUserEmpty:        true,
 		rpctypes.ErrGRPCInvalidAuthToken: true,
 		rpctypes.ErrGRPCAuthOldRevision:  true,
+		rpctypes.ErrGRPCAuthFailed:       true,
 		rpctypes.ErrGRPCNoLeader:         false,
 	} {
 		if err := readThroughQuorum(t.Context(), refusingKV{err: refusal}); (err == nil) != hasQuorum {

@@ -76,7 +76,7 @@ func TestReadyEndsWithItsContextOrItsClient(t *testing.T) {
 	})
 }
 
-// An only endpoint is not probed, so a read has to tell.
+// An only endpoint is never called healthy, so a read has to tell.
 func TestReadyOfAnOnlyMember(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(*fakemember.Member)

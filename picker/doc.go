@@ -18,16 +18,18 @@
 //	liveness.go      when it is pinged and replaced
 //	reachability.go  what Health says while it cannot be made
 //	report.go        how Health and the metrics stay current; directory.go finds the report of a channel
+//	only.go          what they say about an only endpoint
 //	assumptions.go   the warning about a clientv3 that has changed
 //	binding.go       what dial options pass to the policy; login.go adds the client's login
 //
 // The internal packages do the rest:
 //
-//	route   places, tracks and ends calls
-//	watch   moves watch streams, with resume as its pure core
-//	lease   moves keepalive streams
-//	dial    opens and observes sockets
-//	compat  holds the assumptions about clientv3
+//	route     places, tracks and ends calls
+//	watch     moves watch streams, with resume as its pure core
+//	lease     moves keepalive streams
+//	election  moves Observe streams
+//	dial      opens and observes sockets
+//	compat    holds the assumptions about clientv3
 //
 // # Goroutines
 //

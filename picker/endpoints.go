@@ -43,6 +43,7 @@ type endpointSet struct {
 	probed     []prober.Endpoint
 	probedAs   *membership.Login
 	probes     *prober.Handle // nil with fewer than two members
+	only       onlyEndpoint
 }
 
 func newEndpointSet(opts balancer.BuildOptions, connector connector, changed func()) *endpointSet {
@@ -104,8 +105,8 @@ func (e *endpointSet) startChannel() {
 }
 
 // current brings the connections up to date with discovery and returns them with their health. Only
-// the policy's loop calls it.
-func (e *endpointSet) current(now time.Time) view {
+// the policy's loop calls it. isAsked says whether anybody has asked for a report.
+func (e *endpointSet) current(now time.Time, isAsked bool) view {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	wake := new(route.NewSchedule(now))
@@ -121,7 +122,14 @@ func (e *endpointSet) current(now time.Time) view {
 	t := view{Topology: newTopology(e.slots, e.adoption.offered, snapshot, e.unresolved)}
 	t.Snapshot, t.Busy = e.clientView(*snapshot, found), busy
 	t.Nearest, t.outdated, t.discovered, t.expires = e.config.Nearest, outdated, discovered, wake.Next
-	t.probes, t.targeted = e.probes, e.config.targeted
+	t.reported, t.probes, t.targeted = t.Snapshot, e.probes, e.config.targeted
+	if isAsked && len(e.probed) == 1 {
+		if e.only.probes == nil {
+			e.only.open(e.proberConfig())
+		}
+		snapshot, t.outdated = e.only.report(e.config.logger)
+		t.reported, t.probes = e.clientView(*snapshot, found), e.only.probes
+	}
 	return t
 }
 
@@ -239,20 +247,26 @@ func (e *endpointSet) probe(endpoints []prober.Endpoint) {
 	if slices.Equal(endpoints, e.probed) && e.probedAs == e.config.login.shared {
 		return
 	}
-	e.probed, e.probedAs, endpoints = endpoints, e.config.login.shared, slices.Clone(endpoints)
-	for i := range endpoints {
-		endpoints[i].Shim = cmp.Or(endpoints[i].Shim, e.config.Shims[endpoints[i].Address])
-	}
-	switch c := e.config; {
+	e.probed, e.probedAs = endpoints, e.config.login.shared
+	e.only.close()
+	switch config := e.proberConfig(); {
 	case len(endpoints) < 2:
 		e.closeProber()
 	case e.probes == nil:
-		e.probes = prober.Open(prober.Config{
-			Endpoints: endpoints, Credentials: e.opts.DialCreds, Dial: probeDialer(e.opts.Dialer), Identity: string(c.path),
-			Login: c.login.shared, Logger: c.logger, StallTolerance: c.StallTolerance,
-		})
+		e.probes = prober.Open(config)
 	default:
-		e.probes.Retarget(endpoints, c.login.shared)
+		e.probes.Retarget(config.Endpoints, config.Login)
+	}
+}
+
+func (e *endpointSet) proberConfig() prober.Config {
+	c, endpoints := e.config, slices.Clone(e.probed)
+	for i := range endpoints {
+		endpoints[i].Shim = cmp.Or(endpoints[i].Shim, c.Shims[endpoints[i].Address])
+	}
+	return prober.Config{
+		Endpoints: endpoints, Credentials: e.opts.DialCreds, Dial: probeDialer(e.opts.Dialer), Identity: string(c.path),
+		Login: c.login.shared, Logger: c.logger, StallTolerance: c.StallTolerance,
 	}
 }
 
@@ -302,6 +316,7 @@ func (e *endpointSet) close() {
 		s.close()
 	}
 	e.calling.Wait()
+	e.only.close()
 	e.closeProber()
 	if e.finder != nil {
 		e.finder.Close()

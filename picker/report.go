@@ -17,7 +17,9 @@ const maxReportWait = 750 * time.Millisecond
 // clientReport is what one client tells the application about the members. Reading it is a use of the prober, so
 // that old knowledge is never reported as current.
 type clientReport struct {
-	afterIdle atomic.Bool // The policy is that of a channel which gRPC had disconnected, so its first round is awaited.
+	afterIdle  atomic.Bool // The policy is that of a channel which gRPC had disconnected, so its first round is awaited.
+	isAsked    atomic.Bool
+	onFirstAsk func() // It must not block, and may be nil.
 
 	mu        sync.Mutex // Guards the following.
 	snapshot  *prober.Snapshot
@@ -48,6 +50,9 @@ func (r *clientReport) publish(s *prober.Snapshot, probes *prober.Handle) {
 
 // ask has the members checked, and returns until when to wait for the result.
 func (r *clientReport) ask() (waitUntil time.Time) {
+	if !r.isAsked.Swap(true) && r.onFirstAsk != nil {
+		r.onFirstAsk()
+	}
 	r.mu.Lock()
 	if r.isOutdated() && r.waitUntil.IsZero() {
 		r.waitUntil = time.Now().Add(maxReportWait)

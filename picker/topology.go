@@ -16,8 +16,9 @@ import (
 // view is the state of an endpointSet at one moment.
 type view struct {
 	route.Topology
-	probes   *prober.Handle // Nil if there is no prober.
-	targeted bool           // See channelConfig.
+	reported *prober.Snapshot // What the application is told.
+	probes   *prober.Handle   // Nil if there is no prober.
+	targeted bool             // See channelConfig.
 	// The view has to be read again when one of these channels is closed, or at expires.
 	outdated, discovered <-chan struct{}
 	expires              time.Time
@@ -75,13 +76,4 @@ func (s *slot) healthAmong(slots []*slot, snapshot *prober.Snapshot) prober.Memb
 
 func isFailing(m prober.Member) bool {
 	return m.State == prober.Unhealthy || (m.State == prober.Excluded && !m.Draining)
-}
-
-// unprobed is the snapshot of a policy without a prober.
-func unprobed(endpoints []prober.Endpoint) *prober.Snapshot {
-	s := &prober.Snapshot{}
-	for _, e := range endpoints {
-		s.Members = append(s.Members, prober.Member{Endpoint: e.Address, State: prober.Unknown, Reason: "a single endpoint is not probed: there is none to compare it with"})
-	}
-	return s
 }

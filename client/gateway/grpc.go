@@ -133,12 +133,9 @@ var tlsRelayed = prober.Warning{
 
 func (m *grpcMode) viewOf(s *prober.Snapshot) view {
 	v := view{members: s.Members, warnings: s.Warnings, quorum: s.Lost.IsZero()}
-	if len(s.Members) == 1 { // The picker does not check an only member, so its connection has to tell.
-		only := prober.Member{Endpoint: s.Members[0].Endpoint, State: prober.Healthy}
-		if m.channel.GetState() != connectivity.Ready {
-			only.State, only.Reason = prober.Unhealthy, "there is no connection to it"
-		}
-		v.members = []prober.Member{only}
+	if len(s.Members) == 1 {
+		only := judgeOnlyMember(time.Now(), s, m.channel.GetState() == connectivity.Ready)
+		v.members, v.quorum = []prober.Member{only}, only.State == prober.Healthy
 	}
 	if m.relayedTLS.Load() {
 		v.warnings = append(slices.Clip(v.warnings), tlsRelayed)

@@ -85,14 +85,14 @@ func (g *gateway) serveMetrics() (*http.Server, error) {
 	return server, err
 }
 
-// health is 200 while a member is healthy, and 503 otherwise. Warnings do not change the status,
+// health is 200 while a member has a quorum, and 503 otherwise. Warnings do not change the status,
 // because an unprotected gateway still serves its clients.
 func (g *gateway) health(w http.ResponseWriter, _ *http.Request) {
 	g.mu.Lock()
 	v := g.reported
 	g.mu.Unlock()
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	if !v.hasHealthyMember() {
+	if !v.servesReads() {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
 	for _, m := range v.members {

@@ -48,11 +48,27 @@ func (v view) settled(prefer Prefer) bool {
 	return prefer != Leader || slices.ContainsFunc(v.members, func(m prober.Member) bool { return m.Leads && m.State == prober.Healthy })
 }
 
-// hasHealthyMember also holds while the prober sees a quorum but judges nobody, because the evidence conflicts.
-func (v view) hasHealthyMember() bool {
+// servesReads reports whether some member has a quorum. That includes one that drains, and those that the prober does
+// not judge because the evidence conflicts.
+func (v view) servesReads() bool {
 	return slices.ContainsFunc(v.members, func(m prober.Member) bool {
-		return m.State == prober.Healthy || (v.quorum && m.State == prober.Unknown)
+		return m.State == prober.Healthy || v.quorum && (m.Draining || m.State == prober.Unknown)
 	})
+}
+
+// outageGrace is how long the prober leaves members healthy while none has a quorum.
+const outageGrace = 5 * time.Second
+
+// judgeOnlyMember gives a state to an only endpoint, which the picker leaves unknown.
+func judgeOnlyMember(now time.Time, s *prober.Snapshot, connected bool) prober.Member {
+	only := s.Members[0]
+	switch wasChecked := !only.Since.IsZero(); {
+	case !connected:
+		only.State, only.Reason = prober.Unhealthy, "there is no connection to it"
+	case wasChecked && (s.Lost.IsZero() || now.Sub(s.Lost) < outageGrace):
+		only.State, only.Reason = prober.Healthy, ""
+	}
+	return only
 }
 
 func (v view) isUnjudged(endpoint string) bool {

@@ -39,7 +39,7 @@ type lockDisturbance struct {
 	during      func(*lockQueue) // It runs just after that, and may be nil.
 }
 
-// lockDisturbances has an entry for each row of the list in docs/design.md.
+// lockDisturbances follows the list in docs/design.md. The unit tests of package route cover a corrupt member and a refused token.
 var lockDisturbances = map[string]lockDisturbance{
 	"ejected follower":     {},
 	"ejected leader":       {atLeader: true},

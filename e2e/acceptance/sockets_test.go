@@ -31,12 +31,17 @@ func listenTCP(address string) (net.Listener, error) {
 
 // getPage returns the body of an HTTP response, whatever its status.
 func getPage(url string) (string, error) {
+	_, page, err := getPageWithStatus(url)
+	return page, err
+}
+
+func getPageWithStatus(url string) (code int, _ string, _ error) {
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return dialTCP(ctx, address) }
 	resp, err := (&http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}).Get(url)
 	if err != nil {
-		return "", err
+		return 0, "", err
 	}
 	defer resp.Body.Close()
 	page, err := io.ReadAll(resp.Body)
-	return string(page), err
+	return resp.StatusCode, string(page), err
 }
