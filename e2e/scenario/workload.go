@@ -122,7 +122,7 @@ func (r *run) startApp(ctx context.Context, client string) (err error) {
 	}
 	if sc.plan != nil {
 		cfg.Profile = sc.plan.App
-		cfg.Habits = sc.plan.Habits
+		cfg.Habits, cfg.LockDeadline = sc.plan.Habits, sc.plan.Habits.LockDeadline
 		cfg.Habits.Pace = r.pace
 		cfg.Profile.Target = r.aimed.ID()
 		cfg.NameShims = r.options.hasBalancer() && sc.plan.Shims

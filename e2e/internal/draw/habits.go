@@ -24,6 +24,9 @@ func (p *Plan) drawHabits(seed uint) {
 	}
 	// The TCP relay closes the connection of a waiting call, after which only a new lease is safe.
 	h.LockRPCs = p.Entry != Gateway && chance(seed, "lock rpcs", 0.25)
+	if h.LockRPCs && !p.mayDeposeLiveLeader() {
+		h.LockDeadline = choose(seed, "lock deadline", weights[time.Duration]{0: 1, 1300 * ms: 1, 3 * time.Second: 1})
+	}
 	// Without a rest, a seed is over after one rare call.
 	if p.Rest() > 0 && chance(seed, "rare calls", 0.9) {
 		h.Rare = habit.RareCalls{
@@ -47,6 +50,15 @@ func (p *Plan) drawHabits(seed uint) {
 	if asksOrWaits := h.Health.Every > 0 || h.Stubs.Header != ""; asksOrWaits && chance(seed, "long fault", 0.15) {
 		p.prolongFault()
 	}
+}
+
+// mayDeposeLiveLeader reports whether a leader can return after another was elected. It then passes on what the
+// followers had forwarded to it, so the deletion for a cancelled Lock comes after the repetition, with any client.
+func (p Plan) mayDeposeLiveLeader() bool {
+	targetMayLead := p.TargetLeads || p.Has(LeaderMove)
+	targetFails := p.Has(Partition) || p.Has(Snapshot) || p.Has(Stall)
+	allFail := p.Has(StallInTurn) || p.Has(StallAll)
+	return p.Members > 1 && (targetMayLead && targetFails || allFail)
 }
 
 // prolongFault makes the first fault long that can last. Few of those that [From] draws are long enough to tell an
@@ -78,7 +90,8 @@ func describeHabits(h habit.Set) string {
 		rareCall = "Put"
 	}
 	return list(when(h.STM, "STM"), when(h.Ordering, "ordering"), when(h.ReadBack, "reads at the revision just written"),
-		when(h.LockRPCs, "Lock and Campaign"), when(h.ReadPause > 0, fmt.Sprintf("a reader that pauses for %g s", h.ReadPause.Seconds())),
+		when(h.LockRPCs, "Lock and Campaign"+when(h.LockDeadline > 0, fmt.Sprintf(" that are repeated every %g s", h.LockDeadline.Seconds()))),
+		when(h.ReadPause > 0, fmt.Sprintf("a reader that pauses for %g s", h.ReadPause.Seconds())),
 		when(h.Rare.Every > 0, fmt.Sprintf("a client with one %s of %g s every %g s", rareCall, h.Rare.Deadline.Seconds(), h.Rare.Every.Seconds())),
 		when(h.Health.Every > 0, fmt.Sprintf("Health%s every %g s", when(h.Health.Idle, " of an idle client"), h.Health.Every.Seconds())),
 		when(h.Stubs.Header != "", "clients on raw stubs ("+stubs+")"))

@@ -13,11 +13,12 @@ type Set struct {
 	// Contended makes the standard workers hold their lock for longer than they pause, so that each waits for the other.
 	Contended bool
 
-	STM       bool          // transfer between two keys by concurrency.NewSTM
-	Ordering  bool          // read serializably through clientv3/ordering
-	ReadBack  bool          // write, and read serializably at the revision of that write
-	LockRPCs  bool          // contend for locks by the Lock and Campaign RPCs; the Stubs do it if there are any
-	ReadPause time.Duration // one more watch has a reader that pauses for so long, again and again
+	STM          bool          // transfer between two keys by concurrency.NewSTM
+	Ordering     bool          // read serializably through clientv3/ordering
+	ReadBack     bool          // write, and read serializably at the revision of that write
+	LockRPCs     bool          // contend for locks by the Lock and Campaign RPCs; the Stubs do it if there are any
+	LockDeadline time.Duration // of those calls, which are then repeated with the same lease; 0: none
+	ReadPause    time.Duration // one more watch has a reader that pauses for so long, again and again
 
 	Rare   RareCalls
 	Health Questions
