@@ -3,10 +3,14 @@
 package acceptance
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
 // A clientv3 with a fixed token cannot log in, so the gateway still has to find a member that knows it.
@@ -70,4 +74,24 @@ func TestHandOverNamesNoRevisionThatWouldRepeatAnEvent(t *testing.T) {
 			})
 		})
 	}
+}
+
+// On a connection of its own, etcd refuses new watches on an aged stream, and a crash makes clientv3 open a new one.
+func TestAgedStreamOfClientv3TakesNewWatchesOnlyAfterACrash(t *testing.T) {
+	simulateWithEachTokenKind(t, func(t *testing.T, c *cluster.Cluster) {
+		w := watchOnFollower(t, c, newOfficialClient(t, gatewayClientConfig(t, c)))
+		w.mustDeliver(w.events, "quiet")
+		time.Sleep(2 * pastTokenLifetime)
+		_, err := w.app.Put(t.Context(), "key", "") // clientv3 logs in again.
+		must(t, err)
+		create := func() error { return new(w.next(w.app.Watch(t.Context(), "new", clientv3.WithCreatedNotify()))).Err() }
+		if err := create(); !isAuthRefusal(fmt.Sprint(err)) {
+			t.Errorf("before the crash, a new watch got %v, want etcd's refusal", err)
+		}
+		time.Sleep(10 * time.Second)
+
+		breakStreamsAt(t, c, w.follower.ID())
+		must(t, create())
+		w.expectEvent(w.events, w.put("quiet", "new"))
+	})
 }

@@ -53,14 +53,14 @@ type newerToken struct {
 // nextToken tries a token at each member once. After that, the watches that etcd has allowed before may move
 // with a newer token of the same user, from a login on the same connection.
 func (a *attempt) nextToken(refusal *pb.WatchResponse, of resume.Creation) (_ token, exists bool) {
-	s := a.owner
+	s, isForNewWatch := a.owner, of == resume.New || a.token.isForNewWatch && a != a.owner.current
 	if tokenFault(refusal) == route.TokenUnknown {
 		if refusers, tryAnother := a.stream.Refused(a.token.refusers); tryAnother {
-			return token{loggedIn: a.token.loggedIn, newer: a.token.newer, refusers: refusers}, true
+			return token{loggedIn: a.token.loggedIn, newer: a.token.newer, refusers: refusers, isForNewWatch: isForNewWatch}, true
 		}
 	}
 	newest := s.caller.NewestToken(s.user)
-	return token{newer: &newerToken{newest, refusal.GetCancelReason()}}, of == resume.Recreated && newest != "" && newest != route.TokenOf(a.ctx)
+	return token{newer: &newerToken{newest, refusal.GetCancelReason()}}, !isForNewWatch && newest != "" && newest != route.TokenOf(a.ctx)
 }
 
 // clientLogin relies on clientv3 resuming its watches, and logging in before each stream unless it was given a token.
@@ -80,8 +80,20 @@ func (s *stream) endsWithoutMembers() bool { return s.isProxied() && !compat.IsP
 
 // isForClientToRecreate reports whether the client should create a watch again that we could not. Only it can
 // log in, and clientv3 reports the reason of a refusal only if it has sent the request itself.
-func (s *stream) isForClientToRecreate(refusal *pb.WatchResponse) bool {
-	return tokenFault(refusal) != route.TokenNotAtFault || compat.IsProxiedClientv3(s.ctx)
+func (s *stream) isForClientToRecreate(r resume.Response) bool {
+	isForToken := r.GetCanceled() && tokenFault(r.WatchResponse) != route.TokenNotAtFault
+	if r.Kind == resume.Refusal {
+		return isForToken || compat.IsProxiedClientv3(s.ctx)
+	}
+	return isForToken && s.hasSparedALogin()
+}
+
+// hasSparedALogin reports whether the stream has failed over with a newer token. On a connection of its own, the
+// client would have logged in for another stream, on which it could create new watches.
+func (s *stream) hasSparedALogin() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.newest().token.newer != nil && s.clientLogin() == loginCertain
 }
 
 // handOver ends the stream after it has told the client where to resume each watch. The last revision

@@ -289,3 +289,14 @@ func TestRefusedWatchThatHasAdvancedIsToldWhereToResume(t *testing.T) {
 		}
 	})
 }
+
+func TestHalfClosedStreamThatCannotMoveEndsWithAnError(t *testing.T) {
+	withOneWatchOf(t, fakeCaller{}, ofRawClient, func(f fixture) {
+		_ = f.stream.CloseSend()
+		close(f.first.responses)
+		(<-f.opened).answer(rpctypes.ErrGRPCAuthOldRevision)
+		if err := f.awaitEnd(); !errors.Is(err, errResumeInClient) {
+			f.Errorf("got %v, want the client to resume", err)
+		}
+	})
+}

@@ -50,9 +50,10 @@ type token struct {
 	renewing bool
 
 	// These are for the client of a proxy, see proxy.go.
-	newer       *newerToken // Nil if the stream has the client's own token.
-	refusers    route.Refusers
-	clientLogin clientLogin
+	newer         *newerToken // Nil if the stream has the client's own token.
+	refusers      route.Refusers
+	clientLogin   clientLogin
+	isForNewWatch bool // The stream moves only because a new watch was refused, which no newer token may help.
 }
 
 // mayCause reports whether a new token could turn a refusal into a watch.

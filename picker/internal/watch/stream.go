@@ -103,6 +103,9 @@ func (s *stream) isBacklogged() bool {
 	return s.session.Undelivered() >= maxUndelivered || s.session.UndeliveredBytes() >= maxUndeliveredBytes
 }
 
+// isExhausted reports whether nothing can arrive any more. etcd would keep such a stream, but it has no limit on their number.
+func (s *stream) isExhausted() bool { return s.halfClosed && !s.session.HasWatches() }
+
 // update changes the state under the lock, and starts whatever follows from that.
 func (s *stream) update(change func()) {
 	s.mu.Lock()
@@ -112,14 +115,11 @@ func (s *stream) update(change func()) {
 	}
 	for s.err == nil && s.move() {
 	}
-	if s.err == nil && s.halfClosed && !s.session.HasWatches() {
-		s.fail(io.EOF) // Nothing can arrive any more. etcd would keep the stream, but it has no limit on their number.
-	}
 	if s.err == nil {
 		s.current.startIO()
 		s.replacement.startIO()
 	}
-	if s.err != nil || s.session.Undelivered() > 0 {
+	if s.err != nil || s.session.Undelivered() > 0 || s.isExhausted() {
 		s.readable.Signal()
 	}
 }
@@ -264,7 +264,7 @@ func (s *stream) RecvMsg(m any) error {
 			return err
 		}
 		switch {
-		case s.isProxied() && r.Kind == resume.Refusal && s.isForClientToRecreate(r.WatchResponse):
+		case s.isProxied() && s.isForClientToRecreate(r):
 			// The client does that on a new stream. It first learns where to resume each watch, also this one.
 			if s.update(s.handOver); r.Progress == nil {
 				continue
@@ -292,6 +292,9 @@ func (s *stream) nextResponse() (resume.Response, error) {
 				s.drained.Broadcast()
 			}
 			return r, nil
+		}
+		if s.err == nil && s.isExhausted() {
+			s.fail(io.EOF)
 		}
 		if s.err != nil {
 			return resume.Response{}, s.err
