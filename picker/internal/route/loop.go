@@ -166,6 +166,7 @@ func (l *Loop) eject(c candidate, v verdict, t traffic, choices int, wake *Sched
 		Departures.WithLabelValues(EndpointLabel(c.health.Endpoint), string(c.health.State)).Inc()
 	}
 	l.apply(c, v, t, leftError{c.health, wake.now}, choices, wake)
+	c.conn.isEjected.Store(v == eject)
 	// A socket that the kernel shows us stops late writes itself.
 	if socket := c.conn.socket.Load(); v == eject && c.unresponsive && socket != nil && socket.MayHideAbandonedWrite() {
 		socket.Reset()

@@ -74,7 +74,7 @@ var scriptRequests = map[string]request{
 	"read": {kind: read, serializable: true}, "list": {kind: read, ranged: true}, "write": {kind: write}, "login": {kind: login},
 	"timed-write": {kind: write, timeout: time.Minute}, "hurried-write": {kind: write, timeout: time.Second},
 	"lock": {kind: lock, key: lockKey{"name", 1}}, "other-lock": {kind: lock, key: lockKey{"name", 2}}, "compaction": {kind: blocking},
-	"defragment": {kind: job}, "watch": {kind: watch}, "raw-watch": {kind: watch}, "keepalive": {kind: keepalive},
+	"defragment": {kind: job}, "watch": {kind: watch}, "raw-watch": {kind: watch}, "keepalive": {kind: keepalive}, "observe": {kind: other},
 }
 
 type scriptCall struct {
@@ -217,8 +217,8 @@ func (s *simulation) changeMember(name, what, value string) {
 // start has the picker place a call, unless the script says "at" which member it is.
 func (s *simulation) start(name, what string, at []string) {
 	c := &scriptCall{call: callOf(s.t.Context(), scriptRequests[what]), sim: s, name: name}
-	if what == "watch" || what == "keepalive" {
-		c.stream.mover = c
+	if what == "watch" || what == "keepalive" || what == "observe" {
+		c.stream = &streamInfo{mover: c}
 	}
 	if len(at) > 0 {
 		m := s.member(at[1])
