@@ -55,7 +55,7 @@ func (p *Plan) drawHabits(seed uint) {
 // mayDeposeLiveLeader reports whether a leader can return after another was elected. It then passes on what the
 // followers had forwarded to it, so the deletion for a cancelled Lock comes after the repetition, with any client.
 func (p Plan) mayDeposeLiveLeader() bool {
-	targetMayLead := p.TargetLeads || p.Has(LeaderMove)
+	targetMayLead := p.TargetLeads || p.Has(LeaderMove) || p.Has(RestartAndLead) && p.Topology.Shared()
 	targetFails := p.Has(Partition) || p.Has(Snapshot) || p.Has(Stall)
 	allFail := p.Has(StallInTurn) || p.Has(StallAll)
 	return p.Members > 1 && (targetMayLead && targetFails || allFail)
