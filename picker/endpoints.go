@@ -127,7 +127,7 @@ func (e *endpointSet) current(now time.Time, isAsked bool) view {
 		if e.only.probes == nil {
 			e.only.open(e.proberConfig())
 		}
-		snapshot, t.outdated = e.only.report(e.config.logger)
+		snapshot, t.outdated = e.only.report(e.config.logger, slices.ContainsFunc(e.slots, (*slot).isReady))
 		t.reported, t.probes = e.clientView(*snapshot, found), e.only.probes
 	}
 	return t

@@ -14,8 +14,9 @@ var unlogged = slog.New(slog.DiscardHandler)
 // onlyEndpoint checks the endpoint of a client that has no other. Its calls have no choice, so the checks only serve
 // the reports of its health, and begin when the first is asked for.
 type onlyEndpoint struct {
-	probes   *prober.Handle // Nil until then.
-	warnings []prober.Warning
+	probes    *prober.Handle // Nil until then.
+	warnings  []prober.Warning
+	hasPassed bool // Some check has.
 }
 
 func (o *onlyEndpoint) open(config prober.Config) {
@@ -34,7 +35,7 @@ func (o *onlyEndpoint) close() {
 
 // report returns the quorum and the leader that the checks have found, and a channel that announces a change. The
 // member stays unknown, because a state is the result of a comparison.
-func (o *onlyEndpoint) report(logger *slog.Logger) (*prober.Snapshot, <-chan struct{}) {
+func (o *onlyEndpoint) report(logger *slog.Logger, connected bool) (*prober.Snapshot, <-chan struct{}) {
 	found, outdated := o.probes.Snapshot()
 	checked := found.Members[0]
 	member := prober.Member{
@@ -45,6 +46,10 @@ func (o *onlyEndpoint) report(logger *slog.Logger) (*prober.Snapshot, <-chan str
 		member.Reason = cmp.Or(checked.Reason, member.Reason)
 	}
 	warnings := slices.DeleteFunc(slices.Clone(found.Warnings), concernsRouting)
+	if o.hasPassed = o.hasPassed || found.Lost.IsZero(); connected && !o.hasPassed {
+		// The checks connect later than the calls did, and may fail only for that, as after a certificate has expired.
+		warnings = nil
+	}
 	o.logChanges(logger, warnings)
 	return &prober.Snapshot{Members: []prober.Member{member}, Leader: found.Leader, Lost: found.Lost, Warnings: warnings}, outdated
 }
