@@ -11,6 +11,9 @@ const habitPace = 3 * pace
 // startHabits returns when the workers of the application's habits have their streams.
 func (a *app) startHabits(workers *sync.WaitGroup) {
 	h := a.Habits
+	if h.Jobs && a.Profile.Locks {
+		workers.Go(a.runJobs)
+	}
 	if h.STM {
 		workers.Go(a.transfer)
 	}

@@ -130,6 +130,7 @@ func (r *run) startApp(ctx context.Context, client string) (err error) {
 	// Where calls are slow, chance would decide whether an application's contenders take turns or wait for each
 	// other, which takes ten times as long.
 	cfg.Habits.Contended = sc.slowsCalls()
+	cfg.Habits.Jobs = true
 	if sc.Gateway != nil {
 		cfg.Client = cmp.Or(sc.Client, load.Official)
 	}

@@ -12,6 +12,8 @@ type Set struct {
 	Sparse bool
 	// Contended makes the standard workers hold their lock for longer than they pause, so that each waits for the other.
 	Contended bool
+	// Jobs adds a worker that does not repeat a failed Unlock or Resign, if the application takes locks at all.
+	Jobs bool
 
 	STM          bool          // transfer between two keys by concurrency.NewSTM
 	Ordering     bool          // read serializably through clientv3/ordering

@@ -21,6 +21,8 @@ const (
 	Reported = "reported"
 	// Warned is one entry of client.Warnings. Key is the cause and Value the detail.
 	Warned = "warned"
+	// Unreleased is a failed Unlock or Resign that was not repeated. Key is the holder's key and Value the error.
+	Unreleased = "unreleased"
 )
 
 // ClosedSilently is the error in the record of a watch whose channel was closed without one.
