@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/loss"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -43,12 +44,12 @@ func Compare(p load.Play, excepted ...Loss) (findings []Finding) {
 	ours, official := p.Apps[load.Ours], p.Apps[load.Official]
 	add(SafetyRule, safety(ours, p, wrongEvents)...)
 	add(lateWriteRule, LateWrites(ours, p)...)
-	if len(lostQuietWatches(official, p)) > 0 {
+	if len(unexceptedLosses(official, p)[LostQuietWatches]) > 0 {
 		excepted = append(slices.Clip(excepted), LostQuietWatches)
 	}
 	worse := worseLosses(p, excepted)
-	for _, loss := range slices.Sorted(maps.Keys(worse)) {
-		add(Rule(loss), worse[loss])
+	for _, kind := range slices.Sorted(maps.Keys(worse)) {
+		add(Rule(kind), worse[kind])
 	}
 	if slices.Contains(excepted, LostTime) {
 		return findings
@@ -56,7 +57,9 @@ func Compare(p load.Play, excepted ...Loss) (findings []Finding) {
 	if behind := unfinishedWatches(ours, p); len(behind) > 0 && len(unfinishedWatches(official, p)) == 0 {
 		add(catchUpRule, behind[0])
 	}
-	ourWait, officialWait := LongestWait(Waits(ours, p), ""), LongestWait(Waits(official, p), "")
+	exceptedWaits := loss.ExceptedWaitsOf(ours)
+	ourWaits := slices.DeleteFunc(Waits(ours, p), func(w Wait) bool { return exceptedWaits.Cover(w.Worker, w.From) })
+	ourWait, officialWait := LongestWait(ourWaits, ""), LongestWait(Waits(official, p), "")
 	if ourWait.For > officialWait.For+waitMargin {
 		add(waitRule, fmt.Sprintf("%s waited %v, the official client %v", ourWait.Worker, ourWait, officialWait))
 	}

@@ -9,13 +9,15 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/loss"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
 // isLoss leaves out the reads that were ahead of their member, which have a rule of their own.
 func isLoss(r load.Record, p load.Play) bool {
-	_, lost := lossOf(r)
-	return lost && r.Begin.Before(p.Ended) && !isFutureRevision(r)
+	_, lost := loss.Of(r)
+	isJudged := r.Excepted == "" && r.Begin.Before(p.Ended)
+	return lost && isJudged && !isFutureRevision(r)
 }
 
 // hasEqualChances reports whether a fault hits the worker as it hits its reference. With a single stream or a rare call,
@@ -32,8 +34,8 @@ func habitLosses(p load.Play, excepted []Loss) (findings []Finding) {
 		load.Official: keep(p.Apps[load.Official], func(r load.Record) bool { return isLoss(r, p) }),
 	}
 	worse := worseLosses(p, excepted)
-	for _, loss := range slices.Sorted(maps.Keys(worse)) {
-		findings = append(findings, Finding{Rule(loss), worse[loss]})
+	for _, kind := range slices.Sorted(maps.Keys(worse)) {
+		findings = append(findings, Finding{Rule(kind), worse[kind]})
 	}
 	return findings
 }
@@ -68,7 +70,7 @@ func compareLosers(p load.Play, counts func(load.Record) bool, tooMany func(kind
 	return bad
 }
 
-// calmLosses finds what outlasts a fault, or needs none. No exception applies, and no loss during a fault excuses it.
+// calmLosses finds what outlasts a fault, or needs none. No loss during a fault excuses it.
 func calmLosses(p load.Play, truth habit.Truth) []string {
 	inCalm := func(r load.Record) bool { return isLoss(r, p) && truth.Calm(happened(r), settleTime) }
 	return compareLosers(p, inCalm, func(_ habit.Kind, ours, references int) bool { return ours > references })
@@ -91,8 +93,8 @@ func spreadLosses(p load.Play, excepted []Loss) []string {
 	}
 	workers := groupByKind(p.Apps[load.Ours], func(load.Record) bool { return true })
 	counts := func(r load.Record) bool {
-		loss, _ := lossOf(r)
-		return habit.Adds(r.Worker) && isLoss(r, p) && (isRefusedToken(r) || !slices.Contains(excepted, loss))
+		kind, _ := loss.Of(r)
+		return habit.Adds(r.Worker) && isLoss(r, p) && (isRefusedToken(r) || !slices.Contains(excepted, Loss(kind)))
 	}
 	return compareLosers(p, counts, func(kind habit.Kind, ours, references int) bool {
 		return references > 0 && ours > 2*references && 2*ours > len(workers[kind].workers)
@@ -106,7 +108,9 @@ func isRefusedToken(r load.Record) bool {
 // silentEnds describes the watches that were closed without an error. clientv3 itself drops the error of a broken stream
 // if the reader is slow, so a reference that does the same excuses them.
 func silentEnds(ours []load.Record, p load.Play) (bad []string) {
-	silent := func(r load.Record) bool { return r.Err == habit.ClosedSilently && habit.Adds(r.Worker) }
+	silent := func(r load.Record) bool {
+		return r.Err == habit.ClosedSilently && habit.Adds(r.Worker) && r.Excepted == ""
+	}
 	if slices.ContainsFunc(p.Apps[load.Official], silent) {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/loss"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -67,10 +68,11 @@ func stuckWorkers(p load.Play, truth habit.Truth, faultsExcepted bool) (bad []st
 
 func stuckWorker(p load.Play, kind habit.Kind, truth habit.Truth, faultsExcepted bool) string {
 	ours, references := silences(p.Apps[load.Ours], p, kind), silences(p.Apps[load.Official], p, kind)
+	excepted := loss.ExceptedWaitsOf(p.Apps[load.Ours])
 	for _, worker := range slices.Sorted(maps.Keys(ours)) {
 		for _, silence := range ours[worker] {
 			from, to, margin := silence[0], silence[1], waitMargin
-			if to.Sub(from) <= margin || truth.HoldsCall(kind, from) {
+			if to.Sub(from) <= margin || excepted.Cover(worker, from) {
 				continue
 			}
 			if !truth.Calm(habit.Period{From: from, To: to}, settleTime) {

@@ -2,29 +2,11 @@ package judge
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
 func quietWatchName(r load.Record) string { return fmt.Sprintf("%s's watch of %q", r.Worker, r.Key) }
-
-// lostQuietWatches describes the quiet watches that ended or stayed silent.
-func lostQuietWatches(app []load.Record, p load.Play) []string {
-	lost := map[string]string{}
-	for _, r := range app {
-		switch r.What {
-		case load.QuietOpened:
-			lost[quietWatchName(r)] = quietWatchName(r) + " never delivered the final write"
-		case load.QuietEnded:
-			lost[quietWatchName(r)] = fmt.Sprintf("%s ended %s: %s", quietWatchName(r), when(p, r.End), r.Value)
-		case load.QuietEvent:
-			delete(lost, quietWatchName(r))
-		}
-	}
-	return slices.Sorted(maps.Values(lost))
-}
 
 // quietEvents is the safety check that a quiet watch delivers nothing but the final write, once.
 func quietEvents(app []load.Record, p load.Play) (bad []string) {
@@ -36,7 +18,7 @@ func quietEvents(app []load.Record, p load.Play) (bad []string) {
 	}
 	delivered := map[string]bool{}
 	for _, r := range app {
-		if r.What != load.QuietEvent {
+		if r.What != load.QuietEvent || r.Excepted != "" {
 			continue
 		}
 		switch name := quietWatchName(r); {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/loss"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -35,7 +36,8 @@ func wrongEvents(app []load.Record, p load.Play) []string {
 
 // unfinishedWatches describes the watches that did not reach the final write.
 func unfinishedWatches(app []load.Record, p load.Play) []string {
-	return describe(slices.DeleteFunc(flaws(app, p), func(f flaw) bool { return f.what != cutShort }), p)
+	excepted := loss.ExceptedWaitsOf(app)
+	return describe(slices.DeleteFunc(flaws(app, p), func(f flaw) bool { return f.what != cutShort || excepted.Cover(f.worker, f.at) }), p)
 }
 
 func describe(flaws []flaw, p load.Play) (bad []string) {

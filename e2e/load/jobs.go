@@ -37,7 +37,7 @@ func (a *app) runJob(session *concurrency.Session, job int) {
 	if !a.pause(a.stop, a.callInterval()) || err != nil {
 		return
 	}
-	r := Record{Worker: "job", What: habit.Unreleased, Begin: time.Now(), Key: key()}
+	r := Record{Worker: "client", What: habit.Unreleased, Begin: time.Now(), Key: key()}
 	if err := a.do(release); err != nil {
 		r.Value = err.Error()
 		a.out.add(r)

@@ -43,6 +43,8 @@ type Record struct {
 	Member  uint64 `json:"member,omitempty"`  // the ID of the member that sent it
 	PrevKV  bool   `json:"prevKV,omitempty"`  // the watch asked for previous values
 	PrevRev int64  `json:"prevRev,omitempty"` // the revision of the previous value; 0 if none came
+
+	Excepted string `json:"excepted,omitempty"` // the documented exception that the judge has applied to it
 }
 
 // Change is one change in the store's own history.

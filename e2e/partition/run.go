@@ -65,11 +65,15 @@ func (s runFlags) run(cmd *cobra.Command, patterns []string) error {
 	if err != nil {
 		return err
 	}
+	totals := totalsOf(results)
+	if len(totals) > 1 {
+		fmt.Fprint(cmd.OutOrStdout(), "\n", totals)
+	}
 	fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n%s\n", report.Summary(results), page)
 	if cmd.Context().Err() != nil {
 		return errors.New("interrupted")
 	}
-	if !report.Well(results) {
+	if !report.Well(results) || len(totals.Failures()) > 0 {
 		return errFailed
 	}
 	return nil

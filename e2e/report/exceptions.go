@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 	"github.com/quorumwise/quorumwise/e2e/scenario"
@@ -23,7 +25,10 @@ func (e exceptedLoss) String() string {
 // exceptedLosses leaves out the exceptions that the result did not need.
 func exceptedLosses(r scenario.Result) (all []exceptedLoss) {
 	sc, last := r.Scenario, r.Last()
-	exceptions := slices.Concat(sc.Exceptions, last.Exceptions)
+	exceptions, uses := slices.Clone(sc.Exceptions), verdict.Uses(last.Play)
+	if len(uses) == 0 {
+		exceptions = append(exceptions, last.Exceptions...) // The result was not made by package scenario.
+	}
 	if sc.Revoked != "" {
 		exceptions = append(exceptions, scenario.Exception{Loss: judge.LostLeases, Reason: sc.Revoked})
 	}
@@ -41,7 +46,19 @@ func exceptedLosses(r scenario.Result) (all []exceptedLoss) {
 			all = append(all, exceptedLoss{e, sc.Name, n})
 		}
 	}
+	for _, use := range uses {
+		if kind := judge.Loss(use.Kind); use.Kind != loss.Time && !covers(exceptions, kind) {
+			all = append(all, exceptedLoss{scenario.Exception{Loss: kind, Reason: string(use.Exception)}, sc.Name, use.Count})
+		}
+	}
 	return all
+}
+
+// covers reports whether a scenario's own exceptions already account for a kind of loss.
+func covers(exceptions []scenario.Exception, kind judge.Loss) bool {
+	return slices.ContainsFunc(exceptions, func(e scenario.Exception) bool {
+		return e.Loss == kind || e.Loss == judge.FailedWrites && kind == judge.FailedLocks
+	})
 }
 
 // markExcepted formats a total of the given kinds of loss, as in "5 (3 excepted)".

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/loss"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -66,7 +67,7 @@ func deliveredFinalWrite(records []load.Record) bool {
 			busyEnded := r.Key == load.BusyKey && (r.Value == load.FinalValue || r.Err != "")
 			done[r.Worker] = done[r.Worker] || r.Key == load.BeatEnd || busyEnded
 		case load.QuietOpened, load.QuietEvent, load.QuietEnded:
-			done[r.Worker+r.Key] = r.What != load.QuietOpened && (!isProgress(r) || done[r.Worker+r.Key])
+			done[r.Worker+r.Key] = r.What != load.QuietOpened && (!loss.IsProgress(r) || done[r.Worker+r.Key])
 		}
 	}
 	for _, delivered := range done {

@@ -19,14 +19,3 @@ var (
 // revokes describes etcd 3.7 and older. A leader that resumes after a pause still believes that it
 // leads, and revokes the leases that were renewed elsewhere in the meantime.
 const revokes = "a leader that was frozen for longer than a lease's TTL revokes the lease when it resumes"
-
-func (sc Scenario) exceptedLosses() []judge.Loss {
-	var losses []judge.Loss
-	for _, e := range sc.Exceptions {
-		losses = append(losses, e.Loss)
-	}
-	if sc.Revoked != "" {
-		losses = append(losses, judge.LostLeases)
-	}
-	return losses
-}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 )
 
 const (
@@ -11,7 +12,7 @@ const (
 	late = 10 * time.Second
 
 	slowSync     = 200 * time.Millisecond // the disk latency at which --move-slow-leader must act
-	pastRecovery = recoveryTime + 5*time.Second
+	pastRecovery = verdict.RecoveryTime + 5*time.Second
 
 	// mildSync also counts as slow. It is for scenarios in which all voters are slow, where slowSync would
 	// bring lock calls so close to their deadline that chance decides which client fails one.

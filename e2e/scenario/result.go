@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -18,7 +20,7 @@ type Status string
 const (
 	Passed       Status = "passed"
 	Failed       Status = "failed"       // ours broke a promise
-	Inconclusive Status = "inconclusive" // the official client did not get stuck: it has shown nothing
+	Inconclusive Status = "inconclusive" // it has shown nothing, or the machine may have been too busy
 	Skipped      Status = "skipped"      // it can't be played here
 	Broken       Status = "broken"       // it could not be played to its end
 )
@@ -35,15 +37,17 @@ type Try struct {
 	Play   load.Play
 	Sums   map[string]judge.Summary // by client
 	Status Status
-	Why    []string     // one sentence each
-	late   bool         // it failed only in what a machine that is too busy can cause
-	rules  []judge.Rule // that a seed broke
+	Why    []string // one sentence each
 
-	Exceptions []Exception // A seed has none of its own. These are the ones whose conditions this attempt met.
+	Exceptions []Exception // those that have applied to a loss; each record of Play names its own
+
+	findings []judge.Finding
 }
 
 // Late reports whether the try failed only on timing, which a busy machine can cause.
-func (t Try) Late() bool { return t.late }
+func (t Try) Late() bool {
+	return len(t.findings) > 0 && !slices.ContainsFunc(t.findings, func(f judge.Finding) bool { return f.Rule != verdict.TimingRule })
+}
 
 // Last is the try that counts.
 func (r Result) Last() Try { return r.Tries[len(r.Tries)-1] }
@@ -71,15 +75,6 @@ func Run(ctx context.Context, sc Scenario, o Options) Result {
 	return r
 }
 
-// status returns what the attempts so far amount to, and whether that is final.
-func (sc Scenario) status(tries []Try) (status Status, final bool) {
-	if sc.plan != nil {
-		return seedStatus(tries)
-	}
-	last := tries[len(tries)-1]
-	return last.Status, len(tries) == 2 || last.Status != Inconclusive && !last.late
-}
-
 // Once plays a scenario once and judges it.
 func Once(ctx context.Context, sc Scenario, o Options) Try {
 	if o.simulation = virtual.From(ctx); o.simulation != nil {
@@ -93,8 +88,6 @@ func (sc Scenario) attempt(ctx context.Context, o Options) Try {
 	if err != nil {
 		return Try{Play: r.play, Status: Broken, Why: []string{err.Error()}}
 	}
-	if sc.plan != nil {
-		return sc.judgeSeed(r.play, r.aimed.ID(), r.exposure)
-	}
-	return sc.judge(r.play)
+	r.facts.Simulated, r.facts.Target = o.simulation != nil, r.aimed.ID()
+	return sc.judge(r.play, r.facts)
 }

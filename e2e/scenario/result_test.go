@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -64,7 +65,7 @@ func TestRules(t *testing.T) {
 		{"nothing works", calm, deadCluster, Inconclusive, "served nobody"},
 		{"a tighter limit is missed", Scenario{Calm: true, MaxWait: time.Second}, played(1500*time.Millisecond, 0), Failed, "1.5 s"},
 	} {
-		got := c.sc.judge(c.play)
+		got := c.sc.judge(c.play, verdict.Facts{})
 		if why := fmt.Sprint(got.Why); got.Status != c.want || !strings.Contains(why, c.why) {
 			t.Errorf("%s: %s %s, want %s %q", c.name, got.Status, why, c.want, c.why)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -111,6 +112,6 @@ func (sc Scenario) Supported(o Options) error {
 func (sc Scenario) usesRelay() bool { return sc.Gateway != nil && !sc.GRPC }
 
 // Patience is how long anything of ours may wait after a fault, not counting an election.
-const Patience = 2 * time.Second
+const Patience = verdict.Patience
 
 const all = 9 // of Shims: more than any cluster has members

@@ -10,6 +10,8 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 )
 
 const (
@@ -18,13 +20,6 @@ const (
 	// crashStall precedes a crash, so that both applications have calls in flight at the member.
 	crashStall = 300 * time.Millisecond
 )
-
-// incident is a fault of a seed as it has happened.
-type incident struct {
-	kind    draw.Kind
-	members []uint64 // The IDs of those that it singled out. A stall in turn is an incident for each member.
-	period           // From its injection until it was healed.
-}
 
 // drawnFaults is the act of a seed for whoever has only a [Stage].
 func drawnFaults(p draw.Plan) Act {
@@ -55,14 +50,15 @@ func (r *run) injectDrawnFaults(ctx context.Context, _ *Stage) (func() error, er
 func (r *run) inject(ctx context.Context, f draw.Fault, act Act) (func() error, error) {
 	r.note("fault: " + r.scenario.plan.Describe(f.Kind))
 	began, earlier := time.Now(), len(r.hits)
+	r.hitLeader = false
 	if heal, err := repeat(1, act, f.For, 0)(ctx, r.Stage); err != nil {
 		return heal, err
 	}
-	happened := incident{kind: f.Kind, period: period{began, time.Now()}}
+	happened := verdict.Incident{Kind: f.Kind, HitLeader: r.hitLeader, Period: habit.Period{From: began, To: time.Now()}}
 	for _, m := range r.hits[earlier:] {
-		happened.members = append(happened.members, m.ID())
+		happened.Members = append(happened.Members, m.ID())
 	}
-	r.exposure.incidents = append(r.exposure.incidents, happened)
+	r.facts.Incidents = append(r.facts.Incidents, happened)
 	return nil, r.setLag() // A partition has replaced it.
 }
 
@@ -98,7 +94,7 @@ func aimed(_ context.Context, s *Stage) (*cluster.Member, error) { return s.aime
 func failing(m *cluster.Member) Target {
 	return func(ctx context.Context, s *Stage) (*cluster.Member, error) {
 		current, err := leader(ctx, s)
-		s.exposure.leaderFailed = s.exposure.leaderFailed || current == m
+		s.hitLeader = s.hitLeader || current == m
 		return m, err
 	}
 }
@@ -119,7 +115,7 @@ func networkGone(rtt time.Duration) Act {
 		return func() error {
 			err := s.setRTT(ctx, rtt)
 			if s.options.Hosts {
-				s.exposure.packetsDropped = append(s.exposure.packetsDropped, period{began, time.Now()})
+				s.facts.PacketsDropped = append(s.facts.PacketsDropped, habit.Period{From: began, To: time.Now()})
 			}
 			return err
 		}, err

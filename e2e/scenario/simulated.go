@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
-	"github.com/quorumwise/quorumwise/e2e/judge"
 )
 
 // limitation is a way in which the simulation differs from real processes.
@@ -29,23 +28,10 @@ func (sc Scenario) simulate(ctx context.Context, o Options) Try {
 		return Try{Status: Skipped, Why: []string{err.Error()}}
 	}
 	t := sc.attempt(ctx, o)
-	if t.Status == Failed {
-		for i, why := range t.Why {
-			o.simulation.NoteFinding(string(t.ruleOf(i)), why)
-		}
+	for _, f := range t.findings {
+		o.simulation.NoteFinding(string(f.Rule), f.Text)
 	}
 	return t
-}
-
-// ruleOf returns the rule behind one sentence of a failed try. A named scenario tells only two apart.
-func (t Try) ruleOf(sentence int) judge.Rule {
-	switch {
-	case sentence < len(t.rules):
-		return t.rules[sentence]
-	case t.late:
-		return timingRule
-	}
-	return guaranteeRule
 }
 
 // note adds a line to the timeline of a simulation.

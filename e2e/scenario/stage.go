@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -33,7 +34,8 @@ type Stage struct {
 	aimed   *cluster.Member   // see Aim
 	hits    []*cluster.Member // each time that a fault singled one out
 
-	exposure exposure
+	facts     verdict.Facts // what the faults of a seed have done
+	hitLeader bool          // the current one has made the leader fail
 }
 
 // Setup starts the network and the cluster for a scenario, without applications.

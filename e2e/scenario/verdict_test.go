@@ -1,30 +1,79 @@
 package scenario
 
 import (
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-func TestOnlyWritesMayWaitForAStalledLeader(t *testing.T) {
-	for kind, passes := range map[string]bool{"put": true, "lock": true, "get": false, "watch": false} {
-		waits := judge.Summary{Longest: map[string]judge.Interruption{kind: {Kind: kind, For: 4 * time.Second}}}
-		if bad := (Scenario{WritesWait: true}).checkTiming(waits, waits); (len(bad) == 0) != passes {
-			t.Errorf("%s: %v, want to pass: %v", kind, bad, passes)
+func TestVerdictOnLockRPCs(t *testing.T) {
+	base := played(0, 5*time.Second)
+	// turn is a hold of 100 ms that begins so long after the heal.
+	turn := func(worker, lock string, after time.Duration) []load.Record {
+		got := base.Healed.Add(after)
+		released := got.Add(100 * time.Millisecond)
+		return []load.Record{
+			{Worker: worker, What: load.Locked, Begin: base.Began, End: got, Key: lock, Value: worker},
+			{Worker: worker, What: load.Unlocked, Begin: released, End: released, Key: lock, Value: worker},
+		}
+	}
+	const soon = 500 * time.Millisecond
+	recovers := turn("lockrpc 0", "/a", soon)
+	twoHolders := append(turn("lockrpc 0", "/a", soon), turn("lockrpc 1", "/a", soon+time.Millisecond)...)
+	refused := turn("lockrpc 0", "/a", soon)[:1]
+	refused[0].Err = "unavailable"
+	for _, c := range []struct {
+		name           string
+		ours, official []load.Record
+		want           Status
+		late           bool
+		why            string
+	}{
+		{"a call waits for the heal", recovers, nil, Passed, false, ""},
+		{"the official client has two holders", recovers, twoHolders, Passed, false, ""},
+		{"ours has two holders", twoHolders, twoHolders, Failed, false, `lockrpc 1 got "/a"`},
+		{"one lock stays stuck", append(turn("campaign 0", "/b", -soon), recovers...), nil, Failed, true, `nobody got "/b" in the 1.0 s after the heal`},
+		{"only the end of the run frees it", turn("lockrpc 0", "/a", 3*soon), nil, Failed, true, `nobody got "/a"`},
+		{"calls only fail", refused, refused, Failed, false, `nobody got "/a"`},
+	} {
+		p := base
+		p.Apps = map[string][]load.Record{
+			load.Ours:     slices.Concat(base.Apps[load.Ours], c.ours),
+			load.Official: slices.Concat(base.Apps[load.Official], c.official),
+		}
+		got := Scenario{LockRPCs: true}.judge(p, verdict.Facts{})
+		if why := fmt.Sprint(got.Why); got.Status != c.want || got.Late() != c.late || !strings.Contains(why, c.why) {
+			t.Errorf("%s: %s %s, late: %v; want %s %q, late: %v", c.name, got.Status, why, got.Late(), c.want, c.why, c.late)
 		}
 	}
 }
 
-func TestAContendedLockExcusesNoOtherWait(t *testing.T) {
-	lock := load.Record{Worker: "lock 0", What: load.Locked, End: second(15)}
-	get := func(end int) load.Record { return load.Record{Worker: "get 0", What: load.Get, End: second(end)} }
-	for end, want := range map[int]Status{9: Passed, 12: Failed} {
-		p := playOf(get(end), lock)
-		p.Apps[load.Official] = []load.Record{get(8), lock}
-		if bad := (Scenario{Grey: true, Needs: SlowDisks}).checkOtherWaits(p); (len(bad) == 0) != (want == Passed) {
-			t.Errorf("our read waits %d s, the official client's 8 s: got %v, want %s", end, bad, want)
+func TestStatusOfAttemptsOnRealProcesses(t *testing.T) {
+	broke := func(rule judge.Rule) Try { return Try{Status: Failed, findings: []judge.Finding{{Rule: rule}}} }
+	slow, lossy := broke(verdict.TimingRule), broke(verdict.GuaranteeRule)
+	passed, broken := Try{Status: Passed}, Try{Status: Broken, Why: []string{"so"}}
+	for name, c := range map[string]struct {
+		sc    Scenario
+		tries []Try
+		want  Status
+	}{
+		"a scenario is late once":       {Scenario{}, []Try{slow, passed}, Passed},
+		"it is late twice":              {Scenario{}, []Try{slow, slow}, Failed},
+		"it breaks":                     {Scenario{}, []Try{broken}, Broken},
+		"a seed breaks different rules": {FromSeed(1), []Try{slow, lossy}, Inconclusive},
+		"it breaks each time":           {FromSeed(1), []Try{broken, broken}, Broken},
+	} {
+		for i := range c.tries {
+			status, final := c.sc.status(c.tries[:i+1])
+			if final != (i == len(c.tries)-1) || final && status != c.want {
+				t.Errorf("%s: %s after attempt %d, final: %v; want %s after attempt %d", name, status, i+1, final, c.want, len(c.tries))
+			}
 		}
 	}
 }

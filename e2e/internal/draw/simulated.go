@@ -198,9 +198,13 @@ func (p Plan) Rest() time.Duration {
 // tokens create all their watches again.
 func (p Plan) OutlivesTokens() bool {
 	const tokenTTL = 5 * time.Minute
-	revoked := p.Has(PasswordReset) || p.Obstacle == PermissionRevoked || p.JWT && p.Has(UsersChange)
 	forgotten := !p.JWT && (p.Has(RollingRestart, RestartAndLead, Snapshot, Replacement) || p.Members == 1 && p.Has(Restart))
-	return p.Auth && (p.Rest() >= tokenTTL || revoked || forgotten)
+	return p.Auth && (p.Rest() >= tokenTTL || p.RevokesTokens() || forgotten)
+}
+
+// RevokesTokens reports whether an administrator takes something from the applications' first tokens.
+func (p Plan) RevokesTokens() bool {
+	return p.Has(PasswordReset) || p.Obstacle == PermissionRevoked || p.JWT && p.Has(UsersChange)
 }
 
 // Has reports whether the plan has a fault of any of the kinds.

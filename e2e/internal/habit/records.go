@@ -23,6 +23,8 @@ const (
 	Warned = "warned"
 	// Unreleased is a failed Unlock or Resign that was not repeated. Key is the holder's key and Value the error.
 	Unreleased = "unreleased"
+	// Waited is added by the judge for a wait to which an exception applies. Key is the worker.
+	Waited = "waited"
 )
 
 // ClosedSilently is the error in the record of a watch whose channel was closed without one.
@@ -30,6 +32,15 @@ const ClosedSilently = "the channel was closed without an error"
 
 // Kind is the first word in the name of a worker.
 type Kind string
+
+// The standard workers that rules tell apart.
+const (
+	Get   Kind = "get"
+	Put   Kind = "put"
+	Txn   Kind = "txn"
+	Watch Kind = "watch"
+	Mutex Kind = "lock"
+)
 
 // The kinds of worker that habits add.
 const (

@@ -1,7 +1,6 @@
 package habit
 
 import (
-	"slices"
 	"time"
 
 	"github.com/quorumwise/quorumwise/prober"
@@ -16,14 +15,15 @@ type Truth struct {
 	Disturbed []Period
 	// Impaired lists when a member certainly could not serve the client.
 	Impaired []Impairment
-	// Unconnected is when the gateway could connect to no member, so that calls waited until their deadline.
-	Unconnected []Period
 	// Warnings are the causes that the deployment justifies without any fault.
 	Warnings []prober.Cause
 }
 
 // Period includes both of its ends.
 type Period struct{ From, To time.Time }
+
+// Overlaps reports whether the period shares a moment with the time from one moment to another.
+func (p Period) Overlaps(from, to time.Time) bool { return !p.From.After(to) && !p.To.Before(from) }
 
 // AllMembers is the ID in an [Impairment] of the whole cluster.
 const AllMembers = 0
@@ -37,7 +37,7 @@ type Impairment struct {
 // Calm reports whether nothing was disturbed during the period, nor in the given time before it.
 func (t Truth) Calm(during Period, settle time.Duration) bool {
 	for _, d := range t.Disturbed {
-		if !d.From.After(during.To) && !d.To.Add(settle).Before(during.From) {
+		if d.Overlaps(during.From.Add(-settle), during.To) {
 			return false
 		}
 	}
@@ -52,11 +52,4 @@ func (t Truth) ImpairedFor(member uint64, at time.Time) (longest time.Duration) 
 		}
 	}
 	return longest
-}
-
-// HoldsCall reports whether the gateway had no member for the unary call of a raw stub that began at this time.
-// A direct connection fails such a call at once, and clientv3 waits either way.
-func (t Truth) HoldsCall(kind Kind, began time.Time) bool {
-	isUnary := kind == StubGet || kind == StubPut || kind == StubRereader
-	return isUnary && slices.ContainsFunc(t.Unconnected, func(p Period) bool { return !began.Before(p.From) && began.Before(p.To) })
 }

@@ -11,30 +11,20 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/simulation"
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 	"github.com/quorumwise/quorumwise/e2e/scenario"
 )
 
-// The rules that the search adds to those of the scenarios.
-const (
-	harnessRule judge.Rule = "harness" // The scenario could not be played to its end.
-	leakRule    judge.Rule = "leak"    // Goroutines have outlived the run.
-	crashRule   judge.Rule = "crash"   // The program has panicked, or its virtual time stood still.
-)
-
 // attempt is one play of a job.
 type attempt struct {
-	Findings []judge.Finding
-	// Without findings, the status is Passed, or else Why explains it.
-	Status   scenario.Status
-	Why      []string
+	verdict.Attempt
+	Skipped  bool // Its doubt is the reason.
+	Tally    verdict.Tally
 	Timeline []simulation.Event
-}
-
-func (a attempt) broke(rule judge.Rule) bool {
-	return slices.ContainsFunc(a.Findings, func(f judge.Finding) bool { return f.Rule == rule })
+	logs     string // The directory, which is kept only after a finding.
 }
 
 // playOnce plays a job in this program. It leaves logs in dir, and after a finding also the records.
@@ -45,12 +35,15 @@ func playOnce(t *testing.T, j job, dir string) attempt {
 		options := scenario.Options{Dir: dir, TLS: j.TLS, Auth: j.Auth, Topology: j.Topology}
 		network, try = n, scenario.Once(virtual.With(t.Context(), n), j.scenario(), options)
 	})
-	a := attempt{Status: try.Status, Why: try.Why, Findings: network.Findings()}
+	a := attempt{
+		Attempt: verdict.Attempt{Findings: network.Findings(), Doubts: try.Why},
+		Skipped: try.Status == scenario.Skipped, Tally: verdict.TallyOf(try.Play),
+	}
 	if try.Status == scenario.Broken {
-		a.Findings = append(a.Findings, judge.Finding{Rule: harnessRule, Text: strings.Join(try.Why, "; ")})
+		a.Findings = append(a.Findings, judge.Finding{Rule: verdict.HarnessRule, Text: strings.Join(try.Why, "; ")})
 	}
 	if leaked != "" {
-		a.Findings = append(a.Findings, judge.Finding{Rule: leakRule, Text: "goroutines have outlived the run:\n" + leaked})
+		a.Findings = append(a.Findings, judge.Finding{Rule: verdict.LeakRule, Text: "goroutines have outlived the run:\n" + leaked})
 	}
 	if len(a.Findings) > 0 {
 		a.Timeline = timeline(network.Timeline(), try.Play)
@@ -83,6 +76,9 @@ func losses(client string, records []load.Record) (events []simulation.Event) {
 		l := loss{habit.KindOf(r.Worker), lossIn(r)}
 		if l.text == "" {
 			continue
+		}
+		if r.Excepted != "" {
+			l.text = fmt.Sprintf("(excepted: %s) %s", r.Excepted, l.text)
 		}
 		if counts[l]++; counts[l] == 1 {
 			places[l] = len(events)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 )
 
 // fewSeeds are played without a flag. They are quick, and between them draw most kinds of deployment.
@@ -25,9 +26,8 @@ var (
 	withAuth  = flag.Bool("auth", false, "play named scenarios with passwords")
 	topology  = flag.String("topology", "", "play named scenarios with this `topology`, as in partition run")
 
-	workers  = flag.Int("workers", runtime.GOMAXPROCS(0), "how many attempts run at the same time")
-	repeats  = flag.Int("repeats", 4, "how often to play a seed or scenario again after a finding")
-	useKnown = flag.Bool("known", true, "let findings with a known cause pass; false reports them too")
+	workers = flag.Int("workers", runtime.GOMAXPROCS(0), "how many attempts run at the same time")
+	repeats = flag.Int("repeats", 4, "how often at most to play a seed or scenario again after a finding")
 )
 
 func TestSimulation(t *testing.T) {
@@ -39,19 +39,16 @@ func TestSimulation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := search{workerTest: t.Name(), workers: *workers, repeats: *repeats, out: os.Stdout}
-	if *useKnown {
-		s.causes = knownCauses
-	}
+	s := search{workerTest: t.Name(), workers: *workers, policy: verdict.Simulation(*repeats), out: os.Stdout}
 	if s.dir, err = os.MkdirTemp("", "simulation-"); err != nil {
 		t.Fatal(err)
 	}
 	defer os.Remove(s.dir) // It stays if it has logs.
-	outcomes, err := s.run(t.Context(), jobs)
+	results, err := s.run(t.Context(), jobs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if slices.ContainsFunc(outcomes, outcome.failsTest) {
+	if slices.ContainsFunc(results, result.failsTest) || len(totalsOf(results).Failures()) > 0 {
 		t.Fail()
 	}
 }

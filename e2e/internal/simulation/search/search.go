@@ -8,28 +8,26 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/quorumwise/quorumwise/e2e/scenario"
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 )
 
 // search plays jobs in several workers.
 type search struct {
 	workerTest string // See [worker].
 	workers    int
-	repeats    int     // How often a job is played again after a finding.
-	causes     []cause // Findings with these causes are known.
-	dir        string  // For the data of attempts, and the logs of those with a finding.
+	policy     verdict.Policy
+	dir        string // For the data of attempts, and the logs of those with a finding.
 	out        io.Writer
 }
 
-// run prints each outcome as it comes, and a summary. An error means that the search itself has failed.
-func (s search) run(ctx context.Context, jobs iter.Seq[job]) (outcomes []outcome, err error) {
+// run prints each result as it comes, and a summary. An error means that the search itself has failed.
+func (s search) run(ctx context.Context, jobs iter.Seq[job]) (results []result, err error) {
 	began, queue := time.Now(), make(chan job)
 	var mu sync.Mutex
 	workers, ctx := errgroup.WithContext(ctx)
@@ -38,13 +36,13 @@ func (s search) run(ctx context.Context, jobs iter.Seq[job]) (outcomes []outcome
 			w := &worker{test: s.workerTest}
 			defer w.stop()
 			for j := range queue {
-				o, err := s.play(w, j)
+				r, err := s.play(w, j)
 				if err != nil {
 					return err
 				}
 				mu.Lock()
-				outcomes = append(outcomes, o)
-				fmt.Fprintln(s.out, o)
+				results = append(results, r)
+				fmt.Fprintln(s.out, r)
 				mu.Unlock()
 			}
 			return nil
@@ -60,65 +58,60 @@ func (s search) run(ctx context.Context, jobs iter.Seq[job]) (outcomes []outcome
 	})
 	close(queue)
 	err = workers.Wait()
-	fmt.Fprintln(s.out, summary(outcomes, time.Since(began)))
-	return outcomes, err
+	if totals := totalsOf(results); len(totals) > 1 {
+		fmt.Fprint(s.out, totals)
+	}
+	fmt.Fprintln(s.out, summary(results, time.Since(began)))
+	return results, err
 }
 
-func (s search) play(w *worker, j job) (o outcome, err error) {
-	o.job = j
-	for range maxInconclusive {
-		if o.first, o.causes, o.logs, err = s.attempt(w, j); err != nil {
-			return o, err
-		}
-		if o.first.Status != scenario.Inconclusive || len(o.first.Findings) > 0 {
-			break
-		}
-	}
-	for len(o.first.Findings) > 0 && len(o.repeats) < s.repeats {
-		repeat, _, logs, err := s.attempt(w, j)
+func (s search) play(w *worker, j job) (result, error) {
+	r := result{job: j, outcome: verdict.Undecided}
+	for r.outcome == verdict.Undecided {
+		a, err := s.attempt(w, j)
 		if err != nil {
-			return o, err
+			return r, err
 		}
-		repeat.Timeline = nil
-		if o.repeats = append(o.repeats, repeat); !slices.ContainsFunc(repeat.Findings, isCertain) {
-			os.RemoveAll(logs)
+		r.attempts = append(r.attempts, a)
+		if r.outcome = s.policy.Decide(r.verdicts()); a.Skipped {
+			r.outcome = skipped
 		}
 	}
-	return o, nil
+	return r, nil
 }
 
-// attempt plays a job once. If it has a new finding, its logs are kept, but not the members' data.
-func (s search) attempt(w *worker, j job) (a attempt, causes []cause, logs string, err error) {
+// attempt plays a job once. If it has a finding, its logs are kept, but not the members' data.
+func (s search) attempt(w *worker, j job) (attempt, error) {
 	dir, err := os.MkdirTemp(s.dir, j.name()+"-")
 	if err != nil {
-		return a, nil, "", err
+		return attempt{}, err
 	}
-	a, err = w.play(j, dir)
-	if a, causes = a.withoutKnown(j, s.causes); len(a.Findings) == 0 {
-		a.Timeline = nil
-		return a, causes, "", errors.Join(err, os.RemoveAll(dir))
+	a, err := w.play(j, dir)
+	if len(a.Findings) == 0 {
+		return a, errors.Join(err, os.RemoveAll(dir))
 	}
+	a.logs = dir
 	members, _ := filepath.Glob(filepath.Join(dir, "m*", "data")) // The pattern is valid.
 	for _, data := range members {
 		err = errors.Join(err, os.RemoveAll(filepath.Dir(data)))
 	}
-	return a, causes, dir, err
+	return a, err
 }
 
-func summary(outcomes []outcome, took time.Duration) string {
-	names := map[verdict][]string{}
-	for _, o := range outcomes {
-		names[o.verdict()] = append(names[o.verdict()], o.name())
+func summary(results []result, took time.Duration) string {
+	names := map[verdict.Outcome][]string{}
+	for _, r := range results {
+		names[r.outcome] = append(names[r.outcome], r.name())
 	}
 	var counts, lists []string
-	for _, v := range []verdict{passed, known, rare, failed, inconclusive, skipped} {
+	for _, v := range []verdict.Outcome{verdict.Passed, verdict.Rare, verdict.Failed, verdict.Inconclusive, skipped} {
 		if len(names[v]) == 0 {
 			continue
 		}
 		counts = append(counts, fmt.Sprint(len(names[v]), " ", v))
-		if v == rare || v == failed {
+		if v == verdict.Rare || v == verdict.Failed {
 			lists = append(lists, fmt.Sprintf("\n%s: %s", v, strings.Join(names[v], " ")))
 		}
 	}
-	return fmt.Sprintf("%d played in %v: %s%s", len(outcomes), took.Round(time.Second), strings.Join(counts, ", "), strings.Join(lists, ""))
+	return fmt.Sprintf("%d played in %v: %s%s", len(results), took.Round(time.Second), strings.Join(counts, ", "), strings.Join(lists, ""))
 }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 )
 
@@ -98,11 +99,11 @@ func (w *worker) play(j job, dir string) (a attempt, err error) {
 		}
 		if printed = append(printed, line...); err != nil {
 			w.stop()
-			a.Findings = []judge.Finding{{Rule: crashRule, Text: string(fromFailureOn(printed))}}
+			a.Findings = []judge.Finding{{Rule: verdict.CrashRule, Text: string(fromFailureOn(printed))}}
 			break
 		}
 	}
-	if a.broke(leakRule) {
+	if a.Broke(verdict.LeakRule) {
 		w.stop()
 	}
 	return a, os.WriteFile(filepath.Join(dir, "output.log"), printed, 0o644)

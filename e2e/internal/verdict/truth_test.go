@@ -1,17 +1,14 @@
-package scenario
+package verdict
 
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
 	"github.com/quorumwise/quorumwise/prober"
 )
-
-func second(n int) time.Time { return time.Unix(int64(n), 0) }
 
 func TestTruthFollowsTheIncidents(t *testing.T) {
 	const hit, other = 1, 2
@@ -29,12 +26,15 @@ func TestTruthFollowsTheIncidents(t *testing.T) {
 		"forgotten by a NAT":   {kind: draw.NATForgets},
 		"no second connection": {kind: draw.Restart, obstacle: draw.ConnectionsRefused, during: []uint64{hit}},
 	} {
-		e := exposure{incidents: []incident{{kind: c.kind, members: []uint64{hit}, period: period{second(10), second(30)}}}}
-		truth := truthOf(draw.Plan{Members: 3, Obstacle: c.obstacle}, load.Play{Ended: second(100)}, e)
-		impaired := func(at int) []uint64 {
-			return slices.DeleteFunc([]uint64{hit, other}, func(m uint64) bool { return truth.ImpairedFor(m, second(at)) == 0 })
+		facts := Facts{
+			Plan:      draw.Plan{Members: 3, Obstacle: c.obstacle},
+			Incidents: []Incident{{Kind: c.kind, Members: []uint64{hit}, Period: habit.Period{From: at(10), To: at(30)}}},
 		}
-		calm := func(at int) bool { return truth.Calm(habit.Period{From: second(at), To: second(at)}, 0) }
+		truth := trial{Facts: facts, play: load.Play{Ended: at(100)}}.truth()
+		impaired := func(second float64) []uint64 {
+			return slices.DeleteFunc([]uint64{hit, other}, func(m uint64) bool { return truth.ImpairedFor(m, at(second)) == 0 })
+		}
+		calm := func(second float64) bool { return truth.Calm(habit.Period{From: at(second), To: at(second)}, 0) }
 		if during, after := impaired(20), impaired(50); !slices.Equal(during, c.during) || !slices.Equal(after, c.after) {
 			t.Errorf("%s: impaired are %v during it and %v after it, want %v and %v", name, during, after, c.during, c.after)
 		}

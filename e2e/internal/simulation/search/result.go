@@ -1,0 +1,79 @@
+package search
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/simulation"
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
+)
+
+// skipped is the outcome of a scenario that needs real processes.
+const skipped verdict.Outcome = "skipped"
+
+// result is a job and what came of it.
+type result struct {
+	job
+	outcome  verdict.Outcome
+	attempts []attempt
+}
+
+func (r result) verdicts() (all []verdict.Attempt) {
+	for _, a := range r.attempts {
+		all = append(all, a.Attempt)
+	}
+	return all
+}
+
+// failsTest includes a named scenario that shows nothing, because somebody wrote it to show something.
+func (r result) failsTest() bool {
+	return r.outcome == verdict.Failed || r.outcome == verdict.Inconclusive && !r.isSeed()
+}
+
+func totalsOf(results []result) (totals verdict.Totals) {
+	for _, r := range results {
+		if i := slices.IndexFunc(r.attempts, attempt.IsJudged); i >= 0 {
+			totals = append(totals, r.attempts[i].Tally)
+		}
+	}
+	return totals
+}
+
+const (
+	maxFindingLines  = 60
+	maxTimelineLines = 120
+)
+
+// String is one line unless there is a finding. It then shows the last attempt that had one, which has decided a failure.
+func (r result) String() string {
+	heading := fmt.Sprintf("%s: %s", r.name(), r.outcome)
+	for _, a := range slices.Backward(r.attempts) {
+		if len(a.Findings) > 0 {
+			return heading + strings.ReplaceAll("\n"+r.describe(a), "\n", "\n    ")
+		}
+	}
+	if r.outcome == verdict.Passed {
+		return heading
+	}
+	return fmt.Sprintf("%s: %s", heading, r.attempts[0].Doubts[0])
+}
+
+func (r result) describe(a attempt) string {
+	lines := []string{r.about()}
+	for _, f := range a.Findings {
+		lines = append(lines, fmt.Sprintf("[%s; in %d of %d attempts] %s", f.Rule, verdict.Breaks(r.verdicts(), f.Rule), len(r.attempts), firstLines(f.Text, maxFindingLines)))
+	}
+	if len(a.Timeline) > 0 {
+		lines = append(lines, "Timeline, in seconds:", firstLines(simulation.Lines(a.Timeline), maxTimelineLines))
+	}
+	return strings.Join(append(lines, "Logs: "+a.logs, "To repeat it: go test ./e2e/internal/simulation/search -v "+r.flags()), "\n")
+}
+
+func firstLines(text string, most int) string {
+	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
+	if len(lines) > most {
+		lines = append(lines[:most], fmt.Sprintf("(and %d more lines)", len(lines)-most))
+	}
+	return strings.Join(lines, "\n")
+}

@@ -1,0 +1,231 @@
+package verdict
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+	"github.com/quorumwise/quorumwise/e2e/judge"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// exception is a documented case in which a loss does not count against our client.
+type exception struct {
+	name Name
+	// manual is how its row begins in the section "Exceptions" of docs/guarantees.md.
+	manual  string
+	applies func(trial, loss.Loss) bool
+	// It also applies to the official client, whose loss would otherwise excuse all of ours.
+	eitherClient bool
+}
+
+// Name identifies an exception in records and totals.
+type Name string
+
+// exceptions are all that there are. The first that applies to a loss names it.
+var exceptions = []exception{
+	{name: "the leader is lost", manual: "The leader is lost", applies: trial.wasAtLostLeader},
+	{name: "the leader stalls beyond a lease's TTL", manual: "The leader freezes or defragments", applies: trial.wasRevokedByStalledLeader},
+	{name: "the TCP relay reconnects", manual: "You use the gateway's TCP relay", applies: trial.followsRelayReconnect},
+	{name: "a connection is reset for an abandoned write", manual: "A write is given up during a network outage", applies: trial.followsReset},
+	{name: "a distant member restarts", manual: "Any member crashes", applies: trial.waitedForDistantRestart},
+	{name: "a waiting lock's connection is dead", manual: "The connection of a waiting `Lock`", applies: trial.waitedOnDeadConnection},
+
+	{name: "the deadline has no room for a login", manual: "The leader has restarted and forgotten your token", applies: trial.hadNoTimeToLogIn},
+	{name: "Lock has an outdated JWT", manual: "Users or roles change, with JWT", applies: trial.isLockWithOutdatedJWT},
+	{name: "a member does not know a new token yet", manual: "A watch follows its login at once", applies: trial.isLoginRace, eitherClient: true},
+
+	{name: "the gateway restarts", manual: "The gateway restarts", applies: trial.followsGatewayRestart},
+	{name: "the gateway waits for a member", manual: "All members are down", applies: trial.waitedForAnyMember},
+	{name: "the gateway looks for a member that knows the token", manual: "The leader has restarted and forgotten a client's token", applies: trial.waitedForTokenSearch},
+	{name: "the gateway hands a stream over", manual: "The gateway ends a watch stream", applies: trial.isFinalProgress},
+	{name: "the gateway reopens a stream for a refused watch", manual: "A watch of clientv3 has lost its permission", applies: trial.waitedForReopenedStream},
+	{name: "a client of the gateway cannot log in again", manual: "The client is not a clientv3 that has logged in", applies: trial.isWatchWithoutLogin},
+	{name: "clientv3 waits for a mutex with an old token", manual: "clientv3 adds a watch to an old stream", applies: trial.isLockOnStaleStream, eitherClient: true},
+	{name: "clientv3 hides an error from a slow reader", manual: "A watch of clientv3 ends while its reader is slow", applies: trial.isSilentEndBehindGateway, eitherClient: true},
+
+	{name: "the scenario declares it", manual: "A scenario can declare", applies: trial.isDeclared},
+}
+
+const (
+	// electionTime is how long after a short fault of the leader its successor can still be unknown.
+	electionTime = 2 * time.Second
+	// reconnectTime is how long gRPC's default backoff can keep a client from a gateway that is back.
+	reconnectTime = 2 * time.Second
+)
+
+// wasAtLostLeader covers the writes that a lost leader has not answered, and the wait for a mutex whose Lock or Unlock
+// was among them.
+func (t trial) wasAtLostLeader(l loss.Loss) bool {
+	// A leader that only stalls will answer. In a named scenario it can also be lost to the clients alone.
+	isLost := t.play.Elections > 0 || !t.isSeed() && !t.WritesWait
+	if !isLost || !t.during(l, hitLeader, electionTime) {
+		return false
+	}
+	if l.Is(loss.Time) && isOf(l, habit.Mutex) {
+		return t.hasFailedCall(l, func(call loss.Loss) bool { return isOf(call, habit.Mutex) && t.wasAtLostLeader(call) })
+	}
+	return l.Is(loss.Writes, loss.Locks) && !isRefusedToken(l)
+}
+
+// hasFailedCall reports whether a matching call of ours has failed during a wait.
+func (t trial) hasFailedCall(wait loss.Loss, matches func(loss.Loss) bool) bool {
+	return slices.ContainsFunc(loss.All(t.ours(), t.play), func(l loss.Loss) bool {
+		return l.IsCall() && habit.Period{From: l.Begin, To: l.End}.Overlaps(wait.Begin, wait.End) && matches(l)
+	})
+}
+
+// wasRevokedByStalledLeader covers the lease, and the calls that find it gone.
+func (t trial) wasRevokedByStalledLeader(l loss.Loss) bool {
+	ttl := cmp.Or(t.Plan.App.TTL, load.LeaseTTL)
+	outlastsLease := func(i Incident) bool {
+		return t.Revoked || i.Kind == draw.Stall && i.HitLeader && i.To.Sub(i.From) > ttl
+	}
+	return showsLostLease(l) && t.during(l, outlastsLease, forever)
+}
+
+// followsRelayReconnect applies only in a fault that called for a failover.
+func (t trial) followsRelayReconnect(l loss.Loss) bool {
+	switch {
+	case !t.Relay || t.Calm:
+		return false
+	case t.Plan.Obstacle.PreventsConnections(), l.Is(loss.Watches, loss.QuietWatches):
+		return t.disconnected(t.play.Fault, l.End)
+	case l.Is(loss.Time):
+		return t.disconnected(l.Begin.Add(-t.resumeTime()), l.End)
+	}
+	return l.IsCall() && t.disconnected(l.Begin, l.End)
+}
+
+// resumeTime is how long clientv3 takes to connect, and to resume one watch per round trip.
+func (t trial) resumeTime() time.Duration {
+	return reconnectTime + time.Duration(t.Plan.App.Watches)*t.Plan.RTT
+}
+
+// followsReset covers a watch that cannot move, and everything if the connection cannot be made again.
+func (t trial) followsReset(l loss.Loss) bool {
+	if t.Relay {
+		return false // The relay cannot tell a write from other bytes.
+	}
+	if t.Simulated {
+		// Without a kernel that shows stuck bytes, a frozen member counts as an outage.
+		cannotMove := l.Is(loss.QuietWatches) && says(l, rpctypes.ErrCompacted) && t.Plan.Compacted
+		return cannotMove && slices.ContainsFunc(t.Incidents, func(i Incident) bool { return i.Kind == draw.Stall && t.wasResetBefore(l, i.Period) })
+	}
+	return t.Plan.Obstacle.PreventsConnections() && slices.ContainsFunc(t.PacketsDropped, func(outage habit.Period) bool { return t.wasResetBefore(l, outage) })
+}
+
+// wasResetBefore reports whether a write was given up during the outage and before the loss, and a connection then ended.
+func (t trial) wasResetBefore(l loss.Loss, outage habit.Period) bool {
+	return slices.ContainsFunc(loss.All(t.ours(), t.play), func(write loss.Loss) bool {
+		givenUp := write.Is(loss.Writes, loss.Locks) && timedOut(write) && outage.Overlaps(write.End, write.End)
+		if !givenUp || l.End.Before(write.End) {
+			return false
+		}
+		// The application does not see the gateway's connections to the members.
+		return t.hasGateway() || t.disconnected(write.End.Add(-recordLag), outage.To)
+	})
+}
+
+// tripsOfMutex are those of a contended mutex, and of one resumed watch or login.
+const tripsOfMutex = 12
+
+// waitedForDistantRestart covers a mutex that needs a few more round trips, to resume its watch or to log in. Chance
+// decides in which application it meets the restarted follower.
+func (t trial) waitedForDistantRestart(l loss.Loss) bool {
+	isResume := l.Is(loss.Time) && isOf(l, habit.Mutex) && l.End.Sub(l.Begin) <= tripsOfMutex*t.Plan.RTT
+	return isResume && t.during(l, ofKind(draw.RestartAndLead), electionTime)
+}
+
+// waitedOnDeadConnection covers a call whose reference has no deadline, and waits for ever instead of failing.
+func (t trial) waitedOnDeadConnection(l loss.Loss) bool {
+	hasWaited := l.Is(loss.Locks) && isOf(l, habit.LockRPC, habit.Campaign) && !isRefusedToken(l)
+	return hasWaited && t.during(l, ofKind(draw.NATForgets), forever)
+}
+
+// followsForgottenToken reports whether a member has lost its simple tokens before the loss.
+func (t trial) followsForgottenToken(l loss.Loss) bool {
+	return t.Plan.Auth && !t.Plan.JWT && t.during(l, ofKind(draw.Restart, draw.RestartAndLead, draw.RollingRestart), forever)
+}
+
+// tripsWithForgottenToken are the refusal, the login or the search for another member, and the write.
+const tripsWithForgottenToken = 3
+
+func (t trial) hadNoTimeToLogIn(l loss.Loss) bool {
+	isShort := l.End.Sub(l.Begin) < tripsWithForgottenToken*t.Plan.RTT
+	return l.Is(loss.Writes) && timedOut(l) && isShort && t.followsForgottenToken(l)
+}
+
+func (t trial) waitedForTokenSearch(l loss.Loss) bool {
+	isSearch := l.Is(loss.Time) && l.End.Sub(l.Begin) <= (tripsWithForgottenToken+1)*t.Plan.RTT
+	return isSearch && isOf(l, habit.StubPut, habit.StubRereader) && t.followsForgottenToken(l)
+}
+
+func (t trial) isLockWithOutdatedJWT(l loss.Loss) bool {
+	isOutdated := t.Plan.JWT && t.Plan.OutlivesTokens() && says(l, rpctypes.ErrAuthOldRevision)
+	return isOutdated && isOf(l, habit.LockRPC, habit.Campaign)
+}
+
+func (t trial) isLoginRace(l loss.Loss) bool {
+	opensWatch := l.Is(loss.Watches, loss.QuietWatches, loss.Locks)
+	return opensWatch && l.End.Before(t.play.Fault) && says(l, rpctypes.ErrInvalidAuthToken)
+}
+
+// followsGatewayRestart covers what was under way before the client could be back. clientv3 resumes its watches.
+func (t trial) followsGatewayRestart(l loss.Loss) bool {
+	restart := ofKind(draw.GatewayRestart)
+	switch {
+	case l.Is(loss.Time):
+		return t.during(l, restart, t.resumeTime())
+	case showsLostLease(l):
+		return t.Plan.App.TTL <= load.LeaseTTL && t.during(l, restart, t.Plan.App.TTL)
+	}
+	return (l.IsCall() || l.Is(loss.Watches) && habit.Adds(l.Worker)) && t.during(l, restart, reconnectTime)
+}
+
+// waitedForAnyMember covers the unary calls of raw stubs. A direct connection fails them at once.
+func (t trial) waitedForAnyMember(l loss.Loss) bool {
+	isUnary := l.Is(loss.Time) && isOf(l, habit.StubGet, habit.StubPut, habit.StubRereader)
+	return isUnary && t.Plan.Members == 1 && t.during(l, ofKind(draw.Restart), 0)
+}
+
+// isFinalProgress covers the notification that the gateway sends before it ends a stream that it cannot move with its
+// token, or when it stops after a compaction.
+func (t trial) isFinalProgress(l loss.Loss) bool {
+	restartsCompacted := t.Plan.Has(draw.GatewayRestart) && (t.Plan.Compacted || t.Plan.Compaction > 0)
+	return l.Is(loss.ExtraProgress) && t.Plan.Entry == draw.GRPCGateway && (t.Plan.OutlivesTokens() || restartsCompacted)
+}
+
+// waitedForReopenedStream covers a watch that clientv3 resumes within its time after the refusal of another.
+func (t trial) waitedForReopenedStream(l loss.Loss) bool {
+	isRefused := t.Plan.Entry == draw.GRPCGateway && t.Plan.Obstacle == draw.PermissionRevoked
+	isResume := l.Is(loss.Time) && isOf(l, habit.Watch, habit.Mutex) && l.End.Sub(l.Begin) <= Patience+t.resumeTime()
+	return isRefused && isResume && t.during(l, func(i Incident) bool { return len(i.Members) > 0 }, t.resumeTime())
+}
+
+func (t trial) isWatchWithoutLogin(l loss.Loss) bool {
+	isRefused := isRefusedToken(l) || strings.Contains(l.Err, "the watch stream must be reopened")
+	return l.Is(loss.Watches) && isOf(l, habit.StubWatch) && isRefused && t.Plan.RevokesTokens()
+}
+
+// isLockOnStaleStream applies behind a gateway, where both applications are clientv3 and chance decides which has to wait.
+func (t trial) isLockOnStaleStream(l loss.Loss) bool {
+	// A refused watch has the whole status as its text, and a refused call only the message.
+	isRefusedWatch := l.Is(loss.Locks) && isOf(l, habit.Mutex) && says(l, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision)
+	return isRefusedWatch && t.hasGateway() && t.Plan.OutlivesTokens()
+}
+
+func (t trial) isSilentEndBehindGateway(l loss.Loss) bool {
+	return t.hasGateway() && habit.Adds(l.Worker) && l.Err == habit.ClosedSilently
+}
+
+func (t trial) isDeclared(l loss.Loss) bool {
+	// A lock begins with a write.
+	return slices.Contains(t.Declared, judge.Loss(l.Kind)) || l.Is(loss.Locks) && slices.Contains(t.Declared, judge.FailedWrites)
+}

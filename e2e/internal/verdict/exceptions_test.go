@@ -1,0 +1,160 @@
+package verdict
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+	"github.com/quorumwise/quorumwise/e2e/judge"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// situation is one loss with its circumstances.
+type situation struct {
+	trial
+	loss.Loss
+}
+
+type change func(*situation)
+
+func situationOf(facts Facts, kind loss.Kind, r load.Record, others ...load.Record) situation {
+	return situation{trial{Facts: facts, play: withElection(with(played(0, 0), others, nil))}, loss.Loss{Kind: kind, Record: r}}
+}
+
+func being(kind loss.Kind) change     { return func(s *situation) { s.Kind = kind } }
+func saying(err error) change         { return func(s *situation) { s.Err = err.Error() } }
+func byWorker(kind habit.Kind) change { return func(s *situation) { s.Worker = kind.Worker(0) } }
+func between(from, to float64) change {
+	return func(s *situation) { s.Begin, s.End = at(from), at(to) }
+}
+func beside(others ...load.Record) change {
+	return func(s *situation) { s.play = withElection(with(played(0, 0), others, nil)) }
+}
+func given(facts Facts) change { return func(s *situation) { s.Facts = facts } }
+
+func distant(f *Facts)       { f.Plan.RTT = 600 * time.Millisecond }
+func passwords(f *Facts)     { f.Plan.Auth = true }
+func jwt(f *Facts)           { f.Plan.Auth, f.Plan.JWT = true, true }
+func revoked(f *Facts)       { f.Plan.Auth, f.Plan.Obstacle = true, draw.PermissionRevoked }
+func cannotConnect(f *Facts) { f.Plan.Obstacle = draw.CertificateExpired }
+func seenByTCP(f *Facts)     { f.PacketsDropped = []habit.Period{f.Incidents[0].Period} }
+func oneMember(f *Facts)     { f.Plan.Members = 1 }
+func longTTL(f *Facts)       { f.Plan.App.TTL = time.Minute }
+
+func TestEachExceptionNeedsItsConditions(t *testing.T) {
+	const library, relay, gateway = draw.New, draw.Gateway, draw.GRPCGateway
+	call := func(err error) load.Record { return failure(load.Put, 1, 2, err) }
+	wait := func(worker habit.Kind) load.Record { return of(worker, load.Record{Begin: at(1), End: at(3)}) }
+	broken, givenUp, muchLater := call(io.EOF), call(context.DeadlineExceeded), between(20, 21)
+	refusedConnection := load.Record{What: load.Disconnected, Begin: at(2), End: at(2)}
+	declared := situationOf(Facts{}, loss.Locks, broken)
+	declared.Declared = []judge.Loss{judge.FailedWrites}
+	tested := map[Name]bool{}
+	for _, c := range []struct {
+		want      Name
+		situation situation
+		unless    []change // After any of these, no exception applies.
+	}{
+		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Writes, broken), []change{
+			being(loss.Reads), muchLater, saying(rpctypes.ErrInvalidAuthToken), given(seed(library, draw.Partition)), func(s *situation) { s.play.Elections = 0 }}},
+		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Time, wait(habit.Mutex), of(habit.Mutex, broken)), []change{
+			byWorker(habit.Put), beside(broken), between(3, 5)}},
+		{"the leader stalls beyond a lease's TTL", situationOf(seed(library, draw.Stall, atLeader), loss.Leases, broken), []change{
+			being(loss.Reads), given(seed(library, draw.Stall)), given(seed(library, draw.Stall, atLeader, longTTL))}},
+		{"the TCP relay reconnects", situationOf(seed(relay, draw.Stall), loss.Writes, broken, closedAt(2)), []change{
+			between(5, 6), beside(), being(loss.Leases), given(seed(gateway, draw.Stall)), func(s *situation) { s.Calm = true }}},
+		{"the TCP relay reconnects", situationOf(seed(relay, draw.Stall, cannotConnect), loss.Leases, broken, closedAt(0.5)), []change{
+			between(0, 0), beside(refusedConnection)}},
+		{"a connection is reset for an abandoned write", situationOf(seed(library, draw.NetworkGone, seenByTCP, cannotConnect), loss.Reads, broken, givenUp, closedAt(2)), []change{
+			given(seed(library, draw.NetworkGone, seenByTCP)), given(seed(library, draw.NetworkGone, cannotConnect)),
+			beside(givenUp), beside(failure(load.Get, 1, 2, context.DeadlineExceeded), closedAt(2))}},
+		{"a connection is reset for an abandoned write", situationOf(seed(gateway, draw.Stall, simulated, compacted), loss.QuietWatches, call(rpctypes.ErrCompacted), givenUp), []change{
+			given(seed(gateway, draw.Stall, compacted)), given(seed(gateway, draw.Stall, simulated)), beside(), saying(io.EOF)}},
+		{"a distant member restarts", situationOf(seed(library, draw.RestartAndLead, distant), loss.Time, wait(habit.Mutex)), []change{
+			between(1, 9), byWorker(habit.Get), given(seed(library, draw.RestartAndLead))}},
+		{"a waiting lock's connection is dead", situationOf(seed(library, draw.NATForgets), loss.Locks, of(habit.LockRPC, broken)), []change{
+			byWorker(habit.Mutex), between(-1, -1), saying(rpctypes.ErrInvalidAuthToken)}},
+		{"the deadline has no room for a login", situationOf(seed(library, draw.Restart, passwords, distant), loss.Writes, givenUp), []change{
+			between(1, 3), saying(io.EOF), given(seed(library, draw.Restart, jwt, distant))}},
+		{"Lock has an outdated JWT", situationOf(seed(library, draw.UsersChange, jwt), loss.Locks, of(habit.LockRPC, call(rpctypes.ErrAuthOldRevision))), []change{
+			byWorker(habit.Put), saying(io.EOF), given(seed(library, draw.Stall, jwt))}},
+		{"a member does not know a new token yet", situationOf(seed(library, draw.Stall), loss.Watches, failure(load.Event, -1, -1, rpctypes.ErrInvalidAuthToken)), []change{
+			between(1, 1), being(loss.Writes), saying(io.EOF)}},
+		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart), loss.Writes, broken), []change{
+			between(9, 10), being(loss.Watches), being(loss.QuietWatches)}},
+		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart), loss.Leases, broken), []change{
+			muchLater, given(seed(gateway, draw.GatewayRestart, longTTL))}},
+		{"the gateway waits for a member", situationOf(seed(gateway, draw.Restart, oneMember), loss.Time, wait(habit.StubGet)), []change{
+			muchLater, byWorker(habit.StubWatch), given(seed(gateway, draw.Restart))}},
+		{"the gateway looks for a member that knows the token", situationOf(seed(gateway, draw.RestartAndLead, passwords, distant), loss.Time, wait(habit.StubPut)), []change{
+			between(1, 4), byWorker(habit.Put), given(seed(gateway, draw.RestartAndLead, distant))}},
+		{"the gateway hands a stream over", situationOf(seed(gateway, draw.PasswordReset, passwords), loss.ExtraProgress, load.Record{}), []change{
+			given(seed(gateway, draw.Stall, passwords)), given(seed(library, draw.PasswordReset, passwords))}},
+		{"the gateway hands a stream over", situationOf(seed(gateway, draw.GatewayRestart, compacted), loss.ExtraProgress, load.Record{}), []change{
+			given(seed(gateway, draw.GatewayRestart))}},
+		{"the gateway reopens a stream for a refused watch", situationOf(seed(gateway, draw.Stall, revoked), loss.Time, wait(habit.Watch)), []change{
+			between(1, 6), muchLater, byWorker(habit.Get), given(seed(library, draw.Stall, revoked))}},
+		{"a client of the gateway cannot log in again", situationOf(seed(gateway, draw.Stall, revoked), loss.Watches, of(habit.StubWatch, call(rpctypes.ErrAuthOldRevision))), []change{
+			byWorker(habit.Watch), saying(io.EOF), given(seed(gateway, draw.RestartAndLead, passwords))}},
+		{"clientv3 waits for a mutex with an old token", situationOf(seed(gateway, draw.PasswordReset, passwords), loss.Locks, of(habit.Mutex, call(rpctypes.ErrGRPCInvalidAuthToken))), []change{
+			saying(rpctypes.ErrInvalidAuthToken), given(seed(library, draw.PasswordReset, passwords))}},
+		{"clientv3 hides an error from a slow reader", situationOf(seed(gateway, draw.Stall), loss.Watches, of(habit.SlowReader, call(errors.New(habit.ClosedSilently)))), []change{
+			saying(io.EOF), given(seed(library, draw.Stall))}},
+		{"the scenario declares it", declared, []change{being(loss.Reads)}},
+	} {
+		tested[c.want] = true
+		if got := c.situation.exceptionFor(load.Ours, c.situation.Loss); got != c.want {
+			t.Errorf("%s: got the exception %q, want %q", c.situation.Kind, got, c.want)
+		}
+		for i, change := range c.unless {
+			s := c.situation
+			change(&s)
+			if got := s.exceptionFor(load.Ours, s.Loss); got != "" {
+				t.Errorf("%s where %s: after change %d, got the exception %q, want none", c.situation.Kind, c.want, i, got)
+			}
+		}
+	}
+	for _, e := range exceptions {
+		if !tested[e.name] {
+			t.Errorf("the exception %q has no case here", e.name)
+		}
+	}
+}
+
+func TestEachExceptionHasItsPlaceInTheManual(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/guarantees.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "\n## Exceptions\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, e := range exceptions {
+		if e.manual == "" || !regexp.MustCompile(`\n(\| )?`+regexp.QuoteMeta(e.manual)).MatchString(section) {
+			t.Errorf("%s: no line of the section begins with %q", e.name, e.manual)
+		}
+	}
+}
+
+func TestAnExceptionMarksOnlyItsLossAndDropsNoRecord(t *testing.T) {
+	p := withElection(with(played(0, 0), records{failure(load.Put, 0, 1, io.EOF), failure(load.Put, -1, -1, io.EOF)}, nil))
+	want := slices.Clone(p.Apps[load.Ours])
+	want[0].Excepted = "the leader is lost"
+
+	got := Judge(p, Expectation{Grey: true}, seed(draw.New, draw.StallInTurn, atLeader))
+
+	expect(t, "the earlier write", got, Failed, "failed writes: 1, official client 0")
+	if !slices.Equal(got.Play.Apps[load.Ours], want) || p.Apps[load.Ours][0].Excepted != "" {
+		t.Errorf("the records begin with %v, want a copy that begins with %v", got.Play.Apps[load.Ours][:2], want[:2])
+	}
+}

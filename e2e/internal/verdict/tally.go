@@ -1,0 +1,125 @@
+package verdict
+
+import (
+	"slices"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// Tally is what one play adds to the [Totals].
+type Tally struct {
+	Losses map[Row]Count
+	Uses   []Use
+}
+
+// Row is a kind of loss of one part of the workload.
+type Row string
+
+// These rows are only reported.
+const (
+	writesInElections Row = "failed writes and locks at a lost leader"
+	heldLocks         Row = "locks left held"
+)
+
+// rowOf keeps habits apart. One that is bound to fail on a connection of its own would outweigh the standard workload.
+func rowOf(kind loss.Kind, isHabit bool) Row {
+	if isHabit {
+		return Row(kind + " of added workers")
+	}
+	return Row(kind)
+}
+
+// Count is how much each client has lost.
+type Count struct {
+	Ours, Official int
+	Excepted       int // It is a part of Ours.
+}
+
+// TallyOf counts the losses of a play that [Judge] has marked.
+func TallyOf(p load.Play) Tally {
+	t := Tally{Losses: map[Row]Count{}, Uses: Uses(p)}
+	for client, app := range p.Apps {
+		for _, l := range loss.All(app, p) {
+			t.count(rowOf(l.Kind, habit.Adds(l.Worker)), client, l.Record)
+			if isWriteInElection(l, p) {
+				t.count(writesInElections, client, l.Record)
+			}
+		}
+		for _, r := range app {
+			if r.What == habit.Unreleased && r.End.Before(p.Ended) && existsAtTheEnd(r.Key, p) {
+				t.count(heldLocks, client, r)
+			}
+		}
+	}
+	return t
+}
+
+func (t Tally) count(row Row, client string, r load.Record) {
+	c := t.Losses[row]
+	switch {
+	case client == load.Official:
+		c.Official++
+	case r.Excepted != "":
+		c.Ours, c.Excepted = c.Ours+1, c.Excepted+1
+	default:
+		c.Ours++
+	}
+	t.Losses[row] = c
+}
+
+func isWriteInElection(l loss.Loss, p load.Play) bool {
+	isStandardWrite := l.Is(loss.Writes, loss.Locks) && !habit.Adds(l.Worker)
+	return isStandardWrite && p.Elections > 0 && overlapsOutage(l, p)
+}
+
+// existsAtTheEnd looks at the store as it was at the final write.
+func existsAtTheEnd(key string, p load.Play) (exists bool) {
+	for _, c := range p.History {
+		switch c.Key {
+		case load.BeatEnd:
+			return exists
+		case key:
+			exists = !c.Delete
+		}
+	}
+	return exists
+}
+
+// Use says how often an exception has applied to one kind of our losses.
+type Use struct {
+	Exception Name
+	Kind      loss.Kind
+	Count     int
+}
+
+// Uses returns those of a play that [Judge] has marked, in the order in which they began.
+func Uses(p load.Play) (uses []Use) {
+	app := p.Apps[load.Ours]
+	kinds := map[int]loss.Kind{}
+	for _, l := range loss.All(app, p) {
+		kinds[l.Index] = l.Kind
+	}
+	for i, r := range app {
+		switch {
+		case r.Excepted == "":
+			continue
+		case r.What == habit.Waited:
+			kinds[i] = loss.Time
+		case loss.IsProgress(r):
+			kinds[i] = loss.ExtraProgress
+		}
+		uses = addUse(uses, Use{Name(r.Excepted), kinds[i], 1})
+	}
+	return uses
+}
+
+func addUse(uses []Use, use Use) []Use {
+	i := slices.IndexFunc(uses, func(u Use) bool { return u.Exception == use.Exception && u.Kind == use.Kind })
+	if i < 0 {
+		return append(uses, use)
+	}
+	uses[i].Count += use.Count
+	return uses
+}

@@ -1,0 +1,71 @@
+package verdict
+
+import (
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/load"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// readyLag is how much later than a client the harness can notice that a restarted member serves.
+const readyLag = time.Second
+
+// truth says what the deployment and the faults of a seed really were.
+func (t trial) truth() habit.Truth {
+	plan, p := t.Plan, t.play
+	truth := habit.Truth{Members: plan.Members, RTT: plan.RTT, Warnings: justifiedWarnings(plan)}
+	for _, i := range t.Incidents {
+		disturbed := i.Period
+		// A connection that cannot be made again stays lost, and one that a NAT has forgotten fails only when it is used.
+		if plan.Obstacle.PreventsConnections() || i.Kind == draw.NATForgets {
+			disturbed.To = p.Ended
+		}
+		truth.Disturbed = append(truth.Disturbed, disturbed)
+		truth.Impaired = append(truth.Impaired, impairments(i, p)...)
+	}
+	return truth
+}
+
+func impairments(i Incident, p load.Play) (all []habit.Impairment) {
+	members, period := i.Members, i.Period
+	switch i.Kind {
+	case draw.Stall, draw.StallInTurn, draw.Partition, draw.Snapshot:
+	case draw.StallAll, draw.NetworkGone:
+		members = []uint64{habit.AllMembers}
+	case draw.Restart:
+		period.To = i.To.Add(-readyLag)
+	case draw.Replacement:
+		period = habit.Period{From: i.To, To: p.Ended.Add(time.Hour)} // It is gone for good.
+	default:
+		return nil
+	}
+	for _, member := range members {
+		all = append(all, habit.Impairment{Member: member, Period: period})
+	}
+	return all
+}
+
+func justifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
+	if plan.Members == 1 {
+		causes = append(causes, "single_member", "single_endpoint")
+	}
+	if plan.Obstacle.PreventsConnections() {
+		causes = append(causes, "discovery_failed", "cannot_connect", "members_unreachable")
+	}
+	if neverConnects(plan) {
+		causes = append(causes, prober.CauseChecksFail)
+	}
+	if plan.Has(draw.Replacement) {
+		causes = append(causes, prober.CauseLeaderNotListed) // The new member is among no client's endpoints.
+	}
+	return causes
+}
+
+// neverConnects reports whether the client that is asked for its health first connects when that has become impossible.
+// With dial options, gRPC connects only for a login, a call or a question.
+func neverConnects(plan draw.Plan) bool {
+	connectsLate := plan.Habits.Health.Idle && plan.Entry == draw.DialOptions && !plan.Auth
+	return connectsLate && plan.Obstacle.PreventsConnections()
+}
