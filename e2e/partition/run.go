@@ -73,7 +73,11 @@ func (s runFlags) run(cmd *cobra.Command, patterns []string) error {
 	if cmd.Context().Err() != nil {
 		return errors.New("interrupted")
 	}
-	if !report.Well(results) || len(totals.Failures()) > 0 {
+	if len(totals.Failures()) > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), "The run has failed by its totals, which stand above the summary.")
+		return errFailed
+	}
+	if !report.Well(results) {
 		return errFailed
 	}
 	return nil

@@ -29,7 +29,7 @@ const (
 type Result struct {
 	Scenario Scenario
 	Status   Status
-	Tries    []Try // a second one where the first one only missed a time, or has shown nothing
+	Tries    []Try // further ones follow one that has shown nothing, or whose findings can be chance
 }
 
 // Try is one play of a scenario.

@@ -9,7 +9,7 @@ import (
 
 // judge hands a play to package verdict.
 func (sc Scenario) judge(p load.Play, facts verdict.Facts) Try {
-	facts.Relay, facts.Contended = sc.usesRelay(), sc.slowsCalls()
+	facts.Relay, facts.Contended, facts.Unaimed = sc.usesRelay(), sc.slowsCalls(), sc.Hits == 0
 	if sc.plan != nil {
 		facts.Plan = *sc.plan
 	} else {

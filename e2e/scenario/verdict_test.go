@@ -40,7 +40,7 @@ func TestVerdictOnLockRPCs(t *testing.T) {
 		{"ours has two holders", twoHolders, twoHolders, Failed, false, `lockrpc 1 got "/a"`},
 		{"one lock stays stuck", append(turn("campaign 0", "/b", -soon), recovers...), nil, Failed, true, `nobody got "/b" in the 1.0 s after the heal`},
 		{"only the end of the run frees it", turn("lockrpc 0", "/a", 3*soon), nil, Failed, true, `nobody got "/a"`},
-		{"calls only fail", refused, refused, Failed, false, `nobody got "/a"`},
+		{"calls only fail", refused, refused, Failed, true, `nobody got "/a"`},
 	} {
 		p := base
 		p.Apps = map[string][]load.Record{

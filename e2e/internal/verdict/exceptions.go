@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
@@ -63,15 +64,28 @@ const (
 // wasAtLostLeader covers the writes that a lost leader has not answered, and the wait for a mutex whose Lock or Unlock
 // was among them.
 func (t trial) wasAtLostLeader(l loss.Loss) bool {
-	// A leader that only stalls will answer. In a named scenario it can also be lost to the clients alone.
-	isLost := t.play.Elections > 0 || !t.isSeed() && !t.WritesWait
-	if !isLost || !t.during(l, hitLeader, electionTime) {
+	if !t.leaderWasLost() || !t.during(l, hitLeader, electionTime) {
 		return false
 	}
-	if l.Is(loss.Time) && isOf(l, habit.Mutex) {
-		return t.hasFailedCall(l, func(call loss.Loss) bool { return isOf(call, habit.Mutex) && t.wasAtLostLeader(call) })
+	if l.Is(loss.Time) && isOf(l, habit.Mutex) && t.isSeed() {
+		return t.hasFailedCall(l, func(call loss.Loss) bool {
+			endsSoon := l.End.Sub(call.End) <= Patience+tripsOfMutex*t.Plan.RTT
+			return endsSoon && isOf(call, habit.Mutex) && t.wasAtLostLeader(call)
+		})
 	}
-	return l.Is(loss.Writes, loss.Locks) && !isRefusedToken(l)
+	return l.Is(loss.Writes, loss.Locks) && !isRefusedToken(l) && t.beganBeforeFailover(l)
+}
+
+// leaderWasLost is false for a leader that only stalls, and so will answer. In a named scenario it can be lost to the clients alone.
+func (t trial) leaderWasLost() bool {
+	isUnreachable := !t.isSeed() && t.failsOver() && !t.WritesWait
+	return t.play.Elections > 0 || isUnreachable
+}
+
+// beganBeforeFailover reports whether a call began soon after the leader was hit, or was under way in an election.
+func (t trial) beganBeforeFailover(l loss.Loss) bool {
+	isRecent := func(i Incident) bool { return i.HitLeader && l.Begin.Sub(i.From) <= Patience+t.Plan.RTT }
+	return t.during(l, isRecent, electionTime) || overlapsOutage(l, t.play)
 }
 
 // hasFailedCall reports whether a matching call of ours has failed during a wait.
@@ -95,12 +109,19 @@ func (t trial) followsRelayReconnect(l loss.Loss) bool {
 	switch {
 	case !t.Relay || t.Calm:
 		return false
-	case t.Plan.Obstacle.PreventsConnections(), l.Is(loss.Watches, loss.QuietWatches):
+	case t.Plan.Obstacle.PreventsConnections(), l.Is(loss.Watches, loss.QuietWatches) && cannotResume(l):
 		return t.disconnected(t.play.Fault, l.End)
 	case l.Is(loss.Time):
 		return t.disconnected(l.Begin.Add(-t.resumeTime()), l.End)
 	}
 	return l.IsCall() && t.disconnected(l.Begin, l.End)
+}
+
+// cannotResume reports whether a watch has ended for a reason that only its creation meets, or has not come back in time.
+func cannotResume(l loss.Loss) bool {
+	isRefused := isRefusedToken(l) || says(l, rpctypes.ErrCompacted, rpctypes.ErrPermissionDenied, rpctypes.ErrNoLeader)
+	isTooLarge := strings.Contains(l.Err+l.Value, codes.ResourceExhausted.String())
+	return isRefused || isTooLarge || l.What == load.QuietOpened
 }
 
 // resumeTime is how long clientv3 takes to connect, and to resume one watch per round trip.
@@ -184,7 +205,9 @@ func (t trial) followsGatewayRestart(l loss.Loss) bool {
 	case l.Is(loss.Time):
 		return t.during(l, restart, t.resumeTime())
 	case showsLostLease(l):
-		return t.Plan.App.TTL <= load.LeaseTTL && t.during(l, restart, t.Plan.App.TTL)
+		first := slices.IndexFunc(t.Incidents, restart)
+		isLongAway := t.Plan.RTT > draw.MaxNearRTT || slices.ContainsFunc(t.Incidents[first+1:], restart)
+		return isLongAway && t.Plan.App.TTL <= load.LeaseTTL && t.during(l, restart, t.Plan.App.TTL)
 	}
 	return (l.IsCall() || l.Is(loss.Watches) && habit.Adds(l.Worker)) && t.during(l, restart, reconnectTime)
 }
@@ -226,6 +249,9 @@ func (t trial) isSilentEndBehindGateway(l loss.Loss) bool {
 }
 
 func (t trial) isDeclared(l loss.Loss) bool {
+	if l.Is(loss.Time) {
+		return false // A scenario allows more time by MaxWait.
+	}
 	// A lock begins with a write.
 	return slices.Contains(t.Declared, judge.Loss(l.Kind)) || l.Is(loss.Locks) && slices.Contains(t.Declared, judge.FailedWrites)
 }

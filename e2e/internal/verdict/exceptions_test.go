@@ -59,7 +59,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	broken, givenUp, muchLater := call(io.EOF), call(context.DeadlineExceeded), between(20, 21)
 	refusedConnection := load.Record{What: load.Disconnected, Begin: at(2), End: at(2)}
 	declared := situationOf(Facts{}, loss.Locks, broken)
-	declared.Declared = []judge.Loss{judge.FailedWrites}
+	declared.Declared = []judge.Loss{judge.FailedWrites, judge.LostTime}
 	tested := map[Name]bool{}
 	for _, c := range []struct {
 		want      Name
@@ -67,13 +67,15 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		unless    []change // After any of these, no exception applies.
 	}{
 		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Writes, broken), []change{
-			being(loss.Reads), muchLater, saying(rpctypes.ErrInvalidAuthToken), given(seed(library, draw.Partition)), func(s *situation) { s.play.Elections = 0 }}},
+			being(loss.Reads), between(3, 4), saying(rpctypes.ErrInvalidAuthToken), given(seed(library, draw.Partition)), func(s *situation) { s.play.Elections = 0 }}},
 		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Time, wait(habit.Mutex), of(habit.Mutex, broken)), []change{
-			byWorker(habit.Put), beside(broken), between(3, 5)}},
+			byWorker(habit.Put), beside(broken), between(3, 5), between(1, 7)}},
 		{"the leader stalls beyond a lease's TTL", situationOf(seed(library, draw.Stall, atLeader), loss.Leases, broken), []change{
 			being(loss.Reads), given(seed(library, draw.Stall)), given(seed(library, draw.Stall, atLeader, longTTL))}},
 		{"the TCP relay reconnects", situationOf(seed(relay, draw.Stall), loss.Writes, broken, closedAt(2)), []change{
 			between(5, 6), beside(), being(loss.Leases), given(seed(gateway, draw.Stall)), func(s *situation) { s.Calm = true }}},
+		{"the TCP relay reconnects", situationOf(seed(relay, draw.Stall), loss.Watches, call(rpctypes.ErrCompacted), closedAt(0.5)), []change{
+			saying(io.EOF), beside()}},
 		{"the TCP relay reconnects", situationOf(seed(relay, draw.Stall, cannotConnect), loss.Leases, broken, closedAt(0.5)), []change{
 			between(0, 0), beside(refusedConnection)}},
 		{"a connection is reset for an abandoned write", situationOf(seed(library, draw.NetworkGone, seenByTCP, cannotConnect), loss.Reads, broken, givenUp, closedAt(2)), []change{
@@ -93,8 +95,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			between(1, 1), being(loss.Writes), saying(io.EOF)}},
 		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart), loss.Writes, broken), []change{
 			between(9, 10), being(loss.Watches), being(loss.QuietWatches)}},
-		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart), loss.Leases, broken), []change{
-			muchLater, given(seed(gateway, draw.GatewayRestart, longTTL))}},
+		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart, distant), loss.Leases, broken), []change{
+			muchLater, given(seed(gateway, draw.GatewayRestart, distant, longTTL)), given(seed(gateway, draw.GatewayRestart))}},
 		{"the gateway waits for a member", situationOf(seed(gateway, draw.Restart, oneMember), loss.Time, wait(habit.StubGet)), []change{
 			muchLater, byWorker(habit.StubWatch), given(seed(gateway, draw.Restart))}},
 		{"the gateway looks for a member that knows the token", situationOf(seed(gateway, draw.RestartAndLead, passwords, distant), loss.Time, wait(habit.StubPut)), []change{
@@ -111,7 +113,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			saying(rpctypes.ErrInvalidAuthToken), given(seed(library, draw.PasswordReset, passwords))}},
 		{"clientv3 hides an error from a slow reader", situationOf(seed(gateway, draw.Stall), loss.Watches, of(habit.SlowReader, call(errors.New(habit.ClosedSilently)))), []change{
 			saying(io.EOF), given(seed(library, draw.Stall))}},
-		{"the scenario declares it", declared, []change{being(loss.Reads)}},
+		{"the scenario declares it", declared, []change{being(loss.Reads), being(loss.Time)}},
 	} {
 		tested[c.want] = true
 		if got := c.situation.exceptionFor(load.Ours, c.situation.Loss); got != c.want {

@@ -21,6 +21,7 @@ type Facts struct {
 	Simulated bool // Time was virtual, so the load of the machine had no effect.
 	Relay     bool // Our application was behind the gateway's TCP relay.
 	Contended bool // The lock of the standard workload was always contended.
+	Unaimed   bool // The scenario does not say whether its fault hits the leader.
 	Incidents []Incident
 
 	// Only a seed has these.

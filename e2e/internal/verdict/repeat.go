@@ -22,6 +22,7 @@ const (
 type Policy struct {
 	attempts      int          // At most so many are judged.
 	confirmations int          // So many of them must break the same rule.
+	anyRule       bool         // Or else any rule.
 	unjudged      int          // After so many that show nothing, there are no more.
 	certain       []judge.Rule // These need no confirmation either.
 }
@@ -29,7 +30,7 @@ type Policy struct {
 // The policies on real processes.
 var (
 	// RealScenario gives a second attempt to what a busy machine can cause.
-	RealScenario = Policy{attempts: 2, confirmations: 2, unjudged: 2, certain: []judge.Rule{GuaranteeRule}}
+	RealScenario = Policy{attempts: 2, confirmations: 2, anyRule: true, unjudged: 2, certain: []judge.Rule{GuaranteeRule}}
 	// RealSeed allows for chance too, because most rules of a seed compare two applications.
 	RealSeed = Policy{attempts: 3, confirmations: 3, unjudged: 2}
 )
@@ -46,10 +47,13 @@ func (p Policy) isCertain(rule judge.Rule) bool {
 
 // Decide returns what the attempts so far amount to.
 func (p Policy) Decide(attempts []Attempt) Outcome {
-	var judged, mostBreaks int
+	var judged, failed, mostBreaks int
 	for _, a := range attempts {
 		if a.IsJudged() {
 			judged++
+		}
+		if len(a.Findings) > 0 {
+			failed++
 		}
 		for _, f := range a.Findings {
 			if p.isCertain(f.Rule) {
@@ -59,7 +63,7 @@ func (p Policy) Decide(attempts []Attempt) Outcome {
 		}
 	}
 	switch {
-	case mostBreaks >= p.confirmations:
+	case mostBreaks >= p.confirmations, p.anyRule && failed >= p.confirmations:
 		return Failed
 	case judged > 0 && mostBreaks == 0:
 		return Passed

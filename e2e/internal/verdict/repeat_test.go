@@ -41,7 +41,7 @@ func TestAFindingFailsIfItIsCertainOrComesAgain(t *testing.T) {
 		"an unsafe scenario":       {RealScenario, []Attempt{slow, unsafe}, Failed},
 		"a broken guarantee":       {RealScenario, []Attempt{lossy}, Failed},
 		"late twice":               {RealScenario, []Attempt{slow, slow}, Failed},
-		"needless failures twice":  {RealScenario, []Attempt{needless, needless}, Failed},
+		"two different rules":      {RealScenario, []Attempt{needless, slow}, Failed},
 		"the second attempt shows": {RealScenario, []Attempt{doubt, pass}, Passed},
 	} {
 		for i := range c.attempts {

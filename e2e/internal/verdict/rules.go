@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -95,7 +97,8 @@ func (t trial) checkPlannedChange() []string {
 // needlessFailures returns the calls that failed although another member could have served them. No failure of the
 // official client excuses them.
 func (t trial) needlessFailures() (failed []loss.Loss) {
-	if !t.failsOver() && !t.callsFailOver() {
+	isPrompt := t.failsOver() && !t.Apart && t.MaxWait <= Patience
+	if !isPrompt && !t.callsFailOver() {
 		return nil
 	}
 	for _, l := range loss.Unexcepted(t.ours(), t.play) {
@@ -108,23 +111,26 @@ func (t trial) needlessFailures() (failed []loss.Loss) {
 
 func (t trial) callsFailOver() bool { return t.isSeed() && callsCanFailOver(t.Plan) }
 
-// anotherMemberCouldServe is false for a write while the leader is hit, and for a read whose deadline has passed
+// anotherMemberCouldServe is false for a write while the leader may be hit, and for a read whose deadline has passed
 // in an election.
 func (t trial) anotherMemberCouldServe(call loss.Loss) bool {
 	if !call.Is(loss.Reads) {
-		return !t.during(call, hitLeader, 0)
+		return !t.Unaimed && !t.during(call, hitLeader, 0)
 	}
 	return !timedOut(call) || !overlapsOutage(call, t.play)
 }
 
 // machineMayExplain reports whether the failures can be those of real processes that were short of CPU. That makes
-// calls time out and leases expire, or causes an election.
+// calls time out, leases expire and members refuse work, or causes an election.
 func (t trial) machineMayExplain(failed []loss.Loss) bool {
 	if t.Simulated {
 		return false
 	}
 	unplannedElection := t.play.Elections > 0 && !slices.ContainsFunc(t.Incidents, hitLeader)
-	hasOtherCause := func(l loss.Loss) bool { return !timedOut(l) && !showsLostLease(l) }
+	hasOtherCause := func(l loss.Loss) bool {
+		isOverload := timedOut(l) || says(l, rpctypes.ErrTooManyRequests, rpctypes.ErrLeaderChanged)
+		return !isOverload && !showsLostLease(l) && !overlapsOutage(l, t.play)
+	}
 	return unplannedElection || !slices.ContainsFunc(failed, hasOtherCause)
 }
 

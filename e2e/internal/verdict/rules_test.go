@@ -44,6 +44,8 @@ func TestNoCallFailsWhereAFailoverIsPossible(t *testing.T) {
 		"a read that an election outlasts":     {elected, records{readInElection}, leader, Passed},
 		"a write as the relay reconnects":      {calm, records{write, closedAt(2)}, relay, Passed},
 		"a write after the relay reconnected":  {calm, records{closedAt(1), write}, relay, Failed},
+		"a write at whichever member":          {calm, records{write}, Facts{Unaimed: true}, Passed},
+		"a member is overloaded":               {calm, records{failure(load.Put, 2, 2, rpctypes.ErrTooManyRequests)}, Facts{}, Inconclusive},
 		"a timeout in virtual time":            {calm, records{lateRead}, follower, Failed},
 		"a timeout on real processes":          {calm, records{lateRead}, Facts{}, Inconclusive},
 		"an unplanned election there":          {elected, records{write}, Facts{}, Inconclusive},

@@ -19,7 +19,7 @@ type Row string
 
 // These rows are only reported.
 const (
-	writesInElections Row = "failed writes and locks at a lost leader"
+	writesInElections Row = "failed writes and locks in elections"
 	heldLocks         Row = "locks left held"
 )
 

@@ -43,7 +43,7 @@ func TestTotalsShowLossesExceptionsAndHeldLocks(t *testing.T) {
 
 	got := strings.Join(strings.Fields(Totals{TallyOf(marked), TallyOf(played(0, 0))}.String()), " ")
 
-	for _, want := range []string{"failed writes 2 2 2", "at a lost leader 2 2 1", "locks left held 1 0 0", "in 1 of 2 because the leader is lost: failed writes (2)"} {
+	for _, want := range []string{"failed writes 2 2 2", "in elections 2 2 1", "locks left held 1 0 0", "in 1 of 2 because the leader is lost: failed writes (2)"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("want %q in %q", want, got)
 		}
