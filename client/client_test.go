@@ -231,6 +231,22 @@ func TestWriteIsNeverSentTwice(t *testing.T) {
 	}
 }
 
+func TestWriteAtAnEjectedMemberIsNotResent(t *testing.T) {
+	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
+		c.Set(func() { c.Members[0].Deaf = true }) // It passes its checks until it has the write.
+		time.AfterFunc(time.Second, func() {
+			c.Set(func() { c.Members[0].Lost = true })
+			c.Elect(c.Members[1])
+		})
+		if _, err := cli.Put(t.Context(), "k", "v"); !client.OutcomeUnknown(err) {
+			t.Errorf("got %v, want an unknown outcome", err)
+		}
+		if sent, _ := c.Puts(); sent != 1 {
+			t.Errorf("the Put was sent %d times", sent)
+		}
+	})
+}
+
 // While the leadership is handed over raft refuses writes.
 func TestWriteOutlastsAHandover(t *testing.T) {
 	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
