@@ -36,8 +36,9 @@ substitute() {
 }
 
 # run_tests ARGUMENT... runs go test, adds its output to the log, and shows failures and each package's result.
+# The slowest package takes a minute and a half, so the timeout ends only a hang.
 run_tests() {
-	go test -mod=mod -vet=off -v -p 1 -count=1 -timeout 30m "$@" | tee -a "$log" |
+	go test -mod=mod -vet=off -v -p 1 -count=1 -timeout 5m "$@" | tee -a "$log" |
 		grep -aE --line-buffered '^(ok|FAIL)[[:space:]]|^ *--- FAIL: |^panic: '
 }
 

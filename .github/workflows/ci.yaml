@@ -24,4 +24,7 @@ jobs:
         persist-credentials: false
     - name: Let root use the runner's checkout
       run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+    - uses: mamba-org/setup-micromamba@v2 # The step etcd3416 takes its etcd from conda-forge.
+      with:
+        init-shell: none
     - run: .ci/run
