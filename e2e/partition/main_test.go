@@ -32,8 +32,9 @@ func mustRun(t *testing.T, line string) {
 	args := strings.Fields(strings.ReplaceAll(line, "'", ""))
 	var out, errs bytes.Buffer
 	if status := run(t.Context(), args[1:], &out, &errs); status != 0 {
-		t.Errorf("exit status %d: %s\n%s", status, &errs, &out)
+		t.Errorf("exit status %d: %s", status, &errs)
 	}
+	t.Logf("the output, from which CI reads what has passed:\n%s", &out)
 }
 
 // The examples of --help work as written.
