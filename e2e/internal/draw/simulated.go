@@ -38,6 +38,8 @@ const (
 const (
 	// MaxNearRTT is the longest RTT that real processes draw.
 	MaxNearRTT = 20 * ms
+	// TokenTTL is etcd's default.
+	TokenTTL = 5 * time.Minute
 
 	// maxWatches is more than etcd catches up in one batch. Thousands would take most of the CPU time of a search.
 	maxWatches = 600
@@ -197,9 +199,8 @@ func (p Plan) Rest() time.Duration {
 // OutlivesTokens reports whether there comes a moment at which a member refuses to let the applications' first
 // tokens create all their watches again.
 func (p Plan) OutlivesTokens() bool {
-	const tokenTTL = 5 * time.Minute
 	forgotten := !p.JWT && (p.Has(RollingRestart, RestartAndLead, Snapshot, Replacement) || p.Members == 1 && p.Has(Restart))
-	return p.Auth && (p.Rest() >= tokenTTL || p.RevokesTokens() || forgotten)
+	return p.Auth && (p.Rest() >= TokenTTL || p.RevokesTokens() || forgotten)
 }
 
 // RevokesTokens reports whether an administrator takes something from the applications' first tokens.

@@ -45,6 +45,7 @@ var exceptions = []exception{
 	{name: "the gateway restarts", manual: "The gateway restarts", applies: trial.followsGatewayRestart},
 	{name: "the gateway waits for a member", manual: "All members are down", applies: trial.waitedForAnyMember},
 	{name: "the gateway looks for a member that knows the token", manual: "The leader has restarted and forgotten a client's token", applies: trial.waitedForTokenSearch},
+	{name: "the gateway tries an expired JWT at each member", manual: "A client's JWT has expired", applies: trial.waitedForExpiredJWT},
 	{name: "the gateway hands a stream over", manual: "The gateway ends a watch stream", applies: trial.isFinalProgress},
 	{name: "the gateway reopens a stream for a refused watch", manual: "A watch of clientv3 has lost its permission", applies: trial.waitedForReopenedStream},
 	{name: "a client of the gateway cannot log in again", manual: "The client is not a clientv3 that has logged in", applies: trial.isWatchWithoutLogin},
@@ -84,7 +85,10 @@ func (t trial) leaderWasLost() bool {
 
 // beganBeforeFailover reports whether a call began soon after the leader was hit, or was under way in an election.
 func (t trial) beganBeforeFailover(l loss.Loss) bool {
-	isRecent := func(i Incident) bool { return i.HitLeader && l.Begin.Sub(i.From) <= Patience+t.Plan.RTT }
+	isRecent := func(i Incident) bool {
+		// A rolling restart reaches the leader at some point, which then hands over without an outage.
+		return i.HitLeader && (i.Kind == draw.RollingRestart || l.Begin.Sub(i.From) <= Patience+t.Plan.RTT)
+	}
 	return t.during(l, isRecent, electionTime) || overlapsOutage(l, t.play)
 }
 
@@ -188,6 +192,23 @@ func (t trial) waitedForTokenSearch(l loss.Loss) bool {
 	return isSearch && isOf(l, habit.StubPut, habit.StubRereader) && t.followsForgottenToken(l)
 }
 
+// followsExpiredJWT reports whether the first tokens had run out, which unlike simple ones they do while in use.
+func (t trial) followsExpiredJWT(l loss.Loss) bool {
+	const granularity = time.Second
+	return t.Plan.JWT && l.End.Sub(t.play.Began) >= draw.TokenTTL-granularity
+}
+
+// waitedForExpiredJWT applies only where a round trip to each other member takes a second. It covers the waits that
+// span the expiry, and a short lease that expires before its client has logged in.
+func (t trial) waitedForExpiredJWT(l loss.Loss) bool {
+	isSlow := t.Plan.Entry == draw.GRPCGateway && time.Duration(t.Plan.Members-1)*t.Plan.RTT >= time.Second
+	if !isSlow || !t.followsExpiredJWT(l) {
+		return false
+	}
+	atExpiry := l.Begin.Sub(t.play.Began) <= draw.TokenTTL+2*load.LeaseTTL
+	return atExpiry && (l.Is(loss.Time) || showsLostLease(l) && t.Plan.App.TTL <= load.LeaseTTL)
+}
+
 func (t trial) isLockWithOutdatedJWT(l loss.Loss) bool {
 	isOutdated := t.Plan.JWT && t.Plan.OutlivesTokens() && says(l, rpctypes.ErrAuthOldRevision)
 	return isOutdated && isOf(l, habit.LockRPC, habit.Campaign)
@@ -204,6 +225,8 @@ func (t trial) followsGatewayRestart(l loss.Loss) bool {
 	switch {
 	case l.Is(loss.Time):
 		return t.during(l, restart, t.resumeTime())
+	case l.What == load.Renewed:
+		return t.during(l, restart, t.Plan.App.TTL/3+reconnectTime) // A stub notices the end of its stream at its next renewal.
 	case showsLostLease(l):
 		first := slices.IndexFunc(t.Incidents, restart)
 		isLongAway := t.Plan.RTT > draw.MaxNearRTT || slices.ContainsFunc(t.Incidents[first+1:], restart)
@@ -234,7 +257,7 @@ func (t trial) waitedForReopenedStream(l loss.Loss) bool {
 
 func (t trial) isWatchWithoutLogin(l loss.Loss) bool {
 	isRefused := isRefusedToken(l) || strings.Contains(l.Err, "the watch stream must be reopened")
-	return l.Is(loss.Watches) && isOf(l, habit.StubWatch) && isRefused && t.Plan.RevokesTokens()
+	return l.Is(loss.Watches) && isOf(l, habit.StubWatch) && isRefused && (t.Plan.RevokesTokens() || t.followsExpiredJWT(l))
 }
 
 // isLockOnStaleStream applies behind a gateway, where both applications are clientv3 and chance decides which has to wait.

@@ -70,6 +70,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			being(loss.Reads), between(3, 4), saying(rpctypes.ErrInvalidAuthToken), given(seed(library, draw.Partition)), func(s *situation) { s.play.Elections = 0 }}},
 		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Time, wait(habit.Mutex), of(habit.Mutex, broken)), []change{
 			byWorker(habit.Put), beside(broken), between(3, 5), between(1, 7)}},
+		{"the leader is lost", situationOf(seed(library, draw.RollingRestart, atLeader), loss.Writes, failure(load.Put, 4, 5, io.EOF)), []change{muchLater}},
 		{"the leader stalls beyond a lease's TTL", situationOf(seed(library, draw.Stall, atLeader), loss.Leases, broken), []change{
 			being(loss.Reads), given(seed(library, draw.Stall)), given(seed(library, draw.Stall, atLeader, longTTL))}},
 		{"the TCP relay reconnects", situationOf(seed(relay, draw.Stall), loss.Writes, broken, closedAt(2)), []change{
@@ -97,6 +98,12 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			between(9, 10), being(loss.Watches), being(loss.QuietWatches)}},
 		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart, distant), loss.Leases, broken), []change{
 			muchLater, given(seed(gateway, draw.GatewayRestart, distant, longTTL)), given(seed(gateway, draw.GatewayRestart))}},
+		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart, longTTL), loss.Writes, failure(load.Renewed, 20, 20, io.EOF)), []change{
+			between(30, 30), given(seed(gateway, draw.GatewayRestart))}},
+		{"the gateway tries an expired JWT at each member", situationOf(seed(gateway, draw.Stall, jwt, distant), loss.Leases, failure(load.Lost, 302, 302, io.EOF)), []change{
+			muchLater, between(320, 320), being(loss.Reads), given(seed(gateway, draw.Stall, jwt)), given(seed(gateway, draw.Stall, jwt, distant, longTTL))}},
+		{"a client of the gateway cannot log in again", situationOf(seed(gateway, draw.Stall, jwt), loss.Watches, of(habit.StubWatch, failure(load.Event, 320, 320, rpctypes.ErrInvalidAuthToken))), []change{
+			muchLater, given(seed(gateway, draw.Stall, passwords))}},
 		{"the gateway waits for a member", situationOf(seed(gateway, draw.Restart, oneMember), loss.Time, wait(habit.StubGet)), []change{
 			muchLater, byWorker(habit.StubWatch), given(seed(gateway, draw.Restart))}},
 		{"the gateway looks for a member that knows the token", situationOf(seed(gateway, draw.RestartAndLead, passwords, distant), loss.Time, wait(habit.StubPut)), []change{

@@ -111,13 +111,22 @@ func (t trial) checkDeadConnections() (bad []string) {
 	if last := t.Plan.Faults[len(t.Plan.Faults)-1]; last.AtRest || t.Plan.FinalRest > 0 {
 		return nil
 	}
-	longest := judge.Sum(t.ours(), t.play, t.Incidents[forgotten].From).Longest
-	for _, kind := range []habit.Kind{habit.Get, habit.Watch} {
-		if wait := longest[string(kind)]; wait.For > deadConnectionWait {
-			bad = append(bad, fmt.Sprintf("%s waited %.1f s on a dead connection", wait.Worker, wait.For.Seconds()))
+	from := t.Incidents[forgotten].From
+	for _, w := range t.waits(load.Ours, from) {
+		kind := habit.Kind(w.Kind)
+		isTooLong := (kind == habit.Get || kind == habit.Watch) && served(w) > deadConnectionWait
+		if isTooLong && !t.watchEndedBefore(w.Worker, from) {
+			bad = append(bad, fmt.Sprintf("%s waited %.1f s on a dead connection", w.Worker, served(w).Seconds()))
 		}
 	}
 	return bad
+}
+
+// watchEndedBefore reports whether the worker had nothing left to wait for. A watch of the busy key is not opened again.
+func (t trial) watchEndedBefore(worker string, at time.Time) bool {
+	return slices.ContainsFunc(loss.All(t.ours(), t.play), func(l loss.Loss) bool {
+		return l.Worker == worker && l.Key == load.BusyKey && l.End.Before(at)
+	})
 }
 
 // checkHandovers requires that each lock gets a new holder between the heal and the end of the run. It stands in

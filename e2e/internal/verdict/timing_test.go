@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -55,6 +56,17 @@ func TestADeadConnectionMustBeLeft(t *testing.T) {
 	for wait, want := range map[float64]int{10: 0, 16: 1} {
 		if got := (trial{Expectation{Grey: true}, seed(draw.New, draw.NATForgets), waiting(habit.Get, wait, 20)}).checkTiming(); len(got) != want {
 			t.Errorf("a read waits %g s: got %q, want %d findings", wait, got, want)
+		}
+	}
+}
+
+func TestAWatchThatHasEndedEarlierDoesNotWaitOnADeadConnection(t *testing.T) {
+	for end, want := range map[float64]int{-1: 0, 1: 1} {
+		ended := of(habit.Watch, failure(load.Event, end, end, io.EOF))
+		ended.Key = load.BusyKey
+		p := with(waiting(habit.Watch, 0, 20), records{ended}, nil)
+		if got := (trial{Facts: seed(draw.New, draw.NATForgets), play: p}).checkDeadConnections(); len(got) != want {
+			t.Errorf("it ends at %+g s: got %q, want %d findings", end, got, want)
 		}
 	}
 }

@@ -47,12 +47,18 @@ func impairments(i Incident, p load.Play) (all []habit.Impairment) {
 	return all
 }
 
+// maxDiscoveryRTT lets the handshake, a login and the member list fit into the 3 s of docs/topologies.md.
+const maxDiscoveryRTT = 500 * time.Millisecond
+
 func justifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
 	if plan.Members == 1 {
 		causes = append(causes, "single_member", "single_endpoint")
 	}
 	if plan.Obstacle.PreventsConnections() {
 		causes = append(causes, "discovery_failed", "cannot_connect", "members_unreachable")
+	}
+	if plan.Auth && plan.Topology.Shared() && plan.RTT > maxDiscoveryRTT {
+		causes = append(causes, "discovery_failed")
 	}
 	if neverConnects(plan) {
 		causes = append(causes, prober.CauseChecksFail)
