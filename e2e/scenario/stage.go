@@ -34,7 +34,7 @@ type Stage struct {
 	aimed   *cluster.Member   // see Aim
 	hits    []*cluster.Member // each time that a fault singled one out
 
-	facts     verdict.Facts // what the faults of a seed have done
+	facts     verdict.Facts // what the faults have done
 	hitLeader bool          // the current one has made the leader fail
 }
 

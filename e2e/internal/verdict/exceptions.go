@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/raft/v3"
 	"google.golang.org/grpc/codes"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
@@ -32,6 +33,7 @@ type Name string
 // exceptions are all that there are. The first that applies to a loss names it.
 var exceptions = []exception{
 	{name: "the leader is lost", manual: "The leader is lost", applies: trial.wasAtLostLeader},
+	{name: "etcd drops a write in a leader transfer", manual: "The leader hands over", applies: trial.wasDroppedInTransfer, eitherClient: true},
 	{name: "the leader stalls beyond a lease's TTL", manual: "The leader freezes or defragments", applies: trial.wasRevokedByStalledLeader},
 	{name: "the TCP relay reconnects", manual: "You use the gateway's TCP relay", applies: trial.followsRelayReconnect},
 	{name: "a connection is reset for an abandoned write", manual: "A write is given up during a network outage", applies: trial.followsReset},
@@ -60,6 +62,8 @@ const (
 	electionTime = 2 * time.Second
 	// reconnectTime is how long gRPC's default backoff can keep a client from a gateway that is back.
 	reconnectTime = 2 * time.Second
+	// transitTime is how long a write takes to reach the leader through a follower, apart from the client's RTT.
+	transitTime = 10 * time.Millisecond
 )
 
 // wasAtLostLeader covers the writes that a lost leader has not answered, and the wait for a mutex whose Lock or Unlock
@@ -96,6 +100,28 @@ func (t trial) beganBeforeFailover(l loss.Loss) bool {
 func (t trial) hasFailedCall(wait loss.Loss, matches func(loss.Loss) bool) bool {
 	return slices.ContainsFunc(loss.All(t.ours(), t.play), func(l loss.Loss) bool {
 		return l.IsCall() && habit.Period{From: l.Begin, To: l.End}.Overlaps(wait.Begin, wait.End) && matches(l)
+	})
+}
+
+// wasDroppedInTransfer covers a write that raft has dropped, and those who wait for it: its worker, or the other
+// contender of its mutex.
+func (t trial) wasDroppedInTransfer(l loss.Loss) bool {
+	if t.isDroppedWrite(l) {
+		return true
+	}
+	isWait := l.Is(loss.Time) || l.Is(loss.Locks) && timedOut(l)
+	return isWait && t.hasFailedCall(l, func(call loss.Loss) bool {
+		isHeldUp := call.Worker == l.Worker || isOf(call, habit.Mutex) && isOf(l, habit.Mutex)
+		return isHeldUp && l.End.Sub(call.End) <= Patience && t.isDroppedWrite(call)
+	})
+}
+
+// isDroppedWrite is false where the library or the gRPC mode can reach the leader, which refuses a write instead of
+// dropping it silently. They then repeat it.
+func (t trial) isDroppedWrite(l loss.Loss) bool {
+	isDropped := timedOut(l) || t.Relay && says(l, raft.ErrProposalDropped)
+	return l.Is(loss.Writes, loss.Locks) && isDropped && slices.ContainsFunc(t.Transfers, func(transfer Transfer) bool {
+		return (t.Relay || transfer.Stopping) && transfer.Overlaps(l.Begin, l.Begin.Add(transitTime+t.Plan.RTT))
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/raft/v3"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
@@ -52,6 +53,13 @@ func seenByTCP(f *Facts)     { f.PacketsDropped = []habit.Period{f.Incidents[0].
 func oneMember(f *Facts)     { f.Plan.Members = 1 }
 func longTTL(f *Facts)       { f.Plan.App.TTL = time.Minute }
 
+func transfers(f *Facts) { f.Transfers = []Transfer{{Period: habit.Period{From: at(1), To: at(1.1)}}} }
+
+func leaderStops(f *Facts) {
+	transfers(f)
+	f.Transfers[0].Stopping = true
+}
+
 func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	const library, relay, gateway = draw.New, draw.Gateway, draw.GRPCGateway
 	call := func(err error) load.Record { return failure(load.Put, 1, 2, err) }
@@ -71,6 +79,12 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Time, wait(habit.Mutex), of(habit.Mutex, broken)), []change{
 			byWorker(habit.Put), beside(broken), between(3, 5), between(1, 7)}},
 		{"the leader is lost", situationOf(seed(library, draw.RollingRestart, atLeader), loss.Writes, failure(load.Put, 4, 5, io.EOF)), []change{muchLater}},
+		{"etcd drops a write in a leader transfer", situationOf(seed(relay, draw.LeaderMove, transfers), loss.Writes, call(raft.ErrProposalDropped)), []change{
+			being(loss.Reads), between(0.9, 2), between(1.2, 2), saying(io.EOF), given(seed(library, draw.LeaderMove, leaderStops))}},
+		{"etcd drops a write in a leader transfer", situationOf(seed(library, draw.LeaderMove, leaderStops), loss.Writes, givenUp), []change{
+			being(loss.Reads), given(seed(library, draw.LeaderMove, transfers)), given(seed(gateway, draw.LeaderMove, transfers))}},
+		{"etcd drops a write in a leader transfer", situationOf(seed(relay, draw.LeaderMove, transfers), loss.Time, wait(habit.Mutex), of(habit.Mutex, givenUp)), []change{
+			byWorker(habit.Put), beside(givenUp), beside(of(habit.Mutex, broken)), between(1, 5)}},
 		{"the leader stalls beyond a lease's TTL", situationOf(seed(library, draw.Stall, atLeader), loss.Leases, broken), []change{
 			being(loss.Reads), given(seed(library, draw.Stall)), given(seed(library, draw.Stall, atLeader, longTTL))}},
 		{"the TCP relay reconnects", situationOf(seed(relay, draw.Stall), loss.Writes, broken, closedAt(2)), []change{

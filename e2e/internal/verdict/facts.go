@@ -23,6 +23,7 @@ type Facts struct {
 	Contended bool // The lock of the standard workload was always contended.
 	Unaimed   bool // The scenario does not say whether its fault hits the leader.
 	Incidents []Incident
+	Transfers []Transfer
 
 	// Only a seed has these.
 	Plan   draw.Plan
@@ -37,6 +38,12 @@ type Incident struct {
 	Members      []uint64 // The IDs of those that it singled out. A stall in turn is an incident for each member.
 	HitLeader    bool     // A member that it made fail led at that moment.
 	habit.Period          // From its injection until it was healed.
+}
+
+// Transfer is a time in which the leader has handed its role to another member.
+type Transfer struct {
+	habit.Period
+	Stopping bool // The leader was shutting down, and had already closed its client port.
 }
 
 func (f Facts) isSeed() bool { return len(f.Plan.Faults) > 0 }
