@@ -3,7 +3,6 @@ package load
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -57,7 +56,7 @@ func (a *app) connectCompanions() (err error) {
 // openCompanion makes a client that shares nothing with the application's own. Its connections are not recorded.
 func (a *app) openCompanion() (*clientv3.Client, error) {
 	other := *a
-	other.out = &recorder{json: json.NewEncoder(io.Discard)}
+	other.out = &recorder{emit: func(Record) {}}
 	other.log = slog.New(cmp.Or(a.log, slog.Default()).Handler()) // Clients with the same logger share their checks.
 	cli, err := other.open()
 	if err == nil {

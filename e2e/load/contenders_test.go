@@ -1,9 +1,7 @@
 package load
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -41,10 +39,10 @@ func TestContenderRepeatsWithTheSameLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stop, finish := context.WithCancel(t.Context())
 		defer finish()
-		var out bytes.Buffer
+		var recorded App
 		a := &app{
 			Config: Config{Profile: standardProfile, LockDeadline: time.Second},
-			cli:    clientv3.NewCtxClient(t.Context()), out: &recorder{json: json.NewEncoder(&out)}, stop: stop,
+			cli:    clientv3.NewCtxClient(t.Context()), out: &recorder{emit: recorded.add}, stop: stop,
 		}
 		a.cli.Lease = &countingLeases{}
 		var leases []clientv3.LeaseID
@@ -64,9 +62,7 @@ func TestContenderRepeatsWithTheSameLease(t *testing.T) {
 		if !slices.Equal(leases, []clientv3.LeaseID{1, 1, 1}) {
 			t.Errorf("the calls had the leases %v, want the first one three times", leases)
 		}
-		var printed App
-		printed.Write(out.Bytes())
-		records := printed.Records()
+		records := recorded.Records()
 		if len(records) != 3 {
 			t.Fatalf("got %+v, want the failed call, the successful one and the release", records)
 		}

@@ -2,7 +2,6 @@ package load
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net"
@@ -39,10 +38,12 @@ func startInProcess(cfg Config, dial dialFunc, log string) (*App, error) {
 		kill()
 		<-started.Done
 	}
-	a := &app{
-		Config: cfg, dial: dial, log: slog.New(slog.NewTextHandler(logFile, nil)),
-		out: &recorder{json: json.NewEncoder(whileAlive{life, started})},
+	emit := func(r Record) {
+		if life.Err() == nil { // A killed process reports no cancelled calls either.
+			started.add(r)
+		}
 	}
+	a := &app{Config: cfg, dial: dial, log: slog.New(slog.NewTextHandler(logFile, nil)), out: &recorder{emit: emit}}
 	go func() {
 		defer close(started.Done)
 		defer logFile.Close()
@@ -56,15 +57,8 @@ func startInProcess(cfg Config, dial dialFunc, log string) (*App, error) {
 	return started, nil
 }
 
-// whileAlive drops what a killed application prints, because a killed process reports no cancelled calls either.
-type whileAlive struct {
-	life context.Context
-	to   *App
-}
-
-func (w whileAlive) Write(p []byte) (int, error) {
-	if err := w.life.Err(); err != nil {
-		return 0, err
-	}
-	return w.to.Write(p)
+func (a *App) add(r Record) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.records = append(a.records, r)
 }

@@ -41,7 +41,8 @@ type app struct {
 
 // main runs the application until its standard input ends.
 func main() {
-	a := &app{out: &recorder{json: json.NewEncoder(os.Stdout)}}
+	stdout := json.NewEncoder(os.Stdout)
+	a := &app{out: &recorder{emit: func(r Record) { stdout.Encode(r) }}} // The reader ends this process if it goes away.
 	if err := json.Unmarshal([]byte(os.Args[1]), &a.Config); err != nil {
 		fatal(err)
 	}
@@ -187,10 +188,10 @@ func leftover(before int) string {
 	return fmt.Sprintf("%d goroutines, %d before\n%s", runtime.NumGoroutine(), before, buf[:runtime.Stack(buf, true)])
 }
 
-// recorder prints records, and the client's connections among them.
+// recorder emits records in the order of their end, and the client's connections among them.
 type recorder struct {
 	mu   sync.Mutex
-	json *json.Encoder
+	emit func(Record)
 }
 
 func (r *recorder) add(rec Record) {
@@ -202,7 +203,7 @@ func (r *recorder) add(rec Record) {
 	if rec.Begin.IsZero() {
 		rec.Begin = rec.End
 	}
-	r.json.Encode(rec) // the reader ends this process if it goes away
+	r.emit(rec)
 }
 
 func (r *recorder) option() grpc.DialOption { return grpc.WithStatsHandler(connections{r}) }
