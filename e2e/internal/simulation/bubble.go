@@ -124,8 +124,9 @@ func countSeconds(seconds *atomic.Int64) (stop func()) {
 }
 
 func watchForStandstill(seconds *atomic.Int64) (stop func()) {
-	const looks = 30 // Counting them, and not the time, forgives a machine that was suspended.
-	stopped, interval := make(chan struct{}), maxStandstill/looks
+	// Each look needs a turn on a CPU. Counting them, and not the time, forgives a program that gets few turns.
+	const interval = 20 * time.Millisecond
+	stopped, looks := make(chan struct{}), int64(maxStandstill/interval)
 	go func() {
 		var seen, unchanged int64
 		for {
