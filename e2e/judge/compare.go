@@ -57,11 +57,14 @@ func Compare(p load.Play, excepted ...Loss) (findings []Finding) {
 	if behind := unfinishedWatches(ours, p); len(behind) > 0 && len(unfinishedWatches(official, p)) == 0 {
 		add(catchUpRule, behind[0])
 	}
-	exceptedWaits := loss.ExceptedWaitsOf(ours)
-	ourWaits := slices.DeleteFunc(Waits(ours, p), func(w Wait) bool { return exceptedWaits.Cover(w.Worker, w.From) })
-	ourWait, officialWait := LongestWait(ourWaits, ""), LongestWait(Waits(official, p), "")
+	ourWait, officialWait := longestUnexceptedWait(ours, p), longestUnexceptedWait(official, p)
 	if ourWait.For > officialWait.For+waitMargin {
 		add(waitRule, fmt.Sprintf("%s waited %v, the official client %v", ourWait.Worker, ourWait, officialWait))
 	}
 	return findings
+}
+
+func longestUnexceptedWait(app []load.Record, p load.Play) Wait {
+	excepted := loss.ExceptedWaitsOf(app)
+	return LongestWait(slices.DeleteFunc(Waits(app, p), func(w Wait) bool { return excepted.Cover(w.Worker, w.From) }), "")
 }

@@ -18,8 +18,6 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
-	"github.com/quorumwise/quorumwise/e2e/internal/habit"
-	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 )
 
 // Act does something to a cluster and returns what takes it back; nil if there is nothing to take back.
@@ -220,10 +218,11 @@ func transfer(ctx context.Context, s *Stage) (func() error, error) {
 	if err != nil {
 		return nil, err
 	}
-	began := time.Now()
-	err = s.Cluster.Transfer(ctx, f)
-	s.facts.Transfers = append(s.facts.Transfers, verdict.Transfer{Period: habit.Period{From: began, To: time.Now()}})
-	return nil, err
+	current, err := s.Cluster.Leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return nil, s.recordTransfer(ctx, current, false, func() error { return s.Cluster.Transfer(ctx, f) })
 }
 
 // rolling does something to one member after the other.
@@ -239,17 +238,22 @@ func rolling(do func(context.Context, *Stage, *cluster.Member) error) Act {
 	}
 }
 
-// exitAfterTransfer bounds how long a leader that stops takes to exit once it has handed over. It looks every 100 ms.
-const exitAfterTransfer = 250 * time.Millisecond
-
 func restart(ctx context.Context, s *Stage, m *cluster.Member) error {
 	current, err := leader(ctx, s)
 	if err != nil {
 		return err
 	}
-	m.Etcd().Stop(10 * time.Second)
-	if exited := time.Now(); m == current {
-		s.facts.Transfers = append(s.facts.Transfers, verdict.Transfer{Period: habit.Period{From: exited.Add(-exitAfterTransfer), To: exited}, Stopping: true})
+	stop := func() error {
+		m.Etcd().Stop(10 * time.Second)
+		return nil
+	}
+	if m == current {
+		err = s.recordTransfer(ctx, m, true, stop)
+	} else {
+		err = stop()
+	}
+	if err != nil {
+		return err
 	}
 	if err := m.Start(); err != nil {
 		return err

@@ -28,7 +28,7 @@ const (
 	maxVirtualTime = 6 * time.Hour
 )
 
-// maxStandstill is the real time after which virtual time counts as stopped. Thousands of watches can take seconds
+// maxStandstill is the least real time after which virtual time counts as stopped. Thousands of watches can take seconds
 // for one instant on a busy machine.
 var maxStandstill = 90 * time.Second
 

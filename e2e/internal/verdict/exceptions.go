@@ -23,7 +23,7 @@ type exception struct {
 	// manual is how its row begins in the section "Exceptions" of docs/guarantees.md.
 	manual  string
 	applies func(trial, loss.Loss) bool
-	// It also applies to the official client, whose loss would otherwise excuse all of ours.
+	// It also applies to the official client, whose loss would otherwise excuse all of ours. The totals compare the two.
 	eitherClient bool
 }
 
@@ -55,6 +55,11 @@ var exceptions = []exception{
 	{name: "clientv3 hides an error from a slow reader", manual: "A watch of clientv3 ends while its reader is slow", applies: trial.isSilentEndBehindGateway, eitherClient: true},
 
 	{name: "the scenario declares it", manual: "A scenario can declare", applies: trial.isDeclared},
+}
+
+// appliesToEitherClient reports whether chance decides which client has the losses of an exception.
+func (n Name) appliesToEitherClient() bool {
+	return slices.ContainsFunc(exceptions, func(e exception) bool { return e.name == n && e.eitherClient })
 }
 
 const (
@@ -96,9 +101,9 @@ func (t trial) beganBeforeFailover(l loss.Loss) bool {
 	return t.during(l, isRecent, electionTime) || overlapsOutage(l, t.play)
 }
 
-// hasFailedCall reports whether a matching call of ours has failed during a wait.
+// hasFailedCall reports whether a matching call of the same application has failed during a wait.
 func (t trial) hasFailedCall(wait loss.Loss, matches func(loss.Loss) bool) bool {
-	return slices.ContainsFunc(loss.All(t.ours(), t.play), func(l loss.Loss) bool {
+	return slices.ContainsFunc(loss.All(t.play.Apps[t.loser], t.play), func(l loss.Loss) bool {
 		return l.IsCall() && habit.Period{From: l.Begin, To: l.End}.Overlaps(wait.Begin, wait.End) && matches(l)
 	})
 }

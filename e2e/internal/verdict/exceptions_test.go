@@ -155,6 +155,18 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	}
 }
 
+func TestAWaitIsExceptedOnlyForAFailedCallOfItsOwnApplication(t *testing.T) {
+	dropped := records{of(habit.Mutex, failure(load.Put, 1, 2, context.DeadlineExceeded))}
+	wait := loss.Loss{Kind: loss.Time, Record: of(habit.Mutex, load.Record{Begin: at(1), End: at(2)})}
+	s := trial{Facts: seed(draw.Gateway, draw.LeaderMove, transfers), play: with(played(0, 0), nil, dropped)}
+	if s.exceptionFor(load.Official, wait) == "" {
+		t.Error("the official client's wait for its dropped write has no exception")
+	}
+	if got := s.exceptionFor(load.Ours, wait); got != "" {
+		t.Errorf("our wait has the exception %q for a write of the official client", got)
+	}
+}
+
 func TestEachExceptionHasItsPlaceInTheManual(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/guarantees.md")
 	if err != nil {

@@ -43,6 +43,7 @@ func (t trial) markApplication(client string, app []load.Record) []load.Record {
 
 // exceptionFor returns nothing if the loss counts.
 func (t trial) exceptionFor(client string, l loss.Loss) Name {
+	t.loser = client
 	for _, e := range exceptions {
 		if (client == load.Ours || e.eitherClient) && e.applies(t, l) {
 			return e.name

@@ -23,6 +23,9 @@ const (
 	heldLocks         Row = "locks left held"
 )
 
+// chanceLosses are judged apart and in spite of their exceptions, which claim that they hit either client as often.
+const chanceLosses Row = "losses that can hit either client"
+
 // rowOf keeps habits apart. One that is bound to fail on a connection of its own would outweigh the standard workload.
 func rowOf(kind loss.Kind, isHabit bool) Row {
 	if isHabit {
@@ -42,7 +45,11 @@ func TallyOf(p load.Play) Tally {
 	t := Tally{Losses: map[Row]Count{}, Uses: Uses(p)}
 	for client, app := range p.Apps {
 		for _, l := range loss.All(app, p) {
-			t.count(rowOf(l.Kind, habit.Adds(l.Worker)), client, l.Record)
+			if Name(l.Excepted).appliesToEitherClient() {
+				t.count(chanceLosses, client, load.Record{})
+			} else {
+				t.count(rowOf(l.Kind, habit.Adds(l.Worker)), client, l.Record)
+			}
 			if isWriteInElection(l, p) {
 				t.count(writesInElections, client, l.Record)
 			}

@@ -42,7 +42,10 @@ func longestServed(waits []judge.Wait) (longest time.Duration) {
 // checkWaits limits each wait that a failover ends, whatever the exceptions say. The others are compared with the
 // official client's.
 func (t trial) checkWaits(leftOut func(judge.Wait) bool) (bad []string) {
-	official := slices.DeleteFunc(t.waits(load.Official, t.judgedFrom()), leftOut)
+	officialExcepted := loss.ExceptedWaitsOf(t.official())
+	official := slices.DeleteFunc(t.waits(load.Official, t.judgedFrom()), func(w judge.Wait) bool {
+		return leftOut(w) || officialExcepted.Cover(w.Worker, w.From)
+	})
 	officialLongest, officialServed := judge.LongestWait(official, ""), longestServed(official)
 	limit, excepted := cmp.Or(t.MaxWait, Patience), loss.ExceptedWaitsOf(t.ours())
 	var longest, worst judge.Wait

@@ -22,7 +22,7 @@ func waiting(worker habit.Kind, ours, official float64) load.Play {
 
 func TestOnlyWritesMayWaitForAStalledLeader(t *testing.T) {
 	for worker, passes := range map[habit.Kind]bool{habit.Put: true, habit.Mutex: true, habit.Get: false, habit.Watch: false} {
-		if bad := (trial{Expectation{WritesWait: true}, Facts{}, waiting(worker, 4, 4)}).checkTiming(); (len(bad) == 0) != passes {
+		if bad := (trial{Expectation: Expectation{WritesWait: true}, Facts: Facts{}, play: waiting(worker, 4, 4)}).checkTiming(); (len(bad) == 0) != passes {
 			t.Errorf("%s: %v, want to pass: %v", worker, bad, passes)
 		}
 	}
@@ -32,7 +32,7 @@ func TestAContendedLockExcusesNoOtherWait(t *testing.T) {
 	for wait, passes := range map[float64]bool{9: true, 12: false} {
 		reads := waiting(habit.Get, wait, 8).Apps
 		p := with(waiting(habit.Mutex, 15, 15), reads[load.Ours], reads[load.Official])
-		if bad := (trial{Expectation{Grey: true}, Facts{Contended: true}, p}).checkTiming(); (len(bad) == 0) != passes {
+		if bad := (trial{Expectation: Expectation{Grey: true}, Facts: Facts{Contended: true}, play: p}).checkTiming(); (len(bad) == 0) != passes {
 			t.Errorf("our read waits %g s, the official client's 8 s: %v, want to pass: %v", wait, bad, passes)
 		}
 	}
@@ -44,7 +44,7 @@ func TestRelayMayLoseTimeButMustLeaveAPartition(t *testing.T) {
 		worker habit.Kind
 		passes bool
 	}{{draw.Partition, habit.Get, false}, {draw.Partition, habit.Watch, true}, {draw.StallInTurn, habit.Get, true}} {
-		tr := trial{Expectation{Grey: true}, seed(draw.Gateway, c.fault, compacted), with(waiting(c.worker, 8, 4), records{closedAt(1)}, nil)}
+		tr := trial{Expectation: Expectation{Grey: true}, Facts: seed(draw.Gateway, c.fault, compacted), play: with(waiting(c.worker, 8, 4), records{closedAt(1)}, nil)}
 		tr.play = markExceptions(tr)
 		if bad := tr.checkTiming(); (len(bad) == 0) != c.passes {
 			t.Errorf("%s, and a %s waits 8 s: %v, want to pass: %v", c.fault, c.worker, bad, c.passes)
@@ -54,7 +54,7 @@ func TestRelayMayLoseTimeButMustLeaveAPartition(t *testing.T) {
 
 func TestADeadConnectionMustBeLeft(t *testing.T) {
 	for wait, want := range map[float64]int{10: 0, 16: 1} {
-		if got := (trial{Expectation{Grey: true}, seed(draw.New, draw.NATForgets), waiting(habit.Get, wait, 20)}).checkTiming(); len(got) != want {
+		if got := (trial{Expectation: Expectation{Grey: true}, Facts: seed(draw.New, draw.NATForgets), play: waiting(habit.Get, wait, 20)}).checkTiming(); len(got) != want {
 			t.Errorf("a read waits %g s: got %q, want %d findings", wait, got, want)
 		}
 	}

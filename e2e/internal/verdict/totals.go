@@ -21,7 +21,7 @@ const deviations = 3
 
 var judgedKinds = []loss.Kind{loss.Reads, loss.Writes, loss.Locks, loss.Watches, loss.QuietWatches, loss.Leases}
 
-// judgedRows leaves out those of habits that nobody has had.
+// judgedRows leaves out those of habits and of chance that nobody has had.
 func (t Totals) judgedRows() (rows []Row) {
 	for _, isHabit := range []bool{false, true} {
 		for _, kind := range judgedKinds {
@@ -29,6 +29,9 @@ func (t Totals) judgedRows() (rows []Row) {
 				rows = append(rows, row)
 			}
 		}
+	}
+	if t.sum(chanceLosses) != (Count{}) {
+		rows = append(rows, chanceLosses)
 	}
 	return rows
 }

@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"context"
 	"io"
 	"slices"
 	"strings"
@@ -47,5 +48,22 @@ func TestTotalsShowLossesExceptionsAndHeldLocks(t *testing.T) {
 		if !strings.Contains(got, want) {
 			t.Errorf("want %q in %q", want, got)
 		}
+	}
+}
+
+func TestTotalsCompareTheLossesThatCanHitEitherClient(t *testing.T) {
+	dropped := records{failure(load.Put, 1, 2, context.DeadlineExceeded)}
+	totals := func(ours, official records) Totals {
+		marked := Judge(with(played(0, 0), ours, official), Expectation{}, seed(draw.Gateway, draw.LeaderMove, transfers)).Play
+		return slices.Repeat(Totals{TallyOf(marked)}, 10)
+	}
+	if got := totals(dropped, nil).Failures(); len(got) != 1 || !strings.HasPrefix(got[0], string(chanceLosses)) {
+		t.Errorf("only ours are dropped: got %q, want a failure of %q", got, chanceLosses)
+	}
+	if got := totals(dropped, dropped).Failures(); len(got) > 0 {
+		t.Errorf("as many of each are dropped: got %q, want no failure", got)
+	}
+	if got := totals(records{failure(load.Put, 3, 4, io.EOF)}, dropped).Failures(); len(got) != 1 {
+		t.Errorf("the official client's dropped write offsets another loss of ours: got %q, want one failure", got)
 	}
 }

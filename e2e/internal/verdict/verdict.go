@@ -69,12 +69,14 @@ type Verdict struct {
 type trial struct {
 	Expectation
 	Facts
-	play load.Play
+	play  load.Play
+	loser string // The client whose loss an exception is looking at.
 }
 
 // Judge decides how one attempt went.
 func Judge(p load.Play, want Expectation, facts Facts) Verdict {
-	whole := trial{want, facts, markExceptions(trial{want, facts, p})}
+	whole := trial{Expectation: want, Facts: facts, play: p}
+	whole.play = markExceptions(whole)
 	standard := whole.standardWorkload()
 	v := Verdict{Play: whole.play, Sums: map[string]judge.Summary{}}
 	for client, app := range standard.play.Apps {
