@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/membership"
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
@@ -25,7 +25,7 @@ type adoption struct {
 	foreign  membership.ID // the other cluster to which the client is connected, or zero
 }
 
-func (a adoption) next(now time.Time, offered membership.ID, slots []*slot, wake *route.Schedule) adoption {
+func (a adoption) next(now time.Time, offered membership.ID, slots []*slot, wake *schedule.Schedule) adoption {
 	if offered != a.offered {
 		a = adoption{offered: offered, since: now}
 	}

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/balancer"
 
 	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 )
 
 // Name is the policy's name in a service config.
@@ -77,7 +78,7 @@ func (p *policy) changed() {
 func (p *policy) run() {
 	loop := route.NewLoop(p.channel.UpdateState)
 	defer loop.Close()
-	timer := time.NewTimer(route.IdleRefresh)
+	timer := time.NewTimer(schedule.IdleRefresh)
 	defer timer.Stop()
 	report, isCounted := p.report, false
 	defer protection.remove(report)

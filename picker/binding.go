@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/tokenrefresh"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -54,8 +56,9 @@ func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
 // has forgotten a token.
 func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.DialOption {
 	options := c.bind(&binding{logger: logger, login: loginKey{user: user, password: password}, isProxy: true})
-	tokens := &route.TokenRefresher{}
-	return append(options, grpc.WithDefaultCallOptions(route.ProxyOption{}),
+	forwarding := send.Options{MonotonicReads: true, RetryUnavailable: true, FailWithoutMembers: true, TryOtherMembers: true}
+	tokens := &tokenrefresh.Refresher{}
+	return append(options, grpc.WithDefaultCallOptions(forwarding, send.UnknownCaller{}),
 		grpc.WithChainUnaryInterceptor(tokens.Unary), grpc.WithChainStreamInterceptor(tokens.Stream))
 }
 

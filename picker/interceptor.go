@@ -8,9 +8,10 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/download"
 	"github.com/quorumwise/quorumwise/picker/internal/election"
 	"github.com/quorumwise/quorumwise/picker/internal/lease"
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/watch"
 )
 
@@ -21,7 +22,7 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 	if !first {
 		return invoke(ctx, method, req, reply, cc, opts...)
 	}
-	return route.Unary(ctx, method, req, reply, cc, invoke, opts...)
+	return send.Unary(ctx, method, req, reply, cc, invoke, opts...)
 }
 
 // Stream returns the stream interceptor for one client. It moves watch, keepalive and Observe streams to
@@ -31,18 +32,18 @@ func Stream() grpc.StreamClientInterceptor {
 	return func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 		opts, first := interceptOnce(cc, opts)
 		opener := func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) }
-		config := route.StreamConfig{Method: method, Open: opener, Proxied: route.IsProxied(opts)}
+		config := send.StreamConfig{Method: method, Open: opener, Options: send.OptionsOf(opts)}
 		switch {
 		case !first:
 			return opener(ctx)
 		case method == pb.Watch_Watch_FullMethodName:
 			return watches.Intercept(ctx, desc, cc, method, open, opts...)
 		case method == pb.Lease_LeaseKeepAlive_FullMethodName:
-			return lease.Open(ctx, opener, config.Proxied)
+			return lease.Open(ctx, opener, config.Options)
 		case method == election.ObserveMethod:
 			return election.Open(ctx, config, func(ctx context.Context) { _ = compat.LogIn(ctx, cc) })
 		}
-		return route.OpenUnmovable(ctx, config)
+		return download.Open(ctx, config)
 	}
 }
 

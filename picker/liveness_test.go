@@ -11,7 +11,8 @@ import (
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/connectivity"
 
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -24,7 +25,7 @@ func (talkativeSocket) Read([]byte) (int, error) { return 1, nil }
 type livenessTest struct {
 	*testing.T
 	liveness
-	conn route.Conn
+	conn inflight.Conn
 }
 
 func withLiveness(t *testing.T, test func(*livenessTest)) {
@@ -39,7 +40,7 @@ func withLiveness(t *testing.T, test func(*livenessTest)) {
 // stepAfter lets the time pass, does what the policy does, and reports whether a ping is due.
 func (l *livenessTest) stepAfter(wait time.Duration, d doubts) bool {
 	time.Sleep(wait)
-	wake := new(route.NewSchedule(time.Now()))
+	wake := new(schedule.New(time.Now()))
 	l.observe(time.Now(), &l.conn, wake)
 	return l.advance(time.Now(), &l.conn, d, wake)
 }
@@ -118,13 +119,13 @@ func (*answeringConn) Invoke(context.Context, string, any, any, ...grpc.CallOpti
 var readyState = balancer.State{ConnectivityState: connectivity.Ready, Picker: &answeringConn{}}
 
 func checkNow(e *endpointSet, lost time.Time) {
-	e.checkConnections(time.Now(), &prober.Snapshot{Lost: lost}, new(route.NewSchedule(time.Now())))
+	e.checkConnections(time.Now(), &prober.Snapshot{Lost: lost}, new(schedule.New(time.Now())))
 	e.calling.Wait()
 }
 
 func TestOrdinaryElectionCausesNoPing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &slot{conn: &route.Conn{}, state: readyState}
+		s := &slot{conn: &inflight.Conn{}, state: readyState}
 		e, lost := &endpointSet{slots: []*slot{s}, changed: func() {}}, time.Now()
 		time.Sleep(pingInOutageAfter - time.Millisecond)
 		if checkNow(e, lost); s.liveness.ping != nil {
@@ -145,7 +146,7 @@ func TestBriefSilenceCountsOnlyInAnOutageInWhichAnotherConnectionAnswers(t *test
 				lost = time.Now().Add(-pingInOutageAfter)
 			}
 			l.stepAfter(0, doubts{outage: true})
-			silent, other := &slot{conn: &l.conn, liveness: l.liveness}, &slot{conn: &route.Conn{}}
+			silent, other := &slot{conn: &l.conn, liveness: l.liveness}, &slot{conn: &inflight.Conn{}}
 			if tt.otherAnswers {
 				other.liveness = liveness{doubts: l.doubts, answered: time.Now()}
 			}
@@ -161,7 +162,7 @@ func TestBriefSilenceCountsOnlyInAnOutageInWhichAnotherConnectionAnswers(t *test
 func TestSpareDoesNotReplaceAConnectionAtOnce(t *testing.T) {
 	e, old, now := &endpointSet{}, &slot{spare: &slot{state: readyState}}, time.Now()
 	for _, at := range []time.Time{now, now.Add(spareWait - time.Millisecond)} {
-		if e.replace(at, old, new(route.NewSchedule(at))) != old {
+		if e.replace(at, old, new(schedule.New(at))) != old {
 			t.Fatalf("it is replaced after %v", at.Sub(now))
 		}
 	}

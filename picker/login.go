@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -142,7 +142,7 @@ func (l channelLogin) at(endpoints []prober.Endpoint) channelLogin {
 }
 
 // isPending reports whether a token is about to arrive.
-func (l channelLogin) isPending(wake *route.Schedule) bool {
+func (l channelLogin) isPending(wake *schedule.Schedule) bool {
 	select {
 	case <-l.pending:
 		return false

@@ -5,7 +5,7 @@ import (
 
 	"github.com/cenkalti/backoff/v4"
 
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -58,7 +58,7 @@ func (p *pinSearch) discard(replaced *subConn, wrongMember bool) {
 }
 
 // advance reports whether the connection is to be replaced now.
-func (p *pinSearch) advance(now time.Time, wrongMember bool, wake *route.Schedule) bool {
+func (p *pinSearch) advance(now time.Time, wrongMember bool, wake *schedule.Schedule) bool {
 	if p.dialed.IsZero() {
 		p.began, p.dialed, p.timeout = now, now, minPinTimeout
 		p.delays = backoff.NewExponentialBackOff(backoff.WithInitialInterval(firstRedialDelay), backoff.WithMultiplier(redialGrowth),
@@ -82,7 +82,7 @@ func (p *pinSearch) advance(now time.Time, wrongMember bool, wake *route.Schedul
 
 // pin replaces the pinned connections that have not reached their member. They carry no calls. The
 // search for a failing member is left to the shared prober.
-func (e *endpointSet) pin(now time.Time, snapshot *prober.Snapshot, wake *route.Schedule) {
+func (e *endpointSet) pin(now time.Time, snapshot *prober.Snapshot, wake *schedule.Schedule) {
 	for _, s := range e.slotsAndSpares() {
 		if s.endpoint.Member == 0 || s.isVerified(e.adoption.offered) || isFailing(s.health(snapshot)) {
 			s.search.stop()

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -98,5 +99,5 @@ func (p *protectionCollector) Collect(metrics chan<- prometheus.Metric) {
 
 // Metrics are those of all policies in the process.
 func Metrics() []prometheus.Collector {
-	return []prometheus.Collector{route.Departures, route.RepeatedReads, protection}
+	return []prometheus.Collector{route.Departures, send.RepeatedReads, protection}
 }

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/membership"
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
@@ -30,7 +30,7 @@ type reachability struct {
 }
 
 // observeReachability logs a slot that has become unreachable.
-func (e *endpointSet) observeReachability(now time.Time, snapshot *prober.Snapshot, wake *route.Schedule) {
+func (e *endpointSet) observeReachability(now time.Time, snapshot *prober.Snapshot, wake *schedule.Schedule) {
 	for _, s := range e.slots {
 		connected := s.isUsable(e.adoption.offered) && !s.liveness.unresponsive
 		if state := s.health(snapshot).State; connected || (state != prober.Healthy && state != prober.Suspect) || !snapshot.Lost.IsZero() {

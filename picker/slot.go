@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/membership"
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -22,7 +22,7 @@ const (
 
 // slot is one data connection of a policy, and what is known about who answers on it.
 type slot struct {
-	conn     *route.Conn
+	conn     *inflight.Conn
 	endpoint prober.Endpoint
 	origin   origin
 	sub      *subConn

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/resolver"
 
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 )
 
 var stillConnecting = balancer.State{ConnectivityState: connectivity.Connecting, Picker: base.NewErrPicker(balancer.ErrNoSubConnAvailable)}
@@ -26,7 +26,7 @@ func failedState(err error) balancer.State {
 type subConn struct {
 	sub   balancer.SubConn               // nil if the channel was closing
 	state atomic.Pointer[balancer.State] // only gRPC's state listener writes it; each connection has its own picker
-	user  atomic.Pointer[route.Conn]     // gets the sockets; nil if it is only held open
+	user  atomic.Pointer[inflight.Conn]  // gets the sockets; nil if it is only held open
 }
 
 // subConnKey is the address attribute that holds the *subConn which a socket is for.
@@ -48,7 +48,7 @@ func newConnector(channel balancer.ClientConn, opts balancer.BuildOptions, chang
 	return connector{channel: channel, creds: hooked, changed: changed}
 }
 
-func (c connector) open(address resolver.Address, user *route.Conn) *subConn {
+func (c connector) open(address resolver.Address, user *inflight.Conn) *subConn {
 	s := &subConn{}
 	s.state.Store(&stillConnecting)
 	s.user.Store(user)

@@ -8,7 +8,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 )
 
 // The pause before a replacement grows with each one that has failed.
@@ -23,7 +24,7 @@ type attempt struct {
 	answered time.Time // When it had its first response. Only RecvMsg uses it.
 
 	mu      sync.Mutex // Guards the following.
-	advice  route.Advice
+	advice  inflight.Advice
 	advised time.Time
 }
 
@@ -40,8 +41,8 @@ func (s *stream) newAttempt() *attempt {
 	return a
 }
 
-// Advise implements route.Mover.
-func (a *attempt) Advise(advice route.Advice) {
+// Advise implements inflight.Mover.
+func (a *attempt) Advise(advice inflight.Advice) {
 	if a.setAdvice(advice) {
 		select {
 		case a.owner.advised <- struct{}{}:
@@ -50,7 +51,7 @@ func (a *attempt) Advise(advice route.Advice) {
 	}
 }
 
-func (a *attempt) setAdvice(advice route.Advice) (changed bool) {
+func (a *attempt) setAdvice(advice inflight.Advice) (changed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if changed = advice != a.advice; changed {
@@ -59,7 +60,7 @@ func (a *attempt) setAdvice(advice route.Advice) (changed bool) {
 	return changed
 }
 
-func (a *attempt) latestAdvice() (_ route.Advice, since time.Time) {
+func (a *attempt) latestAdvice() (_ inflight.Advice, since time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.advice, a.advised
@@ -67,13 +68,13 @@ func (a *attempt) latestAdvice() (_ route.Advice, since time.Time) {
 
 func (a *attempt) mustMove() bool {
 	advice, _ := a.latestAdvice()
-	return advice >= route.Leave
+	return advice >= inflight.Leave
 }
 
-func (a *attempt) open() (*route.Stream, error) {
+func (a *attempt) open() (*send.Stream, error) {
 	config := a.owner.config
 	config.Mover = a
-	return route.OpenStream(a.ctx, config)
+	return send.OpenStream(a.ctx, config)
 }
 
 // run opens and serves a replacement. etcd does not say that it has refused a token, so the first failure causes a login.
@@ -81,7 +82,7 @@ func (a *attempt) run(earlierFailures int) {
 	if earlierFailures == 1 {
 		a.owner.logIn(a.ctx)
 	}
-	route.Sleep(a.ctx, min(time.Duration(earlierFailures)*failurePause, maxFailurePause))
+	send.Sleep(a.ctx, min(time.Duration(earlierFailures)*failurePause, maxFailurePause))
 	select {
 	case <-a.owner.requested:
 	case <-a.ctx.Done():

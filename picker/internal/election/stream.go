@@ -18,7 +18,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 )
 
 // ObserveMethod is described in the etcd server, which clients must not import.
@@ -62,7 +64,7 @@ type stream struct {
 	first   *attempt
 	ctx     context.Context
 	cancel  context.CancelFunc
-	config  route.StreamConfig
+	config  send.StreamConfig
 	logIn   func(context.Context)
 	running sync.WaitGroup // RecvMsg waits for it before it fails.
 
@@ -77,14 +79,14 @@ type stream struct {
 	current      *attempt
 	replacement  *attempt // May be nil.
 	newest       *attempt // The latest replacement, also after it has taken over.
-	move         route.Move
+	move         send.Move
 	failures     int // Of replacements, since the current stream was last to stay.
 	delivered    proclamation
 	err          error
 }
 
 // Open opens an Observe stream, whose goroutines end with ctx or when RecvMsg fails. logIn renews the caller's token if it can.
-func Open(ctx context.Context, config route.StreamConfig, logIn func(context.Context)) (grpc.ClientStream, error) {
+func Open(ctx context.Context, config send.StreamConfig, logIn func(context.Context)) (grpc.ClientStream, error) {
 	s := &stream{config: config, logIn: logIn, requested: make(chan struct{}), advised: make(chan struct{}, 1), results: make(chan result)}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	s.first = s.newAttempt()
@@ -135,7 +137,7 @@ func (s *stream) RecvMsg(m message) error {
 // On an ejected member that needs no response, because there is none while nobody is elected.
 func (s *stream) followAdvice() <-chan time.Time {
 	advice, since := s.current.latestAdvice()
-	if advice < route.Leave {
+	if advice < inflight.Leave {
 		s.dropReplacement()
 		s.failures = 0
 		return nil
@@ -146,7 +148,7 @@ func (s *stream) followAdvice() <-chan time.Time {
 	switch answered := s.replacement.answered; {
 	case !answered.IsZero():
 		return time.After(time.Until(answered.Add(probation)))
-	case advice == route.Ejected:
+	case advice == inflight.Ejected:
 		return time.After(time.Until(since.Add(maxEjectedStay)))
 	}
 	return nil
@@ -180,7 +182,7 @@ func (s *stream) take(r result) bool {
 
 func (s *stream) onEnd(a *attempt, err error) {
 	switch {
-	case route.IsNoLeader(err) && a == s.replacement && !s.move.AwaitsLeader(time.Now(), err):
+	case rpc.IsNoLeader(err) && a == s.replacement && !s.move.AwaitsLeader(time.Now(), err):
 		s.err = err
 	case a == s.replacement:
 		s.dropReplacement()

@@ -7,7 +7,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 )
 
 // failurePause keeps a replacement that fails at once from being opened in a tight loop.
@@ -19,9 +20,9 @@ type attempt struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	stream *route.Stream // Nil until it is open.
-	move   route.Move
-	advice route.Advice
+	stream *send.Stream // Nil until it is open.
+	move   send.Move
+	advice inflight.Advice
 	broken bool
 	next   int // The number of the next renewal to send.
 }
@@ -32,8 +33,8 @@ func (s *stream) newAttempt() *attempt {
 	return a
 }
 
-// Advise implements route.Mover.
-func (a *attempt) Advise(advice route.Advice) {
+// Advise implements inflight.Mover.
+func (a *attempt) Advise(advice inflight.Advice) {
 	a.owner.update(func() {
 		if !a.broken {
 			a.advice = advice
@@ -56,20 +57,20 @@ func (a *attempt) update(change func()) (inUse bool) {
 	return inUse
 }
 
-func (a *attempt) open(config route.StreamConfig) (*route.Stream, error) {
+func (a *attempt) open(config send.StreamConfig) (*send.Stream, error) {
 	config.Method, config.Open, config.Mover = pb.Lease_LeaseKeepAlive_FullMethodName, a.owner.open, a
-	config.Proxied = a.owner.proxied
-	return route.OpenStream(a.ctx, config)
+	config.Options = a.owner.options
+	return send.OpenStream(a.ctx, config)
 }
 
 // run opens and serves a replacement.
-func (a *attempt) run(afterFailure bool, config route.StreamConfig) {
+func (a *attempt) run(afterFailure bool, config send.StreamConfig) {
 	if afterFailure {
-		route.Sleep(a.ctx, failurePause)
+		send.Sleep(a.ctx, failurePause)
 	}
 	opened, err := a.open(config)
 	if err != nil {
-		route.Sleep(a.ctx, failurePause)
+		send.Sleep(a.ctx, failurePause)
 		a.update(func() { a.owner.onEnd(a, err) })
 	} else if a.update(func() { a.stream, a.next = opened, a.owner.answered }) {
 		a.serve()

@@ -15,14 +15,16 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
 // fakeMember is its own picker and subchannel, so the result of a pick names it.
 type fakeMember struct {
 	balancer.SubConn
-	conn   route.Conn
+	conn   inflight.Conn
 	health prober.Member
 }
 
@@ -170,6 +172,8 @@ const (
 	gateway
 )
 
+var ofGateway = send.Options{RetryUnavailable: true, FailWithoutMembers: true}
+
 // withStream runs a test in a bubble, which ends well only if the stream leaves no goroutine behind.
 func withStream(t *testing.T, openedBy caller, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -177,7 +181,7 @@ func withStream(t *testing.T, openedBy caller, test func(*fixture)) {
 		f.loop = route.NewLoop(f.channel.updateState)
 		f.setHealth(healthy, f.members...)
 		ctx, cancel := context.WithCancel(t.Context())
-		stream, err := Open(ctx, f.channel.open, openedBy == gateway)
+		stream, err := Open(ctx, f.channel.open, map[caller]send.Options{gateway: ofGateway}[openedBy])
 		if err != nil {
 			t.Fatal(err)
 		}

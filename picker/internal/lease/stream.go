@@ -17,7 +17,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
 const (
@@ -31,18 +33,18 @@ const (
 // stream is what the caller takes for one keepalive stream.
 type stream struct {
 	ctx     context.Context
-	open    route.Opener
-	proxied bool // A broken stream is replaced too.
+	open    send.Opener
+	options send.Options
 
 	mu      sync.Mutex // Guards the following, and the fields of all attempts.
 	changed sync.Cond
 
 	current     *attempt // Open, or broken while its replacement opens.
 	replacement *attempt // May be nil.
-	latestMove  route.Move
+	latestMove  send.Move
 	hedge       *time.Timer
 	hedgeDelay  time.Duration
-	refusers    route.Refusers // Since the last response.
+	refusers    inflight.Refusers // Since the last response.
 
 	unanswered []*pb.LeaseKeepAliveRequest // etcd answers them in order.
 	answered   int                         // How many came before those.
@@ -52,12 +54,12 @@ type stream struct {
 }
 
 // Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails.
-// A broken stream is left to the caller unless that is a proxy, because clientv3 logs in before the next.
-func Open(ctx context.Context, open route.Opener, proxied bool) (grpc.ClientStream, error) {
-	s := &stream{ctx: ctx, open: open, proxied: proxied, hedgeDelay: minHedgeDelay}
+// A broken stream is left to the caller unless the options say to retry, because clientv3 logs in before the next.
+func Open(ctx context.Context, open send.Opener, options send.Options) (grpc.ClientStream, error) {
+	s := &stream{ctx: ctx, open: open, options: options, hedgeDelay: minHedgeDelay}
 	s.changed.L = &s.mu
 	first := s.newAttempt()
-	opened, err := first.open(route.StreamConfig{})
+	opened, err := first.open(send.StreamConfig{})
 	if err != nil {
 		first.cancel()
 		return nil, err
@@ -79,9 +81,9 @@ func (s *stream) update(change func()) {
 	change()
 	switch next := s.replacement; {
 	case s.current == nil || s.err != nil:
-	case next != nil && next.advice >= route.Leave:
+	case next != nil && next.advice >= inflight.Leave:
 		s.dropReplacement()
-	case s.current.advice < route.Leave:
+	case s.current.advice < inflight.Leave:
 	case next == nil:
 		s.openReplacement()
 	case next.stream != nil:
@@ -93,7 +95,7 @@ func (s *stream) openReplacement() {
 	s.dropReplacement()
 	s.replacement, s.latestMove = s.newAttempt(), s.latestMove.Next(time.Now())
 	s.replacement.move = s.latestMove
-	go s.replacement.run(s.current.broken, route.StreamConfig{Replaces: s.current.stream, Refusers: s.refusers, Elsewhere: s.current.advice < route.Leave})
+	go s.replacement.run(s.current.broken, send.StreamConfig{Replaces: s.current.stream, Refusers: s.refusers, Elsewhere: s.current.advice < inflight.Leave})
 }
 
 func (s *stream) dropReplacement() {
@@ -130,7 +132,7 @@ func (s *stream) onHedgeTimer() {
 func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	if from == s.replacement {
 		s.promote()
-	} else if s.current.advice < route.Leave {
+	} else if s.current.advice < inflight.Leave {
 		s.dropReplacement()
 	}
 	if len(s.unanswered) > 0 {
@@ -142,12 +144,12 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 
 func (s *stream) onEnd(a *attempt, err error) {
 	awaitsLeader := a.move.AwaitsLeader(time.Now(), err)
-	reopens, fault := route.CanReopen(err) || awaitsLeader, route.TokenFaultOf(err.Error())
-	if a.stream != nil && fault == route.TokenUnknown {
+	reopens, fault := send.CanReopen(err) || awaitsLeader, token.FaultOf(err.Error())
+	if a.stream != nil && fault == token.Unknown {
 		s.refusers, reopens = a.stream.Refused(s.refusers)
 	}
 	// A replacement would have the same token, while clientv3 logs in for each of its own.
-	needsLogin := s.proxied && fault != route.TokenNotAtFault && !reopens
+	needsLogin := s.options.RetryUnavailable && fault != token.NotAtFault && !reopens
 	switch next := s.replacement; {
 	case s.ctx.Err() != nil, needsLogin && a == s.current:
 		s.fail(err)
@@ -155,9 +157,9 @@ func (s *stream) onEnd(a *attempt, err error) {
 		s.dropReplacement()
 	case a != next && next != nil && next.stream != nil:
 		s.promote()
-	case s.proxied && reopens, awaitsLeader:
+	case s.options.RetryUnavailable && reopens, awaitsLeader:
 		s.dropReplacement()
-		a.advice, a.broken = route.Ejected, true
+		a.advice, a.broken = inflight.Ejected, true
 	default:
 		s.fail(err)
 	}

@@ -14,7 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -45,7 +46,7 @@ func TestAnswersInTimeCauseNoReplacement(t *testing.T) {
 func TestReplacementGoesToAnotherMember(t *testing.T) {
 	withStream(t, officialClient, func(f *fixture) {
 		for range 2 { // With a stream on every member, the load speaks for none of them.
-			if _, err := Open(f.Context(), f.channel.open, false); err != nil {
+			if _, err := Open(f.Context(), f.channel.open, send.Options{}); err != nil {
 				f.Fatal(err)
 			}
 		}
@@ -248,7 +249,7 @@ func TestLateAdviceDoesNotKeepABrokenStream(t *testing.T) {
 		broken := f.stream.(*stream).current
 		f.channel.refuse(errBroken)
 		f.first.fail(errBroken)
-		broken.Advise(route.Stay)
+		broken.Advise(inflight.Stay)
 		f.sleep(2 * failurePause) // The first attempt to reopen it has failed, and paused before and after that.
 		f.channel.refuse(nil)
 		f.expectOpen(f.expectNewStreamAfter(failurePause))
@@ -258,7 +259,7 @@ func TestLateAdviceDoesNotKeepABrokenStream(t *testing.T) {
 func TestFailureToOpenTheFirstStreamIsReturned(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
 		f.channel.refuse(errBroken)
-		if _, err := Open(f.Context(), f.channel.open, true); !errors.Is(err, errBroken) {
+		if _, err := Open(f.Context(), f.channel.open, ofGateway); !errors.Is(err, errBroken) {
 			f.Errorf("got %v, want %v", err, errBroken)
 		}
 	})

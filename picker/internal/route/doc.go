@@ -1,11 +1,16 @@
-// Package route places, tracks and ends the calls of one client.
+// Package route decides where the calls of one client go, and when they are ended. Package rpc says what they are,
+// and package inflight records them.
 //
-// The rules are pure functions: request.go classifies calls, routes.go says where they go, eject.go
-// when they are ended, slow.go what a slow leader keeps, and spread.go when watches return to a member,
-// and use.go what the prober is told. lock.go has the exceptions for Lock and Campaign, and newest.go keeps
-// time from going back. proxy.go, refusal.go and tokens.go serve the clients of a proxy.
-// loop.go applies the rules, picker.go assigns each call, and inflight.go tracks it. The scripts in
-// testdata show the rules with exact times; script_test.go describes them.
+// The rules are pure functions. Each file uses only those in the rows below it:
+//
+//	loop.go        applies the rules; topology.go is its input, and record.go its memory of a connection
+//	picker.go      assigns each call
+//	eject.go       when calls are ended; slow.go has what a slow leader keeps, and spread.go when watches return
+//	lock.go        where a repeated Lock or Campaign goes; newest.go and refusal.go are the other exceptions
+//	routes.go      which members get which calls
+//	candidate.go   how members are ranked
+//
+// The scripts in testdata show the rules with exact times; script_test.go describes them.
 package route
 
 // Name is the policy's name in a service config.

@@ -4,6 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -20,9 +23,6 @@ const (
 	// uploadPerByte is the time allowed for sending a write, which is 1 Mbit/s. A large write
 	// delays the prober's pings, so its member can look unreachable.
 	uploadPerByte = 8 * time.Microsecond
-	// abandonAfter is how long a call that cannot be repeated outlasts its member or its term.
-	// It is two of etcd's default election timeouts.
-	abandonAfter = 2 * time.Second
 	// leaderNewsDelay is how much later than this client a member may learn of a new leader.
 	leaderNewsDelay = 200 * time.Millisecond
 	// forwardTimeout is when a login counts as unanswered after a leader change.
@@ -45,7 +45,7 @@ const (
 )
 
 // judge returns the verdict on c. No call leaves a member unless a better one is known to work.
-func judge(c candidate, all []candidate, wake *Schedule) verdict {
+func judge(c candidate, all []candidate, wake *schedule.Schedule) verdict {
 	better := func(o candidate) bool { return o.hasQuorum() && o.rank() < c.memberRank() }
 	switch {
 	case !slices.ContainsFunc(all, better):
@@ -60,52 +60,45 @@ func judge(c candidate, all []candidate, wake *Schedule) verdict {
 
 // judgeConnection prefers a connection that answers to one that does not, with or without a quorum. The silent one
 // may just be later to recover, so it keeps its writes until their deadline, or for as long as etcd would.
-func judgeConnection(c candidate, all []candidate, wake *Schedule) verdict {
+func judgeConnection(c candidate, all []candidate, wake *schedule.Schedule) verdict {
 	i := slices.IndexFunc(all, func(o candidate) bool { return !o.answered.IsZero() && o.rank() < c.rank() })
 	switch {
 	case !c.unresponsive || i < 0:
 		return keep
-	case all[i].hasQuorum() || wake.WaitUntil(later(all[i].answered, c.silent).Add(retryLimit)):
+	case all[i].hasQuorum() || wake.WaitUntil(schedule.Later(all[i].answered, c.silent).Add(rpc.RequestTimeout)):
 		return vacate
 	}
 	return abandon
 }
 
 // advice is what the verdict means for the streams that move themselves.
-func (v verdict) advice() Advice {
-	return [...]Advice{keep: Stay, moveReads: Hedge, vacate: Leave, abandon: Leave, retire: Ejected, eject: Ejected}[v]
-}
-
-// traffic is what is in flight on one member.
-type traffic struct {
-	calls        []callState
-	lastReceived time.Time     // when the connection last received a byte
-	writeLatency time.Duration // see member
+func (v verdict) advice() inflight.Advice {
+	return [...]inflight.Advice{keep: inflight.Stay, moveReads: inflight.Hedge, vacate: inflight.Leave, abandon: inflight.Leave, retire: inflight.Ejected, eject: inflight.Ejected}[v]
 }
 
 // ejection is what to do about one member's traffic.
 type ejection struct {
-	stuck    []*call // end these because of the member's state
-	orphaned []*call // end these because they wait for a previous leader
+	stuck    []*inflight.Call // end these because of the member's state
+	orphaned []*inflight.Call // end these because they wait for a previous leader
 	next     time.Time
 }
 
 // planEjection ends a call only if ending it helps. The connection stays, because it may not be had again.
-func planEjection(now time.Time, v verdict, health prober.Member, t traffic, l leadership) ejection {
+func planEjection(now time.Time, v verdict, health prober.Member, t inflight.Traffic, l leadership) ejection {
 	var e ejection
-	wake := NewSchedule(now)
+	wake := schedule.New(now)
 	due := func(deadline time.Time, applies bool) bool { return applies && !wake.WaitUntil(deadline) }
 	s := newSituation(v, health, t, l)
-	for _, c := range t.calls {
+	for _, c := range t.Calls {
 		switch {
-		case c.mover != nil:
+		case c.Mover != nil:
 		case due(s.stuckAt(c)):
-			e.stuck = append(e.stuck, c.call)
+			e.stuck = append(e.stuck, c.Call)
 		case due(s.orphanedAt(c)):
-			e.orphaned = append(e.orphaned, c.call)
+			e.orphaned = append(e.orphaned, c.Call)
 		}
 	}
-	if v >= vacate && len(t.calls) > 0 {
+	if v >= vacate && len(t.Calls) > 0 {
 		wake.WaitUntil(now.Add(min(max(now.Sub(health.Since)/8, minPoll), maxPoll)))
 	}
 	e.next = wake.Next
@@ -124,51 +117,51 @@ type situation struct {
 	allowance    time.Duration // extra time for writes that are large or have been slow
 }
 
-func newSituation(v verdict, health prober.Member, t traffic, l leadership) situation {
-	s := situation{verdict: v, health: health, leadership: l, lastReceived: t.lastReceived, writeLatency: t.writeLatency, allowance: slowLeaderAllowance(t, l)}
-	for _, c := range t.calls {
-		s.downloading = s.downloading || c.downloading
-		s.allowance += time.Duration(c.size) * uploadPerByte
+func newSituation(v verdict, health prober.Member, t inflight.Traffic, l leadership) situation {
+	s := situation{verdict: v, health: health, leadership: l, lastReceived: t.LastReceived, writeLatency: t.WriteLatency, allowance: slowLeaderAllowance(t, l)}
+	for _, c := range t.Calls {
+		s.downloading = s.downloading || c.Downloading
+		s.allowance += time.Duration(c.Size) * uploadPerByte
 	}
 	return s
 }
 
-func (s situation) stuckAt(c callState) (time.Time, bool) {
+func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 	switch {
-	case c.kind == lock:
+	case c.Kind == rpc.Lock:
 		return time.Time{}, false // Cancelling it can give the lock two holders, see lock.go.
 	case s.verdict == keep, s.health.State == StateFallback:
 		// Nothing is wrong with a shared endpoint, so only what the application cannot notice moves.
 		return time.Time{}, false
-	case c.reopened():
+	case c.Reopened():
 		return time.Time{}, s.verdict >= vacate
-	case c.repeatable(), c.kind == download && !c.downloading:
+	case c.Repeatable(), c.Kind == rpc.Download && !c.Downloading:
 		return s.repeatAt(c)
-	case s.verdict == abandon && c.mutates():
-		return time.Time{}, c.timeout == 0
-	case s.verdict == retire && c.kind == write:
-		return c.started.Add(abandonAfter + s.allowance), true
-	case s.verdict != eject, s.leaderIsOnlySlow():
+	case s.verdict == abandon && c.Mutates():
+		return time.Time{}, c.Timeout == 0
+	case s.verdict == retire && c.Kind == rpc.Write:
+		return c.Started.Add(abandonAfter + s.allowance), true
+	case s.verdict != eject, leaderIsOnlySlow(s.health):
 		return time.Time{}, false
-	case c.kind == job, c.downloading:
+	case c.Kind == rpc.Job, c.Downloading:
 		// They need no quorum and cannot be resumed. They end with the connection to a dead member.
 		return time.Time{}, false
-	case c.kind == write:
-		return s.abandonWriteAt(c), !s.steppedDownSlowly(c)
+	case c.Kind == rpc.Write:
+		return s.abandonWriteAt(c), !steppedDownSlowly(c, s.writeLatency, s.leadership)
 	}
-	return later(c.started, s.health.Since).Add(abandonAfter), true
+	return schedule.Later(c.Started, s.health.Since).Add(abandonAfter), true
 }
 
 // repeatAt moves a read or login once its connection is silent, because a response that is still
 // arriving would have to start again elsewhere.
-func (s situation) repeatAt(c callState) (time.Time, bool) {
-	silentSince := later(c.started, s.lastReceived)
+func (s situation) repeatAt(c inflight.CallState) (time.Time, bool) {
+	silentSince := schedule.Later(c.Started, s.lastReceived)
 	switch {
 	case s.verdict >= vacate && s.verdict != eject:
 		return silentSince.Add(abandonAfter), true
-	case c.attempt > 0:
-		return silentSince.Add(time.Duration(c.attempt) * repeatSilence), s.verdict == eject
-	case s.verdict == moveReads && (c.kind != read || c.ranged):
+	case c.Attempt > 0:
+		return silentSince.Add(time.Duration(c.Attempt) * repeatSilence), s.verdict == eject
+	case s.verdict == moveReads && (c.Kind != rpc.Read || c.Ranged):
 		// A burst of costly requests makes members suspect. Repeating it would overload the others.
 		return time.Time{}, false
 	case s.downloading:
@@ -177,24 +170,24 @@ func (s situation) repeatAt(c callState) (time.Time, bool) {
 	return s.lastReceived.Add(firstSilence), true
 }
 
-func (s situation) abandonWriteAt(c callState) time.Time {
-	expected := c.started.Add(s.allowance)
+func (s situation) abandonWriteAt(c inflight.CallState) time.Time {
+	expected := c.Started.Add(s.allowance)
 	if s.health.Unreachable {
-		return later(expected, s.lastReceived.Add(firstSilence))
+		return schedule.Later(expected, s.lastReceived.Add(firstSilence))
 	}
 	return expected.Add(writeGrace)
 }
 
 // orphanedAt ends what was sent or forwarded to a previous leader. If that leader is lost, even a
 // healthy member never answers it.
-func (s situation) orphanedAt(c callState) (time.Time, bool) {
+func (s situation) orphanedAt(c inflight.CallState) (time.Time, bool) {
 	l := s.leadership
-	switch c.kind {
-	case write:
+	switch c.Kind {
+	case rpc.Write:
 		// While no member works, the silence says nothing about the write.
-		return later(l.changed, l.recovered).Add(abandonAfter + s.allowance), c.routed.Before(l.changed) && l.lost.IsZero()
-	case login:
-		return later(l.mayHaveChanged.Add(leaderNewsDelay), c.started.Add(forwardTimeout)), c.routed.Before(l.mayHaveChanged)
+		return schedule.Later(l.changed, l.recovered).Add(abandonAfter + s.allowance), c.Routed.Before(l.changed) && l.lost.IsZero()
+	case rpc.Login:
+		return schedule.Later(l.mayHaveChanged.Add(leaderNewsDelay), c.Started.Add(forwardTimeout)), c.Routed.Before(l.mayHaveChanged)
 	}
 	return time.Time{}, false
 }

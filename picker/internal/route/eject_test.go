@@ -6,6 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -15,7 +18,7 @@ func TestVerdictOnTheFirstMember(t *testing.T) {
 		"S H": moveReads, "D H": vacate, "F H": vacate, "U H": eject, "U D": eject, "E H": eject,
 	} {
 		_, all := clusterOf(members, 0)
-		if got := judge(all[0], all, new(NewSchedule(time.Now()))); got != want {
+		if got := judge(all[0], all, new(schedule.New(time.Now()))); got != want {
 			t.Errorf("%s: verdict %d, want %d", members, got, want)
 		}
 	}
@@ -24,11 +27,11 @@ func TestVerdictOnTheFirstMember(t *testing.T) {
 const notEnded time.Duration = -1
 
 // endedAfter follows the schedule of planEjection and returns when it ends the first call.
-func endedAfter(v verdict, health prober.Member, t traffic, leaderChanged time.Time) time.Duration {
-	t.calls[0].call = &call{}
+func endedAfter(v verdict, health prober.Member, t inflight.Traffic, leaderChanged time.Time) time.Duration {
+	t.Calls[0].Call = &inflight.Call{}
 	for now := stepTime; now.Sub(stepTime) < time.Minute; {
 		plan := planEjection(now, v, health, t, leadership{changed: leaderChanged, mayHaveChanged: leaderChanged})
-		if ended := append(plan.stuck, plan.orphaned...); len(ended) > 0 && ended[0] == t.calls[0].call {
+		if ended := append(plan.stuck, plan.orphaned...); len(ended) > 0 && ended[0] == t.Calls[0].Call {
 			return now.Sub(stepTime)
 		}
 		now = plan.next
@@ -37,87 +40,87 @@ func endedAfter(v verdict, health prober.Member, t traffic, leaderChanged time.T
 }
 
 // flying is a call that began 400 ms ago.
-func flying(k kind) callState {
-	return callState{request: request{kind: k}, placement: placement{started: ago(400 * ms), routed: ago(time.Hour)}}
+func flying(k rpc.Kind) inflight.CallState {
+	return inflight.CallState{Request: rpc.Request{Kind: k}, Placement: inflight.Placement{Started: ago(400 * ms), Routed: ago(time.Hour)}}
 }
 
 func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 	follower := prober.Member{Since: ago(300 * ms)}
 	slowLeader := prober.Member{Since: follower.Since, Leads: true}
 	lostLeader := prober.Member{Since: follower.Since, Leads: true, Unreachable: true}
-	third, large, snapshot := flying(read), flying(write), flying(download)
-	shared, resumable := prober.Member{State: StateFallback}, flying(watch)
-	resumable.mover = &scriptCall{}
-	list := flying(read)
-	list.ranged = true
-	third.attempt, large.size, snapshot.downloading = 2, 1_000_000, true
+	third, large, snapshot := flying(rpc.Read), flying(rpc.Write), flying(rpc.Download)
+	shared, resumable := prober.Member{State: StateFallback}, flying(rpc.Watch)
+	resumable.Mover = &scriptCall{}
+	list := flying(rpc.Read)
+	list.Ranged = true
+	third.Attempt, large.Size, snapshot.Downloading = 2, 1_000_000, true
 	for _, tt := range []struct {
 		name    string
-		call    callState
+		call    inflight.CallState
 		verdict verdict
 		health  prober.Member
 		silence time.Duration
 		want    time.Duration
 	}{
-		{"read, healthy member", flying(read), keep, follower, time.Hour, notEnded},
-		{"read, suspect member", flying(read), moveReads, follower, time.Hour, 0},
-		{"read that is receiving", flying(read), eject, follower, 10 * ms, 90 * ms},
-		{"read, slow leader", flying(read), eject, slowLeader, time.Hour, 0},
-		{"read, draining member", flying(read), vacate, follower, time.Hour, 1600 * ms},
+		{"read, healthy member", flying(rpc.Read), keep, follower, time.Hour, notEnded},
+		{"read, suspect member", flying(rpc.Read), moveReads, follower, time.Hour, 0},
+		{"read that is receiving", flying(rpc.Read), eject, follower, 10 * ms, 90 * ms},
+		{"read, slow leader", flying(rpc.Read), eject, slowLeader, time.Hour, 0},
+		{"read, draining member", flying(rpc.Read), vacate, follower, time.Hour, 1600 * ms},
 		{"repeated read, suspect member", third, moveReads, follower, time.Hour, notEnded},
 		{"repeated read, failed member", third, eject, follower, time.Hour, 1600 * ms},
 		{"repeated read that is receiving", third, eject, follower, 0, 2000 * ms},
 		{"range read, suspect member", list, moveReads, follower, time.Hour, notEnded},
 		{"range read, failed member", list, eject, follower, time.Hour, 0},
-		{"read, removed endpoint", flying(read), retire, follower, time.Hour, 1600 * ms},
-		{"write, removed endpoint", flying(write), retire, follower, time.Hour, 1600 * ms},
-		{"compaction, removed endpoint", flying(blocking), retire, follower, time.Hour, notEnded},
-		{"read, shared endpoint", flying(read), vacate, shared, time.Hour, notEnded},
-		{"raw watch, shared endpoint", flying(watch), vacate, shared, 0, notEnded},
+		{"read, removed endpoint", flying(rpc.Read), retire, follower, time.Hour, 1600 * ms},
+		{"write, removed endpoint", flying(rpc.Write), retire, follower, time.Hour, 1600 * ms},
+		{"compaction, removed endpoint", flying(rpc.Blocking), retire, follower, time.Hour, notEnded},
+		{"read, shared endpoint", flying(rpc.Read), vacate, shared, time.Hour, notEnded},
+		{"raw watch, shared endpoint", flying(rpc.Watch), vacate, shared, 0, notEnded},
 		{"stream that moves itself", resumable, eject, follower, time.Hour, notEnded},
-		{"login, suspect member", flying(login), moveReads, follower, time.Hour, notEnded},
-		{"login, failed member", flying(login), eject, follower, time.Hour, 0},
-		{"watch, suspect member", flying(watch), moveReads, follower, time.Hour, notEnded},
-		{"watch, draining member", flying(watch), vacate, follower, 0, 0},
-		{"write, suspect member", flying(write), moveReads, follower, time.Hour, notEnded},
-		{"write, draining member", flying(write), vacate, follower, time.Hour, notEnded},
-		{"write, slow leader", flying(write), eject, slowLeader, time.Hour, notEnded},
-		{"write, unreachable leader", flying(write), eject, lostLeader, time.Hour, 0},
-		{"write, leader behind a full link", flying(write), eject, lostLeader, 0, 100 * ms},
+		{"login, suspect member", flying(rpc.Login), moveReads, follower, time.Hour, notEnded},
+		{"login, failed member", flying(rpc.Login), eject, follower, time.Hour, 0},
+		{"watch, suspect member", flying(rpc.Watch), moveReads, follower, time.Hour, notEnded},
+		{"watch, draining member", flying(rpc.Watch), vacate, follower, 0, 0},
+		{"write, suspect member", flying(rpc.Write), moveReads, follower, time.Hour, notEnded},
+		{"write, draining member", flying(rpc.Write), vacate, follower, time.Hour, notEnded},
+		{"write, slow leader", flying(rpc.Write), eject, slowLeader, time.Hour, notEnded},
+		{"write, unreachable leader", flying(rpc.Write), eject, lostLeader, time.Hour, 0},
+		{"write, leader behind a full link", flying(rpc.Write), eject, lostLeader, 0, 100 * ms},
 		{"write that may still be uploading", large, eject, lostLeader, time.Hour, 7600 * ms},
-		{"write, failed follower or previous leader", flying(write), eject, follower, time.Hour, 600 * ms},
-		{"compaction, slow leader", flying(blocking), eject, slowLeader, time.Hour, notEnded},
-		{"compaction, failed member", flying(blocking), eject, follower, time.Hour, 1700 * ms},
-		{"Lock, failed member", flying(lock), eject, follower, time.Hour, notEnded},
-		{"Defragment", flying(job), eject, follower, time.Hour, notEnded},
-		{"Snapshot without a response at a suspect member", flying(download), moveReads, follower, time.Hour, notEnded},
-		{"Snapshot without a response", flying(download), eject, follower, time.Hour, 0},
+		{"write, failed follower or previous leader", flying(rpc.Write), eject, follower, time.Hour, 600 * ms},
+		{"compaction, slow leader", flying(rpc.Blocking), eject, slowLeader, time.Hour, notEnded},
+		{"compaction, failed member", flying(rpc.Blocking), eject, follower, time.Hour, 1700 * ms},
+		{"Lock, failed member", flying(rpc.Lock), eject, follower, time.Hour, notEnded},
+		{"Defragment", flying(rpc.Job), eject, follower, time.Hour, notEnded},
+		{"Snapshot without a response at a suspect member", flying(rpc.Download), moveReads, follower, time.Hour, notEnded},
+		{"Snapshot without a response", flying(rpc.Download), eject, follower, time.Hour, 0},
 		{"Snapshot under way", snapshot, eject, follower, time.Hour, notEnded},
 	} {
-		if got := endedAfter(tt.verdict, tt.health, traffic{calls: []callState{tt.call}, lastReceived: ago(tt.silence)}, time.Time{}); got != tt.want {
+		if got := endedAfter(tt.verdict, tt.health, inflight.Traffic{Calls: []inflight.CallState{tt.call}, LastReceived: ago(tt.silence)}, time.Time{}); got != tt.want {
 			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
 		}
 	}
-	if got := endedAfter(moveReads, follower, traffic{calls: []callState{flying(read), snapshot, flying(watch)}, lastReceived: stepTime}, time.Time{}); got != 0 {
+	if got := endedAfter(moveReads, follower, inflight.Traffic{Calls: []inflight.CallState{flying(rpc.Read), snapshot, flying(rpc.Watch)}, LastReceived: stepTime}, time.Time{}); got != 0 {
 		t.Errorf("the bytes of a Snapshot hold a read back for %v", got)
 	}
 }
 
 func TestCallsAfterALeaderChange(t *testing.T) {
-	fresh := flying(write)
-	fresh.routed = stepTime
+	fresh := flying(rpc.Write)
+	fresh.Routed = stepTime
 	for _, tt := range []struct {
 		name string
-		call callState
+		call inflight.CallState
 		want time.Duration
 	}{
-		{"write to the previous leader", flying(write), abandonAfter},
+		{"write to the previous leader", flying(rpc.Write), abandonAfter},
 		{"write to the new leader", fresh, notEnded},
-		{"login", flying(login), leaderNewsDelay},
-		{"Lock", flying(lock), notEnded},
-		{"watch", flying(watch), notEnded},
+		{"login", flying(rpc.Login), leaderNewsDelay},
+		{"Lock", flying(rpc.Lock), notEnded},
+		{"watch", flying(rpc.Watch), notEnded},
 	} {
-		if got := endedAfter(keep, prober.Member{}, traffic{calls: []callState{tt.call}}, stepTime); got != tt.want {
+		if got := endedAfter(keep, prober.Member{}, inflight.Traffic{Calls: []inflight.CallState{tt.call}}, stepTime); got != tt.want {
 			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
 		}
 	}
@@ -135,11 +138,8 @@ func TestPreviousLeaderFinishesItsWrites(t *testing.T) {
 		{"with a slow disk", time.Time{}, time.Second, 3600 * ms},
 		{"after one very slow write", time.Time{}, time.Minute, 4600 * ms},
 	} {
-		m := &Conn{}
-		m.writeLatency.Store(int64(tt.latency))
-		inFlight := m.traffic()
-		inFlight.calls = []callState{flying(write)}
-		inFlight.calls[0].atLeader = true
+		inFlight := inflight.Traffic{Calls: []inflight.CallState{flying(rpc.Write)}, WriteLatency: tt.latency}
+		inFlight.Calls[0].AtLeader = true
 		if got := endedAfter(eject, prober.Member{}, inFlight, tt.handover); got != tt.want {
 			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
 		}
@@ -147,18 +147,18 @@ func TestPreviousLeaderFinishesItsWrites(t *testing.T) {
 }
 
 func TestPastSlownessDoesNotDelayForwardedWrites(t *testing.T) {
-	calls := []callState{flying(write), flying(watch)}
-	calls[1].atLeader = true
-	if got := endedAfter(eject, prober.Member{}, traffic{calls: calls, writeLatency: time.Second}, time.Time{}); got != 600*ms {
+	calls := []inflight.CallState{flying(rpc.Write), flying(rpc.Watch)}
+	calls[1].AtLeader = true
+	if got := endedAfter(eject, prober.Member{}, inflight.Traffic{Calls: calls, WriteLatency: time.Second}, time.Time{}); got != 600*ms {
 		t.Errorf("ended after %v, want 600ms", got)
 	}
 }
 
 func TestSlowLeaderKeepsItsAllowanceJustAfterTheChange(t *testing.T) {
-	c := flying(write)
+	c := flying(rpc.Write)
 	for since, want := range map[time.Duration]time.Duration{-time.Second: 0, time.Second: 3 * time.Second, time.Minute: 0} {
-		l := leadership{changed: c.started.Add(-since)}
-		if got := newSituation(eject, prober.Member{}, traffic{calls: []callState{c}, writeLatency: time.Second}, l).allowance; got != want {
+		l := leadership{changed: c.Started.Add(-since)}
+		if got := newSituation(eject, prober.Member{}, inflight.Traffic{Calls: []inflight.CallState{c}, WriteLatency: time.Second}, l).allowance; got != want {
 			t.Errorf("a write sent %v after the change gets %v, want %v", since, got, want)
 		}
 	}
@@ -176,14 +176,14 @@ func TestOnlyASilentConnectionIsLeftWithoutAQuorum(t *testing.T) {
 	} {
 		_, all := clusterOf(tt.members, time.Minute)
 		all[0].unresponsive, all[1].answered = tt.unresponsive, ago(time.Minute)
-		if got := judge(all[0], all, new(NewSchedule(stepTime))); got != tt.want {
+		if got := judge(all[0], all, new(schedule.New(stepTime))); got != tt.want {
 			t.Errorf("%s: the verdict is %d, want %d", tt.name, got, tt.want)
 		}
 	}
 }
 
 func TestWriteToAFormerLeaderIsNotGivenUpDuringAnOutage(t *testing.T) {
-	c := callState{request: request{kind: write}, placement: placement{routed: ago(time.Hour)}}
+	c := inflight.CallState{Request: rpc.Request{Kind: rpc.Write}, Placement: inflight.Placement{Routed: ago(time.Hour)}}
 	for lost, want := range map[time.Time]bool{{}: true, ago(time.Second): false} {
 		s := situation{leadership: leadership{changed: ago(time.Minute), lost: lost}}
 		if _, orphaned := s.orphanedAt(c); orphaned != want {
@@ -198,8 +198,8 @@ func TestBarrierLeavesASilentConnectionOnlyForAnother(t *testing.T) {
 			sim := newSimulation(t)
 			sim.change([]string{"quorum", "lost"})
 			sim.run(2 * leaderWait)
-			read := newCall(t.Context(), request{kind: barrier})
-			sim.member("a").Conn.track(read, placement{started: time.Now()})
+			read := inflight.NewCall(t.Context(), rpc.Request{Kind: rpc.Barrier})
+			read.Track(sim.member("a").Conn, inflight.Placement{Started: time.Now()})
 			for _, name := range strings.Fields(silent) {
 				sim.change([]string{name, "unresponsive"})
 			}

@@ -3,11 +3,16 @@ package route
 import (
 	"time"
 
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
 // shortestElection is half of etcd's default election timeout. A shorter gap in the checks is no outage.
 const shortestElection = 500 * time.Millisecond
+
+// abandonAfter is how long a call that cannot be repeated outlasts its member or its term.
+// It is two of etcd's default election timeouts.
+const abandonAfter = 2 * time.Second
 
 // leadership tracks leader changes by term, so that none is missed when the prober is replaced or
 // forgets the leader in between.
@@ -37,7 +42,7 @@ func (l leadership) observe(now time.Time, s *prober.Snapshot) leadership {
 	default:
 		l.term, l.changed = s.Leader.Term, now
 	}
-	l.mayHaveChanged = later(l.mayHaveChanged, l.changed)
+	l.mayHaveChanged = schedule.Later(l.mayHaveChanged, l.changed)
 	return l
 }
 

@@ -12,27 +12,27 @@ import (
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-func answered(p *picker, member int, k kind, revision int64) {
-	c := &call{request: request{kind: k}, conn: p.all[member].conn, placed: placement{newest: p.newest}}
-	c.observe(&pb.RangeResponse{Header: &pb.ResponseHeader{MemberId: 1, Revision: revision}})
+func answered(p *picker, member int, k rpc.Kind, revision int64) {
+	c := inflight.NewCall(context.Background(), rpc.Request{Kind: k})
+	c.Track(p.all[member].conn, inflight.Placement{Policy: p.shared})(balancer.DoneInfo{})
+	c.Observe(&pb.ResponseHeader{MemberId: 1, Revision: revision})
 }
 
+// pickerOfAll knows no leader from its snapshot, so that no write waits for one.
 func pickerOfAll(members string) *picker {
-	p := pickerOf(members)
-	_, p.all = clusterOf(members, time.Hour)
-	p.routes, _ = planRoutes(stepTime, &prober.Snapshot{}, p.all, false)
-	for _, c := range p.all {
-		c.conn.picker.Store(p)
-	}
-	return p
+	_, all := clusterOf(members, time.Hour)
+	return pickerFor(&prober.Snapshot{}, all)
 }
 
 // ahead returns the address of the member that is ahead, or "none".
 func ahead(p *picker) string {
-	if c := p.memberAhead(time.Now()); c != nil {
+	if c := p.memberAhead(time.Now(), p.newest.Load()); c != nil {
 		return c.conn.Address
 	}
 	return "none"
@@ -48,17 +48,17 @@ func TestReadFollowsTheNewestRevision(t *testing.T) {
 			}
 		}
 		expect("none", "nothing was seen")
-		answered(p, 2, read, 10)
-		answered(p, 0, read, 10)
-		answered(p, 1, write, 9)
+		answered(p, 2, rpc.Read, 10)
+		answered(p, 0, rpc.Read, 10)
+		answered(p, 1, rpc.Write, 9)
 		expect("2", "a follower was the first to show it")
-		answered(p, 1, write, 10)
-		p.newest.observe(p.all[0].conn, &pb.ResponseHeader{Revision: 11}, false)
+		answered(p, 1, rpc.Write, 10)
+		p.newest.Observe(p.all[0].conn, &pb.ResponseHeader{Revision: 11}, false)
 		expect("1", "a write did not raise it, and a proxy has made up a header")
-		time.Sleep(maxLag)
-		answered(p, 2, read, 10)
+		time.Sleep(inflight.MaxLag)
+		answered(p, 2, rpc.Read, 10)
 		expect("none", "all have caught up")
-		answered(p, 0, read, 3)
+		answered(p, 0, rpc.Read, 3)
 		expect("0", "the cluster may have been restored")
 	})
 }
@@ -68,7 +68,7 @@ func TestReadFollowsALeaderInDoubtOnlyWhileItAnswers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p := pickerOfAll(members)
 			p.snapshot = s
-			answered(p, 1, write, 10)
+			answered(p, 1, rpc.Write, 10)
 			first := ahead(p)
 			if time.Sleep(firstSilence); first != "1" || ahead(p) != "none" {
 				t.Errorf("%s: %s is ahead and then %s, want the leader and then none", members, first, ahead(p))
@@ -89,17 +89,17 @@ func TestCallWithAnUnknownTokenTriesTheOtherMembers(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := pickerOfAll("*H H H S U E h")
-			p.all[0].conn.inFlight[lock].Store(5)
-			p.all[1].conn.inFlight[lock].Store(5)
-			answered(p, 2, login, 10)
+			carry(p.all[0].conn, rpc.Lock, 5)
+			carry(p.all[1].conn, rpc.Lock, 5)
+			answered(p, 2, rpc.Login, 10)
 			tried := ""
 			invoke := func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
 				picked, _ := p.Pick(balancer.PickInfo{Ctx: ctx})
 				picked.Done(balancer.DoneInfo{})
-				tried += ctx.(*call).conn.Address
+				tried += connOf(ctx).Address
 				return rpctypes.ErrGRPCInvalidAuthToken
 			}
-			if _ = Unary(t.Context(), method, tt.message, nil, nil, invoke, ProxyOption{}); tried != tt.want {
+			if _ = send.Unary(t.Context(), method, tt.message, nil, nil, invoke, forwarding); tried != tt.want {
 				t.Errorf("%s has tried the members %s, want %s", method, tried, tt.want)
 			}
 		})

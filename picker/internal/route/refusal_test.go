@@ -14,21 +14,25 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/balancer"
+
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 )
 
 func TestWhoIsTriedAfterARefusal(t *testing.T) {
 	for _, tt := range []struct {
 		name, members string // The first has refused.
-		kind          kind
+		Kind          rpc.Kind
 		want          string
 	}{
-		{"the best of the others", "H S H", read, "2"},
-		{"a member that drains", "H U D", read, "2"},
-		{"no member without a connection", "H s d", read, ""},
-		{"no member that a stream would leave", "H S D", watch, ""},
+		{"the best of the others", "H S H", rpc.Read, "2"},
+		{"a member that drains", "H U D", rpc.Read, "2"},
+		{"no member without a connection", "H s d", rpc.Read, ""},
+		{"no member that a stream would leave", "H S D", rpc.Watch, ""},
 	} {
 		p, got := pickerOfAll(tt.members), ""
-		if next := p.untried(request{kind: tt.kind}, Refusers{p.all[0].conn}); next != nil {
+		if next := p.untried(rpc.Request{Kind: tt.Kind}, inflight.Refusers{p.all[0].conn}); next != nil {
 			got = next.conn.Address
 		}
 		if got != tt.want {
@@ -39,15 +43,15 @@ func TestWhoIsTriedAfterARefusal(t *testing.T) {
 
 // The first call may still delete the key at its member, see lock.go.
 func TestRefusedLockStaysAtTheMemberThatMayDeleteItsKey(t *testing.T) {
-	p, r := pickerOfAll("*H H H"), request{kind: lock, key: lockKey{"name", 1}}
+	p, r := pickerOfAll("*H H H"), rpc.Request{Kind: rpc.Lock, Key: rpc.LockKey{Name: "name", Lease: 1}}
 	member := &p.all[1]
-	member.conn.track(newCall(t.Context(), r), placement{started: time.Now()})
-	again := newCall(t.Context(), r)
-	again.refusers = Refusers{member.conn}
-	if err := pick(again, p); err != nil || again.conn != member.conn {
-		t.Fatalf("the call goes to %v (%v), want member 1", again.conn, err)
+	inflight.NewCall(t.Context(), r).Track(member.conn, inflight.Placement{Started: time.Now()})
+	again := inflight.NewCall(t.Context(), r)
+	again.Refusers = inflight.Refusers{member.conn}
+	if err := pick(again, p); err != nil || connOf(again) != member.conn {
+		t.Fatalf("the call goes to %v (%v), want member 1", connOf(again), err)
 	}
-	if _, tryAnother := again.refused(again.refusers); tryAnother {
+	if _, tryAnother := again.Refused(again.Refusers); tryAnother {
 		t.Error("the call would be sent to that member for ever")
 	}
 }
@@ -62,17 +66,17 @@ func putAgainst(ctx context.Context, answers map[string]error, opts func(*picker
 			return err
 		}
 		picked.Done(balancer.DoneInfo{})
-		member := ctx.(*call).conn.Address
+		member := connOf(ctx).Address
 		sent = append(sent, path.Base(method)+member)
 		return answers[member]
 	}
-	err := Unary(ctx, pb.KV_Put_FullMethodName, &pb.PutRequest{}, &pb.PutResponse{}, nil, invoke, opts(p)...)
+	err := send.Unary(ctx, pb.KV_Put_FullMethodName, &pb.PutRequest{}, &pb.PutResponse{}, nil, invoke, opts(p)...)
 	return strings.Join(sent, " "), err
 }
 
 func TestRefusedWriteGoesOnlyToAMemberThatHasAnsweredARead(t *testing.T) {
 	refusal := rpctypes.ErrGRPCInvalidAuthToken
-	proxied := func(*picker) []grpc.CallOption { return []grpc.CallOption{ProxyOption{}} }
+	proxied := func(*picker) []grpc.CallOption { return []grpc.CallOption{forwarding} }
 	for _, tt := range []struct {
 		name    string
 		answers map[string]error // by member
@@ -94,12 +98,12 @@ func TestRefusedWriteGoesOnlyToAMemberThatHasAnsweredARead(t *testing.T) {
 
 func TestRefusedCallForOneMemberTriesNoOther(t *testing.T) {
 	p, sent := pickerOfAll("*H H H"), 0
-	sameMember, _ := (&Stream{call: &call{conn: p.all[1].conn}}).SameMember()
+	sameMember := send.OnConn(p.all[1].conn)
 	invoke := func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
 		sent++
 		return cmp.Or(pick(ctx, p), rpctypes.ErrGRPCInvalidAuthToken)
 	}
-	err := Unary(t.Context(), pb.KV_Range_FullMethodName, &pb.RangeRequest{}, &pb.RangeResponse{}, nil, invoke, ProxyOption{}, sameMember)
+	err := send.Unary(t.Context(), pb.KV_Range_FullMethodName, &pb.RangeRequest{}, &pb.RangeResponse{}, nil, invoke, forwarding, sameMember)
 	if sent != 1 || !errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken) {
 		t.Errorf("got %v after %d attempts, want the refusal after one", err, sent)
 	}

@@ -10,6 +10,8 @@ import (
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -34,7 +36,7 @@ func clusterOf(members string, age time.Duration) (*prober.Snapshot, []candidate
 		letter, leads := strings.CutPrefix(word, "*")
 		lower := strings.ToLower(letter)
 		c := candidate{
-			conn:   &Conn{Address: strconv.Itoa(i)},
+			conn:   &inflight.Conn{Address: strconv.Itoa(i)},
 			health: prober.Member{State: states[lower], Since: ago(age), Leads: leads, Draining: lower == "d"},
 			link:   link{picker: &connected{}, attempted: true},
 		}
@@ -100,7 +102,7 @@ func TestRoutes(t *testing.T) {
 		if r.needsBarrier {
 			writes = "barrier " + writes
 		}
-		if calls != tt.calls || writes != tt.writes || expires != cmp.Or(tt.expires, IdleRefresh) {
+		if calls != tt.calls || writes != tt.writes || expires != cmp.Or(tt.expires, schedule.IdleRefresh) {
 			t.Errorf("%s: calls go to %q and writes to %q for %v, want %q and %q for %v", tt.name, calls, writes, expires, tt.calls, tt.writes, tt.expires)
 		}
 	}
@@ -147,7 +149,7 @@ func TestWritesWaitOnlyBrieflyForTheFirstConnectionToTheLeader(t *testing.T) {
 	}
 }
 
-func TestStreamsOfAProxyAreRefusedOnlyAfterAnAttemptToConnectHasFailed(t *testing.T) {
+func TestStreamsAreStrandedOnlyAfterAnAttemptToConnectHasFailed(t *testing.T) {
 	for _, tt := range []struct {
 		name, members string
 		down          time.Duration

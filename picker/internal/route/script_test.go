@@ -21,6 +21,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -70,22 +73,22 @@ func TestEveryRuleIsDocumented(t *testing.T) {
 	}
 }
 
-var scriptRequests = map[string]request{
-	"read": {kind: read, serializable: true}, "list": {kind: read, ranged: true}, "write": {kind: write}, "login": {kind: login},
-	"timed-write": {kind: write, timeout: time.Minute}, "hurried-write": {kind: write, timeout: time.Second},
-	"lock": {kind: lock, key: lockKey{"name", 1}}, "other-lock": {kind: lock, key: lockKey{"name", 2}}, "compaction": {kind: blocking},
-	"defragment": {kind: job}, "watch": {kind: watch}, "raw-watch": {kind: watch}, "keepalive": {kind: keepalive}, "observe": {kind: other},
+var scriptRequests = map[string]rpc.Request{
+	"read": {Kind: rpc.Read, Serializable: true}, "list": {Kind: rpc.Read, Ranged: true}, "write": {Kind: rpc.Write}, "login": {Kind: rpc.Login},
+	"timed-write": {Kind: rpc.Write, Timeout: time.Minute}, "hurried-write": {Kind: rpc.Write, Timeout: time.Second},
+	"lock": {Kind: rpc.Lock, Key: rpc.LockKey{Name: "name", Lease: 1}}, "other-lock": {Kind: rpc.Lock, Key: rpc.LockKey{Name: "name", Lease: 2}}, "compaction": {Kind: rpc.Blocking},
+	"defragment": {Kind: rpc.Job}, "watch": {Kind: rpc.Watch}, "raw-watch": {Kind: rpc.Watch}, "keepalive": {Kind: rpc.Keepalive}, "observe": {Kind: rpc.Other},
 }
 
 type scriptCall struct {
-	*call
+	*inflight.Call
 	sim    *simulation
 	name   string
 	done   func(balancer.DoneInfo) // Nil while it waits for a connection.
-	advice Advice
+	advice inflight.Advice
 }
 
-func (c *scriptCall) Advise(advice Advice) {
+func (c *scriptCall) Advise(advice inflight.Advice) {
 	if advice != c.advice {
 		c.advice = advice
 		c.sim.print("%s should %s", c.name, [...]string{"stay", "spread", "hedge", "leave", "leave a failed member"}[advice])
@@ -124,9 +127,9 @@ func newSimulation(t *testing.T) *simulation {
 	s := &simulation{t: t, sockets: map[string]net.Conn{}, topology: Topology{Snapshot: &prober.Snapshot{}}}
 	s.loop = NewLoop(func(state balancer.State) { s.picker = state.Picker.(*picker) })
 	s.loop.spreading.jitter = 0
-	s.loop.turns.locks.Store(0)
+	s.loop.shared.turns.locks.Store(0)
 	for i, name := range []string{"a", "b", "c"} {
-		conn := &Conn{Address: name}
+		conn := &inflight.Conn{Address: name}
 		s.sockets[name] = conn.Dialed(scriptSocket{sim: s, name: name})
 		s.topology.Conns = append(s.topology.Conns, ConnState{Conn: conn, Health: prober.Member{Endpoint: name, ID: membership.ID(i + 1), State: prober.Healthy}})
 		s.change([]string{name, "connected"})
@@ -161,7 +164,7 @@ func (s *simulation) change(words []string) {
 		s.start(words[1], words[2], words[3:])
 	case "finish", "cancel":
 		why := map[string]error{"finish": errors.New("finished"), "cancel": status.Error(codes.Canceled, "by its caller")}[words[0]]
-		s.calls[slices.IndexFunc(s.calls, func(c *scriptCall) bool { return c.name == words[1] })].end(why)
+		s.calls[slices.IndexFunc(s.calls, func(c *scriptCall) bool { return c.name == words[1] })].End(why)
 	case "checks-take":
 		s.topology.Snapshot.CheckTime = s.duration(words[1])
 	case "quorum":
@@ -188,7 +191,7 @@ func (s *simulation) changeMember(name, what, value string) {
 		m.Health.NotInCluster = true
 	case "replaced":
 		s.step()
-		m.Conn = &Conn{Address: name}
+		m.Conn = &inflight.Conn{Address: name}
 	case "leads":
 		for i := range s.topology.Conns {
 			s.topology.Conns[i].Health.Leads = &s.topology.Conns[i] == m
@@ -205,7 +208,7 @@ func (s *simulation) changeMember(name, what, value string) {
 	case "disconnected":
 		m.State = balancer.State{ConnectivityState: connectivity.TransientFailure}
 	case "committed-in":
-		m.Conn.observeWrite(time.Now(), s.duration(value))
+		m.Conn.Writes.Observe(time.Now(), s.duration(value))
 	case "removed":
 		s.step()
 		s.topology.Conns = slices.DeleteFunc(s.topology.Conns, func(c ConnState) bool { return c.Conn.Address == name })
@@ -216,20 +219,20 @@ func (s *simulation) changeMember(name, what, value string) {
 
 // start has the picker place a call, unless the script says "at" which member it is.
 func (s *simulation) start(name, what string, at []string) {
-	c := &scriptCall{call: callOf(s.t.Context(), scriptRequests[what]), sim: s, name: name}
+	c := &scriptCall{Call: callOf(s.t.Context(), scriptRequests[what]), sim: s, name: name}
 	if what == "watch" || what == "keepalive" || what == "observe" {
-		c.stream = &streamInfo{mover: c}
+		c.Stream = &inflight.StreamInfo{Mover: c}
 	}
 	if len(at) > 0 {
 		m := s.member(at[1])
-		c.done = m.Conn.track(c.call, placement{started: time.Now(), routed: s.picker.created, choices: len(s.picker.local), atLeader: m.Health.Leads})
+		c.done = c.Call.Track(m.Conn, inflight.Placement{Started: time.Now(), Routed: s.picker.created, Choices: len(s.picker.local), AtLeader: m.Health.Leads})
 	}
 	s.calls = append(s.calls, c)
 	s.observeCalls()
 }
 
 func (s *simulation) run(d time.Duration) {
-	for end := time.Now().Add(d); ; time.Sleep(time.Until(earlier(s.next, end))) {
+	for end := time.Now().Add(d); ; time.Sleep(time.Until(schedule.Earlier(s.next, end))) {
 		if !time.Now().Before(s.next) {
 			s.step()
 		}
@@ -264,9 +267,9 @@ func (s *simulation) observeCalls() {
 		if c.done != nil {
 			return false
 		}
-		picked, err := s.picker.Pick(balancer.PickInfo{Ctx: c.call})
+		picked, err := s.picker.Pick(balancer.PickInfo{Ctx: c.Call})
 		if c.done = picked.Done; err == nil {
-			s.print("%s goes to %s", c.name, c.conn.Address)
+			s.print("%s goes to %s", c.name, connOf(c).Address)
 		}
 		return false
 	})

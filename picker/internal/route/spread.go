@@ -3,6 +3,9 @@ package route
 import (
 	"time"
 
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -34,6 +37,6 @@ func (s spreading) observe(now time.Time, all []candidate) spreading {
 }
 
 // concerns reports whether a stream should be placed again, given how many members take watches now.
-func (s spreading) concerns(c callState, choices int, wake *Schedule) bool {
-	return c.kind == watch && c.choices < choices && c.routed.Before(s.due) && !wake.WaitUntil(s.due)
+func (s spreading) concerns(c inflight.CallState, choices int, wake *schedule.Schedule) bool {
+	return c.Kind == rpc.Watch && c.Choices < choices && c.Routed.Before(s.due) && !wake.WaitUntil(s.due)
 }

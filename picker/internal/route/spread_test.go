@@ -3,6 +3,9 @@ package route
 import (
 	"testing"
 	"time"
+
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 )
 
 func TestReturningMemberRestartsTheWait(t *testing.T) {
@@ -19,21 +22,21 @@ func TestReturningMemberRestartsTheWait(t *testing.T) {
 func TestWhichStreamsAreSpread(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
-		kind    kind
+		Kind    rpc.Kind
 		choices int
 		due     time.Duration
 		moves   bool
 		next    time.Duration
 	}{
-		{"placed while a member was missing", watch, 2, 0, true, IdleRefresh},
-		{"the member has just returned", watch, 2, 20 * time.Second, false, 20 * time.Second},
-		{"placed among all members", watch, 3, 0, false, IdleRefresh},
-		{"placed later, while a member was suspect", watch, 2, -2 * time.Hour, false, IdleRefresh},
-		{"a keepalive stream", keepalive, 2, 0, false, IdleRefresh},
+		{"placed while a member was missing", rpc.Watch, 2, 0, true, schedule.IdleRefresh},
+		{"the member has just returned", rpc.Watch, 2, 20 * time.Second, false, 20 * time.Second},
+		{"placed among all members", rpc.Watch, 3, 0, false, schedule.IdleRefresh},
+		{"placed later, while a member was suspect", rpc.Watch, 2, -2 * time.Hour, false, schedule.IdleRefresh},
+		{"a keepalive stream", rpc.Keepalive, 2, 0, false, schedule.IdleRefresh},
 	} {
-		c := flying(tt.kind)
-		c.choices = tt.choices
-		wake := NewSchedule(stepTime)
+		c := flying(tt.Kind)
+		c.Choices = tt.choices
+		wake := schedule.New(stepTime)
 		if moves := (spreading{due: stepTime.Add(tt.due)}).concerns(c, 3, &wake); moves != tt.moves || wake.Next.Sub(stepTime) != tt.next {
 			t.Errorf("%s: it moves: %t, next step in %v", tt.name, moves, wake.Next.Sub(stepTime))
 		}

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/grpc/balancer"
 
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -20,7 +21,7 @@ type Topology struct {
 
 // ConnState is the state of one connection.
 type ConnState struct {
-	Conn         *Conn
+	Conn         *inflight.Conn
 	State        balancer.State // One that is not verified shows as connecting.
 	Health       prober.Member
 	Unresponsive bool      // It does not answer a ping, whatever the checks say about its member.

@@ -7,8 +7,10 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/resume"
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
 // attempt is one gRPC stream of a watch stream. Its goroutines end with its context.
@@ -19,34 +21,34 @@ type attempt struct {
 	state   *resume.Stream
 	began   time.Time
 	purpose purpose
-	move    route.Move
+	move    send.Move
 
-	stream     *route.Stream // Nil until it is open.
+	stream     *send.Stream // Nil until it is open.
 	opened     time.Time
 	knownSince time.Time // The watches' revisions were learned on streams that were opened then or later.
 	ticker     *time.Timer
-	advice     route.Advice
+	advice     inflight.Advice
 	advised    time.Time
-	token      token
+	token      tokenState
 
 	answered         bool
 	sending, reading bool // A goroutine sends its requests, or makes its key reads.
 	stopped          bool
 }
 
-func (s *stream) newAttempt(why purpose, t token) *attempt {
+func (s *stream) newAttempt(why purpose, t tokenState) *attempt {
 	a := &attempt{owner: s, state: s.session.Open(), began: time.Now(), purpose: why, token: t}
 	a.ctx, a.cancel = context.WithCancel(s.ctx)
 	if t.newer != nil {
-		a.ctx = route.WithToken(a.ctx, t.newer.value)
+		a.ctx = token.With(a.ctx, t.newer.value)
 		a.state.RefuseNewWatches(t.newer.refusal)
 	}
 	a.knownSince = a.began
 	return a
 }
 
-// Advise implements route.Mover.
-func (a *attempt) Advise(advice route.Advice) {
+// Advise implements inflight.Mover.
+func (a *attempt) Advise(advice inflight.Advice) {
 	a.update(func() {
 		if advice != a.advice {
 			a.advice, a.advised = advice, time.Now()
@@ -88,14 +90,14 @@ func (a *attempt) close() {
 	a.state.Close()
 }
 
-func (a *attempt) open(config route.StreamConfig) (*route.Stream, error) {
+func (a *attempt) open(config send.StreamConfig) (*send.Stream, error) {
 	config.Method, config.Mover = pb.Watch_Watch_FullMethodName, a
-	return route.OpenStream(a.ctx, config)
+	return send.OpenStream(a.ctx, config)
 }
 
 // run opens and serves a replacement.
-func (a *attempt) run(pause time.Duration, config route.StreamConfig) {
-	route.Sleep(a.ctx, pause)
+func (a *attempt) run(pause time.Duration, config send.StreamConfig) {
+	send.Sleep(a.ctx, pause)
 	opened, err := a.open(config)
 	if err != nil {
 		a.update(func() { a.owner.onEnd(a, err) })
@@ -105,7 +107,7 @@ func (a *attempt) run(pause time.Duration, config route.StreamConfig) {
 }
 
 // serve passes responses to the session until the stream ends.
-func (a *attempt) serve(opened *route.Stream) {
+func (a *attempt) serve(opened *send.Stream) {
 	a.update(func() {
 		a.stream, a.opened, a.owner.latestOpen = opened, time.Now(), opened
 		// Streams that were opened together tick apart, so that one can spare the others their requests.
@@ -116,7 +118,7 @@ func (a *attempt) serve(opened *route.Stream) {
 	a.update(func() { a.owner.onEnd(a, err) })
 }
 
-func (a *attempt) receive(opened *route.Stream) error {
+func (a *attempt) receive(opened *send.Stream) error {
 	for verified := false; ; {
 		r := &pb.WatchResponse{}
 		if err := opened.RecvMsg(r); err != nil {
@@ -144,7 +146,7 @@ func (a *attempt) awaitRoom() {
 }
 
 // deliver passes a response to the session.
-func (a *attempt) deliver(opened *route.Stream, r *pb.WatchResponse) (continues, backlogged bool) {
+func (a *attempt) deliver(opened *send.Stream, r *pb.WatchResponse) (continues, backlogged bool) {
 	a.update(func() {
 		a.answered = true
 		switch {
@@ -192,7 +194,7 @@ func (a *attempt) startIO() {
 }
 
 // sendRequests is the only sender on the stream, so flow control never blocks the receiver.
-func (a *attempt) sendRequests(opened *route.Stream) {
+func (a *attempt) sendRequests(opened *send.Stream) {
 	for {
 		var requests []*pb.WatchRequest
 		a.update(func() {

@@ -9,7 +9,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/picker/internal/resume"
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
 const (
@@ -26,14 +28,14 @@ const (
 // verifyHistory makes sure that the member still has the history that the watches have seen, given its
 // first response. Only a linearizable read tells a restored member from one that lags. If that takes long,
 // the stream goes on meanwhile: without a quorum, the member has no new revisions to tell.
-func (a *attempt) verifyHistory(opened *route.Stream, first *pb.WatchResponse) (done bool) {
+func (a *attempt) verifyHistory(opened *send.Stream, first *pb.WatchResponse) (done bool) {
 	origin := a.state.Origin()
 	var keptRunning bool
 	a.update(func() { keptRunning = a.clusterKeptRunning(opened) })
 	switch {
 	case origin.LeadsTo(first.GetHeader(), keptRunning):
 		return true
-	case keptRunning && tokenFault(first) != route.TokenNotAtFault:
+	case keptRunning && tokenFault(first) != token.NotAtFault:
 		return false // The member would refuse the read too, and the refusal tells nothing of its history.
 	}
 	wait, verified := context.WithTimeout(a.ctx, catchUpTimeout)
@@ -44,7 +46,7 @@ func (a *attempt) verifyHistory(opened *route.Stream, first *pb.WatchResponse) (
 		a.owner.running.Go(func() {
 			defer verified()
 			switch current, err := a.readAtMember(opened, check); {
-			case route.IsNoLeader(err):
+			case rpc.IsNoLeader(err):
 				a.update(func() { a.owner.onEnd(a, err) })
 			case err != nil || !origin.LeadsTo(current, keptRunning):
 				a.update(func() { a.owner.onEnd(a, errResumeInClient) })
@@ -56,18 +58,18 @@ func (a *attempt) verifyHistory(opened *route.Stream, first *pb.WatchResponse) (
 }
 
 // readAtMember repeats a read for as long as the member of the stream is unavailable.
-func (a *attempt) readAtMember(opened *route.Stream, read *pb.RangeRequest) (*pb.ResponseHeader, error) {
+func (a *attempt) readAtMember(opened *send.Stream, read *pb.RangeRequest) (*pb.ResponseHeader, error) {
 	sameMember, _ := opened.SameMember()
 	for {
 		r, err := pb.NewKVClient(a.owner.conn).Range(a.ctx, read, sameMember, grpc.WaitForReady(true))
-		if !route.CanReopen(err) || !route.Sleep(a.ctx, maxReopenPause) {
+		if !send.CanReopen(err) || !send.Sleep(a.ctx, maxReopenPause) {
 			return r.GetHeader(), err
 		}
 	}
 }
 
 // awaitCatchUp holds back the creation of a watch while its member is behind what the client of a proxy has seen.
-func (a *attempt) awaitCatchUp(opened *route.Stream, r *pb.WatchResponse) {
+func (a *attempt) awaitCatchUp(opened *send.Stream, r *pb.WatchResponse) {
 	if !a.owner.isProxied() || !r.GetCreated() {
 		return
 	}
@@ -84,13 +86,13 @@ func (a *attempt) awaitCatchUp(opened *route.Stream, r *pb.WatchResponse) {
 }
 
 // clusterKeptRunning reports whether the cluster has certainly not been restored since the watches' revisions were learned.
-func (a *attempt) clusterKeptRunning(opened *route.Stream) bool {
+func (a *attempt) clusterKeptRunning(opened *send.Stream) bool {
 	since := opened.RunningSince()
 	return since != nil && since.Sub(a.knownSince) < minRestoreTime
 }
 
 // readKeys lets compacted watches continue if their keys have not changed.
-func (a *attempt) readKeys(opened *route.Stream, reads []resume.KeyRead) {
+func (a *attempt) readKeys(opened *send.Stream, reads []resume.KeyRead) {
 	sameMember, _ := opened.SameMember()
 	var group errgroup.Group
 	group.SetLimit(keyReadConcurrency)

@@ -17,7 +17,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/download"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 )
 
 // Interceptor is what the watch streams of one client share.
@@ -30,12 +32,12 @@ func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *
 	if desc == compat.LoginOnly {
 		return compat.LoggedIn(ctx), nil
 	}
-	opener := func(opts ...grpc.CallOption) route.Opener {
+	opener := func(opts ...grpc.CallOption) send.Opener {
 		return func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) }
 	}
-	caller := route.CallerOf(opts)
+	caller := send.CallerOf(opts)
 	if caller == nil && !compat.Check().AllowsMovingWatches() {
-		return route.OpenUnmovable(ctx, route.StreamConfig{Method: method, Open: opener(opts...), Mover: staying{}})
+		return download.Open(ctx, send.StreamConfig{Method: method, Open: opener(opts...), Mover: staying{}})
 	}
 	if caller != nil || compat.IsWatcher(ctx) {
 		// etcd sends in one message what the watch has missed, and the application's limit on the size was
@@ -43,7 +45,7 @@ func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *
 		unlimited := append(slices.Clip(opts), grpc.MaxCallRecvMsgSize(math.MaxInt32))
 		return openStream(ctx, cc, opener(opts...), opener(unlimited...), caller)
 	}
-	s, err := route.OpenStream(ctx, route.StreamConfig{Method: method, Open: opener(opts...)})
+	s, err := send.OpenStream(ctx, send.StreamConfig{Method: method, Open: opener(opts...)})
 	if err != nil {
 		return nil, err
 	}
@@ -54,12 +56,12 @@ func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *
 // watches from revisions that may be compacted.
 type staying struct{}
 
-// Advise implements route.Mover.
-func (staying) Advise(route.Advice) {}
+// Advise implements inflight.Mover.
+func (staying) Advise(inflight.Advice) {}
 
 // rawStream is a watch stream that its caller resumes. It ends if its member does not know a new token yet.
 type rawStream struct {
-	*route.Stream
+	*send.Stream
 	refused *refusals
 }
 

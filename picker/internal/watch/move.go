@@ -3,7 +3,7 @@ package watch
 import (
 	"time"
 
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 )
 
 const (
@@ -52,7 +52,7 @@ const (
 
 // standing is what the rules know about one gRPC stream.
 type standing struct {
-	advice   route.Advice
+	advice   inflight.Advice
 	advised  time.Time // When the advice last changed.
 	began    time.Time
 	purpose  purpose
@@ -64,9 +64,9 @@ type standing struct {
 	clientLogin clientLogin // It is set once the token is refused everywhere.
 }
 
-func (s standing) mustMove() bool { return s.advice >= route.Leave }
+func (s standing) mustMove() bool { return s.advice >= inflight.Leave }
 
-func (s standing) mayMove() bool { return s.advice != route.Stay || s.stalled }
+func (s standing) mayMove() bool { return s.advice != inflight.Stay || s.stalled }
 
 // patience is how long the predecessor of an incomplete replacement may stay on an ejected member.
 func (s standing) patience() time.Duration {
@@ -78,7 +78,7 @@ func (s standing) patience() time.Duration {
 type optionalMoves struct{ spreading, suspicion time.Time }
 
 func (o *optionalMoves) latest(current standing) *time.Time {
-	if current.advice == route.Spread {
+	if current.advice == inflight.Spread {
 		return &o.spreading
 	}
 	return &o.suspicion
@@ -108,7 +108,7 @@ func planWith(now time.Time, current, next standing) move {
 		return open
 	case next.mustMove(), awaitsMember && !current.mayMove():
 		return drop
-	case next.complete, current.advice == route.Ejected && now.Sub(current.advised) >= next.patience():
+	case next.complete, current.advice == inflight.Ejected && now.Sub(current.advised) >= next.patience():
 		return promote
 	case needed || stillUseful:
 		return wait

@@ -8,7 +8,8 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/picker/internal/resume"
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
 // A proxy cannot log in for its client, and does not outlive its own process. This file has what it does instead.
@@ -23,7 +24,7 @@ const (
 // onProxiedRefusal passes a refusal to the session, and keeps it from the client while another stream may help.
 func (a *attempt) onProxiedRefusal(r *pb.WatchResponse, of resume.Creation) (sameCluster bool) {
 	s := a.owner
-	if tokenFault(r) == route.TokenNotAtFault || of == resume.Unwanted {
+	if tokenFault(r) == token.NotAtFault || of == resume.Unwanted {
 		return a.state.OnResponse(r)
 	}
 	isNewest := a == s.newest()
@@ -52,15 +53,15 @@ type newerToken struct {
 
 // nextToken tries a token at each member once. After that, the watches that etcd has allowed before may move
 // with a newer token of the same user, from a login on the same connection.
-func (a *attempt) nextToken(refusal *pb.WatchResponse, of resume.Creation) (_ token, exists bool) {
+func (a *attempt) nextToken(refusal *pb.WatchResponse, of resume.Creation) (_ tokenState, exists bool) {
 	s, isForNewWatch := a.owner, of == resume.New || a.token.isForNewWatch && a != a.owner.current
-	if tokenFault(refusal) == route.TokenUnknown {
+	if tokenFault(refusal) == token.Unknown {
 		if refusers, tryAnother := a.stream.Refused(a.token.refusers); tryAnother {
-			return token{loggedIn: a.token.loggedIn, newer: a.token.newer, refusers: refusers, isForNewWatch: isForNewWatch}, true
+			return tokenState{loggedIn: a.token.loggedIn, newer: a.token.newer, refusers: refusers, isForNewWatch: isForNewWatch}, true
 		}
 	}
 	newest := s.caller.NewestToken(s.user)
-	return token{newer: &newerToken{newest, refusal.GetCancelReason()}}, !isForNewWatch && newest != "" && newest != route.TokenOf(a.ctx)
+	return tokenState{newer: &newerToken{newest, refusal.GetCancelReason()}}, !isForNewWatch && newest != "" && newest != token.Of(a.ctx)
 }
 
 // clientLogin relies on clientv3 resuming its watches, and logging in before each stream unless it was given a token.
@@ -81,7 +82,7 @@ func (s *stream) endsWithoutMembers() bool { return s.isProxied() && !compat.IsP
 // isForClientToRecreate reports whether the client should create a watch again that we could not. Only it can
 // log in, and clientv3 reports the reason of a refusal only if it has sent the request itself.
 func (s *stream) isForClientToRecreate(r resume.Response) bool {
-	isForToken := r.GetCanceled() && tokenFault(r.WatchResponse) != route.TokenNotAtFault
+	isForToken := r.GetCanceled() && tokenFault(r.WatchResponse) != token.NotAtFault
 	if r.Kind == resume.Refusal {
 		return isForToken || compat.IsProxiedClientv3(s.ctx)
 	}
@@ -117,7 +118,7 @@ func (s *stream) handOverAtShutdown() {
 	ctx, cancel := context.WithTimeout(s.ctx, maxHandOverWait)
 	defer cancel()
 	if _, err := pb.NewKVClient(s.conn).Range(ctx, check); err != nil {
-		route.Sleep(ctx, lastProgressWait)
+		send.Sleep(ctx, lastProgressWait)
 		s.update(s.handOver)
 	}
 }

@@ -14,13 +14,16 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
 // fakeCaller is the client of a proxy, with at most one user.
 type fakeCaller struct {
-	route.UnknownCaller
+	send.UnknownCaller
 	newestToken string
 	canLogIn    bool
 }
@@ -63,7 +66,7 @@ func TestStreamWithARefusedTokenEndsTheSoonerTheLikelierALoginIs(t *testing.T) {
 	} {
 		withOneWatchOf(t, fakeCaller{canLogIn: tt.canLogIn}, tt.md, func(f fixture) {
 			began := time.Now()
-			f.advise(route.Ejected)
+			f.advise(inflight.Ejected)
 			(<-f.opened).answer(rpctypes.ErrGRPCInvalidAuthToken)
 			err := f.awaitEnd()
 			if took := time.Since(began); !errors.Is(err, errResumeInClient) || took < tt.want || took > tt.want+4*time.Second {
@@ -79,7 +82,7 @@ func TestNewWatchDoesNotGetANewerToken(t *testing.T) {
 		f.requestAnotherWatch()
 		f.first.answer(rpctypes.ErrGRPCInvalidAuthToken)
 		if time.Sleep(time.Second); len(f.opened) > 0 {
-			f.Fatalf("it is tried again with the token %q", route.TokenOf((<-f.opened).ctx))
+			f.Fatalf("it is tried again with the token %q", token.Of((<-f.opened).ctx))
 		}
 		if r := f.receive(); !r.Created || !r.Canceled {
 			f.Errorf("got %v, want the refusal", r)
@@ -89,7 +92,7 @@ func TestNewWatchDoesNotGetANewerToken(t *testing.T) {
 
 func TestReplacementHasTheLastWordOnANewWatch(t *testing.T) {
 	withOneWatchOf(t, fakeCaller{}, ofRawClient, func(f fixture) {
-		f.advise(route.Hedge)
+		f.advise(inflight.Hedge)
 		second := <-f.opened
 		second.answer(nil)
 		f.requestAnotherWatch()
@@ -131,7 +134,7 @@ func (f fixture) breakFirstStream() *fakeStream {
 	topology := route.Topology{Snapshot: &prober.Snapshot{}}
 	for range 3 {
 		ready := balancer.State{ConnectivityState: connectivity.Ready, Picker: readyPicker{}}
-		topology.Conns = append(topology.Conns, route.ConnState{Conn: &route.Conn{}, State: ready, Health: prober.Member{State: prober.Healthy}})
+		topology.Conns = append(topology.Conns, route.ConnState{Conn: &inflight.Conn{}, State: ready, Health: prober.Member{State: prober.Healthy}})
 	}
 	route.NewLoop(func(s balancer.State) { f.picker = s.Picker }).Step(time.Now(), topology)
 	close(f.first.responses)
@@ -179,7 +182,7 @@ func TestLaggingMemberThatRefusesTheTokenIsLeftForAnother(t *testing.T) {
 // A login would not save the older watch, which lasts if its member returns.
 func TestRefusedTokenOfANewWatchDoesNotShortenTheStayOfAnother(t *testing.T) {
 	withOneWatchOf(t, fakeCaller{canLogIn: true}, ofClientv3, func(f fixture) {
-		f.advise(route.Ejected)
+		f.advise(inflight.Ejected)
 		second := <-f.opened
 		second.answer(rpctypes.ErrGRPCPermissionDenied)
 		f.requestAnotherWatch()
@@ -192,7 +195,7 @@ func TestRefusedTokenOfANewWatchDoesNotShortenTheStayOfAnother(t *testing.T) {
 
 // sharedCaller is a connection on which two users have logged in.
 type sharedCaller struct {
-	route.UnknownCaller
+	send.UnknownCaller
 	owners map[string]string // By token.
 	newest map[string]string // By user.
 }
@@ -211,7 +214,7 @@ func TestWatchMovesOnlyWithANewerTokenOfItsOwnUser(t *testing.T) {
 			(<-f.opened).answer(rpctypes.ErrGRPCAuthOldRevision)
 			var tried []string
 			for time.Sleep(time.Second); len(f.opened) > 0; {
-				tried = append(tried, route.TokenOf((<-f.opened).ctx))
+				tried = append(tried, token.Of((<-f.opened).ctx))
 			}
 			if !slices.Equal(tried, want) {
 				f.Errorf("after the token %q was refused, it has tried %q, want %q", own, tried, want)

@@ -10,8 +10,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/resume"
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
 // newToken is how long a member may not know a token yet. clientv3 logs in again for each watch
@@ -24,7 +26,7 @@ type refusals struct{ since atomic.Int64 }
 
 // again reports whether a watch that was answered with r is to be opened again.
 func (f *refusals) again(now time.Time, r *pb.WatchResponse) bool {
-	if tokenFault(r) != route.TokenUnknown {
+	if tokenFault(r) != token.Unknown {
 		if r.GetCreated() {
 			f.since.Store(0)
 		}
@@ -34,7 +36,7 @@ func (f *refusals) again(now time.Time, r *pb.WatchResponse) bool {
 	return now.Sub(time.Unix(0, f.since.Load())).Abs() < newToken // the clock may be set
 }
 
-func tokenFault(r *pb.WatchResponse) route.TokenFault { return route.TokenFaultOf(r.GetCancelReason()) }
+func tokenFault(r *pb.WatchResponse) token.Fault { return token.FaultOf(r.GetCancelReason()) }
 
 var errTokenRefused = status.Error(codes.Unavailable, rpctypes.ErrGRPCInvalidAuthToken.Error())
 
@@ -42,29 +44,29 @@ var errTokenRefused = status.Error(codes.Unavailable, rpctypes.ErrGRPCInvalidAut
 // restored member does not refuse an old token, but waits for the raft index in it.
 const staleTokenAfter = 2 * time.Second
 
-// token is what is known about the token of one gRPC stream, which keeps the one that it was opened with.
+// tokenState is what is known about the token of one gRPC stream, which keeps the one that it was opened with.
 // A replacement reuses the client's, so a failover needs no login while that is valid.
-type token struct {
+type tokenState struct {
 	loggedIn time.Time // When it, or the first of a series of refused ones, was fetched. Zero if it is reused.
 	accepted bool      // The member has created a watch.
 	renewing bool
 
 	// These are for the client of a proxy, see proxy.go.
 	newer         *newerToken // Nil if the stream has the client's own token.
-	refusers      route.Refusers
+	refusers      inflight.Refusers
 	clientLogin   clientLogin
 	isForNewWatch bool // The stream moves only because a new watch was refused, which no newer token may help.
 }
 
 // mayCause reports whether a new token could turn a refusal into a watch.
-func (t token) mayCause(now time.Time, refusal *pb.WatchResponse, of resume.Creation) bool {
+func (t tokenState) mayCause(now time.Time, refusal *pb.WatchResponse, of resume.Creation) bool {
 	mayHaveAged := t.loggedIn.IsZero() || t.accepted
 	switch fault := tokenFault(refusal); {
 	case of == resume.Unwanted:
 		return false
-	case fault == route.TokenUnknown:
+	case fault == token.Unknown:
 		return mayHaveAged || now.Sub(t.loggedIn) < newToken
-	case fault == route.TokenUseless:
+	case fault == token.Useless:
 		return mayHaveAged
 	}
 	// Old members give no reason, and the official client would have logged in.
@@ -72,11 +74,11 @@ func (t token) mayCause(now time.Time, refusal *pb.WatchResponse, of resume.Crea
 }
 
 // successor describes a token that was fetched at the given time in place of this one.
-func (t token) successor(fetched time.Time) token {
+func (t tokenState) successor(fetched time.Time) tokenState {
 	if t.loggedIn.IsZero() || t.accepted {
-		return token{loggedIn: fetched}
+		return tokenState{loggedIn: fetched}
 	}
-	return token{loggedIn: t.loggedIn}
+	return tokenState{loggedIn: t.loggedIn}
 }
 
 // onRefusal passes a refusal to the session, and keeps it from the client while a new token may help.
@@ -103,7 +105,7 @@ func (a *attempt) checkForStaleToken(now time.Time) {
 	}
 	if s := a.owner; !s.isProxied() {
 		a.renewToken()
-	} else if a == s.current && route.TokenOf(s.ctx) != "" {
+	} else if a == s.current && token.Of(s.ctx) != "" {
 		s.fail(errResumeInClient)
 	}
 }
@@ -115,7 +117,7 @@ func (a *attempt) renewToken() {
 	a.state.HoldRefusals(true)
 	s.running.Go(func() {
 		err := compat.LogIn(a.ctx, s.conn)
-		for route.CanReopen(err) && route.Sleep(a.ctx, maxReopenPause) {
+		for send.CanReopen(err) && send.Sleep(a.ctx, maxReopenPause) {
 			err = compat.LogIn(a.ctx, s.conn)
 		}
 		a.update(func() {

@@ -17,8 +17,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/resume"
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
 const (
@@ -42,9 +45,9 @@ type stream struct {
 	ctx       context.Context
 	cancel    context.CancelFunc
 	conn      grpc.ClientConnInterface // Calls on it pass clientv3's interceptors, which renew the token.
-	reopen    route.Opener
+	reopen    send.Opener
 	began     time.Time
-	caller    route.Caller     // Nil unless the client is that of a proxy.
+	caller    send.Caller      // Nil unless the client is that of a proxy.
 	user      string           // Whose token the client of a proxy has sent, if that is known.
 	running   sync.WaitGroup   // RecvMsg waits for it before it fails.
 	injection compat.Injection // Only RecvMsg uses it.
@@ -58,27 +61,27 @@ type stream struct {
 	halfClosed bool
 
 	current     *attempt
-	replacement *attempt      // May be nil.
-	latestOpen  *route.Stream // For the header and trailer.
+	replacement *attempt     // May be nil.
+	latestOpen  *send.Stream // For the header and trailer.
 	optional    optionalMoves
-	latestMove  route.Move
+	latestMove  send.Move
 	pauses      backoff.BackOff
 }
 
-func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen route.Opener, caller route.Caller) (*stream, error) {
+func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen send.Opener, caller send.Caller) (*stream, error) {
 	s := &stream{
 		conn: conn, reopen: reopen, caller: caller, began: time.Now(), session: resume.NewSession(),
 		pauses: backoff.NewExponentialBackOff(backoff.WithInitialInterval(minReopenPause), backoff.WithMaxInterval(maxReopenPause), backoff.WithMaxElapsedTime(0)),
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	if s.isProxied() {
-		s.user = caller.UserOf(route.TokenOf(ctx))
+		s.user = caller.UserOf(token.Of(ctx))
 		s.session.SplitResponses(proxiedFragment)
 	}
 	s.readable.L, s.drained.L = &s.mu, &s.mu
-	first := s.newAttempt(forAdvice, token{loggedIn: s.began})
+	first := s.newAttempt(forAdvice, tokenState{loggedIn: s.began})
 	s.current = first
-	opened, err := first.open(route.StreamConfig{Open: open, Proxied: s.isProxied()})
+	opened, err := first.open(send.StreamConfig{Open: open, Options: send.Options{FailWithoutMembers: s.isProxied()}})
 	if err != nil {
 		s.update(func() { s.fail(err) })
 		return nil, err
@@ -126,7 +129,7 @@ func (s *stream) update(change func()) {
 
 // move carries out one decision, and reports whether there was one.
 func (s *stream) move() bool {
-	if s.replacement == nil && s.current.advice == route.Stay && !s.current.state.Stalled() {
+	if s.replacement == nil && s.current.advice == inflight.Stay && !s.current.state.Stalled() {
 		return false // This is the path of nearly every event.
 	}
 	now, current := time.Now(), s.current.standing()
@@ -136,11 +139,11 @@ func (s *stream) move() bool {
 	}
 	switch decision {
 	case open:
-		s.openReplacement(forAdvice, token{})
+		s.openReplacement(forAdvice, tokenState{})
 	case openOptional:
 		*s.optional.latest(current) = now
 		if s.session.Resumable() && s.session.Replay() <= maxHarmlessReplay {
-			s.openReplacement(optionalPurpose(current), token{})
+			s.openReplacement(optionalPurpose(current), tokenState{})
 		}
 	case promote:
 		s.promote()
@@ -151,7 +154,7 @@ func (s *stream) move() bool {
 }
 
 func optionalPurpose(current standing) purpose {
-	if current.advice == route.Stay {
+	if current.advice == inflight.Stay {
 		return forStall
 	}
 	return forAdvice
@@ -161,7 +164,7 @@ func (s *stream) newest() *attempt { return cmp.Or(s.replacement, s.current) }
 
 // openReplacement adds the new stream to the session before it drops an earlier replacement, so that
 // no watch ends in between.
-func (s *stream) openReplacement(why purpose, t token) {
+func (s *stream) openReplacement(why purpose, t tokenState) {
 	if !s.session.Resumable() {
 		s.fail(errResumeInClient)
 		return
@@ -179,8 +182,8 @@ func (s *stream) openReplacement(why purpose, t token) {
 		s.pauses.Reset()
 	}
 	pause := s.pauses.NextBackOff()
-	config := route.StreamConfig{Open: s.reopen, Replaces: s.current.stream, Refusers: t.refusers, Elsewhere: why == forStall}
-	config.Proxied = s.endsWithoutMembers()
+	config := send.StreamConfig{Open: s.reopen, Replaces: s.current.stream, Refusers: t.refusers, Elsewhere: why == forStall}
+	config.Options.FailWithoutMembers = s.endsWithoutMembers()
 	s.running.Go(func() { next.run(pause, config) })
 }
 
@@ -198,15 +201,15 @@ func (s *stream) promote() {
 
 // onEnd handles the end of a gRPC stream that we have not closed.
 func (s *stream) onEnd(a *attempt, err error) {
-	reopens := route.CanReopen(err) || a.move.AwaitsLeader(time.Now(), err)
-	isForClient := err == errResumeInClient || route.IsNoLeader(err) && !reopens
+	reopens := send.CanReopen(err) || a.move.AwaitsLeader(time.Now(), err)
+	isForClient := err == errResumeInClient || rpc.IsNoLeader(err) && !reopens
 	switch {
 	case s.ctx.Err() != nil:
 		s.fail(err)
 	case a == s.replacement && isForClient && s.current.standing().mustMove():
 		s.fail(err)
 	case a == s.replacement && reopens && !s.current.standing().complete:
-		s.openReplacement(forAdvice, token{}) // It may be the only one that carries some watches.
+		s.openReplacement(forAdvice, tokenState{}) // It may be the only one that carries some watches.
 	case a == s.replacement:
 		s.dropReplacement()
 	case s.replacement != nil && s.replacement.stream != nil:
@@ -215,7 +218,7 @@ func (s *stream) onEnd(a *attempt, err error) {
 		s.fail(err)
 	default:
 		a.stream = nil // It no longer counts at its member.
-		if s.openReplacement(forAdvice, token{}); s.err == nil {
+		if s.openReplacement(forAdvice, tokenState{}); s.err == nil {
 			s.promote()
 		}
 	}

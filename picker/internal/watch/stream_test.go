@@ -18,7 +18,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 )
 
 // fakeChannel opens fake streams, and answers logins and reads. Its members have no reliable progress replies.
@@ -39,7 +40,7 @@ func (c *fakeChannel) header() *pb.ResponseHeader {
 func (c *fakeChannel) Invoke(ctx context.Context, _ string, _, reply any, _ ...grpc.CallOption) error {
 	switch r := reply.(type) {
 	case *pb.RangeResponse:
-		if c.readTime > 0 && !route.Sleep(ctx, c.readTime) {
+		if c.readTime > 0 && !send.Sleep(ctx, c.readTime) {
 			return ctx.Err()
 		}
 		r.Header = c.header()
@@ -119,7 +120,7 @@ type fixture struct {
 func withOneWatch(t *testing.T, test func(fixture)) { withOneWatchOf(t, nil, nil, test) }
 
 // withOneWatchOf takes the client of a proxy or nil, and the metadata of its stream.
-func withOneWatchOf(t *testing.T, caller route.Caller, md metadata.MD, test func(fixture)) {
+func withOneWatchOf(t *testing.T, caller send.Caller, md metadata.MD, test func(fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fixture{T: t, fakeChannel: &fakeChannel{opened: make(chan *fakeStream, 100), readErrors: make(chan error, 10)}}
 		f.term.Store(5)
@@ -150,7 +151,7 @@ func (f fixture) expectEvent(revision int64) {
 	}
 }
 
-func (f fixture) advise(advice route.Advice) {
+func (f fixture) advise(advice inflight.Advice) {
 	f.stream.mu.Lock()
 	current := f.stream.current
 	f.stream.mu.Unlock()
@@ -159,7 +160,7 @@ func (f fixture) advise(advice route.Advice) {
 
 func TestOldStreamDeliversUntilItsReplacementHasCaughtUp(t *testing.T) {
 	withOneWatch(t, func(f fixture) {
-		f.advise(route.Leave)
+		f.advise(inflight.Leave)
 		second := <-f.opened
 		time.Sleep(time.Second)
 		f.first.sendEvent(12)
@@ -176,9 +177,9 @@ func TestOldStreamDeliversUntilItsReplacementHasCaughtUp(t *testing.T) {
 
 func TestReplacementIsDroppedWhenTheMemberRecovers(t *testing.T) {
 	withOneWatch(t, func(f fixture) {
-		f.advise(route.Hedge)
+		f.advise(inflight.Hedge)
 		second := <-f.opened
-		if f.advise(route.Stay); second.ctx.Err() == nil || f.first.ctx.Err() != nil {
+		if f.advise(inflight.Stay); second.ctx.Err() == nil || f.first.ctx.Err() != nil {
 			f.Error("the wrong stream is open")
 		}
 	})
@@ -187,7 +188,7 @@ func TestReplacementIsDroppedWhenTheMemberRecovers(t *testing.T) {
 func TestWatchThatCannotMoveEndsOnlyAfterALongStall(t *testing.T) {
 	withOneWatch(t, func(f fixture) {
 		began := time.Now()
-		f.advise(route.Ejected)
+		f.advise(inflight.Ejected)
 		for range 2 { // The second replacement has a new token.
 			(<-f.opened).answer(rpctypes.ErrGRPCPermissionDenied)
 		}
@@ -218,7 +219,7 @@ func TestBrokenStreamIsReopenedWithANewTokenIfItHasTo(t *testing.T) {
 func TestEveryRefusalOfTheTokenCausesALogin(t *testing.T) {
 	for _, refusal := range []error{rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision, rpctypes.ErrGRPCUserEmpty} {
 		withOneWatch(t, func(f fixture) {
-			f.stream.caller = route.UnknownCaller{}
+			f.stream.caller = send.UnknownCaller{}
 			close(f.first.responses)
 			go func() {
 				for ctx := f.Context(); ctx.Err() == nil; {

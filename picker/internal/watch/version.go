@@ -9,7 +9,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/quorumwise/quorumwise/picker/internal/resume"
-	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 )
 
 // versionCheckDelay spares short-lived streams, such as those of locks, the Status call.
@@ -18,12 +19,12 @@ const versionCheckDelay = 250 * time.Millisecond
 var errOtherMember = errors.New("quorumwise: another member has answered")
 
 // startVersionCheck finds out whether the member that has created the first watch has reliable progress replies.
-func (a *attempt) startVersionCheck(opened *route.Stream, memberID uint64) {
+func (a *attempt) startVersionCheck(opened *send.Stream, memberID uint64) {
 	if memberID == 0 {
 		return
 	}
 	a.owner.running.Go(func() {
-		if !route.Sleep(a.ctx, versionCheckDelay) {
+		if !send.Sleep(a.ctx, versionCheckDelay) {
 			return
 		}
 		retry := backoff.WithContext(backoff.NewExponentialBackOff(), a.ctx)
@@ -36,14 +37,14 @@ func (a *attempt) startVersionCheck(opened *route.Stream, memberID uint64) {
 
 // hasReliableProgress asks the stream's member for its version. It returns only errors that are
 // worth a retry.
-func (a *attempt) hasReliableProgress(opened *route.Stream, memberID uint64) (bool, error) {
+func (a *attempt) hasReliableProgress(opened *send.Stream, memberID uint64) (bool, error) {
 	sameMember, routed := opened.SameMember()
 	r, err := pb.NewMaintenanceClient(a.owner.conn).Status(a.ctx, &pb.StatusRequest{}, sameMember)
 	switch {
 	case rpctypes.Error(err) == rpctypes.ErrPermissionDenied:
 		// Early 3.6 releases reserve Status for root. Versions with unreliable replies check no permission.
 		return routed, nil
-	case route.CanReopen(err) || route.IsNoLeader(err):
+	case send.CanReopen(err) || rpc.IsNoLeader(err):
 		return false, err
 	case err == nil && r.GetHeader().GetMemberId() != memberID:
 		return false, errOtherMember

@@ -1,0 +1,189 @@
+// Package inflight records which calls are in flight on which connection, and what their answers have shown.
+// It decides nothing: package send makes the calls, and package route places and ends them.
+package inflight
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+)
+
+// These end a call in Pick, so that gRPC sends nothing.
+var (
+	// ErrNoMember ends a stream that has [StreamInfo.FailWithoutMembers].
+	ErrNoMember = status.Error(codes.Unavailable, "quorumwise: the gateway is connected to no member of etcd")
+	// ErrNeedsBarrier ends a write that has to follow a barrier read.
+	ErrNeedsBarrier = status.Error(codes.Unavailable, "quorumwise: the write was not sent, because no member is known to have a quorum")
+)
+
+// Call is one attempt of an RPC. It is also the attempt's context, which is how Pick finds it.
+// Its exported fields do not change once gRPC has it.
+type Call struct {
+	context.Context
+	rpc.Request
+	Attempt  int                     // How many came before it, without those that were refused.
+	End      context.CancelCauseFunc // Any goroutine may call it.
+	Stream   *StreamInfo             // Nil for a unary call.
+	Required *Conn                   // Nil unless only this connection will do.
+	Refusers Refusers                // Of the earlier attempts.
+
+	// An interceptor after ours can send a call several times, even concurrently. The usual single
+	// send uses this one, so that Pick does not allocate.
+	spare     send
+	spareBusy atomic.Bool
+
+	mu     sync.Mutex // Guards the fields below, which describe the latest send.
+	conn   *Conn
+	placed Placement
+}
+
+// Placement records how a call came to its member.
+type Placement struct {
+	Started  time.Time
+	Routed   time.Time // When its routes were planned.
+	Choices  int       // How many members took watches then.
+	AtLeader bool
+	Policy   Policy
+}
+
+// Policy is what a call can ask the policy that has placed it. The answers follow its latest routes.
+type Policy interface {
+	// Newest returns the record of the newest revision that its calls have seen.
+	Newest() *Newest
+	// HasUntried reports whether a member that is not among the refusers can take the request.
+	HasUntried(rpc.Request, Refusers) bool
+	// RunningSince returns since when the cluster has certainly not been restored, or nil.
+	RunningSince() *time.Time
+}
+
+// Refusers are the members that have refused a request which another member may accept. It can try each once.
+type Refusers []*Conn
+
+type callKey struct{}
+
+// NewCall returns an attempt that ends with ctx. It must be released with End or [Call.Succeeded].
+func NewCall(ctx context.Context, r rpc.Request) *Call {
+	c := &Call{Request: r}
+	c.Context, c.End = context.WithCancelCause(ctx)
+	c.spare.init(c)
+	return c
+}
+
+// CallOf returns the call that ctx is derived from. There is none if the RPC has not passed our interceptors.
+func CallOf(ctx context.Context) (_ *Call, tracked bool) {
+	c, tracked := ctx.Value(callKey{}).(*Call)
+	return c, tracked
+}
+
+// Value implements context.Context.
+func (c *Call) Value(key any) any {
+	if key == (callKey{}) {
+		return c
+	}
+	return c.Context.Value(key)
+}
+
+// LatestSend returns a nil connection if the call was not sent, or if another policy has routed it.
+func (c *Call) LatestSend() (*Conn, Placement) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.conn, c.placed
+}
+
+// WasSent reports whether our policy has given the call to a member.
+func (c *Call) WasSent() bool {
+	m, _ := c.LatestSend()
+	return m != nil
+}
+
+// Succeeded releases a unary call that was answered.
+func (c *Call) Succeeded() {
+	c.End(nil)
+	if m, placed := c.LatestSend(); m != nil && c.Kind == rpc.Write && placed.AtLeader {
+		now := time.Now()
+		m.Writes.Observe(now, now.Sub(placed.Started))
+	}
+}
+
+// Observe takes note of the revision in a response, before its caller gets it.
+func (c *Call) Observe(header *pb.ResponseHeader) {
+	if m, placed := c.LatestSend(); placed.Policy != nil {
+		placed.Policy.Newest().Observe(m, header, c.Mutates() || c.Kind == rpc.Login)
+	}
+}
+
+// Refused adds the member of the call to its refusers, and reports whether there is another member to try.
+func (c *Call) Refused(earlier Refusers) (all Refusers, tryAnother bool) {
+	conn, placed := c.LatestSend()
+	if conn == nil || slices.Contains(earlier, conn) {
+		return earlier, false
+	}
+	all = append(slices.Clip(earlier), conn)
+	return all, placed.Policy.HasUntried(c.Request, all)
+}
+
+// Track lists the call as in flight on a connection, until gRPC calls the returned function.
+func (c *Call) Track(m *Conn, p Placement) func(balancer.DoneInfo) {
+	s := &c.spare
+	if c.spareBusy.Swap(true) {
+		s = new(send).init(c)
+	}
+	s.conn, s.placed = m, p
+	c.mu.Lock()
+	c.conn, c.placed = m, p
+	c.mu.Unlock()
+	m.add(s)
+	return s.done
+}
+
+// send is a call's stay on one member, from Pick until gRPC is done with it.
+type send struct {
+	call         *Call
+	done         func(balancer.DoneInfo)
+	conn         *Conn
+	placed       Placement
+	older, newer *send // The list of its connection, under the lock of that.
+}
+
+func (s *send) init(c *Call) *send {
+	s.call = c
+	s.done = func(info balancer.DoneInfo) {
+		if c.Kind == rpc.Write && info.Err != nil && c.Err() != nil {
+			s.conn.AbandonWrite()
+		}
+		s.conn.remove(s, info.Err)
+		if s == &c.spare {
+			c.spareBusy.Store(false)
+		}
+	}
+	return s
+}
+
+// CallState is a copy of what the pure rules need to know about a call.
+type CallState struct {
+	Call *Call
+	rpc.Request
+	Placement
+	Attempt     int
+	Mover       Mover // See StreamInfo.
+	Downloading bool  // See StreamInfo.
+}
+
+// state requires the lock of the connection.
+func (s *send) state() CallState {
+	c := s.call
+	state := CallState{Call: c, Request: c.Request, Placement: s.placed, Attempt: c.Attempt}
+	if c.Stream != nil {
+		state.Mover, state.Downloading = c.Stream.Mover, c.Stream.Downloading.Load()
+	}
+	return state
+}

@@ -1,0 +1,201 @@
+package inflight
+
+import (
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumwise/quorumwise/picker/internal/dial"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// Conn is a connection of a policy, across reconnects, with the calls in flight on it. Several can
+// lead to one etcd member.
+type Conn struct {
+	Address string
+	OnUse   func() // It is called when [Conn.Use] has risen, and must not block. It may be nil.
+
+	Writes        WriteLatency
+	Locks         LockKeys
+	IsEjected     atomic.Bool               // As of the latest step.
+	BarrierPassed atomic.Pointer[time.Time] // When it last answered a barrier read.
+	Progress      atomic.Pointer[Progress]  // The latest reply on any of its watch streams.
+
+	inFlight [rpc.Kinds]atomic.Int32
+	socket   atomic.Pointer[dial.Socket] // The newest.
+
+	mu     sync.Mutex // Guards the following.
+	usage  usage
+	newest *send // The head of the list of calls in flight.
+}
+
+// Progress is the reply to a progress request.
+type Progress struct {
+	Requested time.Time
+	Revision  int64
+}
+
+// Dialed records the newest socket and returns the connection that gRPC should use.
+func (m *Conn) Dialed(conn net.Conn) net.Conn {
+	socket, observed := dial.Observe(conn)
+	socket.Needed = m.isNeeded
+	m.socket.Store(socket)
+	return observed
+}
+
+// Socket returns the newest socket, or nil.
+func (m *Conn) Socket() *dial.Socket { return m.socket.Load() }
+
+// LastReceived returns when the newest socket last received a byte.
+func (m *Conn) LastReceived() time.Time {
+	if socket := m.Socket(); socket != nil {
+		return socket.LastReceived()
+	}
+	return time.Time{}
+}
+
+func (m *Conn) add(s *send) {
+	c := s.call
+	m.inFlight[c.Kind].Add(1)
+	if c.Kind == rpc.Lock {
+		m.Locks.begin(s.placed.Started, c.Key)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if s.older = m.newest; s.older != nil {
+		s.older.newer = s
+	}
+	m.newest = s
+	m.usage.note(s.placed.Started, useOf(c.Request, c.Required != nil), m.OnUse)
+}
+
+func (m *Conn) remove(s *send, err error) {
+	m.inFlight[s.call.Kind].Add(-1)
+	if s.call.Kind == rpc.Lock {
+		m.Locks.end(time.Now(), s.call.Key, rpc.EndsLikeAContext(err))
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if s.older != nil {
+		s.older.newer = s.newer
+	}
+	if s.newer != nil {
+		s.newer.older = s.older
+	} else {
+		m.newest = s.older
+	}
+	s.older, s.newer = nil, nil
+}
+
+// calls lists the calls in flight that have not been ended.
+func (m *Conn) calls() []CallState {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var calls []CallState
+	for s := m.newest; s != nil; s = s.older {
+		if s.call.Err() == nil {
+			calls = append(calls, s.state())
+		}
+	}
+	return calls
+}
+
+// Count returns how many calls of the given kinds are in flight.
+func (m *Conn) Count(of ...rpc.Kind) (n int32) {
+	for _, k := range of {
+		n += m.inFlight[k].Load()
+	}
+	return n
+}
+
+// Busy reports whether calls are in flight.
+func (m *Conn) Busy() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.newest != nil
+}
+
+// IsOwedAnAnswer reports whether a call is in flight, or has ended without a byte coming back.
+func (m *Conn) IsOwedAnAnswer() bool {
+	received := m.LastReceived()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.newest != nil || m.usage.lastCall.After(received)
+}
+
+// Traffic is what is in flight on one connection.
+type Traffic struct {
+	Calls        []CallState
+	LastReceived time.Time     // When the connection last received a byte.
+	WriteLatency time.Duration // See [WriteLatency.Last].
+}
+
+// Traffic returns a copy of what is in flight.
+func (m *Conn) Traffic() Traffic {
+	t := Traffic{Calls: m.calls(), WriteLatency: m.Writes.Last()}
+	if len(t.Calls) > 0 {
+		t.LastReceived = m.LastReceived()
+	}
+	return t
+}
+
+// NoteWaitingWrite counts a write that waits for the prober to wake.
+func (m *Conn) NoteWaitingWrite(now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.usage.note(now, prober.Busy, m.OnUse)
+}
+
+// NoteInterest keeps the health of the member current for a while, because streams may be about to move there.
+func (m *Conn) NoteInterest(now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.usage.lastInterest = now
+	m.usage.note(now, prober.Quiet, m.OnUse)
+}
+
+// Use returns how much the client depends on the connection, and schedules a step for when that falls.
+func (m *Conn) Use(wake *schedule.Schedule) prober.Usage {
+	hasLockKeys := m.Locks.Any()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	hasBusyCalls := m.Count(rpc.Read, rpc.Login, rpc.Write, rpc.Barrier) > 0
+	return m.usage.report(hasBusyCalls, m.newest != nil || hasLockKeys, wake)
+}
+
+// isNeeded reports whether a reset would fail a call that somebody waits for, and that cannot be repeated. The
+// repetition of a lock needs the connection too, although it has not begun yet.
+func (m *Conn) isNeeded() bool {
+	return m.Locks.Any() || slices.ContainsFunc(m.calls(), func(c CallState) bool {
+		continuesElsewhere := c.Reopened() || c.Mover != nil && m.IsEjected.Load()
+		return !c.Repeatable() && !continuesElsewhere && c.Kind != rpc.Barrier
+	})
+}
+
+// AbandonWrite keeps a write that its caller has given up from arriving late, see [dial.Socket.AbandonWrite].
+func (m *Conn) AbandonWrite() {
+	if socket := m.Socket(); socket != nil {
+		socket.AbandonWrite()
+	}
+}
+
+// Close ends the calls and resets the socket, and reports false if locks keep it open. It is for a connection that
+// the policy no longer has.
+func (m *Conn) Close(why error) (closed bool) {
+	for _, state := range m.calls() {
+		if state.Kind != rpc.Lock {
+			state.Call.End(why)
+		}
+	}
+	if m.Count(rpc.Lock) > 0 {
+		return false
+	}
+	if socket := m.socket.Swap(nil); socket != nil {
+		socket.Abort()
+	}
+	return true
+}

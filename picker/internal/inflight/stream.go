@@ -1,0 +1,36 @@
+package inflight
+
+import "sync/atomic"
+
+// Advice is what the policy wants of a stream that can move itself. Later values are more urgent.
+type Advice int
+
+const (
+	// Stay means that nothing speaks against the stream's member.
+	Stay Advice = iota
+	// Spread means that the stream should be placed again, to even out the load.
+	Spread
+	// Hedge means that the member is suspect.
+	Hedge
+	// Leave means that the member drains, or that its connection is being replaced.
+	Leave
+	// Ejected means that the member has failed, or is no endpoint any more.
+	Ejected
+)
+
+// Mover opens the replacement of a stream before it ends that stream. The policy never ends it.
+type Mover interface {
+	// Advise is called in each step of the policy. It must not block.
+	Advise(Advice)
+}
+
+// StreamInfo is what a call has in addition if it is a stream.
+type StreamInfo struct {
+	Mover    Mover // Nil if the policy has to end the stream when it should move.
+	Replaces *Conn // That of the predecessor, which is not counted among its streams. It may be nil.
+	// Elsewhere waits until some member passes its checks, and prefers another one than Replaces.
+	Elsewhere bool
+	// FailWithoutMembers ends the wait for a connection with [ErrNoMember], once no member has had one for a while.
+	FailWithoutMembers bool
+	Downloading        atomic.Bool // The response of a download has begun to arrive.
+}

@@ -1,0 +1,44 @@
+package route
+
+import (
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+)
+
+// turns holds a policy's round-robin positions. Costly requests have their own, so that no
+// pattern of cheap calls in between can keep them on one member.
+type turns struct {
+	ranged, logins, writes, locks, rest atomic.Uint32
+}
+
+// shared is what outlasts the routes of a policy. It implements [inflight.Policy].
+type shared struct {
+	turns  turns
+	newest inflight.Newest
+	latest atomic.Pointer[routes]
+}
+
+// newShared starts the turns at random, so that the first calls of many clients spread too.
+func newShared() *shared {
+	s := &shared{}
+	t := &s.turns
+	for _, turn := range []*atomic.Uint32{&t.ranged, &t.logins, &t.writes, &t.locks, &t.rest} {
+		turn.Store(rand.Uint32())
+	}
+	return s
+}
+
+// Newest implements [inflight.Policy].
+func (s *shared) Newest() *inflight.Newest { return &s.newest }
+
+// HasUntried implements [inflight.Policy].
+func (s *shared) HasUntried(r rpc.Request, refusers inflight.Refusers) bool {
+	return s.latest.Load().untried(r, refusers) != nil
+}
+
+// RunningSince implements [inflight.Policy].
+func (s *shared) RunningSince() *time.Time { return runningSince(s.latest.Load().all) }

@@ -1,0 +1,34 @@
+package rpc
+
+import (
+	"errors"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// RequestTimeout is how long etcd, by default, works on a request that has no deadline.
+const RequestTimeout = 7 * time.Second
+
+// IsNoLeader reports whether a member has refused a call that requires a leader.
+func IsNoLeader(err error) bool { return rpctypes.Error(err) == rpctypes.ErrNoLeader }
+
+// IsTransient reports whether another attempt may succeed. ErrNoLeader is left to the caller, who
+// asked for it with clientv3.WithRequireLeader.
+func IsTransient(err error) bool {
+	return status.Code(err) == codes.Unavailable && !errors.Is(err, rpctypes.ErrGRPCNoLeader)
+}
+
+// EndsLikeAContext reports whether a call was cancelled or has run out of time, on either side.
+func EndsLikeAContext(err error) bool {
+	code := status.Code(err)
+	return code == codes.DeadlineExceeded || code == codes.Canceled
+}
+
+// PassedQuorumRead reports whether the member has answered a [QuorumRead]. etcd checks permissions after the read
+// index, and any other refusal is best reported for the write that follows.
+func PassedQuorumRead(err error) bool {
+	return status.Code(err) != codes.Unavailable && !EndsLikeAContext(err)
+}

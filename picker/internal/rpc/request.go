@@ -1,0 +1,173 @@
+// Package rpc says what a request to etcd is, and what its errors mean. It has no state.
+package rpc
+
+import (
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// Kind decides where a call goes and when the policy may end it.
+type Kind uint8
+
+// The kinds of requests. Kinds is their number.
+const (
+	Other     Kind = iota // unknown to us, so it is not repeated
+	Read                  // may be repeated on another member
+	Login                 // may be repeated, but passes through raft and costs its member a bcrypt
+	Write                 // goes to the leader and is never sent twice
+	Blocking              // a write that may then wait for long: a physical compaction
+	Lock                  // Lock or Campaign, which wait for as long as it takes
+	Handover              // MoveLeader, which only the leader accepts
+	Job                   // long work that needs no quorum, such as Defragment
+	Download              // a stream that cannot be resumed, such as Snapshot
+	Keepalive             // a stream that can be reopened, and whose requests go to the leader
+	Watch                 // a stream that can be reopened
+	Barrier               // our own read, which shows that a member can take a write
+	Query                 // of QueryMethod; the policy answers it
+	Kinds
+)
+
+// Request is what routing and ejection need to know about an RPC.
+type Request struct {
+	Kind         Kind
+	Serializable bool          // a read that a member answers without the others
+	AtNewest     bool          // it must not be older than an earlier response
+	Ranged       bool          // a read that can return many keys
+	OfMember     bool          // it concerns the member that gets it, such as Status
+	Size         int           // how many bytes of values a write carries
+	Timeout      time.Duration // of a write, when it began; zero without a deadline
+	Key          LockKey
+}
+
+// lockRequest is the request of Lock and Campaign. Their types belong to the etcd server, which clients must not import.
+type lockRequest interface {
+	GetName() []byte
+	GetLease() int64
+}
+
+// LockKey is what etcd makes the key of. Without a lease it grants a new one, so no other call has that key.
+type LockKey struct {
+	Name  string
+	Lease int64
+}
+
+// QueryMethod is the method of the calls by which we ask the policy of a channel. They reach no member.
+const QueryMethod = "/quorumwise/Snapshot"
+
+const etcdPrefix = "/etcdserverpb."
+
+func kindOf(method string) Kind {
+	name := strings.TrimPrefix(method, etcdPrefix)
+	switch name {
+	case "KV/Range", "Lease/LeaseTimeToLive", "Lease/LeaseLeases", "Cluster/MemberList", "Maintenance/Status",
+		"/v3electionpb.Election/Leader":
+		return Read
+	case "Auth/Authenticate":
+		return Login
+	case "/v3lockpb.Lock/Unlock", "/v3electionpb.Election/Proclaim", "/v3electionpb.Election/Resign":
+		return Write
+	case "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign":
+		return Lock
+	case "Maintenance/MoveLeader":
+		return Handover
+	case "Maintenance/Defragment", "Maintenance/Hash", "Maintenance/HashKV":
+		return Job
+	case "KV/RangeStream", "Maintenance/Snapshot":
+		return Download
+	case "Lease/LeaseKeepAlive":
+		return Keepalive
+	case "Watch/Watch":
+		return Watch
+	}
+	switch service, _, _ := strings.Cut(name, "/"); service {
+	case "KV", "Lease", "Cluster", "Auth":
+		return Write
+	}
+	return Other
+}
+
+// Classify describes a unary RPC by its method and message.
+func Classify(method string, message any) Request {
+	switch m := message.(type) {
+	case *pb.RangeRequest:
+		return Request{Kind: Read, Serializable: m.GetSerializable(), Ranged: isRanged(m)}
+	case *pb.PutRequest:
+		return Request{Kind: Write, Size: len(m.GetValue())}
+	case *pb.TxnRequest:
+		return classifyTxn(m)
+	case *pb.CompactionRequest:
+		if m.GetPhysical() {
+			return Request{Kind: Blocking}
+		}
+	case *pb.AlarmRequest:
+		if m.GetAction() == pb.AlarmRequest_GET {
+			return Request{Kind: Read}
+		}
+	case lockRequest:
+		if kindOf(method) == Lock {
+			return Request{Kind: Lock, Key: LockKey{Name: string(m.GetName()), Lease: m.GetLease()}}
+		}
+	}
+	return OfMethod(method)
+}
+
+// OfMethod describes an RPC by its method alone.
+func OfMethod(method string) Request {
+	k := kindOf(method)
+	return Request{Kind: k, OfMember: k == Job || method == pb.Maintenance_Status_FullMethodName || method == pb.Maintenance_Snapshot_FullMethodName}
+}
+
+// Monotonic keeps time from going back for a client that was written for one member. That concerns the reads which a
+// member may answer by itself.
+func (r Request) Monotonic(method string) Request {
+	r.AtNewest = r.Serializable || method == pb.Lease_LeaseLeases_FullMethodName || method == pb.KV_RangeStream_FullMethodName
+	return r
+}
+
+// classifyTxn follows etcd: a Txn is a read if all its operations are ranges, and serializable if
+// all of those are. A nested Txn passes through raft even if it only reads.
+func classifyTxn(txn *pb.TxnRequest) Request {
+	r := Request{Kind: Read, Serializable: true}
+	for _, branch := range [][]*pb.RequestOp{txn.GetSuccess(), txn.GetFailure()} {
+		for _, op := range branch {
+			get := op.GetRequestRange()
+			if get == nil {
+				return Request{Kind: Write, Size: txnSize(txn)}
+			}
+			r.Serializable = r.Serializable && get.GetSerializable()
+			r.Ranged = r.Ranged || isRanged(get)
+		}
+	}
+	return r
+}
+
+func txnSize(txn *pb.TxnRequest) int {
+	size := 0
+	for _, branch := range [][]*pb.RequestOp{txn.GetSuccess(), txn.GetFailure()} {
+		for _, op := range branch {
+			size += len(op.GetRequestPut().GetValue()) + txnSize(op.GetRequestTxn())
+		}
+	}
+	return size
+}
+
+// QuorumRead returns the cheapest read that a member answers only with a quorum.
+func QuorumRead() *pb.RangeRequest {
+	return &pb.RangeRequest{Key: []byte("quorumwise"), CountOnly: true}
+}
+
+func isRanged(r *pb.RangeRequest) bool { return len(r.GetRangeEnd()) > 0 }
+
+// IsPointRead reports whether most of the request's latency is the wait for the read index.
+func (r Request) IsPointRead() bool { return r.Kind == Read && !r.Serializable && !r.Ranged }
+
+// Mutates reports whether the request changes state, and so must not be sent twice.
+func (r Request) Mutates() bool { return r.Kind == Write || r.Kind == Blocking || r.Kind == Lock }
+
+// Repeatable reports whether another member can get the request although one has had it.
+func (r Request) Repeatable() bool { return r.Kind == Read || r.Kind == Login }
+
+// Reopened reports whether the stream can continue on another member.
+func (r Request) Reopened() bool { return r.Kind == Watch || r.Kind == Keepalive }

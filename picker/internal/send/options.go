@@ -1,0 +1,71 @@
+package send
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+)
+
+// Options is a call option for callers that need more than clientv3 does. The zero value is for clientv3.
+type Options struct {
+	grpc.EmptyCallOption
+	// MonotonicReads keeps a read that a member answers by itself from being older than an earlier response.
+	MonotonicReads bool
+	// RetryUnavailable repeats reads that fail as unavailable and calls that found no connection, and reopens a broken
+	// keepalive stream. clientv3 does that by itself.
+	RetryUnavailable bool
+	// FailWithoutMembers ends a stream that waits for a connection, once no member has had one for a while.
+	FailWithoutMembers bool
+	// TryOtherMembers offers a request whose token one member has not known to each of the others.
+	TryOtherMembers bool
+}
+
+// OptionsOf returns the [Options] among those of a call, or the zero value.
+func OptionsOf(opts []grpc.CallOption) Options { return lastOption[Options](opts) }
+
+// Caller is a call option with what the gateway knows about its client. The gateway keeps no
+// passwords, but it sees the logins on the client's connection.
+type Caller interface {
+	// UserOf returns the user whose login has returned the token, or "".
+	UserOf(token string) string
+	// NewestToken returns the token from the latest login of the user, or "".
+	NewestToken(user string) string
+	// CanLogIn reports whether the latest login has succeeded.
+	CanLogIn() bool
+	// Stopping ends when the gateway begins to shut down.
+	Stopping() context.Context
+}
+
+// CallerOf returns nil unless the call is made for a client of the gateway.
+func CallerOf(opts []grpc.CallOption) Caller { return lastOption[Caller](opts) }
+
+// UnknownCaller is a client about which the gateway tells nothing.
+type UnknownCaller struct{ grpc.EmptyCallOption }
+
+func (UnknownCaller) UserOf(string) string      { return "" }
+func (UnknownCaller) NewestToken(string) string { return "" }
+func (UnknownCaller) CanLogIn() bool            { return false }
+func (UnknownCaller) Stopping() context.Context { return context.Background() }
+
+type onConnOption struct {
+	grpc.EmptyCallOption
+	conn *inflight.Conn
+}
+
+// OnConn returns the option that makes a unary call use one connection. It is for our own reads.
+func OnConn(conn *inflight.Conn) grpc.CallOption { return onConnOption{conn: conn} }
+
+// RequiredConn returns the connection of [OnConn], or nil.
+func RequiredConn(opts []grpc.CallOption) *inflight.Conn { return lastOption[onConnOption](opts).conn }
+
+// lastOption lets the option of a call override the default of its channel, which gRPC puts first.
+func lastOption[T any](opts []grpc.CallOption) (last T) {
+	for _, o := range opts {
+		if found, ok := o.(T); ok {
+			last = found
+		}
+	}
+	return last
+}

@@ -1,0 +1,39 @@
+package send
+
+import (
+	"context"
+
+	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
+)
+
+// A member forgets simple tokens when it restarts, and lets them expire by itself. It checks the token before it
+// does anything else, so what it has refused can try each other member once.
+
+// hidesRefusal reports whether another member should get a call whose token one member has not known. A clientv3
+// that has a password is told instead: it logs in and repeats the call, and all members know its new token.
+func hidesRefusal(ctx context.Context, caller Caller, err error) bool {
+	logsIn := caller != nil && compat.IsProxiedClientv3(ctx) && caller.CanLogIn() && caller.UserOf(token.Of(ctx)) != ""
+	return token.FaultOf(err.Error()) == token.Unknown && !logsIn
+}
+
+// findOtherMember returns the refusers for the next attempt of a refused call, and whether there is one.
+//
+// It sends a read ahead of a write. The token has more often expired than been lost, and at a member that fails just
+// then, the write would end with an unknown outcome instead of the refusal.
+func findOtherMember(ctx context.Context, refused *inflight.Call, quorumRead func(*inflight.Call) error) (_ inflight.Refusers, found bool) {
+	refusers, tryAnother := refused.Refused(refused.Refusers)
+	for tryAnother && refused.Mutates() {
+		c := inflight.NewCall(ctx, rpc.Request{Kind: rpc.Read})
+		c.Refusers = refusers
+		err := quorumRead(c)
+		c.End(nil)
+		if err == nil || rpc.PassedQuorumRead(err) && token.FaultOf(err.Error()) == token.NotAtFault {
+			break
+		}
+		refusers, tryAnother = c.Refused(refusers)
+	}
+	return refusers, tryAnother
+}

@@ -1,0 +1,145 @@
+package send
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+)
+
+// Opener opens a gRPC stream.
+type Opener func(context.Context) (grpc.ClientStream, error)
+
+// StreamConfig says how to open and place a stream.
+type StreamConfig struct {
+	Method  string
+	Open    Opener
+	Options Options
+	Mover   inflight.Mover // Nil if the policy has to end the stream when it should move.
+	// Replaces, unless it is nil, is not counted among the streams of its member.
+	Replaces *Stream
+	// Refusers are avoided, see [Stream.Refused].
+	Refusers inflight.Refusers
+	// Elsewhere waits until some member passes its checks, and prefers another one than that of Replaces.
+	Elsewhere bool
+	// Attempt is how many streams with the same request the policy has ended.
+	Attempt int
+}
+
+// Stream is a gRPC stream that the policy tracks. It ends with the context that it was opened with.
+type Stream struct {
+	grpc.ClientStream
+	caller   context.Context
+	call     *inflight.Call
+	progress progressSharing
+}
+
+// OpenStream opens a tracked stream.
+func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
+	r := rpc.OfMethod(config.Method)
+	if config.Options.MonotonicReads {
+		r = r.Monotonic(config.Method)
+	}
+	c := inflight.NewCall(ctx, r)
+	c.Attempt, c.Refusers = config.Attempt, config.Refusers
+	c.Stream = &inflight.StreamInfo{Mover: config.Mover, Elsewhere: config.Elsewhere, FailWithoutMembers: config.Options.FailWithoutMembers}
+	if config.Replaces != nil {
+		c.Stream.Replaces = config.Replaces.conn()
+	}
+	s, err := config.Open(c)
+	if err != nil {
+		return nil, outcome(ctx, c, err)
+	}
+	return &Stream{ClientStream: s, caller: ctx, call: c}, nil
+}
+
+// conn is nil if another policy has routed the stream.
+func (s *Stream) conn() *inflight.Conn {
+	conn, _ := s.call.LatestSend()
+	return conn
+}
+
+// SendMsg implements grpc.ClientStream.
+func (s *Stream) SendMsg(m any) error {
+	if r, ok := m.(*pb.WatchRequest); ok {
+		s.progress.onRequest(r)
+	}
+	return s.ClientStream.SendMsg(m)
+}
+
+// RecvMsg implements grpc.ClientStream.
+func (s *Stream) RecvMsg(m any) error {
+	if s.call.Kind == rpc.Download {
+		// etcd sends the header when the first message is ready, which can be long before all of that
+		// message has arrived. RecvMsg reports any error.
+		_, _ = s.Header()
+		s.call.Stream.Downloading.Store(true)
+	}
+	s.progress.onRead()
+	if err := s.ClientStream.RecvMsg(m); err != nil {
+		return s.Fail(err)
+	}
+	if r, ok := m.(*pb.WatchResponse); ok {
+		s.call.Observe(r.GetHeader())
+		s.progress.onResponse(s.call, r)
+	}
+	return nil
+}
+
+// Fail ends the stream and returns the error that its caller should see.
+func (s *Stream) Fail(err error) error { return outcome(s.caller, s.call, err) }
+
+// WasEnded reports whether the policy has ended the stream.
+func (s *Stream) WasEnded() bool {
+	why := context.Cause(s.call)
+	return s.caller.Err() == nil && why != nil && why != context.Canceled
+}
+
+// Refused is for a stream whose token its member has not known. It returns the refusers for the next
+// stream, and whether there is a member left for that.
+func (s *Stream) Refused(earlier inflight.Refusers) (all inflight.Refusers, tryAnother bool) {
+	return s.call.Refused(earlier)
+}
+
+// SameMember returns the option for calls to the member of the stream, which must have had a response.
+// It reports false, and has no effect, if another policy has routed the stream.
+func (s *Stream) SameMember() (grpc.CallOption, bool) {
+	conn := s.conn()
+	return OnConn(conn), conn != nil
+}
+
+// MemberRevision returns the revision in a recent progress reply on the stream's connection, or zero.
+func (s *Stream) MemberRevision(now time.Time) int64 { return sharedProgress(now, s.conn()) }
+
+// NewestRevision returns the newest revision that a caller has seen, or zero. It can be that of another cluster.
+func (s *Stream) NewestRevision() int64 {
+	if _, placed := s.call.LatestSend(); placed.Policy != nil {
+		if seen := placed.Policy.Newest().Load(); seen != nil {
+			return seen.Revision
+		}
+	}
+	return 0
+}
+
+// RunningSince returns since when the cluster has certainly not been restored, or nil.
+func (s *Stream) RunningSince() *time.Time {
+	if _, placed := s.call.LatestSend(); placed.Policy != nil {
+		return placed.Policy.RunningSince()
+	}
+	return nil
+}
+
+// CanReopen reports whether another stream may succeed after err. It follows clientv3, which ends
+// the streams that require a leader when their member has none. [Options.FailWithoutMembers] is final too.
+func CanReopen(err error) bool {
+	code := status.Code(err)
+	isAnAnswer := rpc.IsNoLeader(err) || errors.Is(err, inflight.ErrNoMember)
+	return (code == codes.Unavailable || code == codes.Internal) && !isAnAnswer
+}

@@ -1,0 +1,150 @@
+// Package send makes the attempts of a call, for package route to place and end. It decides which failure is followed
+// by another attempt (retry.go), and which error the caller sees (outcome.go).
+package send
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+)
+
+// RepeatedReads counts for all clients of the process.
+var RepeatedReads = prometheus.NewCounter(prometheus.CounterOpts{
+	Name: "quorumwise_client_repeated_reads_total",
+	Help: "Reads that were repeated because their member became suspect.",
+})
+
+// response is any of etcd's.
+type response interface{ GetHeader() *pb.ResponseHeader }
+
+// Unary is the interceptor for unary calls. It tells the policy what kind of request each call is.
+// It repeats reads and logins, and writes only if they are certainly in no raft log.
+func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	if method == rpc.QueryMethod {
+		_ = invoke(ctx, method, req, reply, cc, opts...) // Pick answers it.
+		return nil
+	}
+	u := unaryCall{method: method, req: req, reply: reply, cc: cc, invoke: invoke, opts: opts, options: OptionsOf(opts)}
+	r := rpc.Classify(method, req)
+	if u.options.MonotonicReads {
+		r = r.Monotonic(method)
+	}
+	if deadline, ok := ctx.Deadline(); ok && r.Mutates() {
+		r.Timeout = time.Until(deadline)
+	}
+	id, identified := writeIDOf(req, reply)
+	guarded := identified && r.Mutates()
+	if guarded && !unsettledWrites.begin(id) {
+		return unanswered{errGivenUp}
+	}
+	sent, err := u.sendAttempts(ctx, r)
+	if guarded {
+		unsettledWrites.end(id, sent && rpc.EndsLikeAContext(err))
+	}
+	return err
+}
+
+// unaryCall is what all attempts of a call have in common.
+type unaryCall struct {
+	method     string
+	req, reply any
+	cc         *grpc.ClientConn
+	invoke     grpc.UnaryInvoker
+	opts       []grpc.CallOption
+	options    Options
+}
+
+// sendAttempts makes a call, and reports whether its last attempt was sent to a member.
+func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool, _ error) {
+	var paced pauses
+	var refusers inflight.Refusers
+	for attempt := 0; ; attempt++ {
+		c := inflight.NewCall(ctx, r)
+		c.Attempt, c.Required, c.Refusers = attempt-len(refusers), RequiredConn(u.opts), refusers
+		err := u.sendOnce(c)
+		if err == nil {
+			return true, nil
+		}
+		f, repeats := u.failureOf(ctx, c, err), true
+		switch decide(f, u.options) {
+		case returnError:
+			repeats = false
+		case repeatAtOnce:
+			RepeatedReads.Inc()
+		case repeatAfterPause:
+			repeats = paced.wait(ctx)
+		case repeatAfterBarrier:
+			f.err = u.awaitQuorum(ctx)
+			repeats = f.err == nil
+		case repeatAtNewestMember:
+			r.AtNewest = true
+		case repeatAtOtherMember:
+			refusers, repeats = findOtherMember(ctx, c, u.quorumRead)
+		}
+		if !repeats {
+			return f.sent, f.err
+		}
+	}
+}
+
+// sendOnce releases the attempt if it succeeds.
+func (u *unaryCall) sendOnce(c *inflight.Call) error {
+	if err := u.invoke(c, u.method, u.req, u.reply, u.cc, u.opts...); err != nil {
+		return err
+	}
+	if r, hasHeader := u.reply.(response); hasHeader {
+		c.Observe(r.GetHeader())
+	}
+	c.Succeeded()
+	return nil
+}
+
+// failureOf releases an attempt that has failed, and describes it.
+func (u *unaryCall) failureOf(ctx context.Context, c *inflight.Call, err error) failure {
+	conn, placed := c.LatestSend()
+	_, hasDeadline := ctx.Deadline()
+	f := failure{Request: c.Request, method: u.method, sent: conn != nil, ended: c.Err() != nil}
+	f.err = outcome(ctx, c, err)
+	f.callerGaveUp = ctx.Err() != nil
+	f.timedOut = f.sent && !hasDeadline && time.Since(placed.Started) >= rpc.RequestTimeout
+	f.refused = u.options.TryOtherMembers && c.Required == nil && hidesRefusal(ctx, CallerOf(u.opts), f.err)
+	return f
+}
+
+// quorumRead makes a read with the metadata and the options of the call.
+func (u *unaryCall) quorumRead(c *inflight.Call) error {
+	return u.invoke(c, pb.KV_Range_FullMethodName, rpc.QuorumRead(), &pb.RangeResponse{}, u.cc, u.opts...)
+}
+
+// awaitQuorum holds a write until a member answers a linearizable read, however slowly, or until
+// the prober sees a quorum again.
+func (u *unaryCall) awaitQuorum(ctx context.Context) error {
+	var paced pauses
+	for attempt := 0; ; attempt++ {
+		c := inflight.NewCall(ctx, rpc.Request{Kind: rpc.Barrier})
+		c.Attempt = attempt
+		err := u.quorumRead(c)
+		released := c.Err() != nil
+		c.End(nil)
+		switch m, _ := c.LatestSend(); {
+		case ctx.Err() != nil:
+			return status.FromContextError(ctx.Err()).Err()
+		case released:
+			return nil
+		case m == nil:
+			return err
+		case rpc.PassedQuorumRead(err):
+			m.BarrierPassed.Store(new(time.Now()))
+			return nil
+		case !rpc.IsTransient(err) || !paced.wait(ctx):
+			return err
+		}
+	}
+}

@@ -1,0 +1,53 @@
+// Package token finds etcd's authentication token in a call, and tells why a member has refused it.
+package token
+
+import (
+	"context"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/metadata"
+)
+
+// Of returns the token that etcd will find in the metadata of a call, or "".
+func Of(ctx context.Context) string {
+	for _, header := range []string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {
+		if values := metadata.ValueFromOutgoingContext(ctx, header); len(values) > 0 {
+			return strings.TrimPrefix(values[0], "Bearer ")
+		}
+	}
+	return ""
+}
+
+// With replaces the token in the metadata of a call. etcd prefers this header to the other.
+func With(ctx context.Context, token string) context.Context {
+	md, _ := metadata.FromOutgoingContext(ctx)
+	md = metadata.Join(md)
+	md.Set(rpctypes.TokenFieldNameGRPC, token)
+	return metadata.NewOutgoingContext(ctx, md)
+}
+
+// Fault is what a member has found wrong with the token of a call or watch.
+type Fault int
+
+const (
+	// NotAtFault means that there was no refusal, or that a login would not help.
+	NotAtFault Fault = iota
+	// Unknown means that this member does not know the token. Another one may, and so may this one in a moment.
+	Unknown
+	// Useless means that no member accepts it: users or roles have changed since the JWT was issued, or there
+	// is none although authentication has been enabled.
+	Useless
+)
+
+// FaultOf takes the text of an error, or the reason for which a watch was refused.
+func FaultOf(reason string) Fault {
+	is := func(known error) bool { return strings.Contains(reason, known.Error()) }
+	switch {
+	case is(rpctypes.ErrInvalidAuthToken):
+		return Unknown
+	case is(rpctypes.ErrAuthOldRevision), is(rpctypes.ErrUserEmpty):
+		return Useless
+	}
+	return NotAtFault
+}
