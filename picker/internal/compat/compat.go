@@ -64,8 +64,8 @@ func hasWatcherContext(ctx context.Context) bool {
 	return ok && strings.HasPrefix(described.String(), "*clientv3.valCtx")
 }
 
-// IsProxiedClientv3 reports whether a proxy forwards the call for clientv3, which names its version in each call.
-func IsProxiedClientv3(ctx context.Context) bool {
+// IsForwardedClientv3 reports whether the gateway forwards the call for clientv3, which names its version in each call.
+func IsForwardedClientv3(ctx context.Context) bool {
 	md, _ := metadata.FromOutgoingContext(ctx)
 	return len(md[rpctypes.MetadataClientAPIVersionKey]) > 0
 }

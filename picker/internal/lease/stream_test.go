@@ -343,7 +343,7 @@ func TestMessageOfAnotherTypeIsRejected(t *testing.T) {
 }
 
 // A replacement has the same token, so only the caller can help, by logging in.
-func TestOutdatedTokenEndsTheStreamOfAProxyDuringARace(t *testing.T) {
+func TestOutdatedTokenEndsTheStreamOfTheGatewayDuringARace(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
 		f.startRace(1)
 		f.first.fail(rpctypes.ErrGRPCAuthOldRevision)

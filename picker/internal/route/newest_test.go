@@ -54,7 +54,7 @@ func TestReadFollowsTheNewestRevision(t *testing.T) {
 		expect("2", "a follower was the first to show it")
 		answered(p, 1, rpc.Write, 10)
 		p.newest.Observe(p.all[0].conn, &pb.ResponseHeader{Revision: 11}, false)
-		expect("1", "a write did not raise it, and a proxy has made up a header")
+		expect("1", "a write did not raise it, and grpc-proxy has made up a header")
 		time.Sleep(inflight.MaxLag)
 		answered(p, 2, rpc.Read, 10)
 		expect("none", "all have caught up")

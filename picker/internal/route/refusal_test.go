@@ -76,7 +76,7 @@ func putAgainst(ctx context.Context, answers map[string]error, opts func(*picker
 
 func TestRefusedWriteGoesOnlyToAMemberThatHasAnsweredARead(t *testing.T) {
 	refusal := rpctypes.ErrGRPCInvalidAuthToken
-	proxied := func(*picker) []grpc.CallOption { return []grpc.CallOption{forwarding} }
+	ofGateway := func(*picker) []grpc.CallOption { return []grpc.CallOption{forwarding} }
 	for _, tt := range []struct {
 		name    string
 		answers map[string]error // by member
@@ -84,8 +84,8 @@ func TestRefusedWriteGoesOnlyToAMemberThatHasAnsweredARead(t *testing.T) {
 		sent    string
 		want    error
 	}{
-		{"one member knows the token", map[string]error{"0": refusal, "1": refusal}, proxied, "Put0 Range1 Range2 Put2", nil},
-		{"one member fails", map[string]error{"0": refusal, "1": rpctypes.ErrGRPCTimeout, "2": refusal}, proxied, "Put0 Range1 Range2", refusal},
+		{"one member knows the token", map[string]error{"0": refusal, "1": refusal}, ofGateway, "Put0 Range1 Range2 Put2", nil},
+		{"one member fails", map[string]error{"0": refusal, "1": rpctypes.ErrGRPCTimeout, "2": refusal}, ofGateway, "Put0 Range1 Range2", refusal},
 		{"clientv3 logs in by itself", map[string]error{"0": refusal}, func(*picker) []grpc.CallOption { return nil }, "Put0", refusal},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 // hidesRefusal reports whether another member should get a call whose token one member has not known. A clientv3
 // that has a password is told instead: it logs in and repeats the call, and all members know its new token.
 func hidesRefusal(ctx context.Context, caller Caller, err error) bool {
-	logsIn := caller != nil && compat.IsProxiedClientv3(ctx) && caller.CanLogIn() && caller.UserOf(token.Of(ctx)) != ""
+	logsIn := caller != nil && compat.IsForwardedClientv3(ctx) && caller.CanLogIn() && caller.UserOf(token.Of(ctx)) != ""
 	return token.FaultOf(err.Error()) == token.Unknown && !logsIn
 }
 

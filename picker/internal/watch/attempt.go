@@ -127,7 +127,7 @@ func (a *attempt) receive(opened *send.Stream) error {
 		if !verified && r.GetHeader().GetClusterId() != 0 { // grpc-proxy makes up headers without one.
 			verified = a.verifyHistory(opened, r)
 		}
-		a.awaitCatchUp(opened, r)
+		a.owner.client.beforeResponse(a, opened, r)
 		continues, backlogged := a.deliver(opened, r)
 		if !continues {
 			return errResumeInClient
@@ -151,7 +151,7 @@ func (a *attempt) deliver(opened *send.Stream, r *pb.WatchResponse) (continues, 
 		a.answered = true
 		switch {
 		case r.GetCreated() && r.GetCanceled():
-			continues = a.onRefusal(r)
+			continues = a.owner.client.onRefusal(a, r, a.state.NextCreation())
 		case r.GetCreated() && !a.token.accepted:
 			a.token.accepted, a.token.refusers = true, nil
 			a.startVersionCheck(opened, r.GetHeader().GetMemberId())

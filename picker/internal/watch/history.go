@@ -68,23 +68,6 @@ func (a *attempt) readAtMember(opened *send.Stream, read *pb.RangeRequest) (*pb.
 	}
 }
 
-// awaitCatchUp holds back the creation of a watch while its member is behind what the client of a proxy has seen.
-func (a *attempt) awaitCatchUp(opened *send.Stream, r *pb.WatchResponse) {
-	if !a.owner.isProxied() || !r.GetCreated() {
-		return
-	}
-	var read *pb.RangeRequest
-	a.update(func() { read = a.state.TakeCatchUpRead(r) })
-	if read == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(a.ctx, catchUpTimeout)
-	defer cancel()
-	sameMember, _ := opened.SameMember()
-	caughtUp, _ := pb.NewKVClient(a.owner.conn).Range(ctx, read, sameMember) // Without it, the watch begins early.
-	a.update(func() { a.state.OnCatchUpRead(r, caughtUp) })
-}
-
 // clusterKeptRunning reports whether the cluster has certainly not been restored since the watches' revisions were learned.
 func (a *attempt) clusterKeptRunning(opened *send.Stream) bool {
 	since := opened.RunningSince()

@@ -2,9 +2,8 @@
 //
 // A stream is replaced make-before-break: the old gRPC stream keeps delivering until its replacement
 // carries all watches. move.go decides when to open, promote and drop a replacement, stream.go applies
-// that, and attempt.go drives one gRPC stream. refusal.go renews the token, and proxy.go serves the client
-// of a proxy. One lock per stream guards all of its state, and nothing
-// that blocks runs under it.
+// that, and attempt.go drives one gRPC stream. clientv3.go and gateway.go have what depends on the reader of the stream,
+// such as how it gets a new token. One lock per stream guards all of its state, and nothing that blocks runs under it.
 package watch
 
 import (
@@ -24,7 +23,7 @@ import (
 
 // Interceptor is what the watch streams of one client share.
 type Interceptor struct {
-	refused refusals
+	refused tokenRefusals
 }
 
 // Intercept is the grpc.StreamClientInterceptor for watch streams.
@@ -35,15 +34,16 @@ func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *
 	opener := func(opts ...grpc.CallOption) send.Opener {
 		return func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) }
 	}
-	caller := send.CallerOf(opts)
-	if caller == nil && !compat.Check().AllowsMovingWatches() {
+	// etcd sends in one message what the watch has missed, and the application's limit on the size was
+	// not meant for that. Fragments would not do: they can have 2 MiB.
+	reopen := opener(append(slices.Clip(opts), grpc.MaxCallRecvMsgSize(math.MaxInt32))...)
+	switch caller := send.CallerOf(opts); {
+	case caller != nil:
+		return openForGateway(ctx, cc, opener(opts...), reopen, caller)
+	case !compat.Check().AllowsMovingWatches():
 		return download.Open(ctx, send.StreamConfig{Method: method, Open: opener(opts...), Mover: staying{}})
-	}
-	if caller != nil || compat.IsWatcher(ctx) {
-		// etcd sends in one message what the watch has missed, and the application's limit on the size was
-		// not meant for that. Fragments would not do: they can have 2 MiB.
-		unlimited := append(slices.Clip(opts), grpc.MaxCallRecvMsgSize(math.MaxInt32))
-		return openStream(ctx, cc, opener(opts...), opener(unlimited...), caller)
+	case compat.IsWatcher(ctx):
+		return openForClientv3(ctx, cc, opener(opts...), reopen)
 	}
 	s, err := send.OpenStream(ctx, send.StreamConfig{Method: method, Open: opener(opts...)})
 	if err != nil {
@@ -62,7 +62,7 @@ func (staying) Advise(inflight.Advice) {}
 // rawStream is a watch stream that its caller resumes. It ends if its member does not know a new token yet.
 type rawStream struct {
 	*send.Stream
-	refused *refusals
+	refused *tokenRefusals
 }
 
 // RecvMsg implements grpc.ClientStream.

@@ -11,7 +11,7 @@ const (
 	// member can serve. The official client would wait for ever, but the application has to learn of the
 	// loss at some point. The other watches are served by the replacement meanwhile.
 	maxEjectedStay = 30 * time.Second
-	// maxStayForToken replaces it if the client of a proxy may save its watches by logging in again. It
+	// maxStayForToken replaces it if the client of the gateway may save its watches by logging in again. It
 	// outlasts the stalls that clients which cannot do that should survive.
 	maxStayForToken = 10 * time.Second
 	// An optional replacement gets optionalLifetime to catch up, and the next one waits for optionalInterval.
@@ -30,7 +30,7 @@ const (
 	forToken
 )
 
-// clientLogin says whether the client of a proxy would log in and resume its watches if its stream ended.
+// clientLogin says whether the client of the gateway would log in and resume its watches if its stream ended.
 type clientLogin int
 
 const (

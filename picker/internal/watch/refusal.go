@@ -9,23 +9,21 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/resume"
-	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
-// newToken is how long a member may not know a token yet. clientv3 logs in again for each watch
+// tokenPropagationDelay is how long a member may not know a token yet. clientv3 logs in again for each watch
 // stream, and would give a watch up that comes to a member which has not heard of that login.
-const newToken = 2 * time.Second
+const tokenPropagationDelay = 2 * time.Second
 
-// refusals are since when all watches of a client are refused for their token, in nanoseconds of the
-// epoch; 0: they are not.
-type refusals struct{ since atomic.Int64 }
+// tokenRefusals records when members began to reject the client's token, in nanoseconds of the epoch.
+// It is zero while they accept it.
+type tokenRefusals struct{ since atomic.Int64 }
 
 // again reports whether a watch that was answered with r is to be opened again.
-func (f *refusals) again(now time.Time, r *pb.WatchResponse) bool {
+func (f *tokenRefusals) again(now time.Time, r *pb.WatchResponse) bool {
 	if tokenFault(r) != token.Unknown {
 		if r.GetCreated() {
 			f.since.Store(0)
@@ -33,7 +31,7 @@ func (f *refusals) again(now time.Time, r *pb.WatchResponse) bool {
 		return false
 	}
 	f.since.CompareAndSwap(0, now.UnixNano())
-	return now.Sub(time.Unix(0, f.since.Load())).Abs() < newToken // the clock may be set
+	return now.Sub(time.Unix(0, f.since.Load())).Abs() < tokenPropagationDelay // the clock may be set
 }
 
 func tokenFault(r *pb.WatchResponse) token.Fault { return token.FaultOf(r.GetCancelReason()) }
@@ -51,7 +49,7 @@ type tokenState struct {
 	accepted bool      // The member has created a watch.
 	renewing bool
 
-	// These are for the client of a proxy, see proxy.go.
+	// These are for the client of the gateway, see gateway.go.
 	newer         *newerToken // Nil if the stream has the client's own token.
 	refusers      inflight.Refusers
 	clientLogin   clientLogin
@@ -65,7 +63,7 @@ func (t tokenState) mayCause(now time.Time, refusal *pb.WatchResponse, of resume
 	case of == resume.Unwanted:
 		return false
 	case fault == token.Unknown:
-		return mayHaveAged || now.Sub(t.loggedIn) < newToken
+		return mayHaveAged || now.Sub(t.loggedIn) < tokenPropagationDelay
 	case fault == token.Useless:
 		return mayHaveAged
 	}
@@ -81,54 +79,11 @@ func (t tokenState) successor(fetched time.Time) tokenState {
 	return tokenState{loggedIn: t.loggedIn}
 }
 
-// onRefusal passes a refusal to the session, and keeps it from the client while a new token may help.
-func (a *attempt) onRefusal(r *pb.WatchResponse) (sameCluster bool) {
-	creation := a.state.NextCreation()
-	switch {
-	case a.owner.isProxied():
-		return a.onProxiedRefusal(r, creation)
-	case a.token.renewing || !a.token.mayCause(time.Now(), r, creation):
-	case a == a.owner.newest():
-		a.renewToken()
-	case creation == resume.New:
-		a.state.HoldRefusals(true) // The replacement has the last word.
-		defer a.state.HoldRefusals(false)
-	}
-	return a.state.OnResponse(r)
-}
-
 // checkForStaleToken has the client log in if a new stream is not answered.
 func (a *attempt) checkForStaleToken(now time.Time) {
 	reused := a.token.loggedIn.IsZero() && !a.token.renewing
 	if a.answered || !reused || now.Sub(a.opened) < staleTokenAfter || !a.state.AwaitsCreation() {
 		return
 	}
-	if s := a.owner; !s.isProxied() {
-		a.renewToken()
-	} else if a == s.current && token.Of(s.ctx) != "" {
-		s.fail(errResumeInClient)
-	}
-}
-
-// renewToken logs in and opens a replacement. If the login is refused, so are the watches.
-func (a *attempt) renewToken() {
-	s := a.owner
-	a.token.renewing = true
-	a.state.HoldRefusals(true)
-	s.running.Go(func() {
-		err := compat.LogIn(a.ctx, s.conn)
-		for send.CanReopen(err) && send.Sleep(a.ctx, maxReopenPause) {
-			err = compat.LogIn(a.ctx, s.conn)
-		}
-		a.update(func() {
-			next := a.token.successor(time.Now())
-			if err == nil && a == s.newest() {
-				s.openReplacement(forToken, next)
-			}
-			a.token.renewing, a.token.loggedIn = false, next.loggedIn
-			if a.isInUse() {
-				a.state.HoldRefusals(false)
-			}
-		})
-	})
+	a.owner.client.onStaleToken(a)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestWrongTokenWhileTheClockIsSetBack(t *testing.T) {
-	var f refusals
+	var f tokenRefusals
 	refused := &pb.WatchResponse{CancelReason: rpctypes.ErrGRPCInvalidAuthToken.Error()}
 	now := time.Now()
 	f.again(now, refused)

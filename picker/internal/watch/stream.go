@@ -16,12 +16,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/resume"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
-	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
 const (
@@ -30,27 +28,37 @@ const (
 	// Responses are read ahead until there are so many, or their events have this size. After that, gRPC's
 	// flow control takes over.
 	maxUndelivered, maxUndeliveredBytes = 16, 256 << 10
-
-	// proxiedFragment is well below the 4 MiB that gRPC clients accept by default.
-	proxiedFragment = 1 << 20
-	// maxProxiedBacklog stops the requests of a client that does not read the answers.
-	maxProxiedBacklog = 1024
 )
 
 // errResumeInClient makes clientv3 resume the watches itself, from the last events that it saw.
 var errResumeInClient = status.Error(codes.Unavailable, "quorumwise: the watch stream must be reopened")
 
+// client is what depends on who reads a stream: clientv3 in this process, or a client of the gateway.
+// Its methods are called under the lock of the stream, unless they say otherwise.
+type client interface {
+	// beforeRequest may wait until the stream can take a request.
+	beforeRequest()
+	// beforeResponse may hold a response back from the session. It is called without the lock.
+	beforeResponse(a *attempt, opened *send.Stream, r *pb.WatchResponse)
+	// onRefusal passes a refusal to the session, and keeps it from the client while another stream may help.
+	onRefusal(a *attempt, r *pb.WatchResponse, of resume.Creation) (sameCluster bool)
+	// onStaleToken is for a new stream that is not answered, probably because of its token.
+	onStaleToken(a *attempt)
+	// prepareReplacement returns the options for a replacement that is about to be opened.
+	prepareReplacement() send.Options
+	// receive waits for the next message. It is called without the lock.
+	receive(message *pb.WatchResponse) error
+}
+
 // stream is what the client takes for one watch stream.
 type stream struct {
-	ctx       context.Context
-	cancel    context.CancelFunc
-	conn      grpc.ClientConnInterface // Calls on it pass clientv3's interceptors, which renew the token.
-	reopen    send.Opener
-	began     time.Time
-	caller    send.Caller      // Nil unless the client is that of a proxy.
-	user      string           // Whose token the client of a proxy has sent, if that is known.
-	running   sync.WaitGroup   // RecvMsg waits for it before it fails.
-	injection compat.Injection // Only RecvMsg uses it.
+	ctx     context.Context
+	cancel  context.CancelFunc
+	conn    grpc.ClientConnInterface // Calls on it pass clientv3's interceptors, which renew the token.
+	reopen  send.Opener
+	began   time.Time
+	client  client
+	running sync.WaitGroup // RecvMsg waits for it before it fails.
 
 	mu       sync.Mutex // Guards the following, and the fields of all attempts.
 	readable sync.Cond  // There is a response or an error.
@@ -68,23 +76,25 @@ type stream struct {
 	pauses      backoff.BackOff
 }
 
-func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen send.Opener, caller send.Caller) (*stream, error) {
+// newStream returns a stream that still needs its client, and then has to be started.
+func newStream(ctx context.Context, conn grpc.ClientConnInterface, reopen send.Opener) *stream {
 	s := &stream{
-		conn: conn, reopen: reopen, caller: caller, began: time.Now(), session: resume.NewSession(),
+		conn: conn, reopen: reopen, began: time.Now(), session: resume.NewSession(),
 		pauses: backoff.NewExponentialBackOff(backoff.WithInitialInterval(minReopenPause), backoff.WithMaxInterval(maxReopenPause), backoff.WithMaxElapsedTime(0)),
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
-	if s.isProxied() {
-		s.user = caller.UserOf(token.Of(ctx))
-		s.session.SplitResponses(proxiedFragment)
-	}
 	s.readable.L, s.drained.L = &s.mu, &s.mu
+	return s
+}
+
+// start opens the first gRPC stream.
+func (s *stream) start(config send.StreamConfig) error {
 	first := s.newAttempt(forAdvice, tokenState{loggedIn: s.began})
 	s.current = first
-	opened, err := first.open(send.StreamConfig{Open: open, Options: send.Options{FailWithoutMembers: s.isProxied()}})
+	opened, err := first.open(config)
 	if err != nil {
 		s.update(func() { s.fail(err) })
-		return nil, err
+		return err
 	}
 	s.update(func() {
 		s.latestOpen = opened
@@ -92,14 +102,8 @@ func openStream(ctx context.Context, conn grpc.ClientConnInterface, open, reopen
 	})
 	// A receiver that waits for the client would not notice the end of the context.
 	context.AfterFunc(s.ctx, func() { s.update(func() { s.fail(status.FromContextError(s.ctx.Err()).Err()) }) })
-	if s.isProxied() {
-		stop := context.AfterFunc(caller.Stopping(), s.handOverAtShutdown)
-		context.AfterFunc(s.ctx, func() { stop() })
-	}
-	return s, nil
+	return nil
 }
-
-func (s *stream) isProxied() bool { return s.caller != nil }
 
 // isBacklogged reports whether no further response is to be read ahead.
 func (s *stream) isBacklogged() bool {
@@ -173,17 +177,14 @@ func (s *stream) openReplacement(why purpose, t tokenState) {
 	next.knownSince = s.current.knownSince
 	s.dropReplacement()
 	s.replacement = next
-	if !s.isProxied() {
-		s.session.ConfirmWatches()
-	}
+	options := s.client.prepareReplacement()
 	s.current.state.RequestProgress(next.began) // The reply may take the watches past a compaction.
 	s.latestMove = s.latestMove.Next(next.began)
 	if next.move = s.latestMove; next.move.IsFirstAttempt() {
 		s.pauses.Reset()
 	}
 	pause := s.pauses.NextBackOff()
-	config := send.StreamConfig{Open: s.reopen, Replaces: s.current.stream, Refusers: t.refusers, Elsewhere: why == forStall}
-	config.Options.FailWithoutMembers = s.endsWithoutMembers()
+	config := send.StreamConfig{Open: s.reopen, Options: options, Replaces: s.current.stream, Refusers: t.refusers, Elsewhere: why == forStall}
 	s.running.Go(func() { next.run(pause, config) })
 }
 
@@ -241,13 +242,7 @@ func (s *stream) SendMsg(m any) error {
 		return fmt.Errorf("quorumwise: cannot send a %T on a watch stream", m)
 	}
 	s.update(func() {
-		for s.isProxied() && s.err == nil && s.session.Backlog() >= maxProxiedBacklog {
-			s.drained.Wait()
-		}
-		if s.isProxied() {
-			s.session.NotBefore(s.latestOpen.NewestRevision())
-		}
-		if s.err == nil {
+		if s.client.beforeRequest(); s.err == nil {
 			s.session.OnRequest(time.Now(), request)
 		}
 	})
@@ -260,30 +255,17 @@ func (s *stream) RecvMsg(m any) error {
 	if !ok {
 		return fmt.Errorf("quorumwise: cannot receive a %T from a watch stream", m)
 	}
-	for !s.injection.Next(message) {
-		r, err := s.nextResponse()
-		if err != nil {
-			s.running.Wait()
-			return err
-		}
-		switch {
-		case s.isProxied() && s.isForClientToRecreate(r):
-			// The client does that on a new stream. It first learns where to resume each watch, also this one.
-			if s.update(s.handOver); r.Progress == nil {
-				continue
-			}
-			r.WatchResponse = r.Progress
-			fallthrough
-		case s.isProxied() || r.Kind == resume.Plain:
-			// Nothing else refers to the response, so a shallow copy is safe. proto.Merge would copy all values.
-			reflect.ValueOf(message).Elem().Set(reflect.ValueOf(r.WatchResponse).Elem())
-			return nil
-		case r.Kind == resume.Confirmation:
-			r.Created = true
-		}
-		s.injection = compat.Inject(r.WatchResponse)
+	err := s.client.receive(message)
+	if err != nil {
+		s.running.Wait()
 	}
-	return nil
+	return err
+}
+
+// fill makes the caller's message equal to a response. Nothing else refers to that, so a shallow copy is safe.
+// proto.Merge would copy all values.
+func fill(message, r *pb.WatchResponse) {
+	reflect.ValueOf(message).Elem().Set(reflect.ValueOf(r).Elem())
 }
 
 func (s *stream) nextResponse() (resume.Response, error) {

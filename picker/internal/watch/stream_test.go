@@ -119,12 +119,16 @@ type fixture struct {
 
 func withOneWatch(t *testing.T, test func(fixture)) { withOneWatchOf(t, nil, nil, test) }
 
-// withOneWatchOf takes the client of a proxy or nil, and the metadata of its stream.
+// withOneWatchOf takes the client of the gateway or nil, and the metadata of its stream.
 func withOneWatchOf(t *testing.T, caller send.Caller, md metadata.MD, test func(fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fixture{T: t, fakeChannel: &fakeChannel{opened: make(chan *fakeStream, 100), readErrors: make(chan error, 10)}}
 		f.term.Store(5)
-		f.stream, _ = openStream(metadata.NewOutgoingContext(t.Context(), md), f.fakeChannel, f.open, f.open, caller)
+		if ctx := metadata.NewOutgoingContext(t.Context(), md); caller == nil {
+			f.stream, _ = openForClientv3(ctx, f.fakeChannel, f.open, f.open)
+		} else {
+			f.stream, _ = openForGateway(ctx, f.fakeChannel, f.open, f.open, caller)
+		}
 		_ = f.stream.SendMsg(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}})
 		f.first = <-f.opened
 		f.first.answer(nil)
@@ -218,8 +222,7 @@ func TestBrokenStreamIsReopenedWithANewTokenIfItHasTo(t *testing.T) {
 
 func TestEveryRefusalOfTheTokenCausesALogin(t *testing.T) {
 	for _, refusal := range []error{rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision, rpctypes.ErrGRPCUserEmpty} {
-		withOneWatch(t, func(f fixture) {
-			f.stream.caller = send.UnknownCaller{}
+		withOneWatchOf(t, send.UnknownCaller{}, nil, func(f fixture) {
 			close(f.first.responses)
 			go func() {
 				for ctx := f.Context(); ctx.Err() == nil; {
@@ -231,7 +234,7 @@ func TestEveryRefusalOfTheTokenCausesALogin(t *testing.T) {
 				}
 			}()
 			if err := f.stream.RecvMsg(&pb.WatchResponse{}); err != errResumeInClient {
-				f.Errorf("%v: the client of a proxy got %v, want it to resume after its last event on a new stream", refusal, err)
+				f.Errorf("%v: the client of the gateway got %v, want it to resume after its last event on a new stream", refusal, err)
 			}
 		})
 	}
