@@ -23,6 +23,7 @@ var seeds = flag.Int("seeds", 100, "how many sequences of faults TestRandomFault
 // Whatever has happened to members, their clients are well 3 s after a majority is. -run 'TestRandomFaults/^7$' plays seed 7.
 func TestRandomFaults(t *testing.T) {
 	played := map[int]bool{
+		44:   true,                         // A member returns in a round that spares it, and its stall must not become its RTT.
 		1033: true, 1477: true, 1757: true, // A member with a wrong or silent shim fails.
 		1129: true, 1359: true, // A deposed leader returns while it has writes, and fails again.
 	}

@@ -117,7 +117,9 @@ func (c *Collector) EndRound(now time.Time, cluster finding.Cluster) (ended find
 	c.doubtsHeartbeats = c.isInCrowd(now) && cluster.MostVoters(func(i int) bool { return !passes(i) })
 	for i, t := range r.turns {
 		mem := &c.members[i]
-		mem.rtt.commitSample()
+		if !t.spared { // Otherwise the sample is from a stall, and the next check is to replace it.
+			mem.rtt.commitSample()
+		}
 		if stillAwaited := !t.deadline.IsZero(); stillAwaited || t.lapsed {
 			mem.checks.expire()
 		}
