@@ -9,7 +9,8 @@
 //
 // Writes go to the leader, and are sent again only if etcd has refused them. A write that is in
 // flight when the leader is lost fails, and [OutcomeUnknown] reports that it may have been applied.
-// New writes wait for the next leader, within their deadline.
+// New writes wait for the next leader, within their deadline. For that, a write after a pause first
+// waits for one small read, which shows that the leader still has a quorum.
 //
 // The endpoints can be a list of members, a DNS name with one address per member, or a TCP load
 // balancer. The address of one member means that member only, unless [WithDiscovery] is set. Checks

@@ -138,9 +138,17 @@ func stallAll(c *fakemember.Cluster, d time.Duration) {
 	time.AfterFunc(d, func() { set(false) })
 }
 
+// stallNextWrite stalls the members just after an answer, which spares the next write its check. So that is sent.
+func stallNextWrite(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client, d time.Duration) {
+	if _, err := cli.Get(t.Context(), "key"); err != nil {
+		t.Fatal(err)
+	}
+	stallAll(c, d)
+}
+
 func TestInterceptorsCauseNoSecondWrite(t *testing.T) {
 	withEachInterceptor(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
-		stallAll(c, 700*time.Millisecond)
+		stallNextWrite(t, c, cli, 700*time.Millisecond)
 		_, err := cli.Put(t.Context(), "key", "value")
 		time.Sleep(2 * time.Second)
 		if sent, _ := c.Puts(); sent != 1 || (err != nil && !OutcomeUnknown(err)) {
@@ -151,7 +159,7 @@ func TestInterceptorsCauseNoSecondWrite(t *testing.T) {
 
 func TestInterceptorsLeaveTheCallersDeadlineAsItIs(t *testing.T) {
 	withEachInterceptor(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
-		stallAll(c, time.Second)
+		stallNextWrite(t, c, cli, time.Second)
 		soon := func() context.Context {
 			ctx, cancel := context.WithCancel(t.Context())
 			time.AfterFunc(10*time.Millisecond, cancel)
@@ -168,7 +176,7 @@ func TestInterceptorsLeaveTheCallersDeadlineAsItIs(t *testing.T) {
 
 func TestReplyMessageCanBeUsedForAnotherWrite(t *testing.T) {
 	withEachInterceptor(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
-		stallAll(c, 50*time.Millisecond)
+		stallNextWrite(t, c, cli, 50*time.Millisecond)
 		reply := &pb.PutResponse{}
 		for _, timeout := range []time.Duration{10 * time.Millisecond, time.Second} {
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)

@@ -76,7 +76,7 @@ func (p *policy) changed() {
 
 // run takes a step whenever a connection, the endpoints or the snapshot change, or a rule is due.
 func (p *policy) run() {
-	loop := route.NewLoop(p.channel.UpdateState)
+	loop := route.NewLoop(p.channel.UpdateState, p.endpoints.checkQuorum)
 	defer loop.Close()
 	timer := time.NewTimer(schedule.IdleRefresh)
 	defer timer.Stop()
@@ -87,6 +87,9 @@ func (p *policy) run() {
 		select {
 		case <-p.done:
 			return
+		case <-loop.Checked():
+			loop.WakeWrites()
+			continue
 		case <-p.wake:
 		case <-t.outdated:
 		case <-t.discovered:

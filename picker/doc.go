@@ -16,6 +16,7 @@
 //	pin.go           how it reaches its member through a load balancer
 //	adoption.go      whether the discovered members belong to this client's cluster
 //	liveness.go      when it is pinged and replaced
+//	check.go         how it is checked before a write
 //	reachability.go  what Health says while it cannot be made
 //	report.go        how Health and the metrics stay current; directory.go finds the report of a channel
 //	only.go          what they say about an only endpoint
@@ -24,10 +25,15 @@
 //
 // The internal packages do the rest:
 //
-//	route     places, tracks and ends calls
+//	rpc       says what a request is
+//	inflight  records the calls on each connection
+//	route     places and ends calls
+//	send      makes their attempts; download does that for streams that cannot move
 //	watch     moves watch streams, with resume as its pure core
 //	lease     moves keepalive streams
 //	election  moves Observe streams
+//	token     finds the token of a call; tokenrefresh keeps those of the gateway's clients alive
+//	schedule  says when a rule is due again
 //	dial      opens and observes sockets
 //	compat    holds the assumptions about clientv3
 //
@@ -35,6 +41,6 @@
 //
 // The policy's goroutine owns the route.Loop. It shares the endpointSet with gRPC's resolver updates,
 // under one lock. Callers run the interceptors and Pick, which reads immutable routes and locks only the
-// list of calls of one connection. Each watch or keepalive stream has one lock, which the loop takes to
+// records of one connection. The checks that writes wait for run in goroutines of the loop. Each watch or keepalive stream has one lock, which the loop takes to
 // advise it, and its own goroutines for everything that blocks.
 package picker

@@ -128,6 +128,20 @@ func TestGRPCCallsCarryTheCallersTokenAndNeverTheGateways(t *testing.T) {
 	})
 }
 
+// etcd logs an error for a call without a token whose certificate names no user.
+func TestGRPCCheckBeforeAWriteCarriesTheGatewaysToken(t *testing.T) {
+	playGRPC(t, Config{User: "root", Password: "secret"}, func(s *story, conn *grpc.ClientConn) {
+		s.Set(func() { s.Token = "valid" })
+		time.Sleep(time.Minute)
+		leader := s.Members[0]
+		reads, tokens := leader.Requests("Range"), leader.Requests("token")
+		_, _ = pb.NewKVClient(conn).Put(s.Context(), &pb.PutRequest{}) // It has no token, and is refused.
+		if reads, tokens = leader.Requests("Range")-reads, leader.Requests("token")-tokens; reads == 0 || tokens < reads {
+			s.Errorf("the leader got %d reads and %d tokens, want a token with each read", reads, tokens)
+		}
+	})
+}
+
 func TestGRPCMemberListNamesTheGatewayOnRequest(t *testing.T) {
 	for advertised, want := range map[string]string{"": "http://10.0.0.2:2379", "http://gateway:23790": "http://gateway:23790"} {
 		playGRPC(t, Config{GRPC: &GRPCConfig{AdvertiseClientURL: advertised}}, func(s *story, conn *grpc.ClientConn) {

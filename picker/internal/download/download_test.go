@@ -57,7 +57,7 @@ func threeMembers() (p balancer.Picker) {
 		ready := balancer.State{ConnectivityState: connectivity.Ready, Picker: readyPicker{}}
 		topology.Conns = append(topology.Conns, route.ConnState{Conn: &inflight.Conn{}, State: ready, Health: prober.Member{State: prober.Healthy}})
 	}
-	route.NewLoop(func(s balancer.State) { p = s.Picker }).Step(time.Now(), topology)
+	route.NewLoop(func(s balancer.State) { p = s.Picker }, nil).Step(time.Now(), topology)
 	return p
 }
 

@@ -17,13 +17,8 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
-// These end a call in Pick, so that gRPC sends nothing.
-var (
-	// ErrNoMember ends a stream that has [StreamInfo.FailWithoutMembers].
-	ErrNoMember = status.Error(codes.Unavailable, "quorumwise: the gateway is connected to no member of etcd")
-	// ErrNeedsBarrier ends a write that has to follow a barrier read.
-	ErrNeedsBarrier = status.Error(codes.Unavailable, "quorumwise: the write was not sent, because no member is known to have a quorum")
-)
+// ErrNoMember ends a stream that has [StreamInfo.FailWithoutMembers].
+var ErrNoMember = status.Error(codes.Unavailable, "quorumwise: the gateway is connected to no member of etcd")
 
 // Call is one attempt of an RPC. It is also the attempt's context, which is how Pick finds it.
 // Its exported fields do not change once gRPC has it.
@@ -41,9 +36,16 @@ type Call struct {
 	spare     send
 	spareBusy atomic.Bool
 
-	mu     sync.Mutex // Guards the fields below, which describe the latest send.
-	conn   *Conn
-	placed Placement
+	mu      sync.Mutex // Guards the fields below, which describe the latest send and the next.
+	conn    *Conn
+	placed  Placement
+	arrival Arrival
+}
+
+// Arrival is when a send was first offered to the policy, which may pick it several times.
+type Arrival struct {
+	At   time.Time
+	Turn uint32 // Its position in a round robin.
 }
 
 // Placement records how a call came to its member.
@@ -92,6 +94,16 @@ func (c *Call) Value(key any) any {
 	return c.Context.Value(key)
 }
 
+// Arrive returns the same until the call is sent. The first time, it takes the next of the turns.
+func (c *Call) Arrive(now time.Time, turns *atomic.Uint32) Arrival {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.arrival.At.IsZero() {
+		c.arrival = Arrival{At: now, Turn: turns.Add(1)}
+	}
+	return c.arrival
+}
+
 // LatestSend returns a nil connection if the call was not sent, or if another policy has routed it.
 func (c *Call) LatestSend() (*Conn, Placement) {
 	c.mu.Lock()
@@ -108,9 +120,16 @@ func (c *Call) WasSent() bool {
 // Succeeded releases a unary call that was answered.
 func (c *Call) Succeeded() {
 	c.End(nil)
-	if m, placed := c.LatestSend(); m != nil && c.Kind == rpc.Write && placed.AtLeader {
+	switch m, placed := c.LatestSend(); {
+	case m == nil:
+	case c.ShowsQuorum():
+		m.Quorum.OnRead(time.Now())
+	case c.Kind == rpc.Write:
 		now := time.Now()
-		m.Writes.Observe(now, now.Sub(placed.Started))
+		m.Quorum.OnWrite(now, now.Sub(placed.Started))
+		if placed.AtLeader {
+			m.Writes.Observe(now, now.Sub(placed.Started))
+		}
 	}
 }
 
@@ -139,7 +158,7 @@ func (c *Call) Track(m *Conn, p Placement) func(balancer.DoneInfo) {
 	}
 	s.conn, s.placed = m, p
 	c.mu.Lock()
-	c.conn, c.placed = m, p
+	c.conn, c.placed, c.arrival = m, p, Arrival{}
 	c.mu.Unlock()
 	m.add(s)
 	return s.done

@@ -19,11 +19,11 @@ type Conn struct {
 	Address string
 	OnUse   func() // It is called when [Conn.Use] has risen, and must not block. It may be nil.
 
-	Writes        WriteLatency
-	Locks         LockKeys
-	IsEjected     atomic.Bool               // As of the latest step.
-	BarrierPassed atomic.Pointer[time.Time] // When it last answered a barrier read.
-	Progress      atomic.Pointer[Progress]  // The latest reply on any of its watch streams.
+	Quorum    Quorum
+	Writes    WriteLatency
+	Locks     LockKeys
+	IsEjected atomic.Bool              // As of the latest step.
+	Progress  atomic.Pointer[Progress] // The latest reply on any of its watch streams.
 
 	inFlight [rpc.Kinds]atomic.Int32
 	socket   atomic.Pointer[dial.Socket] // The newest.
@@ -143,7 +143,7 @@ func (m *Conn) Traffic() Traffic {
 	return t
 }
 
-// NoteWaitingWrite counts a write that waits for the prober to wake.
+// NoteWaitingWrite wakes the prober for a write that has no member to go to.
 func (m *Conn) NoteWaitingWrite(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -163,7 +163,7 @@ func (m *Conn) Use(wake *schedule.Schedule) prober.Usage {
 	hasLockKeys := m.Locks.Any()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	hasBusyCalls := m.Count(rpc.Read, rpc.Login, rpc.Write, rpc.Barrier) > 0
+	hasBusyCalls := m.Count(rpc.Read, rpc.Login, rpc.Write, rpc.Check) > 0
 	return m.usage.report(hasBusyCalls, m.newest != nil || hasLockKeys, wake)
 }
 
@@ -172,7 +172,7 @@ func (m *Conn) Use(wake *schedule.Schedule) prober.Usage {
 func (m *Conn) isNeeded() bool {
 	return m.Locks.Any() || slices.ContainsFunc(m.calls(), func(c CallState) bool {
 		continuesElsewhere := c.Reopened() || c.Mover != nil && m.IsEjected.Load()
-		return !c.Repeatable() && !continuesElsewhere && c.Kind != rpc.Barrier
+		return !c.Repeatable() && !continuesElsewhere && c.Kind != rpc.Check
 	})
 }
 

@@ -25,7 +25,7 @@ func TestSocketIsNotResetUnderACallThatCannotBeRepeated(t *testing.T) {
 		resets bool
 	}{
 		"a write": {rpc.Write, false}, "a lock": {rpc.Lock, false}, "a download": {rpc.Download, false},
-		"a read": {rpc.Read, true}, "a watch": {rpc.Watch, true}, "a barrier": {rpc.Barrier, true},
+		"a read": {rpc.Read, true}, "a watch": {rpc.Watch, true}, "a check": {rpc.Check, true},
 	} {
 		m, _, _ := dialedConn(t)
 		done := NewCall(t.Context(), rpc.Request{Kind: tt.Kind}).Track(m, Placement{Started: time.Now()})

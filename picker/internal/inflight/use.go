@@ -20,7 +20,7 @@ type usage struct {
 
 // useOf returns what a call in flight means for its connection. Our own reads on behalf of a stream add nothing.
 func useOf(r rpc.Request, isForStream bool) prober.Usage {
-	if !isForStream && (r.Repeatable() || r.Kind == rpc.Write || r.Kind == rpc.Barrier) {
+	if !isForStream && (r.Repeatable() || r.Kind == rpc.Write || r.Kind == rpc.Check) {
 		return prober.Busy
 	}
 	return prober.Quiet

@@ -178,7 +178,7 @@ var ofGateway = send.Options{RetryUnavailable: true, FailWithoutMembers: true}
 func withStream(t *testing.T, openedBy caller, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{T: t, channel: &fakeChannel{rerouted: make(chan struct{})}, members: []*fakeMember{{}, {}, {}}}
-		f.loop = route.NewLoop(f.channel.updateState)
+		f.loop = route.NewLoop(f.channel.updateState, nil)
 		f.setHealth(healthy, f.members...)
 		ctx, cancel := context.WithCancel(t.Context())
 		stream, err := Open(ctx, f.channel.open, map[caller]send.Options{gateway: ofGateway}[openedBy])

@@ -45,6 +45,9 @@ func (c candidate) hasQuorum() bool {
 	return c.connected() && !c.unresponsive && (c.health.State == prober.Healthy || c.health.Draining)
 }
 
+// mayHaveQuorum reports whether a check of the member can be answered, and would count.
+func (c candidate) mayHaveQuorum() bool { return c.connected() && c.rank() <= rankFailing }
+
 // rank orders members from best to worst. New calls go to the best rank that has a connection.
 type rank int
 

@@ -5,6 +5,7 @@
 //
 //	loop.go        applies the rules; topology.go is its input, and record.go its memory of a connection
 //	picker.go      assigns each call
+//	gate.go        where and when a write goes; checker.go makes the checks that it waits for
 //	eject.go       when calls are ended; slow.go has what a slow leader keeps, and spread.go when watches return
 //	lock.go        where a repeated Lock or Campaign goes; newest.go and refusal.go are the other exceptions
 //	routes.go      which members get which calls

@@ -1,9 +1,7 @@
 package route
 
 import (
-	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
@@ -189,23 +187,5 @@ func TestWriteToAFormerLeaderIsNotGivenUpDuringAnOutage(t *testing.T) {
 		if _, orphaned := s.orphanedAt(c); orphaned != want {
 			t.Errorf("with the quorum lost at %v, it is given up: %t, want %t", lost, orphaned, want)
 		}
-	}
-}
-
-func TestBarrierLeavesASilentConnectionOnlyForAnother(t *testing.T) {
-	for silent, released := range map[string]bool{"a": true, "a b c": false} {
-		synctest.Test(t, func(t *testing.T) {
-			sim := newSimulation(t)
-			sim.change([]string{"quorum", "lost"})
-			sim.run(2 * leaderWait)
-			read := inflight.NewCall(t.Context(), rpc.Request{Kind: rpc.Barrier})
-			read.Track(sim.member("a").Conn, inflight.Placement{Started: time.Now()})
-			for _, name := range strings.Fields(silent) {
-				sim.change([]string{name, "unresponsive"})
-			}
-			if sim.step(); (read.Err() != nil) != released {
-				t.Errorf("with %s silent, the barrier at a has the error %v", silent, read.Err())
-			}
-		})
 	}
 }

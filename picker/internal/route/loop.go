@@ -22,7 +22,6 @@ const closeTimeout = 500 * time.Millisecond
 // These are the reasons for ending a call, besides the state of its member.
 var (
 	errLeaderLost = errors.New("quorumwise: the leader that the call went to is lost")
-	errRerouted   = errors.New("quorumwise: the routes for writes have changed")
 	errNoEndpoint = errors.New("quorumwise: the member is no longer an endpoint of this client")
 	errReplaced   = errors.New("quorumwise: the connection had stopped answering, and was replaced")
 	errClosed     = errors.New("quorumwise: the client was closed")
@@ -34,14 +33,16 @@ type Loop struct {
 	conns      map[*inflight.Conn]*connRecord // includes removed endpoints until they are closed
 	leadership leadership
 	spreading  spreading
-	waking     waking
+	checker    *checker
+	published  balancer.State
 	shared     *shared
 }
 
 // NewLoop returns a loop that publishes its routes through gRPC's UpdateState.
-func NewLoop(publish func(balancer.State)) *Loop {
+func NewLoop(publish func(balancer.State), check Check) *Loop {
 	return &Loop{
 		publish:   publish,
+		checker:   newChecker(check),
 		conns:     make(map[*inflight.Conn]*connRecord),
 		spreading: spreading{jitter: rand.N(spreadJitter)},
 		shared:    newShared(),
@@ -57,23 +58,26 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	l.spreading = l.spreading.observe(now, all)
 	r, next := planRoutes(now, t.Snapshot, all, t.Nearest)
 	wake := &schedule.Schedule{Now: now, Next: next}
-	r.retired, r.resting = retired, l.waking.holdsWrites(t, wake)
+	r.retired = retired
 	l.unpinLocks(all, wake)
-	p := &picker{routes: r, shared: l.shared, created: now, report: t.Report, child: t.Overall.Picker}
+	p := &picker{routes: r, shared: l.shared, gate: planGate(&r, wake), checker: l.checker, created: now, report: t.Report, child: t.Overall.Picker}
 	l.shared.latest.Store(&p.routes)
-	l.publish(balancer.State{ConnectivityState: t.Overall.ConnectivityState, Picker: p})
+	l.published = balancer.State{ConnectivityState: t.Overall.ConnectivityState, Picker: p}
+	l.publish(l.published)
 	for _, c := range all {
-		traffic := c.conn.Traffic()
-		if !r.needsBarrier || c.unresponsive && !slices.ContainsFunc(r.writes, c.is) {
-			releaseBarriers(traffic.Calls)
-		}
-		l.eject(c, judge(c, all, wake), traffic, len(r.local), wake)
+		l.eject(c, judge(c, all, wake), c.conn.Traffic(), len(r.local), wake)
 	}
 	for _, c := range retired {
 		l.retire(c.conn, all, wake)
 	}
 	return wake.Next
 }
+
+// Checked announces that a check has ended, which calls for [Loop.WakeWrites].
+func (l *Loop) Checked() <-chan struct{} { return l.checker.ended }
+
+// WakeWrites has gRPC pick the waiting calls again. Unlike a step, it costs nothing for each open stream.
+func (l *Loop) WakeWrites() { l.publish(l.published) }
 
 // noteRetired returns the connections that have left the topology, and records when they did.
 func (l *Loop) noteRetired(now time.Time, all []candidate) (retired []candidate) {
@@ -166,7 +170,7 @@ func (l *Loop) apply(c candidate, v verdict, t inflight.Traffic, why error, choi
 func (l *Loop) retire(conn *inflight.Conn, all []candidate, wake *schedule.Schedule) {
 	record := l.conns[conn]
 	t := conn.Traffic()
-	releaseBarriers(t.Calls)
+	endChecks(t.Calls)
 	v := record.judgeRemoved(all, len(t.Calls) > 0, wake)
 	switch {
 	case v < vacate || len(t.Calls) > 0 && !record.isDead(t.LastReceived, wake):
@@ -185,8 +189,9 @@ func (r *connRecord) reasonForClosing() error {
 	return errNoEndpoint
 }
 
-// Close gives the connections a moment to end in order, and then resets them.
+// Close ends the checks. It gives the connections a moment to end in order, and then resets them.
 func (l *Loop) Close() {
+	l.checker.close()
 	for conn := range l.conns {
 		if conn.Count(rpc.Write) > 0 {
 			conn.AbandonWrite()
@@ -199,10 +204,10 @@ func (l *Loop) Close() {
 	})
 }
 
-func releaseBarriers(calls []inflight.CallState) {
+func endChecks(calls []inflight.CallState) {
 	for _, c := range calls {
-		if c.Kind == rpc.Barrier {
-			c.Call.End(errRerouted)
+		if c.Kind == rpc.Check {
+			c.Call.End(errNoEndpoint)
 		}
 	}
 }

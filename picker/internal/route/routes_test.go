@@ -58,6 +58,20 @@ func indexes(some []candidate) (s string) {
 	return s
 }
 
+// describe says which members a gate gives the writes to.
+func describe(g gate) string {
+	switch members := indexes(g.members); {
+	case members == "":
+		return "wait"
+	case g.racing:
+		return "the first of " + members + " to pass a check"
+	case !g.doubted.IsZero():
+		return members + " after a check"
+	default:
+		return members
+	}
+}
+
 func TestRoutes(t *testing.T) {
 	for _, tt := range []struct {
 		name, members string
@@ -73,35 +87,35 @@ func TestRoutes(t *testing.T) {
 		{"disconnected follower", "*H H u", 0, 0, "01", "0", 0},
 		{"excluded follower", "*H H E", 0, 0, "01", "0", 0},
 		{"excluded leader", "*E H H", 0, 0, "12", "12", 0},
-		{"only an excluded member is connected", "*h h E", 0, 0, "2", "", time.Second},
-		{"excluded, as for corruption, ranks last", "*h U E", 0, 0, "1", "", time.Second},
+		{"only an excluded member is connected", "*h h E", 0, 0, "2", "wait", time.Second},
+		{"excluded, as for corruption, ranks last", "*h U E", 0, 0, "1", "wait", time.Second},
 		{"draining leader, just disconnected", "*d H D", 0, 0, "1", "1", 0},
 		{"all drain", "D *D D", 0, 0, "012", "1", 0},
 		{"draining ranks above unhealthy", "U *D S F E", 0, 0, "1", "1", 0},
 		{"a shared endpoint ranks above unhealthy", "U F", 0, 0, "1", "1", 0},
-		{"the leader's connection has just broken", "*h H H", 100 * ms, 0, "12", "", 900 * ms},
+		{"the leader's connection has just broken", "*h H H", 100 * ms, 0, "12", "wait", 900 * ms},
 		{"only we cannot reach the leader", "*h H H", time.Second, 0, "12", "12", 0},
-		{"the leader has just missed a check", "*S H H", 100 * ms, 0, "12", "", 900 * ms},
+		{"the leader has just missed a check", "*S H H", 100 * ms, 0, "12", "0 after a check", 900 * ms},
 		{"the leader stays suspect", "*S H H", time.Second, 0, "12", "12", 0},
 		{"the leader has two endpoints", "*s *H H", 0, 0, "12", "1", 0},
-		{"before the first round", "N N N", 0, 50 * ms, "012", "", 150 * ms},
+		{"before the first round", "N N N", 0, 50 * ms, "012", "wait", 150 * ms},
+		{"a leader is named before the first round has ended", "*N N N", 0, 50 * ms, "012", "wait", 950 * ms},
+		{"a majority has agreed on it", "*H H N", 0, 50 * ms, "012", "0 after a check", 950 * ms},
 		{"checks have never worked", "N N N", 0, startupWait, "012", "012", 0},
-		{"election", "*H H H", 0, 300 * ms, "012", "", 700 * ms},
-		{"long election or overload", "H *H H", 0, time.Minute, "012", "barrier 102", 0},
-		{"overload that hit the leader first", "H *S U", time.Minute, time.Minute, "0", "barrier 10", 0},
-		{"long election after a crash", "*h H H", time.Minute, time.Minute, "12", "barrier 12", 0},
-		{"long election after an exclusion", "*E H H", time.Minute, time.Minute, "12", "barrier 12", 0},
-		{"no connection", "*n n n", time.Minute, time.Minute, "", "barrier ", 0},
+		{"election", "*H H H", 0, 300 * ms, "012", "0 after a check", 700 * ms},
+		{"long election or overload", "H *H H", 0, time.Minute, "012", "the first of 102 to pass a check", 0},
+		{"overload that hit the leader first", "H *S U", time.Minute, time.Minute, "0", "the first of 10 to pass a check", 0},
+		{"long election after a crash", "*h H H", time.Minute, time.Minute, "12", "the first of 12 to pass a check", 0},
+		{"long election after an exclusion", "*E H H", time.Minute, time.Minute, "12", "the first of 12 to pass a check", 0},
+		{"no connection", "*n n n", time.Minute, time.Minute, "", "wait", 0},
 	} {
 		s, all := clusterOf(tt.members, tt.age)
 		if tt.lost > 0 {
 			s.Lost = ago(tt.lost)
 		}
-		r, expiry := planRoutes(stepTime, s, all, false)
-		calls, writes, expires := indexes(r.calls), indexes(r.writes), expiry.Sub(stepTime)
-		if r.needsBarrier {
-			writes = "barrier " + writes
-		}
+		r, next := planRoutes(stepTime, s, all, false)
+		expiry := &schedule.Schedule{Now: stepTime, Next: next}
+		calls, writes, expires := indexes(r.calls), describe(planGate(&r, expiry)), expiry.Next.Sub(stepTime)
 		if calls != tt.calls || writes != tt.writes || expires != cmp.Or(tt.expires, schedule.IdleRefresh) {
 			t.Errorf("%s: calls go to %q and writes to %q for %v, want %q and %q for %v", tt.name, calls, writes, expires, tt.calls, tt.writes, tt.expires)
 		}
@@ -112,8 +126,8 @@ func TestRoutes(t *testing.T) {
 func TestElectionWhereTheLeaderIsNoEndpoint(t *testing.T) {
 	s, all := clusterOf("H H", 0)
 	s.Leader.ID, s.Lost = 9, ago(500*ms)
-	if r, _ := planRoutes(stepTime, s, all, false); len(r.writes) > 0 {
-		t.Errorf("writes go to %q in an election, want them to wait", indexes(r.writes))
+	if g := pickerFor(s, all).gate; len(g.members) > 0 {
+		t.Errorf("writes go to %q in an election, want them to wait", indexes(g.members))
 	}
 }
 
@@ -144,8 +158,8 @@ func TestStreamsWaitForTheFirstConnections(t *testing.T) {
 func TestWritesWaitOnlyBrieflyForTheFirstConnectionToTheLeader(t *testing.T) {
 	s, all := clusterOf("*h F", startupWait)
 	all[0].attempted = false
-	if r, _ := planRoutes(stepTime, s, all, false); indexes(r.writes) != "1" {
-		t.Errorf("writes go to %q, want the shared endpoint", indexes(r.writes))
+	if g := pickerFor(s, all).gate; indexes(g.members) != "1" {
+		t.Errorf("writes go to %q, want the shared endpoint", indexes(g.members))
 	}
 }
 

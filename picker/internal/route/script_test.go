@@ -1,10 +1,10 @@
 package route
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/datadriven"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
@@ -76,6 +77,8 @@ func TestEveryRuleIsDocumented(t *testing.T) {
 var scriptRequests = map[string]rpc.Request{
 	"read": {Kind: rpc.Read, Serializable: true}, "list": {Kind: rpc.Read, Ranged: true}, "write": {Kind: rpc.Write}, "login": {Kind: rpc.Login},
 	"timed-write": {Kind: rpc.Write, Timeout: time.Minute}, "hurried-write": {Kind: rpc.Write, Timeout: time.Second},
+	"strict-write": {Kind: rpc.Write, Timeout: time.Minute}, "tight-write": {Kind: rpc.Write, Timeout: 100 * ms},
+	"get": rpc.Classify(pb.KV_Range_FullMethodName, &pb.RangeRequest{}), "members": rpc.OfMethod(pb.Cluster_MemberList_FullMethodName),
 	"lock": {Kind: rpc.Lock, Key: rpc.LockKey{Name: "name", Lease: 1}}, "other-lock": {Kind: rpc.Lock, Key: rpc.LockKey{Name: "name", Lease: 2}}, "compaction": {Kind: rpc.Blocking},
 	"defragment": {Kind: rpc.Job}, "watch": {Kind: rpc.Watch}, "raw-watch": {Kind: rpc.Watch}, "keepalive": {Kind: rpc.Keepalive}, "observe": {Kind: rpc.Other},
 }
@@ -115,6 +118,7 @@ type simulation struct {
 	loop     *Loop
 	topology Topology
 	sockets  map[string]net.Conn
+	quorums  map[string]*scriptQuorum
 	picker   *picker
 	routes   string
 	calls    []*scriptCall
@@ -124,11 +128,14 @@ type simulation struct {
 }
 
 func newSimulation(t *testing.T) *simulation {
-	s := &simulation{t: t, sockets: map[string]net.Conn{}, topology: Topology{Snapshot: &prober.Snapshot{}}}
-	s.loop = NewLoop(func(state balancer.State) { s.picker = state.Picker.(*picker) })
+	s := &simulation{t: t, quorums: map[string]*scriptQuorum{}, sockets: map[string]net.Conn{}, topology: Topology{Snapshot: &prober.Snapshot{}}}
+	s.loop = NewLoop(func(state balancer.State) { s.picker = state.Picker.(*picker) }, answerCheck)
+	t.Cleanup(s.loop.checker.close)
 	s.loop.spreading.jitter = 0
 	s.loop.shared.turns.locks.Store(0)
+	s.loop.shared.turns.writes.Store(0)
 	for i, name := range []string{"a", "b", "c"} {
+		s.quorums[name] = newScriptQuorum()
 		conn := &inflight.Conn{Address: name}
 		s.sockets[name] = conn.Dialed(scriptSocket{sim: s, name: name})
 		s.topology.Conns = append(s.topology.Conns, ConnState{Conn: conn, Health: prober.Member{Endpoint: name, ID: membership.ID(i + 1), State: prober.Healthy}})
@@ -165,6 +172,10 @@ func (s *simulation) change(words []string) {
 	case "finish", "cancel":
 		why := map[string]error{"finish": errors.New("finished"), "cancel": status.Error(codes.Canceled, "by its caller")}[words[0]]
 		s.calls[slices.IndexFunc(s.calls, func(c *scriptCall) bool { return c.name == words[1] })].End(why)
+	case "answer":
+		s.answer(words[1])
+	case "prober":
+		s.topology.Snapshot.Resting = words[1] == "rests"
 	case "checks-take":
 		s.topology.Snapshot.CheckTime = s.duration(words[1])
 	case "quorum":
@@ -204,9 +215,13 @@ func (s *simulation) changeMember(name, what, value string) {
 	case "answers":
 		m.Answered = time.Now()
 	case "connected":
-		m.State = balancer.State{ConnectivityState: connectivity.Ready, Picker: &connected{}}
+		m.State = balancer.State{ConnectivityState: connectivity.Ready, Picker: s.quorums[name]}
 	case "disconnected":
 		m.State = balancer.State{ConnectivityState: connectivity.TransientFailure}
+	case "stalls", "leaderless", "recovers":
+		s.quorums[name].set(quorumState(what))
+	case "reads-take":
+		s.quorums[name].latency.Store(int64(s.duration(value)))
 	case "committed-in":
 		m.Conn.Writes.Observe(time.Now(), s.duration(value))
 	case "removed":
@@ -217,9 +232,22 @@ func (s *simulation) changeMember(name, what, value string) {
 	}
 }
 
+// answer lets a call succeed.
+func (s *simulation) answer(name string) {
+	s.observeCalls()
+	i := slices.IndexFunc(s.calls, func(c *scriptCall) bool { return c.name == name })
+	s.calls[i].done(balancer.DoneInfo{})
+	s.calls[i].Succeeded()
+	s.calls = slices.Delete(s.calls, i, i+1)
+}
+
 // start has the picker place a call, unless the script says "at" which member it is.
 func (s *simulation) start(name, what string, at []string) {
-	c := &scriptCall{Call: callOf(s.t.Context(), scriptRequests[what]), sim: s, name: name}
+	ctx := s.t.Context()
+	if what == "strict-write" {
+		ctx = rpc.RequireLeader.ApplyTo(ctx)
+	}
+	c := &scriptCall{Call: callOf(ctx, scriptRequests[what]), sim: s, name: name}
 	if what == "watch" || what == "keepalive" || what == "observe" {
 		c.Stream = &inflight.StreamInfo{Mover: c}
 	}
@@ -232,12 +260,17 @@ func (s *simulation) start(name, what string, at []string) {
 }
 
 func (s *simulation) run(d time.Duration) {
-	for end := time.Now().Add(d); ; time.Sleep(time.Until(schedule.Earlier(s.next, end))) {
+	for end := time.Now().Add(d); ; {
 		if !time.Now().Before(s.next) {
 			s.step()
 		}
 		if !time.Now().Before(end) {
 			return
+		}
+		select {
+		case <-time.After(time.Until(schedule.Earlier(s.next, end))):
+		case <-s.loop.Checked():
+			s.observeCalls()
 		}
 	}
 }
@@ -245,19 +278,34 @@ func (s *simulation) run(d time.Duration) {
 func (s *simulation) step() {
 	s.observeCalls()
 	s.next = s.loop.Step(time.Now(), s.topology)
-	writes := cmp.Or(indexes(s.picker.writes), "wait")
-	if s.picker.needsBarrier {
-		writes += " after a barrier"
-	}
-	if routes := fmt.Sprintf("calls: %s, writes: %s", indexes(s.picker.calls), writes); routes != s.routes {
+	if routes := fmt.Sprintf("calls: %s, writes: %s", indexes(s.picker.calls), describe(s.picker.gate)); routes != s.routes {
 		s.routes = routes
 		s.print("%s", routes)
 	}
 	s.observeCalls()
 }
 
-// observeCalls does what gRPC would: it picks for the calls that wait, and releases those that have ended.
+// observeCalls picks again for as long as checks end without any time passing.
 func (s *simulation) observeCalls() {
+	for {
+		synctest.Wait()
+		s.pickCalls()
+		synctest.Wait()
+		for _, name := range slices.Sorted(maps.Keys(s.quorums)) {
+			for range s.quorums[name].unreported.Swap(0) {
+				s.print("check %s", name)
+			}
+		}
+		select {
+		case <-s.loop.Checked():
+		default:
+			return
+		}
+	}
+}
+
+// pickCalls does what gRPC would: it picks for the calls that wait, and releases those that have ended.
+func (s *simulation) pickCalls() {
 	s.calls = slices.DeleteFunc(s.calls, func(c *scriptCall) bool {
 		if why := context.Cause(c); why != nil {
 			s.print("%s ends: %s", c.name, strings.TrimPrefix(why.Error(), "quorumwise: "))
@@ -270,6 +318,9 @@ func (s *simulation) observeCalls() {
 		picked, err := s.picker.Pick(balancer.PickInfo{Ctx: c.Call})
 		if c.done = picked.Done; err == nil {
 			s.print("%s goes to %s", c.name, connOf(c).Address)
+		} else if err != balancer.ErrNoSubConnAvailable {
+			s.print("%s is not sent: %s", c.name, status.Convert(err).Message())
+			return true
 		}
 		return false
 	})

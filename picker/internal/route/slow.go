@@ -12,6 +12,17 @@ import (
 // The prober ejects a leader whose disk is slow, like one that is lost. But no other member can commit
 // a write for it, so the rules in this file leave it the writes.
 
+// slowLeader returns the leader if it still commits, so that it keeps the writes. Holding them would add to its
+// latency, and raft silently drops forwarded writes while a slow leader is being replaced.
+func slowLeader(now time.Time, leaders []candidate) *candidate {
+	for i := range leaders {
+		if c := &leaders[i]; c.health.State != prober.Excluded && c.conn.Writes.CommitsSlowly(now) {
+			return c
+		}
+	}
+	return nil
+}
+
 // leaderIsOnlySlow reports whether the member will still answer. Another member passes quorum
 // checks in its term, which is impossible without it, and this client can reach it.
 func leaderIsOnlySlow(m prober.Member) bool { return m.Leads && !m.Unreachable }

@@ -13,7 +13,6 @@ import (
 type Topology struct {
 	Conns    []ConnState
 	Overall  balancer.State // It is for calls that find no member connected.
-	Busy     bool           // The prober has been told that there are calls.
 	Nearest  bool           // Watches and serializable reads go to the nearest members.
 	Snapshot *prober.Snapshot
 	Report   Report

@@ -30,5 +30,9 @@ func EndsLikeAContext(err error) bool {
 // PassedQuorumRead reports whether the member has answered a [QuorumRead]. etcd checks permissions after the read
 // index, and any other refusal is best reported for the write that follows.
 func PassedQuorumRead(err error) bool {
-	return status.Code(err) != codes.Unavailable && !EndsLikeAContext(err)
+	if err == nil {
+		return true
+	}
+	isLearner := rpctypes.ErrorDesc(err) == rpctypes.ErrorDesc(rpctypes.ErrGRPCNotSupportedForLearner) // Unavailable in etcd 3.5.
+	return isLearner || status.Code(err) != codes.Unavailable && !EndsLikeAContext(err)
 }

@@ -24,7 +24,7 @@ const (
 	Download              // a stream that cannot be resumed, such as Snapshot
 	Keepalive             // a stream that can be reopened, and whose requests go to the leader
 	Watch                 // a stream that can be reopened
-	Barrier               // our own read, which shows that a member can take a write
+	Check                 // our own read, which shows that a member can take a write
 	Query                 // of QueryMethod; the policy answers it
 	Kinds
 )
@@ -36,6 +36,7 @@ type Request struct {
 	AtNewest     bool          // it must not be older than an earlier response
 	Ranged       bool          // a read that can return many keys
 	OfMember     bool          // it concerns the member that gets it, such as Status
+	OfKeys       bool          // a read of keys, as opposed to one of members or leases
 	Size         int           // how many bytes of values a write carries
 	Timeout      time.Duration // of a write, when it began; zero without a deadline
 	Key          LockKey
@@ -92,7 +93,7 @@ func kindOf(method string) Kind {
 func Classify(method string, message any) Request {
 	switch m := message.(type) {
 	case *pb.RangeRequest:
-		return Request{Kind: Read, Serializable: m.GetSerializable(), Ranged: isRanged(m)}
+		return Request{Kind: Read, OfKeys: true, Serializable: m.GetSerializable(), Ranged: isRanged(m)}
 	case *pb.PutRequest:
 		return Request{Kind: Write, Size: len(m.GetValue())}
 	case *pb.TxnRequest:
@@ -129,7 +130,7 @@ func (r Request) Monotonic(method string) Request {
 // classifyTxn follows etcd: a Txn is a read if all its operations are ranges, and serializable if
 // all of those are. A nested Txn passes through raft even if it only reads.
 func classifyTxn(txn *pb.TxnRequest) Request {
-	r := Request{Kind: Read, Serializable: true}
+	r := Request{Kind: Read, OfKeys: true, Serializable: true}
 	for _, branch := range [][]*pb.RequestOp{txn.GetSuccess(), txn.GetFailure()} {
 		for _, op := range branch {
 			get := op.GetRequestRange()
@@ -162,6 +163,10 @@ func isRanged(r *pb.RangeRequest) bool { return len(r.GetRangeEnd()) > 0 }
 
 // IsPointRead reports whether most of the request's latency is the wait for the read index.
 func (r Request) IsPointRead() bool { return r.Kind == Read && !r.Serializable && !r.Ranged }
+
+// ShowsQuorum reports whether the answer to a read comes just after its member has had a quorum. A member answers
+// MemberList and LeaseLeases without one, and a range can take long after that.
+func (r Request) ShowsQuorum() bool { return r.OfKeys && r.IsPointRead() }
 
 // Mutates reports whether the request changes state, and so must not be sent twice.
 func (r Request) Mutates() bool { return r.Kind == Write || r.Kind == Blocking || r.Kind == Lock }

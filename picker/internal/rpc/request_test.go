@@ -26,11 +26,11 @@ func TestClassify(t *testing.T) {
 		message any
 		want    Request
 	}{
-		{"KV/Range", &pb.RangeRequest{}, Request{Kind: Read}},
-		{"KV/Range", getOp(true, "z").GetRequestRange(), Request{Kind: Read, Serializable: true, Ranged: true}},
+		{"KV/Range", &pb.RangeRequest{}, Request{Kind: Read, OfKeys: true}},
+		{"KV/Range", getOp(true, "z").GetRequestRange(), Request{Kind: Read, OfKeys: true, Serializable: true, Ranged: true}},
 		{"KV/Put", putOp("abc").GetRequestPut(), Request{Kind: Write, Size: 3}},
-		{"KV/Txn", txnOf(getOp(true, ""), getOp(true, "")), Request{Kind: Read, Serializable: true}},
-		{"KV/Txn", txnOf(getOp(false, "z"), getOp(true, "")), Request{Kind: Read, Ranged: true}},
+		{"KV/Txn", txnOf(getOp(true, ""), getOp(true, "")), Request{Kind: Read, OfKeys: true, Serializable: true}},
+		{"KV/Txn", txnOf(getOp(false, "z"), getOp(true, "")), Request{Kind: Read, OfKeys: true, Ranged: true}},
 		{"KV/Txn", txnOf(getOp(true, ""), putOp("ab")), Request{Kind: Write, Size: 2}},
 		{"KV/Txn", txnOf(nested), Request{Kind: Write, Size: 3}},
 		{"KV/Compact", &pb.CompactionRequest{}, Request{Kind: Write}},

@@ -5,10 +5,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
@@ -36,7 +33,6 @@ const (
 	returnError nextStep = iota
 	repeatAtOnce
 	repeatAfterPause
-	repeatAfterBarrier
 	repeatAtNewestMember
 	repeatAtOtherMember
 )
@@ -44,8 +40,6 @@ const (
 // decide repeats reads and logins, and writes only if they are certainly in no raft log.
 func decide(f failure, o Options) nextStep {
 	switch {
-	case errors.Is(f.err, inflight.ErrNeedsBarrier):
-		return repeatAfterBarrier
 	case f.callerGaveUp:
 		return returnError
 	case f.ended && f.Repeatable():
@@ -80,7 +74,7 @@ func (f failure) isLeftOutByClientv3() bool {
 
 func (f failure) isRetriedByClientv3() bool {
 	if !f.sent {
-		return status.Code(f.err) == codes.Unavailable
+		return rpc.IsTransient(f.err) && !errors.Is(f.err, rpctypes.ErrGRPCTimeout) // The gate's answers stand for etcd's.
 	}
 	return f.Kind == rpc.Read && rpc.IsTransient(f.err) && !f.timedOut
 }

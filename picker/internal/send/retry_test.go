@@ -7,7 +7,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
@@ -26,7 +25,8 @@ func TestWhatFollowsAFailure(t *testing.T) {
 		{"a dropped proposal", failure{Request: write, err: dropped, sent: true}, repeatAfterPause, repeatAfterPause},
 		{"a write at a member that failed", failure{Request: write, err: unavailable, sent: true}, returnError, returnError},
 		{"a write that found no connection", failure{Request: write, err: unavailable}, returnError, repeatAfterPause},
-		{"a write that needs a barrier", failure{Request: write, err: inflight.ErrNeedsBarrier}, repeatAfterBarrier, repeatAfterBarrier},
+		{"a write that has waited for a quorum in vain", failure{Request: write, err: rpctypes.ErrGRPCTimeout}, returnError, returnError},
+		{"a write that requires a leader, and found none", failure{Request: write, err: rpctypes.ErrGRPCNoLeader}, returnError, returnError},
 		{"a read at a member that failed", failure{Request: read, err: rpctypes.ErrGRPCTimeout, sent: true}, returnError, repeatAfterPause},
 		{"the same after etcd's whole timeout", failure{Request: read, err: rpctypes.ErrGRPCTimeout, sent: true, timedOut: true}, returnError, returnError},
 		{"a read that requires a leader", failure{Request: read, err: rpctypes.ErrGRPCNoLeader, sent: true}, returnError, returnError},

@@ -9,7 +9,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
@@ -80,9 +79,6 @@ func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool,
 			RepeatedReads.Inc()
 		case repeatAfterPause:
 			repeats = paced.wait(ctx)
-		case repeatAfterBarrier:
-			f.err = u.awaitQuorum(ctx)
-			repeats = f.err == nil
 		case repeatAtNewestMember:
 			r.AtNewest = true
 		case repeatAtOtherMember:
@@ -121,30 +117,4 @@ func (u *unaryCall) failureOf(ctx context.Context, c *inflight.Call, err error) 
 // quorumRead makes a read with the metadata and the options of the call.
 func (u *unaryCall) quorumRead(c *inflight.Call) error {
 	return u.invoke(c, pb.KV_Range_FullMethodName, rpc.QuorumRead(), &pb.RangeResponse{}, u.cc, u.opts...)
-}
-
-// awaitQuorum holds a write until a member answers a linearizable read, however slowly, or until
-// the prober sees a quorum again.
-func (u *unaryCall) awaitQuorum(ctx context.Context) error {
-	var paced pauses
-	for attempt := 0; ; attempt++ {
-		c := inflight.NewCall(ctx, rpc.Request{Kind: rpc.Barrier})
-		c.Attempt = attempt
-		err := u.quorumRead(c)
-		released := c.Err() != nil
-		c.End(nil)
-		switch m, _ := c.LatestSend(); {
-		case ctx.Err() != nil:
-			return status.FromContextError(ctx.Err()).Err()
-		case released:
-			return nil
-		case m == nil:
-			return err
-		case rpc.PassedQuorumRead(err):
-			m.BarrierPassed.Store(new(time.Now()))
-			return nil
-		case !rpc.IsTransient(err) || !paced.wait(ctx):
-			return err
-		}
-	}
 }

@@ -136,7 +136,7 @@ func (f fixture) breakFirstStream() *fakeStream {
 		ready := balancer.State{ConnectivityState: connectivity.Ready, Picker: readyPicker{}}
 		topology.Conns = append(topology.Conns, route.ConnState{Conn: &inflight.Conn{}, State: ready, Health: prober.Member{State: prober.Healthy}})
 	}
-	route.NewLoop(func(s balancer.State) { f.picker = s.Picker }).Step(time.Now(), topology)
+	route.NewLoop(func(s balancer.State) { f.picker = s.Picker }, nil).Step(time.Now(), topology)
 	close(f.first.responses)
 	return <-f.opened
 }

@@ -1,0 +1,90 @@
+package inflight
+
+import (
+	"sync"
+	"time"
+
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+)
+
+// Evidence is what the answers on one connection say about the quorum of its member.
+type Evidence struct {
+	Shown     time.Time     // When it last answered a write or a linearizable read.
+	WriteTook time.Duration // The latency of its last write, or zero.
+}
+
+// Refusal is an answer to a check that shows no quorum.
+type Refusal struct {
+	At  time.Time // Zero if there was none.
+	Err error
+}
+
+// Quorum holds the [Evidence] of a connection, and the state of the checks that its writes share. It is safe for
+// concurrent use.
+type Quorum struct {
+	mu       sync.Mutex
+	evidence Evidence
+	checks   [rpc.LeaderModes]sharedCheck
+}
+
+type sharedCheck struct {
+	claimed time.Time // When the latest was sent. Zero once that has ended.
+	refusal Refusal
+}
+
+// Evidence returns the current state.
+func (q *Quorum) Evidence() Evidence {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.evidence
+}
+
+// OnRead records the answer to a linearizable read.
+func (q *Quorum) OnRead(now time.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.evidence.Shown = now
+}
+
+// OnWrite records the answer to a write.
+func (q *Quorum) OnWrite(now time.Time, took time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.evidence = Evidence{Shown: now, WriteTook: took}
+}
+
+// Refusal returns the latest one.
+func (q *Quorum) Refusal(mode rpc.LeaderMode) Refusal {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.checks[mode].refusal
+}
+
+// OnRefusal records the answer to a check that has failed.
+func (q *Quorum) OnRefusal(mode rpc.LeaderMode, r Refusal) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.checks[mode].refusal = r
+}
+
+// ClaimCheck reports whether the caller is to make a check, because none that was claimed within sharedFor is under
+// way. It must then call [Quorum.ReleaseCheck] with the same time.
+func (q *Quorum) ClaimCheck(now time.Time, mode rpc.LeaderMode, sharedFor time.Duration) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	check := &q.checks[mode]
+	if now.Sub(check.claimed) < sharedFor {
+		return false
+	}
+	check.claimed = now
+	return true
+}
+
+// ReleaseCheck ends a claim.
+func (q *Quorum) ReleaseCheck(claimed time.Time, mode rpc.LeaderMode) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if check := &q.checks[mode]; check.claimed.Equal(claimed) {
+		check.claimed = time.Time{}
+	}
+}

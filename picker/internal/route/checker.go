@@ -1,0 +1,91 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/balancer"
+
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+)
+
+// checkTimeout ends a check on a silent connection. etcd can take twice its request timeout to refuse a read.
+const checkTimeout = 2*rpc.RequestTimeout + time.Second
+
+// Check makes a [rpc.QuorumRead] on one connection, past all interceptors. It returns nil if that has passed.
+type Check func(ctx context.Context, ready balancer.Picker) error
+
+// checker owns the goroutines that make the checks for the gate of one policy.
+type checker struct {
+	check Check
+	ended chan struct{} // The writes that wait have to be picked again.
+
+	mu      sync.Mutex // No goroutine starts after cancel.
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+func newChecker(check Check) *checker {
+	k := &checker{check: check, ended: make(chan struct{}, 1)}
+	k.ctx, k.cancel = context.WithCancel(context.Background())
+	return k
+}
+
+// request starts a check of the member, unless there is one to share.
+func (k *checker) request(now time.Time, m *candidate, mode rpc.LeaderMode) {
+	if !m.conn.Quorum.ClaimCheck(now, mode, checkSharedFor) {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.ctx.Err() == nil {
+		k.running.Go(func() {
+			k.run(m, mode)
+			m.conn.Quorum.ReleaseCheck(now, mode)
+			k.announce()
+		})
+	}
+}
+
+// run lists the check as a call in flight. That wakes the prober, and has a silent connection pinged.
+func (k *checker) run(m *candidate, mode rpc.LeaderMode) {
+	ctx, cancel := context.WithTimeout(mode.ApplyTo(k.ctx), checkTimeout)
+	defer cancel()
+	c := inflight.NewCall(ctx, rpc.Request{Kind: rpc.Check})
+	done := c.Track(m.conn, inflight.Placement{Started: time.Now()})
+	err := k.check(c, m.picker)
+	done(balancer.DoneInfo{Err: err})
+	switch {
+	case err == nil:
+		m.conn.Quorum.OnRead(time.Now())
+		return
+	case errors.Is(err, rpctypes.ErrGRPCLeaderChanged):
+		return // The next check is likely to pass, and a handover takes only milliseconds.
+	case c.Err() == nil:
+		m.conn.Quorum.OnRefusal(mode, inflight.Refusal{At: time.Now(), Err: err})
+		k.announce()
+	}
+	select {
+	case <-time.After(refusalPause):
+	case <-k.ctx.Done():
+	}
+}
+
+func (k *checker) announce() {
+	select {
+	case k.ended <- struct{}{}:
+	default:
+	}
+}
+
+func (k *checker) close() {
+	k.mu.Lock()
+	k.cancel()
+	k.mu.Unlock()
+	k.running.Wait()
+}
