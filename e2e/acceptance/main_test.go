@@ -36,11 +36,8 @@ func TestMain(m *testing.M) {
 // network is relays.
 func start(t testing.TB, cfg cluster.Config) *cluster.Cluster {
 	t.Helper()
-	if bubble != nil {
-		cfg.Network = bubble.add()
-	} else if cfg.Network == nil {
-		cfg.Network = cluster.NewRelays()
-		t.Cleanup(func() { must(t, cfg.Network.Close()) })
+	if bubble != nil || cfg.Network == nil {
+		cfg.Network = newNetwork(t)
 	}
 	if cfg.Dir == "" {
 		cfg.Dir = t.TempDir()
@@ -55,6 +52,16 @@ func start(t testing.TB, cfg cluster.Config) *cluster.Cluster {
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Close()) })
 	return c
+}
+
+// newNetwork returns the network for one more cluster: a site of the simulation, or else relays.
+func newNetwork(t testing.TB) cluster.Network {
+	if bubble != nil {
+		return bubble.add()
+	}
+	relays := cluster.NewRelays()
+	t.Cleanup(func() { must(t, relays.Close()) })
+	return relays
 }
 
 // hostsNetwork returns a network of namespaces, or skips the test where none can be created.
