@@ -61,7 +61,7 @@ func main() {
 	flag.IntVar(&c.Parallel, "parallel", 1, "fault runs at the same time; they share the CPUs")
 	flag.IntVar(&c.StartRate, "start-rate", 200, "clients that start in a second, for fleet, idle and watchers")
 	flag.IntVar(&c.Clients, "clients", 1000, "number of clients for idle and watchers")
-	flag.StringVar(&c.Baseline, "baseline", "", "`directory` of another checkout, whose client watchers measures too")
+	flag.StringVar(&c.Baseline, "baseline", "", "`directory` of another checkout, whose client watchers measures too, and calls in place of the official one")
 	flag.Func("only", "measure only the rows that match this `regexp`, such as leader-cut or '^0 ms'", func(text string) (err error) {
 		c.Only, err = regexp.Compile(text)
 		return err

@@ -1,17 +1,14 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -29,45 +26,6 @@ const (
 	manyClients = 2000
 )
 
-// callKind is what a row of the speed table measures.
-type callKind string
-
-const (
-	get             callKind = "Get"
-	serializableGet callKind = "serializable Get"
-	nearestGet      callKind = "serializable Get, WithNearest"
-	put             callKind = "Put"
-	txn             callKind = "Txn"
-	fanOut          callKind = "Put seen by 1,000 watchers"
-)
-
-var value = strings.Repeat("v", 100)
-
-// randomOp returns a call of this kind for one of 1,000 keys.
-func (k callKind) randomOp() clientv3.Op {
-	key := fmt.Sprint("/speed/", rand.IntN(1000))
-	switch k {
-	case serializableGet, nearestGet:
-		return clientv3.OpGet(key, clientv3.WithSerializable())
-	case put:
-		return clientv3.OpPut(key, value)
-	case txn:
-		absent := clientv3.Compare(clientv3.ModRevision(key), "=", 0)
-		return clientv3.OpTxn([]clientv3.Cmp{absent}, []clientv3.Op{clientv3.OpPut(key, value)}, []clientv3.Op{clientv3.OpGet(key)})
-	}
-	return clientv3.OpGet(key)
-}
-
-// caller makes one call and waits for its result.
-type caller func(context.Context) error
-
-func (k callKind) through(cli *clientv3.Client) caller {
-	return func(ctx context.Context) error {
-		_, err := cli.Do(ctx, k.randomOp())
-		return err
-	}
-}
-
 // speedApp is the process that compares a client with the official one and prints table rows.
 type speedApp struct {
 	Subject   string // load.Ours or load.Official
@@ -75,7 +33,8 @@ type speedApp struct {
 	RTT       time.Duration
 	Calls     []callKind
 	Runs      int
-	Memory    bool // measure the subject's memory instead
+	Programs  []string // if set, two builds of [turnsMain] are compared instead
+	Memory    bool     // measure the subject's memory instead
 }
 
 func speedMain() {
@@ -96,6 +55,9 @@ func (a speedApp) run() error {
 	if a.Memory {
 		return a.printMemory()
 	}
+	if len(a.Programs) > 0 {
+		return a.comparePrograms()
+	}
 	official, err := a.open(load.Official)
 	if err != nil {
 		return err
@@ -114,16 +76,20 @@ func (a speedApp) run() error {
 		case fanOut:
 			cells[0], err = a.compareFanOut(subject, official)
 		case nearestGet:
-			cells, err = a.compareCalls(call.through(nearest), call.through(official))
+			cells, err = a.compareCalls(call.through(nearest).turn, call.through(official).turn)
 		default:
-			cells, err = a.compareCalls(call.through(subject), call.through(official))
+			cells, err = a.compareCalls(call.through(subject).turn, call.through(official).turn)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", call, err)
 		}
-		printRow(os.Stdout, append([]string{fmt.Sprint(a.RTT.Milliseconds(), " ms"), string(call)}, cells...)...)
+		a.printRow(call, cells)
 	}
 	return nil
+}
+
+func (a speedApp) printRow(call callKind, cells []string) {
+	printRow(os.Stdout, append([]string{fmt.Sprint(a.RTT.Milliseconds(), " ms"), string(call)}, cells...)...)
 }
 
 func (a speedApp) open(kind string, opts ...client.Option) (*clientv3.Client, error) {
@@ -134,9 +100,16 @@ func (a speedApp) open(kind string, opts ...client.Option) (*clientv3.Client, er
 	return client.New(cfg, opts...)
 }
 
-func (a speedApp) compareCalls(subject, official caller) (cells []string, err error) {
+// turnTaker makes calls for the given time.
+type turnTaker func(length time.Duration, concurrent int) (pace, error)
+
+func (c caller) turn(length time.Duration, concurrent int) (pace, error) {
+	return measureTurn(length, concurrent, c)
+}
+
+func (a speedApp) compareCalls(subject, reference turnTaker) (cells []string, err error) {
 	for _, concurrent := range []int{1, 64, 1000} {
-		cell, err := a.compare(concurrent, subject, official)
+		cell, err := a.compare(concurrent, subject, reference)
 		if err != nil {
 			return nil, err
 		}
@@ -146,11 +119,11 @@ func (a speedApp) compareCalls(subject, official caller) (cells []string, err er
 }
 
 // compare returns one cell of the table. The two callers take turns, and each goes first in every second pair.
-func (a speedApp) compare(concurrent int, subject, official caller) (cell string, err error) {
-	callers := [2]caller{subject, official}
+func (a speedApp) compare(concurrent int, subject, reference turnTaker) (cell string, err error) {
+	callers := [2]turnTaker{subject, reference}
 	// Without a warm-up, the first turn alone would pay for connections and heap growth.
 	for _, call := range callers {
-		if _, err := measureTurn(turnLength/6, concurrent, call); err != nil {
+		if _, err := call(turnLength/6, concurrent); err != nil {
 			return "", err
 		}
 	}
@@ -158,7 +131,7 @@ func (a speedApp) compare(concurrent int, subject, official caller) (cell string
 	for i := range a.Runs {
 		var got [2]pace
 		for _, turn := range []int{i % 2, 1 - i%2} {
-			if got[turn], err = measureTurn(turnLength, concurrent, callers[turn]); err != nil {
+			if got[turn], err = callers[turn](turnLength, concurrent); err != nil {
 				return "", err
 			}
 		}
@@ -168,35 +141,6 @@ func (a speedApp) compare(concurrent int, subject, official caller) (cell string
 	slices.Sort(rate)
 	slices.Sort(p99)
 	return fmt.Sprintf("%.2f (%.2f-%.2f), %.2f", rate[a.Runs/2], rate[0], rate[a.Runs-1], p99[a.Runs/2]), nil
-}
-
-// pace is how fast one turn went.
-type pace struct {
-	rate float64 // calls a second
-	p99  time.Duration
-}
-
-func measureTurn(length time.Duration, concurrent int, call caller) (pace, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	took := make([][]time.Duration, concurrent)
-	errs := make([]error, concurrent)
-	began := time.Now()
-	var callers sync.WaitGroup
-	for i := range concurrent {
-		callers.Go(func() {
-			for start := began; start.Sub(began) < length && errs[i] == nil; {
-				errs[i] = call(ctx)
-				now := time.Now()
-				took[i] = append(took[i], now.Sub(start))
-				start = now
-			}
-		})
-	}
-	callers.Wait()
-	all := slices.Concat(took...)
-	slices.Sort(all)
-	return pace{float64(len(all)) / time.Since(began).Seconds(), all[len(all)*99/100]}, cmp.Or(errs...)
 }
 
 // compareFanOut measures how soon many watchers of each client have seen a Put.
@@ -227,7 +171,7 @@ func (a speedApp) compareFanOut(subject, official *clientv3.Client) (string, err
 			return nil
 		}
 	}
-	return a.compare(1, putAndWait(subjectKey), putAndWait(officialKey))
+	return a.compare(1, putAndWait(subjectKey).turn, putAndWait(officialKey).turn)
 }
 
 func watchOnOwnStream(cli *clientv3.Client, key string, seen chan<- struct{}) error {

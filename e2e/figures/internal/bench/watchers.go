@@ -4,10 +4,6 @@ import (
 	"context"
 	_ "embed"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
@@ -26,9 +22,9 @@ func (r watchersRow) String() string { return fmt.Sprint(r.client, ", ", r.shims
 func Watchers(ctx context.Context, c Config) error {
 	rows := []watchersRow{{client: load.Official}, {client: load.Ours, shims: 3}, {client: load.Ours}}
 	if c.Baseline != "" {
-		program, err := buildBaseline(ctx, c.Baseline, c.Dir)
+		program, err := buildAgainst(ctx, c.Baseline, fleetSource, "fleetMain", c.Dir)
 		if err != nil {
-			return err
+			return fmt.Errorf("--baseline: %w", err)
 		}
 		rows = append(rows, watchersRow{"baseline", 3, program}, watchersRow{"baseline", 0, program})
 	}
@@ -65,17 +61,3 @@ func (r watchersRow) measure(ctx context.Context, c Config) (effort, error) {
 
 //go:embed fleet.go
 var fleetSource string
-
-// buildBaseline builds the fleet with the client library of another checkout, which it does not modify.
-func buildBaseline(ctx context.Context, checkout, dir string) (string, error) {
-	program := filepath.Join(dir, "baseline")
-	source := strings.Replace(fleetSource, "package bench", "package main", 1) + "\nfunc main() { fleetMain() }\n"
-	if err := os.WriteFile(program+".go", []byte(source), 0o644); err != nil {
-		return "", err
-	}
-	build := exec.CommandContext(ctx, "go", "build", "-C", checkout, "-o", program, program+".go")
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("--baseline %s must be a checkout of quorumwise: %w: %s", checkout, err, out)
-	}
-	return program, nil
-}

@@ -1,0 +1,123 @@
+package bench
+
+// This file is also built as a program of its own against other checkouts, so it uses nothing else of this package.
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"github.com/quorumwise/quorumwise/client"
+)
+
+// callKind is what a row of the speed table measures.
+type callKind string
+
+const (
+	get             callKind = "Get"
+	serializableGet callKind = "serializable Get"
+	nearestGet      callKind = "serializable Get, WithNearest"
+	put             callKind = "Put"
+	txn             callKind = "Txn"
+	fanOut          callKind = "Put seen by 1,000 watchers"
+)
+
+var value = strings.Repeat("v", 100)
+
+// randomOp returns a call of this kind for one of 1,000 keys.
+func (k callKind) randomOp() clientv3.Op {
+	key := fmt.Sprint("/speed/", rand.IntN(1000))
+	switch k {
+	case serializableGet, nearestGet:
+		return clientv3.OpGet(key, clientv3.WithSerializable())
+	case put:
+		return clientv3.OpPut(key, value)
+	case txn:
+		absent := clientv3.Compare(clientv3.ModRevision(key), "=", 0)
+		return clientv3.OpTxn([]clientv3.Cmp{absent}, []clientv3.Op{clientv3.OpPut(key, value)}, []clientv3.Op{clientv3.OpGet(key)})
+	}
+	return clientv3.OpGet(key)
+}
+
+// caller makes one call and waits for its result.
+type caller func(context.Context) error
+
+func (k callKind) through(cli *clientv3.Client) caller {
+	return func(ctx context.Context) error {
+		_, err := cli.Do(ctx, k.randomOp())
+		return err
+	}
+}
+
+// pace is how fast one turn went.
+type pace struct {
+	rate float64 // calls a second
+	p99  time.Duration
+}
+
+func measureTurn(length time.Duration, concurrent int, call caller) (pace, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	took := make([][]time.Duration, concurrent)
+	errs := make([]error, concurrent)
+	began := time.Now()
+	var callers sync.WaitGroup
+	for i := range concurrent {
+		callers.Go(func() {
+			for start := began; start.Sub(began) < length && errs[i] == nil; {
+				errs[i] = call(ctx)
+				now := time.Now()
+				took[i] = append(took[i], now.Sub(start))
+				start = now
+			}
+		})
+	}
+	callers.Wait()
+	all := slices.Concat(took...)
+	slices.Sort(all)
+	return pace{float64(len(all)) / time.Since(began).Seconds(), all[len(all)*99/100]}, cmp.Or(errs...)
+}
+
+// The lines that a process of [turnsMain] reads and writes.
+const (
+	turnRequest = "%q %d %d\n" // the call, the length of the turn and the concurrency
+	turnReply   = "%g %d\n"    // the fields of [pace]
+)
+
+// turnsMain takes turns on request until its standard input ends. Its arguments are the endpoints.
+func turnsMain() {
+	slog.SetLogLoggerLevel(slog.LevelError)
+	cli, err := client.New(clientv3.Config{Endpoints: os.Args[1:], Logger: zap.NewNop()})
+	if err != nil {
+		exitWith(err)
+	}
+	for requests := bufio.NewReader(os.Stdin); ; {
+		var call callKind
+		var length time.Duration
+		var concurrent int
+		if _, err := fmt.Fscanf(requests, turnRequest, &call, &length, &concurrent); err != nil {
+			return
+		}
+		got, err := measureTurn(length, concurrent, call.through(cli))
+		if err != nil {
+			exitWith(err)
+		}
+		fmt.Printf(turnReply, got.rate, got.p99)
+	}
+}
+
+func exitWith(err error) {
+	fmt.Fprintln(os.Stderr, err)
+	os.Exit(1)
+}
