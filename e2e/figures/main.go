@@ -39,6 +39,7 @@ var figures = []figure{
 	{"many-watches", "creation and failover of thousands of watches on one stream", bench.ManyWatches},
 	{"calls", "call rate and latency on a healthy cluster", bench.Speed},
 	{"noise", "the same for two official clients, which shows the measurement error", bench.Noise},
+	{"lone-write", "latency of one Put after a pause", bench.LoneWrite},
 	{"memory", "what 2,000 clients in one process need", bench.Memory},
 	{"speed", "calls and memory", both(bench.Speed, bench.Memory)},
 	{"gateway-clients", "failover of clients in other languages behind the gateway", bench.GatewayClients},
