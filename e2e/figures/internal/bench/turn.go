@@ -96,6 +96,8 @@ const (
 )
 
 // turnsMain takes turns on request until its standard input ends. Its arguments are the endpoints.
+//
+//lint:ignore U1000 It is the main function of the program that buildTurnPrograms makes of this file.
 func turnsMain() {
 	slog.SetLogLoggerLevel(slog.LevelError)
 	cli, err := client.New(clientv3.Config{Endpoints: os.Args[1:], Logger: zap.NewNop()})
