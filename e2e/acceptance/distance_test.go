@@ -185,7 +185,7 @@ func TestDistantPutToASuspectLeaderMeetsItsDeadline(t *testing.T) {
 	})
 }
 
-func TestDistantPutThatNeedsABarrierMeetsItsDeadline(t *testing.T) {
+func TestDistantPutThatNeedsACheckMeetsItsDeadline(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := startDistantCluster(t)
 		cli := comparePutsWithoutChecks(t, c, c.Members()...)
@@ -286,10 +286,10 @@ func TestPutsThatTimeOutWaitingAreNotAppliedLate(t *testing.T) {
 }
 
 // The leader stays suspect beside followers that seem healthy, because states stand still without a quorum.
-func TestBarrierAtASuspectLeaderIsNotRepeated(t *testing.T) {
+func TestCheckAtASuspectLeaderIsNotRepeated(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const rtt, lead = 800 * time.Millisecond, 300 * time.Millisecond
-		const limit = 5 * rtt / 2 // The barrier and the Put take one round trip each.
+		const limit = 5 * rtt / 2 // The check and the Put take one round trip each.
 		c := start(t, cluster.Config{})
 		cli := newComparedClient(t, c.ClientConfig())
 		_, err := cli.Put(t.Context(), "key", "")

@@ -9,12 +9,8 @@ type Exception struct {
 	Reason string
 }
 
-var (
-	writesAtLostLeader = []Exception{{judge.FailedWrites,
-		"all our writes in flight are at the leader when it is lost, and a write cannot be repeated safely"}}
-	gatewayWatches = []Exception{{judge.LostQuietWatches,
-		"the gateway does not read the stream, so the client resumes a quiet watch from a compacted revision"}}
-)
+var gatewayWatches = []Exception{{judge.LostQuietWatches,
+	"the gateway does not read the stream, so the client resumes a quiet watch from a compacted revision"}}
 
 // revokes describes etcd 3.7 and older. A leader that resumes after a pause still believes that it
 // leads, and revokes the leases that were renewed elsewhere in the meantime.

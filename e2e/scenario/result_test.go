@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
+	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -59,7 +60,7 @@ func TestRules(t *testing.T) {
 		{"no member was in reach", Scenario{Calm: true, Apart: true}, bothLose, Passed, ""},
 		{"only our lease is lost out of reach", Scenario{Calm: true, Apart: true}, played(0, 0, lost), Failed, "lost leases: 1, official client 0"},
 		{"only our write fails", calm, played(0, 0, failed), Failed, "failed writes: 1, official client 0"},
-		{"the scenario names that exception", Scenario{Calm: true, Exceptions: writesAtLostLeader}, played(0, 0, failed), Passed, ""},
+		{"the scenario names that exception", Scenario{Calm: true, Exceptions: []Exception{{Loss: judge.FailedWrites}}}, played(0, 0, failed), Passed, ""},
 		{"a grey fault stalls nobody", Scenario{Grey: true}, played(0, 0, closed), Passed, ""},
 		{"only ours waits for a slow cluster", Scenario{Grey: true}, slowCluster, Failed, "get 0 waited 5.0 s"},
 		{"nothing works", calm, deadCluster, Inconclusive, "served nobody"},

@@ -65,6 +65,11 @@ func (n Name) appliesToEitherClient() bool {
 const (
 	// electionTime is how long after a short fault of the leader its successor can still be unknown.
 	electionTime = 2 * time.Second
+	// checkedWithin is how long after the leader's last answer a write can be sent to it without a check. The check is
+	// left out at an RTT of checkedBelowRTT or more.
+	checkedWithin, checkedBelowRTT = 110 * time.Millisecond, 20 * time.Millisecond
+	// beatInterval is the time between the writes by which the harness sees an outage.
+	beatInterval = 100 * time.Millisecond
 	// reconnectTime is how long gRPC's default backoff can keep a client from a gateway that is back.
 	reconnectTime = 2 * time.Second
 	// transitTime is how long a write takes to reach the leader through a follower, apart from the client's RTT.
@@ -83,7 +88,7 @@ func (t trial) wasAtLostLeader(l loss.Loss) bool {
 			return endsSoon && isOf(call, habit.Mutex) && t.wasAtLostLeader(call)
 		})
 	}
-	return l.Is(loss.Writes, loss.Locks) && !isRefusedToken(l) && t.beganBeforeFailover(l)
+	return l.Is(loss.Writes, loss.Locks) && !isRefusedToken(l) && t.mayHaveReachedLostLeader(l)
 }
 
 // leaderWasLost is false for a leader that only stalls, and so will answer. In a named scenario it can be lost to the clients alone.
@@ -92,13 +97,38 @@ func (t trial) leaderWasLost() bool {
 	return t.play.Elections > 0 || isUnreachable
 }
 
-// beganBeforeFailover reports whether a call began soon after the leader was hit, or was under way in an election.
-func (t trial) beganBeforeFailover(l loss.Loss) bool {
-	isRecent := func(i Incident) bool {
-		// A rolling restart reaches the leader at some point, which then hands over without an outage.
-		return i.HitLeader && (i.Kind == draw.RollingRestart || l.Begin.Sub(i.From) <= Patience+t.Plan.RTT)
+// mayHaveReachedLostLeader reports whether a call was in flight when the leader was lost, or began before the client
+// could know.
+func (t trial) mayHaveReachedLostLeader(l loss.Loss) bool {
+	isRolling := func(i Incident) bool { return i.HitLeader && i.Kind == draw.RollingRestart }
+	if t.during(l, isRolling, electionTime) {
+		return true // It reaches the leader at some point, which then hands over without an outage.
 	}
-	return t.during(l, isRecent, electionTime) || overlapsOutage(l, t.play)
+	window := checkedWithin
+	if isChecked := !t.Relay && t.Plan.Members != 1 && t.Plan.RTT < checkedBelowRTT; !isChecked {
+		window = Patience
+	}
+	return slices.ContainsFunc(t.lossesOfLeader(), func(lost habit.Period) bool {
+		return habit.Period{From: lost.From, To: lost.To.Add(window + t.Plan.RTT)}.Overlaps(l.Begin, l.End)
+	})
+}
+
+// lossesOfLeader returns a period for each time that the leader was lost, within which that has happened. The beats
+// also show the repetitions of a fault, but only to within their interval.
+func (t trial) lossesOfLeader() (all []habit.Period) {
+	for _, i := range t.Incidents {
+		if i.HitLeader {
+			all = append(all, habit.Period{From: i.From, To: i.From})
+		}
+	}
+	for _, outage := range judge.Leaderless(t.play) {
+		began := habit.Period{From: outage[0], To: outage[0].Add(beatInterval)}
+		isKnown := func(i Incident) bool { return i.HitLeader && began.Overlaps(i.From, i.From) }
+		if !t.Simulated || !slices.ContainsFunc(t.Incidents, isKnown) { // On real processes, a fault takes time to apply.
+			all = append(all, began)
+		}
+	}
+	return all
 }
 
 // hasFailedCall reports whether a matching call of the same application has failed during a wait.

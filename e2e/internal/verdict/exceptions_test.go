@@ -65,6 +65,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	call := func(err error) load.Record { return failure(load.Put, 1, 2, err) }
 	wait := func(worker habit.Kind) load.Record { return of(worker, load.Record{Begin: at(1), End: at(3)}) }
 	broken, givenUp, muchLater := call(io.EOF), call(context.DeadlineExceeded), between(20, 21)
+	inFlight := failure(load.Put, 0, 2, io.EOF)
 	refusedConnection := load.Record{What: load.Disconnected, Begin: at(2), End: at(2)}
 	declared := situationOf(Facts{}, loss.Locks, broken)
 	declared.Declared = []judge.Loss{judge.FailedWrites, judge.LostTime}
@@ -74,10 +75,12 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		situation situation
 		unless    []change // After any of these, no exception applies.
 	}{
-		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Writes, broken), []change{
-			being(loss.Reads), between(3, 4), saying(rpctypes.ErrInvalidAuthToken), given(seed(library, draw.Partition)), func(s *situation) { s.play.Elections = 0 }}},
-		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Time, wait(habit.Mutex), of(habit.Mutex, broken)), []change{
-			byWorker(habit.Put), beside(broken), between(3, 5), between(1, 7)}},
+		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader, simulated), loss.Writes, failure(load.Put, 0.1, 2, io.EOF)), []change{
+			being(loss.Reads), between(0.12, 2), between(-1, -0.5), saying(rpctypes.ErrInvalidAuthToken), given(seed(library, draw.Partition)), func(s *situation) { s.play.Elections = 0 }}},
+		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Writes, failure(load.Put, 0.2, 2, io.EOF)), []change{between(0.25, 2)}},
+		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader, distant), loss.Writes, broken), []change{between(3, 4)}},
+		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Time, wait(habit.Mutex), of(habit.Mutex, inFlight)), []change{
+			byWorker(habit.Put), beside(inFlight), beside(of(habit.Mutex, broken)), between(3, 5), between(1, 7)}},
 		{"the leader is lost", situationOf(seed(library, draw.RollingRestart, atLeader), loss.Writes, failure(load.Put, 4, 5, io.EOF)), []change{muchLater}},
 		{"etcd drops a write in a leader transfer", situationOf(seed(relay, draw.LeaderMove, transfers), loss.Writes, call(raft.ErrProposalDropped)), []change{
 			being(loss.Reads), between(0.9, 2), between(1.2, 2), saying(io.EOF), given(seed(library, draw.LeaderMove, leaderStops))}},
