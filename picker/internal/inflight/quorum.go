@@ -9,8 +9,8 @@ import (
 
 // Evidence is what the answers on one connection say about the quorum of its member.
 type Evidence struct {
-	Shown     time.Time     // When it last answered a write or a linearizable read.
-	WriteTook time.Duration // The latency of its last write, or zero.
+	Shown   time.Time     // When it last answered a write or a linearizable read.
+	Latency time.Duration // Of its last write, or of a slower check since. Zero before the first.
 }
 
 // Refusal is an answer to a check that shows no quorum.
@@ -46,11 +46,19 @@ func (q *Quorum) OnRead(now time.Time) {
 	q.evidence.Shown = now
 }
 
+// OnCheck records a check that has passed. Its latency counts, because the writes that wait for slow checks may all
+// miss their deadlines, and so never show that checks have become expensive.
+func (q *Quorum) OnCheck(now time.Time, took time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.evidence = Evidence{Shown: now, Latency: max(q.evidence.Latency, took)}
+}
+
 // OnWrite records the answer to a write.
 func (q *Quorum) OnWrite(now time.Time, took time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.evidence = Evidence{Shown: now, WriteTook: took}
+	q.evidence = Evidence{Shown: now, Latency: took}
 }
 
 // Refusal returns the latest one.

@@ -57,12 +57,13 @@ func (k *checker) run(m *candidate, mode rpc.LeaderMode) {
 	ctx, cancel := context.WithTimeout(mode.ApplyTo(k.ctx), checkTimeout)
 	defer cancel()
 	c := inflight.NewCall(ctx, rpc.Request{Kind: rpc.Check})
-	done := c.Track(m.conn, inflight.Placement{Started: time.Now()})
+	sent := time.Now()
+	done := c.Track(m.conn, inflight.Placement{Started: sent})
 	err := k.check(c, m.picker)
 	done(balancer.DoneInfo{Err: err})
 	switch {
 	case err == nil:
-		m.conn.Quorum.OnRead(time.Now())
+		m.conn.Quorum.OnCheck(time.Now(), time.Since(sent))
 		return
 	case errors.Is(err, rpctypes.ErrGRPCLeaderChanged):
 		return // The next check is likely to pass, and a handover takes only milliseconds.

@@ -147,7 +147,7 @@ func (g *gate) admit(now time.Time, w pendingWrite) (to *candidate, toCheck []ca
 // isRecent counts the age from the arrival of the write, so that one check is enough for it. A disk answers in batches,
 // and so a busy client hears from a member about once in the latency of a write, or once in each of its turns.
 func (g *gate) isRecent(e inflight.Evidence, w pendingWrite) bool {
-	maxAge := recentFor + time.Duration(len(g.members))*min(e.WriteTook, inflight.SlowWrite)
+	maxAge := recentFor + time.Duration(len(g.members))*min(e.Latency, inflight.SlowWrite)
 	return w.At.Sub(e.Shown) < maxAge && !e.Shown.Before(g.doubted)
 }
 
@@ -159,8 +159,8 @@ func (g *gate) reliesOnProber(m *candidate, e inflight.Evidence, w pendingWrite)
 	}
 	// A check takes no longer than a write. That corrects a round trip which was measured in an overload.
 	trip := g.roundTrip(m)
-	isCheap := min(trip, cmp.Or(e.WriteTook, trip)) <= cheapCheck && e.WriteTook < inflight.SlowWrite
-	return g.unprobed || !isCheap && !g.resting || !w.canAfford(max(trip, e.WriteTook))
+	isCheap := min(trip, cmp.Or(e.Latency, trip)) <= cheapCheck && e.Latency < inflight.SlowWrite
+	return g.unprobed || !isCheap && !g.resting || !w.canAfford(max(trip, e.Latency))
 }
 
 // roundTrip is how long a check takes. A handshake can take half of that, because the member speaks first.
