@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -207,10 +208,14 @@ func (a *app) lock(i int) {
 		if err != nil {
 			continue
 		}
+		recordLoss := sync.OnceFunc(func() {
+			if a.stop.Err() == nil {
+				a.out.add(Record{Worker: worker, What: Lost, Key: "session", Value: fmt.Sprintf("%x", s.Lease())})
+			}
+		})
+		context.AfterFunc(s.Ctx(), recordLoss) // A worker that is stuck in a call loses its lease all the same.
 		a.hold(worker, s)
-		if a.stop.Err() == nil {
-			a.out.add(Record{Worker: worker, What: Lost, Key: "session", Value: fmt.Sprintf("%x", s.Lease())})
-		}
+		recordLoss()
 		s.Close()
 	}
 }
