@@ -37,6 +37,7 @@ var exceptions = []exception{
 	{name: "the leader stalls beyond a lease's TTL", manual: "The leader freezes or defragments", applies: trial.wasRevokedByStalledLeader},
 	{name: "the TCP relay reconnects", manual: "You use the gateway's TCP relay", applies: trial.followsRelayReconnect},
 	{name: "a connection is reset for an abandoned write", manual: "A write is given up during a network outage", applies: trial.followsReset},
+	{name: "the RTT has jumped", manual: "The RTT or the latency of the cluster has just jumped", applies: trial.metRTTJump},
 	{name: "a distant member restarts", manual: "Any member crashes", applies: trial.waitedForDistantRestart},
 	{name: "a waiting lock's connection is dead", manual: "The connection of a waiting `Lock`", applies: trial.waitedOnDeadConnection},
 
@@ -217,6 +218,16 @@ func (t trial) wasResetBefore(l loss.Loss, outage habit.Period) bool {
 		// The application does not see the gateway's connections to the members.
 		return t.hasGateway() || t.disconnected(write.End.Add(-recordLag), outage.To)
 	})
+}
+
+// metRTTJump covers a write whose deadline has no room for a check. A seed adds its RTT when the clients are running,
+// and a prober that relies on shims does not measure it again. So one write per member has to find that out.
+func (t trial) metRTTJump(l loss.Loss) bool {
+	isHurried := func(w loss.Loss) bool {
+		return w.Is(loss.Writes) && w.Worker == l.Worker && timedOut(w) && w.End.Sub(w.Begin) < 2*t.Plan.RTT
+	}
+	earlier := slices.DeleteFunc(loss.All(t.ours(), t.play), func(w loss.Loss) bool { return !isHurried(w) || !w.Begin.Before(l.Begin) })
+	return t.Plan.Shims && isOf(l, habit.Rare) && isHurried(l) && len(earlier) < t.Plan.Members
 }
 
 // tripsOfMutex are those of a contended mutex, and of one resumed watch or login.

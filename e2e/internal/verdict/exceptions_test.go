@@ -45,6 +45,7 @@ func beside(others ...load.Record) change {
 func given(facts Facts) change { return func(s *situation) { s.Facts = facts } }
 
 func distant(f *Facts)       { f.Plan.RTT = 600 * time.Millisecond }
+func shims(f *Facts)         { f.Plan.Shims = true }
 func passwords(f *Facts)     { f.Plan.Auth = true }
 func jwt(f *Facts)           { f.Plan.Auth, f.Plan.JWT = true, true }
 func revoked(f *Facts)       { f.Plan.Auth, f.Plan.Obstacle = true, draw.PermissionRevoked }
@@ -65,6 +66,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	call := func(err error) load.Record { return failure(load.Put, 1, 2, err) }
 	wait := func(worker habit.Kind) load.Record { return of(worker, load.Record{Begin: at(1), End: at(3)}) }
 	broken, givenUp, muchLater := call(io.EOF), call(context.DeadlineExceeded), between(20, 21)
+	earlierRare := of(habit.Rare, failure(load.Put, -1, 0, context.DeadlineExceeded))
 	inFlight := failure(load.Put, 0, 2, io.EOF)
 	refusedConnection := load.Record{What: load.Disconnected, Begin: at(2), End: at(2)}
 	declared := situationOf(Facts{}, loss.Locks, broken)
@@ -101,6 +103,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			beside(givenUp), beside(failure(load.Get, 1, 2, context.DeadlineExceeded), closedAt(2))}},
 		{"a connection is reset for an abandoned write", situationOf(seed(gateway, draw.Stall, simulated, compacted), loss.QuietWatches, call(rpctypes.ErrCompacted), givenUp), []change{
 			given(seed(gateway, draw.Stall, compacted)), given(seed(gateway, draw.Stall, simulated)), beside(), saying(io.EOF)}},
+		{"the RTT has jumped", situationOf(seed(library, draw.Stall, distant, shims), loss.Writes, of(habit.Rare, givenUp), earlierRare, earlierRare), []change{
+			between(1, 3), byWorker(habit.Put), saying(io.EOF), beside(earlierRare, earlierRare, earlierRare), given(seed(library, draw.Stall, distant)), given(seed(library, draw.Stall, shims))}},
 		{"a distant member restarts", situationOf(seed(library, draw.RestartAndLead, distant), loss.Time, wait(habit.Mutex)), []change{
 			between(1, 9), byWorker(habit.Get), given(seed(library, draw.RestartAndLead))}},
 		{"a waiting lock's connection is dead", situationOf(seed(library, draw.NATForgets), loss.Locks, of(habit.LockRPC, broken)), []change{
