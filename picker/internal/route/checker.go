@@ -63,7 +63,11 @@ func (k *checker) run(m *candidate, mode rpc.LeaderMode) {
 	done(balancer.DoneInfo{Err: err})
 	switch {
 	case err == nil:
-		m.conn.Quorum.OnCheck(time.Now(), time.Since(sent))
+		now := time.Now()
+		m.conn.Quorum.OnCheck(now, now.Sub(sent))
+		if took := now.Sub(sent); m.health.Leads && took >= inflight.SlowWrite {
+			m.conn.Writes.Observe(now, took) // The writes that follow will be as slow, and need a slow leader's allowance.
+		}
 		return
 	case errors.Is(err, rpctypes.ErrGRPCLeaderChanged):
 		return // The next check is likely to pass, and a handover takes only milliseconds.
