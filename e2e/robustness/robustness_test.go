@@ -66,7 +66,7 @@ func TestRobustness(t *testing.T) {
 // recordFailover returns what the clients saw before, during and after a fault. It heals the fault
 // only after a watch has left the faulty member and the traffic has continued without it.
 func recordFailover(t *testing.T, c *cluster.Cluster, clients *clients, load traffic.Traffic, f fault) []report.ClientReport {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute+compactedStay)
 	defer cancel()
 	defer clients.set.Close()
 	stopTraffic := startTraffic(ctx, t, clients, load)

@@ -19,6 +19,10 @@ import (
 // awaitTimeout allows for several elections. The scenarios check how fast a failover is.
 const awaitTimeout = 15 * time.Second
 
+// compactedStay is how long a watch waits for its lost member if the others have compacted its revision.
+// See "Watches" in docs/guarantees.md.
+const compactedStay = 30 * time.Second
+
 // A witness is a recorded watch of all keys. Its response headers prove that a failover happened,
 // without relying on what the client says about itself.
 type witness struct {
@@ -61,11 +65,14 @@ func (w *witness) watchFrom(revision int64) {
 // await reads responses until done reports true. Only a compaction may end the watch.
 func (w *witness) await(what string, done func() bool) {
 	w.t.Helper()
-	timeout := time.After(awaitTimeout)
+	limit, timeout := awaitTimeout, time.After(awaitTimeout)
 	for !done() {
 		select {
 		case <-timeout:
-			w.t.Fatalf("waited %v for %s; the last event has revision %d", awaitTimeout, what, w.revision)
+			if limit > awaitTimeout || !w.isCompacted() {
+				w.t.Fatalf("waited %v for %s; the last event has revision %d", limit, what, w.revision)
+			}
+			limit, timeout = awaitTimeout+compactedStay, time.After(compactedStay)
 		case r, open := <-w.responses:
 			require.True(w.t, open, "the watch ended while waiting for %s", what)
 			if errors.Is(r.Err(), rpctypes.ErrCompacted) {
@@ -78,6 +85,12 @@ func (w *witness) await(what string, done func() bool) {
 			}
 		}
 	}
+}
+
+// isCompacted reports whether the cluster has compacted the revision from which the watch would resume.
+func (w *witness) isCompacted() bool {
+	_, err := w.client.Get(w.ctx, "witness", clientv3.WithRev(w.revision))
+	return errors.Is(err, rpctypes.ErrCompacted)
 }
 
 // awaitWrites waits until the watch is phaseRevisions ahead of the store's current revision.
