@@ -37,12 +37,8 @@ func (m *machine) admitFirstMajority(now time.Time) {
 		return
 	}
 	for _, i := range m.identity.AgreeingMajority(m.evidence.HasPassed) {
-		if !m.health.AdmitNew(now, i) {
-			continue
-		}
-		m.stale = true
-		if m.identity.Role(i).Leads {
-			m.restoreQuorum(now)
+		if m.health.AdmitNew(now, i) {
+			m.stale = true
 		}
 	}
 }

@@ -151,22 +151,13 @@ func (m *machine) applyNews(now time.Time) {
 	for _, i := range news.Forget {
 		m.health.Reset(now, i)
 	}
-	inOutage := !m.health.HasQuorum() // Writes are waiting then, and rounds may have slowed down.
+	inOutage := !m.health.HasQuorum() // Rounds may have slowed down then.
 	if news.FactsChanged || inOutage && news.LeaderChanged {
 		m.evidence.Hurry()
-	}
-	if inOutage && (news.LeaderChanged || news.LeaderAnswered) {
-		m.restoreQuorum(now)
 	}
 	m.stale = m.stale || news.LeaderChanged
 	for _, lookup := range news.Lookups {
 		m.send(now, lookup.Member, lookupRequests[lookup.Question])
-	}
-}
-
-func (m *machine) restoreQuorum(now time.Time) {
-	if m.health.RestoreQuorum(now, m.roles()) {
-		m.stale = true
 	}
 }
 

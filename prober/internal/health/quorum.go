@@ -69,18 +69,6 @@ func (j *Judge) UpdateQuorum(round finding.Round, roles []finding.Role) {
 	}
 }
 
-// RestoreQuorum ends an outage between rounds, which releases waiting writes, and reports whether it has. They must be
-// able to go to the leader: otherwise the next round has to show first which of the other members is lost.
-func (j *Judge) RestoreQuorum(now time.Time, roles []finding.Role) (restored bool) {
-	for i := range j.members {
-		if !j.quorum.holds && j.found(i, roles).IsHealthyLeader() {
-			j.quorum.seen(now)
-			return true
-		}
-	}
-	return false
-}
-
 // ForgetAfterOutage makes members unknown in a long outage: one that was lost before it may lead after it.
 func (j *Judge) ForgetAfterOutage(now time.Time, roles []finding.Role) {
 	if j.quorum.outage(now) <= timing.Memory {

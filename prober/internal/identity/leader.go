@@ -85,12 +85,10 @@ func (t *Tracker) onLeaderReport(now time.Time, mem *member, verdict finding.Ver
 	}
 }
 
-// confirmLeader takes in that a member has shown a quorum in a term. Only the leader's own answer is news, since that
-// of a follower may be a late one from before the leader was lost.
+// confirmLeader takes in that a member has shown a quorum in a term.
 func (t *Tracker) confirmLeader(now time.Time, mem *member, term uint64) {
 	if t.leader.isCurrent(mem.facts.cluster, term) {
 		t.leader.confirmed = now
-		t.news.LeaderAnswered = t.news.LeaderAnswered || t.leads(mem)
 	}
 }
 

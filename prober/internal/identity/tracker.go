@@ -43,9 +43,8 @@ type member struct {
 
 // News is what the other parts of the prober have to act on.
 type News struct {
-	FactsChanged   bool // A heartbeat has told something that the next round is to apply.
-	LeaderChanged  bool
-	LeaderAnswered bool // The leader itself has shown a quorum in its term.
+	FactsChanged  bool // A heartbeat has told something that the next round is to apply.
+	LeaderChanged bool
 	// Forget has the members whose health so far says nothing, because we abstain or their exclusion has ended.
 	Forget  []int
 	Lookups []Lookup
