@@ -227,7 +227,8 @@ func (t trial) metRTTJump(l loss.Loss) bool {
 		return w.Is(loss.Writes) && w.Worker == l.Worker && timedOut(w) && w.End.Sub(w.Begin) < 2*t.Plan.RTT
 	}
 	earlier := slices.DeleteFunc(loss.All(t.ours(), t.play), func(w loss.Loss) bool { return !isHurried(w) || !w.Begin.Before(l.Begin) })
-	return t.Plan.Shims && isOf(l, habit.Rare) && isHurried(l) && len(earlier) < t.Plan.Members
+	isFirstAtAMember := isHurried(l) && len(earlier) < t.Plan.Members
+	return t.Plan.Shims && isOf(l, habit.Rare) && isFirstAtAMember
 }
 
 // tripsOfMutex are those of a contended mutex, and of one resumed watch or login.

@@ -20,7 +20,8 @@ type usage struct {
 
 // useOf returns what a call in flight means for its connection. Our own reads on behalf of a stream add nothing.
 func useOf(r rpc.Request, isForStream bool) prober.Usage {
-	if !isForStream && (r.Repeatable() || r.Kind == rpc.Write || r.Kind == rpc.Check) {
+	awaitsAnswer := r.Repeatable() || r.Kind == rpc.Write || r.Kind == rpc.Check
+	if awaitsAnswer && !isForStream {
 		return prober.Busy
 	}
 	return prober.Quiet

@@ -42,7 +42,8 @@ func (c candidate) is(other candidate) bool { return c.conn == other.conn }
 
 // hasQuorum reports whether the member is connected and known to work.
 func (c candidate) hasQuorum() bool {
-	return c.connected() && !c.unresponsive && (c.health.State == prober.Healthy || c.health.Draining)
+	passesChecks := c.health.State == prober.Healthy || c.health.Draining
+	return passesChecks && c.connected() && !c.unresponsive
 }
 
 // mayHaveQuorum reports whether a check of the member can be answered, and would count.

@@ -160,7 +160,8 @@ func (g *gate) reliesOnProber(m *candidate, e inflight.Evidence, w pendingWrite)
 	// A check takes no longer than a write. That corrects a round trip which was measured in an overload.
 	trip := g.roundTrip(m)
 	isCheap := min(trip, cmp.Or(e.Latency, trip)) <= cheapCheck && e.Latency < inflight.SlowWrite
-	return g.unprobed || !isCheap && !g.resting || !w.canAfford(max(trip, e.Latency))
+	isWorthwhile := isCheap || g.resting
+	return g.unprobed || !isWorthwhile || !w.canAfford(max(trip, e.Latency))
 }
 
 // roundTrip is how long a check takes. A handshake can take half of that, because the member speaks first.

@@ -139,7 +139,8 @@ func (l *Loop) eject(c candidate, v verdict, t inflight.Traffic, choices int, wa
 	l.apply(c, v, t, leftError{c.health, wake.Now}, choices, wake)
 	c.conn.IsEjected.Store(v == eject)
 	// A socket that the kernel shows us stops late writes itself.
-	if socket := c.conn.Socket(); v == eject && c.unresponsive && socket != nil && socket.MayHideAbandonedWrite() {
+	isLost := v == eject && c.unresponsive
+	if socket := c.conn.Socket(); isLost && socket != nil && socket.MayHideAbandonedWrite() {
 		socket.Reset()
 	}
 }
