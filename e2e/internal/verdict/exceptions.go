@@ -224,7 +224,8 @@ func (t trial) wasResetBefore(l loss.Loss, outage habit.Period) bool {
 // and a prober that relies on shims does not measure it again. So one write per member has to find that out.
 func (t trial) metRTTJump(l loss.Loss) bool {
 	isHurried := func(w loss.Loss) bool {
-		return w.Is(loss.Writes) && w.Worker == l.Worker && timedOut(w) && w.End.Sub(w.Begin) < 2*t.Plan.RTT
+		hadNoRoomForCheck := timedOut(w) && w.End.Sub(w.Begin) < 2*t.Plan.RTT
+		return w.Is(loss.Writes) && w.Worker == l.Worker && hadNoRoomForCheck
 	}
 	earlier := slices.DeleteFunc(loss.All(t.ours(), t.play), func(w loss.Loss) bool { return !isHurried(w) || !w.Begin.Before(l.Begin) })
 	isFirstAtAMember := isHurried(l) && len(earlier) < t.Plan.Members
