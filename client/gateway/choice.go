@@ -67,9 +67,10 @@ type order struct {
 	retry  time.Duration  // How long a member that could not be dialled comes last.
 	random func() float64 // Uniform in [0, 1).
 
-	shares map[string]share
-	load   map[string]int       // Connections, including those being dialled.
-	failed map[string]time.Time // The latest dial, if it failed.
+	shares          map[string]share
+	badCertificates badCertificates      // These come last of all: a failed dial leads to the next member, but a failed handshake does not.
+	load            map[string]int       // Connections, including those being dialled.
+	failed          map[string]time.Time // The latest dial, if it failed.
 }
 
 func (o *order) sort(now time.Time, members []prober.Member) []prober.Member {
@@ -81,6 +82,7 @@ func (o *order) sort(now time.Time, members []prober.Member) []prober.Member {
 	}
 	return slices.SortedFunc(slices.Values(members), func(a, b prober.Member) int {
 		return cmp.Or(
+			trueFirst(o.badCertificates[a.Endpoint] == "", o.badCertificates[b.Endpoint] == ""),
 			trueFirst(!o.failedWithin(o.retry, now, a.Endpoint), !o.failedWithin(o.retry, now, b.Endpoint)),
 			cmp.Compare(rankOf(a), rankOf(b)),
 			trueFirst(o.prefers(a), o.prefers(b)),

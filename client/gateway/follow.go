@@ -25,6 +25,9 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
 		initial := seeds
 		running.Go(func() { g.followSRV(ctx, initial, newSeeds) })
 	}
+	var certificates badCertificates
+	verdicts := make(chan badCertificates)
+	running.Go(func() { g.inspectCertificates(ctx, verdicts) })
 	probed := endpointsOf(seeds)
 	finder, checker := g.open(probed)
 	defer finder.Close()
@@ -38,7 +41,7 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
 			checker.SetEndpoints(probed)
 		}
 		snapshot, newSnapshot := checker.Snapshot()
-		current := newView(snapshot, found, g.Config)
+		current := newView(snapshot, found, g.Config).withCertificates(certificates)
 		g.setView(current, seeds, probed)
 		finder.Observe(snapshot)
 		if current.settled(g.Prefer) {
@@ -53,9 +56,20 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
 			return
 		case seeds = <-newSeeds:
 			finder.SetEndpoints(endpointsOf(seeds))
+		case verdict := <-verdicts:
+			g.logNewWarnings(certificates.warnings(), verdict.warnings())
+			certificates = verdict
 		case <-newMembers:
 		case <-newSnapshot:
 		case <-review:
+		}
+	}
+}
+
+func (g *gateway) logNewWarnings(earlier, current []prober.Warning) {
+	for _, w := range current {
+		if !slices.Contains(earlier, w) {
+			g.log.Warn(w.Detail, "cause", w.Cause, "remedy", w.Remedy)
 		}
 	}
 }
@@ -89,7 +103,7 @@ func (g *gateway) setView(v view, seeds []seed, probed []prober.Endpoint) {
 	for _, e := range append(endpointsOf(seeds), probed...) {
 		g.serverNames[e.Address] = e.ServerName
 	}
-	g.order.first, g.order.shares = seeds[0].Address(), sharesOf(probed, seeds)
+	g.order.first, g.order.shares, g.order.badCertificates = seeds[0].Address(), sharesOf(probed, seeds), v.badCertificates
 	maps.DeleteFunc(g.order.failed, func(_ string, at time.Time) bool { return time.Since(at) > max(g.RetryDelay, redialPause) })
 	g.mu.Unlock()
 	if g.GRPC == nil {

@@ -4,7 +4,7 @@
 // The TCP relay passes bytes on as they are, and TLS goes from end to end. When a member is unhealthy and another
 // one healthy, it closes the connections to that member, and clients connect again. Its decisions are pure:
 // choice.go orders the members for a new connection, and eject.go says which connections to close. follow.go feeds
-// them with what discovery and the prober find.
+// them with what discovery and the prober find, and with the members' certificates (inspect.go, certificate.go).
 //
 // The gRPC mode (grpc.go) forwards each call over a channel with the picker, so that the client's connection
 // survives a failover. sniff.go leaves the connections that are not gRPC to the relay, and mixed.go divides
@@ -42,12 +42,13 @@ const (
 
 type gateway struct {
 	Config
-	listener  net.Listener
-	dialer    func(context.Context, string) (net.Conn, error)
-	login     *membership.Login
-	log       *slog.Logger
-	slots     *semaphore.Weighted // One for each client, which includes a connection to a member.
-	overLimit rate.Sometimes
+	listener   net.Listener
+	dialer     func(context.Context, string) (net.Conn, error)
+	login      *membership.Login
+	log        *slog.Logger
+	slots      *semaphore.Weighted // One for each client, which includes a connection to a member.
+	overLimit  rate.Sometimes
+	inspection chan struct{} // It asks for the members' certificates to be inspected.
 
 	mu          sync.Mutex        // Guards the fields below.
 	view        view              // The relay's.
@@ -55,6 +56,7 @@ type gateway struct {
 	serverNames map[string]string // By address.
 	order       order
 	relays      map[*relay]struct{}
+	briefHosts  []dialledHost // Newest first.
 }
 
 // Run relays until ctx ends. What cannot get better by waiting is an error.
@@ -107,7 +109,7 @@ func newGateway(c Config, lis net.Listener) *gateway {
 	}
 	g := &gateway{
 		Config: c, listener: lis, dialer: dialerBeside(lis), log: slog.Default(), relays: make(map[*relay]struct{}),
-		slots: semaphore.NewWeighted(int64(c.MaxConnections)), overLimit: rate.Sometimes{Interval: logInterval},
+		slots: semaphore.NewWeighted(int64(c.MaxConnections)), overLimit: rate.Sometimes{Interval: logInterval}, inspection: make(chan struct{}, 1),
 		order: order{prefer: c.Prefer, retry: c.RetryDelay, random: rand.Float64, load: make(map[string]int), failed: make(map[string]time.Time)},
 	}
 	if c.User != "" {
@@ -211,9 +213,13 @@ func (g *gateway) serve(ctx context.Context, client net.Conn, inner alpn) {
 	if inner != noTLS {
 		member = g.secure(r, inner)
 	}
+	began := time.Now()
 	turnedAway := r.run(member)
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if usedTLS := r.dialledHost() != "" || inner != noTLS; usedTLS && time.Since(began) < briefConnection {
+		g.requestInspection(r.dialledHost())
+	}
 	// Such an endpoint has the fewest connections, and would get every new one. A healthy member turns
 	// only bad clients away.
 	if turnedAway && g.view.isUnjudged(r.endpoint) {

@@ -205,13 +205,7 @@ func (g *gateway) secure(r *relay, inner alpn) net.Conn {
 		r.close()
 		return r.member
 	}
-	g.mu.Lock()
-	name := cmp.Or(g.serverNames[r.endpoint], r.endpoint)
-	g.mu.Unlock()
-	if host, _, err := net.SplitHostPort(name); err == nil {
-		name = host
-	}
 	config = config.Clone()
-	config.ServerName, config.NextProtos = name, []string{string(inner)}
+	config.ServerName, config.NextProtos = g.serverName(r.endpoint), []string{string(inner)}
 	return tls.Client(r.member, config)
 }

@@ -13,6 +13,15 @@ type relay struct {
 	endpoint       string
 	client, member net.Conn
 	download       downloadMeter
+	host           atomic.Pointer[string] // It is set once the client's first bytes have passed.
+}
+
+// dialledHost is empty unless the client speaks TLS to the member.
+func (r *relay) dialledHost() string {
+	if host := r.host.Load(); host != nil {
+		return *host
+	}
+	return ""
 }
 
 func (r *relay) link() link {
@@ -26,6 +35,7 @@ func (r *relay) run(member net.Conn) (turnedAway bool) {
 	answered := false
 	var upstream sync.WaitGroup
 	upstream.Go(func() {
+		r.host.Store(new(forwardHello(member, r.client)))
 		pump(member, r.client, r.download.sent)
 		clientLeft.Store(true)
 		r.close()

@@ -19,7 +19,13 @@ type view struct {
 	warnings []prober.Warning
 	quorum   bool // Some member passes its checks.
 
-	stallTolerance time.Duration
+	badCertificates badCertificates
+	stallTolerance  time.Duration
+}
+
+func (v view) withCertificates(bad badCertificates) view {
+	v.badCertificates, v.warnings = bad, discovery.MergeWarnings(v.warnings, bad.warnings())
+	return v
 }
 
 func newView(snapshot *prober.Snapshot, found *discovery.Result, c Config) view {

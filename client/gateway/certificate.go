@@ -1,0 +1,73 @@
+package gateway
+
+import (
+	"crypto/x509"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// causeMemberCertificate means that relayed clients cannot accept the certificate of a member.
+const causeMemberCertificate prober.Cause = "member_certificate"
+
+// certificate is what a member has presented in a TLS handshake.
+type certificate struct {
+	endpoint string
+	leaf     *x509.Certificate
+	verified bool // The gateway's own TLS settings accept it.
+}
+
+// badCertificates says, by endpoint, why clients would reject the member's certificate.
+type badCertificates map[string]string
+
+// judgeCertificates takes the hosts that clients dial.
+func judgeCertificates(now time.Time, all []certificate, hosts []string) badCertificates {
+	bad := badCertificates{}
+	for _, c := range all {
+		if defect := c.defect(now, all, hosts); defect != "" {
+			bad[c.endpoint] = defect
+		}
+	}
+	return bad
+}
+
+// defect returns "" for a good certificate. The gateway does not know what its clients verify, so a name or a CA
+// counts only if another member has it.
+func (c certificate) defect(now time.Time, all []certificate, hosts []string) string {
+	if now.Before(c.leaf.NotBefore) {
+		return "is not valid before " + c.leaf.NotBefore.Format(time.RFC3339)
+	}
+	if now.After(c.leaf.NotAfter) {
+		return "expired at " + c.leaf.NotAfter.Format(time.RFC3339)
+	}
+	for _, host := range hosts {
+		namesHost := func(other certificate) bool { return other.leaf.VerifyHostname(host) == nil }
+		if !namesHost(c) && slices.ContainsFunc(all, namesHost) {
+			return fmt.Sprintf("lacks the name %q, which clients dial", host)
+		}
+	}
+	if !c.verified && slices.ContainsFunc(all, func(other certificate) bool { return other.verified }) {
+		return "is not signed by a trusted CA, or lacks the member's own name"
+	}
+	return ""
+}
+
+// warnings returns one for all members, or none.
+func (b badCertificates) warnings() []prober.Warning {
+	if len(b) == 0 {
+		return nil
+	}
+	var defects []string
+	for _, endpoint := range slices.Sorted(maps.Keys(b)) {
+		defects = append(defects, fmt.Sprintf("the certificate of the member at %s %s", endpoint, b[endpoint]))
+	}
+	return []prober.Warning{{
+		Cause:  causeMemberCertificate,
+		Detail: strings.Join(defects, ", and "),
+		Remedy: "issue a new certificate with every name that clients dial; until then, new connections prefer the other members",
+	}}
+}

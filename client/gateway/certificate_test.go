@@ -1,0 +1,42 @@
+package gateway
+
+import (
+	"crypto/x509"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestWhichCertificatesAreBad(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	issue := func(from, until time.Duration, host string, verified bool) certificate {
+		return certificate{leaf: &x509.Certificate{NotBefore: now.Add(from), NotAfter: now.Add(until), DNSNames: []string{host}}, verified: verified}
+	}
+	good, misnamed := issue(-time.Hour, time.Hour, "gateway", true), issue(-time.Hour, time.Hour, "other", true)
+	expired, early := issue(-time.Hour, -time.Second, "gateway", false), issue(time.Second, time.Hour, "gateway", false)
+	unverified := issue(-time.Hour, time.Hour, "gateway", false)
+	for name, tt := range map[string]struct {
+		a, b      certificate
+		bad, says string
+	}{
+		"both are good":                 {good, good, "", ""},
+		"one has expired":               {expired, good, "a", "at a expired"},
+		"both have expired":             {expired, expired, "ab", "at b expired"},
+		"one is not valid yet":          {good, early, "b", "not valid before"},
+		"one lacks the name":            {good, misnamed, "b", `at b lacks the name "gateway"`},
+		"clients verify another name":   {misnamed, misnamed, "", ""},
+		"one is from another CA":        {unverified, good, "a", "trusted CA"},
+		"the gateway has no CA":         {unverified, unverified, "", ""},
+		"it has no CA, and one expired": {unverified, expired, "b", "expired"},
+	} {
+		tt.a.endpoint, tt.b.endpoint = "a", "b"
+		bad := judgeCertificates(now, []certificate{tt.a, tt.b}, []string{"", "gateway"})
+		if got := strings.Join(slices.Sorted(maps.Keys(bad)), ""); got != tt.bad {
+			t.Errorf("%s: got %v, want %q", name, bad, tt.bad)
+		} else if w := bad.warnings(); len(w) != min(len(bad), 1) || len(w) == 1 && !strings.Contains(w[0].Detail, tt.says) {
+			t.Errorf("%s: the warnings are %v, want %q", name, w, tt.says)
+		}
+	}
+}
