@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -17,7 +18,9 @@ const reviewInterval = 100 * time.Millisecond
 
 // follow passes the seeds to discovery and its members to the prober, and acts on what the prober
 // finds, until ctx ends. It calls settled whenever the view is.
-func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
+//
+// The checks begin when needed is closed. Discovery begins at once, because by then the seeds may be down.
+func (g *gateway) follow(ctx context.Context, seeds []seed, needed <-chan struct{}, settled func()) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	newSeeds := make(chan []seed)
@@ -25,15 +28,28 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
 		initial := seeds
 		running.Go(func() { g.followSRV(ctx, initial, newSeeds) })
 	}
+	finder := g.openDiscovery(endpointsOf(seeds))
+	defer finder.Close()
+	for idle := true; idle; {
+		select {
+		case <-ctx.Done():
+			return
+		case seeds = <-newSeeds:
+			finder.SetEndpoints(endpointsOf(seeds))
+		case <-needed:
+			idle = false
+		}
+	}
+
 	var certificates badCertificates
 	verdicts := make(chan badCertificates)
 	running.Go(func() { g.inspectCertificates(ctx, verdicts) })
 	probed := endpointsOf(seeds)
-	finder, checker := g.open(probed)
-	defer finder.Close()
+	checker := g.openProber(probed)
 	defer checker.Close()
 	defer func() { g.setView(view{}, seeds, nil) }() // The metrics outlive the gateway.
 
+	var logged []prober.Warning
 	for {
 		found, newMembers := finder.Result()
 		if !slices.Equal(found.Endpoints, probed) {
@@ -42,9 +58,10 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
 		}
 		snapshot, newSnapshot := checker.Snapshot()
 		current := newView(snapshot, found, g.Config).withCertificates(certificates)
+		logged = g.logNewWarnings(logged, found, certificates)
 		g.setView(current, seeds, probed)
 		finder.Observe(snapshot)
-		if current.settled(g.Prefer) {
+		if g.isSettled(current) {
 			settled()
 		}
 		var review <-chan time.Time
@@ -56,9 +73,7 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
 			return
 		case seeds = <-newSeeds:
 			finder.SetEndpoints(endpointsOf(seeds))
-		case verdict := <-verdicts:
-			g.logNewWarnings(certificates.warnings(), verdict.warnings())
-			certificates = verdict
+		case certificates = <-verdicts:
 		case <-newMembers:
 		case <-newSnapshot:
 		case <-review:
@@ -66,12 +81,18 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, settled func()) {
 	}
 }
 
-func (g *gateway) logNewWarnings(earlier, current []prober.Warning) {
+// logNewWarnings is for those that neither the prober nor discovery logs. It returns the current ones.
+func (g *gateway) logNewWarnings(logged []prober.Warning, found *discovery.Result, certificates badCertificates) []prober.Warning {
+	current := certificates.warnings()
+	if g.GRPC != nil {
+		current = forRelayed(slices.Concat(current, found.Warnings))
+	}
 	for _, w := range current {
-		if !slices.Contains(earlier, w) {
+		if !slices.Contains(logged, w) {
 			g.log.Warn(w.Detail, "cause", w.Cause, "remedy", w.Remedy)
 		}
 	}
+	return current
 }
 
 func (c Config) discoveryMode() discovery.Mode {
@@ -84,16 +105,33 @@ func (c Config) discoveryMode() discovery.Mode {
 	return discovery.Auto
 }
 
-func (g *gateway) open(endpoints []prober.Endpoint) (*discovery.Handle, *prober.Handle) {
-	identity := fmt.Sprintf("gateway %p", g) // Nothing is shared, because the dialer is this gateway's own.
-	finder := discovery.Open(discovery.Config{
+// identity shares no prober or discovery with others, because the dialer is this gateway's own.
+func (g *gateway) identity() string { return fmt.Sprintf("gateway %p", g) }
+
+func (g *gateway) openDiscovery(endpoints []prober.Endpoint) *discovery.Handle {
+	log := g.log
+	if g.GRPC != nil {
+		log = slog.New(slog.DiscardHandler) // Its warnings matter only once something is relayed, and follow logs them then.
+	}
+	return discovery.Open(discovery.Config{
 		Endpoints: endpoints, Mode: g.discoveryMode(), NoPinning: true,
-		Credentials: g.Credentials, Dial: g.dial, Identity: identity, Login: g.login, Logger: g.log,
+		Credentials: g.Credentials, Dial: g.dial, Identity: g.identity(), Login: g.login, Logger: log,
 	})
-	return finder, prober.Open(prober.Config{
+}
+
+func (g *gateway) openProber(endpoints []prober.Endpoint) *prober.Handle {
+	return prober.Open(prober.Config{
 		Endpoints: endpoints, StallTolerance: g.StallTolerance, SlowChecks: true,
-		Credentials: g.Credentials, Dial: g.dial, Identity: identity, Login: g.login, Logger: g.log,
+		Credentials: g.Credentials, Dial: g.dial, Identity: g.identity(), Login: g.login, Logger: g.log,
 	})
+}
+
+// isSettled also waits for the members that the picker has found healthy. In gRPC mode the relay's checks begin with
+// its first client, which would otherwise be sent to a member that is known to be partitioned.
+func (g *gateway) isSettled(v view) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return v.settled(g.Prefer) && !v.lagsBehind(g.reported)
 }
 
 // setView makes v the basis for new connections.

@@ -140,10 +140,11 @@ func (g *gateway) run(ctx context.Context, seeds []seed) error {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { g.listener.Close() })()
 
-	// In gRPC mode the relay and its checks start with the first connection that needs them.
+	// In gRPC mode the relay's checks start with the first connection that needs them.
+	needed, settled := make(chan struct{}), make(chan struct{})
+	running.Go(func() { g.follow(ctx, seeds, needed, sync.OnceFunc(func() { close(settled) })) })
 	startRelay := sync.OnceFunc(func() {
-		settled := make(chan struct{})
-		running.Go(func() { g.follow(ctx, seeds, sync.OnceFunc(func() { close(settled) })) })
+		close(needed)
 		select {
 		case <-settled:
 		case <-time.After(startupWait):

@@ -24,6 +24,7 @@ import (
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 	"github.com/quorumwise/quorumwise/picker"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
 const (
@@ -131,8 +132,20 @@ var tlsRelayed = prober.Warning{
 	Remedy: "give the gateway --cert-file and --key-file",
 }
 
+// forRelayed says of the relay's warnings that they do not concern gRPC calls.
+func forRelayed(warnings []prober.Warning) (worded []prober.Warning) {
+	for _, w := range warnings {
+		w.Detail = "for relayed connections, such as JSON: " + w.Detail
+		worded = append(worded, w)
+	}
+	return worded
+}
+
 func (m *grpcMode) viewOf(s *prober.Snapshot) view {
-	v := view{members: s.Members, warnings: s.Warnings, quorum: s.Lost.IsZero()}
+	m.mu.Lock()
+	ofRelay := m.view.warnings
+	m.mu.Unlock()
+	v := view{members: s.Members, warnings: discovery.MergeWarnings(s.Warnings, forRelayed(ofRelay)), quorum: s.Lost.IsZero()}
 	if len(s.Members) == 1 {
 		only := judgeOnlyMember(time.Now(), s, m.channel.GetState() == connectivity.Ready)
 		v.members, v.quorum = []prober.Member{only}, only.State == prober.Healthy

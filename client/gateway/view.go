@@ -54,6 +54,13 @@ func (v view) settled(prefer Prefer) bool {
 	return prefer != Leader || slices.ContainsFunc(v.members, func(m prober.Member) bool { return m.Leads && m.State == prober.Healthy })
 }
 
+// lagsBehind reports whether v has yet to find a member healthy that another view has.
+func (v view) lagsBehind(other view) bool {
+	return slices.ContainsFunc(other.members, func(m prober.Member) bool {
+		return m.State == prober.Healthy && v.isUnjudged(m.Endpoint)
+	})
+}
+
 // servesReads reports whether some member has a quorum. That includes one that drains, and those that the prober does
 // not judge because the evidence conflicts.
 func (v view) servesReads() bool {

@@ -1,0 +1,57 @@
+package gateway
+
+import (
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/fakemember"
+)
+
+// connectsWithoutGRPC adds a client that is relayed in either mode. It sends too little for a member to refuse it.
+func (s *story) connectsWithoutGRPC() {
+	s.Cleanup(func() { time.Sleep(time.Second) }) // The picker releases its connections within a second.
+	if _, err := io.WriteString(s.connects(), "GET"); err != nil {
+		s.Fatal(err)
+	}
+}
+
+func TestFirstRelayedClientOfGRPCModeAvoidsAPartitionedMember(t *testing.T) {
+	play(t, Config{Endpoints: []string{three[1], three[0]}, GRPC: &GRPCConfig{}}, "", func(s *story) {
+		s.Set(func() { s.Members[0].Away, s.Members[1].CutOff = 10*time.Millisecond, true })
+		time.Sleep(10 * time.Second)
+		s.connectsWithoutGRPC()
+		s.after(100*time.Millisecond, "b has long been cut off", "a")
+	})
+}
+
+func TestFirstRelayedClientOfGRPCModeOutlivesTheOnlySeed(t *testing.T) {
+	play(t, Config{Endpoints: three[1:2], Cluster: true, Prefer: Leader, GRPC: &GRPCConfig{}}, "", func(s *story) {
+		time.Sleep(10 * time.Second)
+		s.Members[1].Stop()
+		time.Sleep(10 * time.Second)
+		s.connectsWithoutGRPC()
+		s.after(time.Second, "b is down", "a")
+	})
+}
+
+func TestGRPCModeWarnsOnceRelayedClientsAreUnprotected(t *testing.T) {
+	logged := captureLog(t)
+	const balancer = "10.0.0.9:2379"
+	play(t, Config{Endpoints: []string{balancer}, GRPC: &GRPCConfig{}}, "", func(s *story) {
+		s.Set(func() { s.Routes = map[string][]*fakemember.Member{balancer: s.Members} })
+		time.Sleep(time.Minute)
+		if page := s.healthPage(); strings.Contains(page, "warning") {
+			s.Errorf("while nothing is relayed: %s", page)
+		}
+		s.connectsWithoutGRPC()
+		time.Sleep(time.Minute)
+		if page := s.healthPage(); !strings.Contains(page, "warning members_unreachable: for relayed connections") {
+			s.Errorf("with a relayed client: %s", page)
+		}
+	})
+	if n := strings.Count(logged.String(), "members_unreachable"); n != 1 {
+		t.Errorf("logged %d times:\n%s", n, logged)
+	}
+}
