@@ -56,6 +56,7 @@ type gateway struct {
 	serverNames map[string]string // By address.
 	order       order
 	relays      map[*relay]struct{}
+	mixed       map[*mixedConn]struct{}
 	briefHosts  []dialledHost // Newest first.
 }
 
@@ -108,7 +109,8 @@ func newGateway(c Config, lis net.Listener) *gateway {
 		c.Credentials = insecure.NewCredentials()
 	}
 	g := &gateway{
-		Config: c, listener: lis, dialer: dialerBeside(lis), log: slog.Default(), relays: make(map[*relay]struct{}),
+		Config: c, listener: lis, dialer: dialerBeside(lis), log: slog.Default(),
+		relays: make(map[*relay]struct{}), mixed: make(map[*mixedConn]struct{}),
 		slots: semaphore.NewWeighted(int64(c.MaxConnections)), overLimit: rate.Sometimes{Interval: logInterval}, inspection: make(chan struct{}, 1),
 		order: order{prefer: c.Prefer, retry: c.RetryDelay, random: rand.Float64, load: make(map[string]int), failed: make(map[string]time.Time)},
 	}
@@ -183,22 +185,10 @@ func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup, serve fun
 				serve(client)
 			})
 		default:
+			g.noteRefusal()
 			client.Close()
 		}
 	}
-}
-
-// takeSlot acquires one of g.slots, or else counts and logs a refusal.
-func (g *gateway) takeSlot() bool {
-	if g.slots.TryAcquire(1) {
-		return true
-	}
-	refused.Inc()
-	g.overLimit.Do(func() {
-		g.log.Warn("connection limit reached, refusing new clients", "max_connections", g.MaxConnections,
-			"remedy", "raise --max-connections and the limit of open files, or run more gateways")
-	})
-	return false
 }
 
 // serve relays one connection until either side ends it, ctx ends, or its member is ejected. Unless

@@ -1,6 +1,10 @@
 package gateway
 
-import "fmt"
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
 
 const (
 	// descriptorsPerConnection counts the socket to the client and the one to its member.
@@ -26,4 +30,26 @@ func connectionLimit(wanted, descriptors int) (int, error) {
 		return fitting, nil
 	}
 	return wanted, nil
+}
+
+// takeSlot acquires one of g.slots. At the limit, the idle connections that are kept for JSON requests give way.
+func (g *gateway) takeSlot() bool {
+	if g.slots.TryAcquire(1) {
+		return true
+	}
+	g.mu.Lock()
+	mixed := slices.Collect(maps.Keys(g.mixed))
+	g.mu.Unlock()
+	for _, c := range mixed {
+		c.toRelay.CloseIdleConnections()
+	}
+	return g.slots.TryAcquire(1)
+}
+
+func (g *gateway) noteRefusal() {
+	refused.Inc()
+	g.overLimit.Do(func() {
+		g.log.Warn("connection limit reached, refusing new clients", "max_connections", g.MaxConnections,
+			"remedy", "raise --max-connections and the limit of open files, or run more gateways")
+	})
 }

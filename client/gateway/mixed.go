@@ -21,6 +21,8 @@ const (
 	mixedStopGrace = stopGrace - 100*time.Millisecond
 	// maxIdleRelays is how many connections to members a mixed connection keeps for its next requests.
 	maxIdleRelays = 16
+	// slotWait lets a burst of requests beyond the connection limit take turns. Each looks for a slot every slotRetry.
+	slotWait, slotRetry = time.Second, 50 * time.Millisecond
 	// A pipe to the relay carries one request at a time, and the one to the gRPC server all calls.
 	relayPipeSize, grpcPipeSize = 8 << 10, 128 << 10
 )
@@ -49,15 +51,22 @@ func (m *grpcMode) serveMixed(ctx context.Context, client net.Conn) {
 		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: forward.StreamWindow},
 	}
 	c.toRelay = &http.Transport{
-		DialContext:         func(context.Context, string, string) (net.Conn, error) { return c.openRelay(m) },
+		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return c.openRelay(ctx, m) },
 		MaxIdleConnsPerHost: maxIdleRelays, DisableCompression: true,
 	}
+	m.mu.Lock()
+	m.mixed[c] = struct{}{}
+	m.mu.Unlock()
 	serveHTTP2(ctx, client, &httputil.ReverseProxy{
 		Transport: c, BufferPool: copyBuffers{}, ErrorLog: unlogged, Rewrite: rewriteForPipe,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			http.Error(w, "quorumwise: "+err.Error(), http.StatusServiceUnavailable)
 		},
 	})
+	m.mu.Lock()
+	delete(m.mixed, c)
+	m.mu.Unlock()
+	c.toRelay.CloseIdleConnections() // This also ends the waits for a slot.
 	c.mu.Lock()
 	closePipes()
 	c.mu.Unlock()
@@ -81,22 +90,46 @@ func (c *mixedConn) RoundTrip(r *http.Request) (*http.Response, error) {
 	return c.toRelay.RoundTrip(r)
 }
 
-// openRelay counts further connections to members against the limit, as if the client had opened more of its own.
-func (c *mixedConn) openRelay(m *grpcMode) (net.Conn, error) {
-	slots := c.ownSlot
-	if !slots.TryAcquire(1) {
-		if slots = m.slots; !m.takeSlot() {
-			return nil, errConnectionLimit
-		}
+// openRelay returns a pipe to the relay. Its slot is free as soon as it is closed, which takeSlot relies on.
+func (c *mixedConn) openRelay(ctx context.Context, m *grpcMode) (net.Conn, error) {
+	slots, err := c.awaitSlot(ctx, m)
+	if err != nil {
+		return nil, err
 	}
+	open, cancel := context.WithCancel(c.closed)
+	release := sync.OnceFunc(func() {
+		cancel()
+		slots.Release(1)
+	})
 	pipe, err := c.openPipe(relayPipeSize, func(pipe net.Conn) {
-		defer slots.Release(1)
-		m.serveRelayed(c.closed, pipe, protocolOther)
+		defer release()
+		m.serveRelayed(open, pipe, protocolOther)
 	})
 	if err != nil {
-		slots.Release(1)
+		release()
+		return nil, err
 	}
-	return pipe, err
+	return notifyingConn{pipe, release}, nil
+}
+
+// awaitSlot counts further connections to members against the limit, as if the client had opened more of its own.
+// It returns the semaphore to release. While it waits, the transport gives the request any connection that becomes idle.
+func (c *mixedConn) awaitSlot(ctx context.Context, m *grpcMode) (*semaphore.Weighted, error) {
+	for began := time.Now(); time.Since(began) < slotWait; {
+		if c.ownSlot.TryAcquire(1) {
+			return c.ownSlot, nil
+		}
+		if m.takeSlot() {
+			return m.slots, nil
+		}
+		select {
+		case <-time.After(slotRetry):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	m.noteRefusal()
+	return nil, errConnectionLimit
 }
 
 // openPipe returns one end of a new pipe, and has the other end served.

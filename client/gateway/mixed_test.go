@@ -16,6 +16,9 @@ import (
 
 // These tests run in real time, because bufconn can crash the race detector in a bubble.
 
+// slowPath is answered late enough for concurrent requests to overlap.
+const slowPath = "/slow"
+
 // mixedGateway is a gateway with TLS in front of a member whose watches never end, and which refuses other gRPC calls.
 type mixedGateway struct {
 	*testing.T
@@ -28,6 +31,9 @@ func startMixedGateway(t *testing.T, maxConnections int) mixedGateway {
 	member := listenOnLoopback(t)
 	etcd := &http.Server{Protocols: onlyHTTP2(), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
+		if r.URL.Path == slowPath {
+			time.Sleep(100 * time.Millisecond)
+		}
 		if !strings.Contains(strings.ToLower(r.URL.Path), "watch") {
 			w.Header().Set("Grpc-Status", "3")
 			return
@@ -99,6 +105,33 @@ func TestMixedConnectionKeepsTheConnectionLimit(t *testing.T) {
 	g.expect("/v3/watch", http.StatusOK)
 	if text, _ := io.ReadAll(g.expect("/v3/watch", http.StatusServiceUnavailable).Body); !bytes.Contains(text, []byte("--max-connections")) {
 		t.Errorf("the refusal says %q", text)
+	}
+}
+
+// withNewClient returns the gateway as a further client sees it, which has connected.
+func (g mixedGateway) withNewClient() mixedGateway {
+	g.Helper()
+	g.client = &http.Transport{TLSClientConfig: g.client.TLSClientConfig.Clone(), ForceAttemptHTTP2: true}
+	g.Cleanup(g.client.CloseIdleConnections)
+	g.expect("/health", http.StatusOK)
+	return g
+}
+
+func TestBurstOfJSONRequestsLeavesRoomForOtherClients(t *testing.T) {
+	g := startMixedGateway(t, 40)
+	var burst sync.WaitGroup
+	for _, client := range []mixedGateway{g.withNewClient(), g.withNewClient(), g.withNewClient()} {
+		for range 16 {
+			burst.Go(func() {
+				if response, err := client.get(slowPath, http.Header{}); err != nil || response.StatusCode != http.StatusOK {
+					t.Errorf("a request of the burst got %v, %v", response, err)
+				}
+			})
+		}
+	}
+	burst.Wait()
+	for range 30 {
+		g.withNewClient()
 	}
 }
 
