@@ -1,0 +1,134 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"crypto/tls"
+	"net/url"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/testcert"
+)
+
+// certificateDefect is what is wrong with a member's certificate, in the words of the warning.
+type certificateDefect string
+
+const (
+	noDefect   certificateDefect = ""
+	hasExpired certificateDefect = "expired"
+	lacksName  certificateDefect = "lacks the name"
+)
+
+// reissuing has clients trust a further CA, and returns a function that gives the member a certificate from it.
+// etcd reads its certificate again for each handshake.
+func reissuing(t *testing.T, m *cluster.Member) func(certificateDefect) {
+	files := m.Certs()
+	ca, err := testcert.Issue(testcert.Request{CommonName: "second test CA"})
+	must(t, err)
+	trusted, err := os.ReadFile(files.CA)
+	must(t, err)
+	must(t, os.WriteFile(files.CA, append(trusted, ca.CertPEM...), 0o600))
+	original, err := tls.LoadX509KeyPair(files.Cert, files.Key)
+	must(t, err)
+	hosts := original.Leaf.DNSNames
+	for _, ip := range original.Leaf.IPAddresses {
+		hosts = append(hosts, ip.String())
+	}
+	own, err := url.Parse(m.Endpoint())
+	must(t, err)
+	return func(defect certificateDefect) {
+		request := testcert.Request{Issuer: ca, Hosts: hosts}
+		switch defect {
+		case hasExpired:
+			request.Lifetime = -time.Minute
+		case lacksName:
+			request.Hosts = []string{own.Hostname()}
+		}
+		pair, err := testcert.Issue(request)
+		must(t, err)
+		must(t, pair.Write(files.Cert, files.Key))
+	}
+}
+
+// reachedByNewClient returns the ID of the member that answers an official client.
+func (g *gatewayRun) reachedByNewClient() uint64 {
+	g.t.Helper()
+	config, err := g.cluster.Certs().Config()
+	must(g.t, err)
+	cfg := g.plainConfig()
+	cfg.TLS, cfg.DialTimeout = config, 0
+	resp, err := newOfficialClient(g.t, cfg).Get(harnessContext(g.t, 10*time.Second), "key")
+	must(g.t, err)
+	return resp.Header.MemberId
+}
+
+func TestGatewayAvoidsAMemberWithABadCertificate(t *testing.T) {
+	t.Parallel()
+	for _, defect := range []certificateDefect{hasExpired, lacksName} {
+		t.Run(string(defect), func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := start(t, cluster.Config{TLS: true})
+				leader := leaderOf(t, c)
+				reissue := reissuing(t, leader)
+				endpoints := strings.Fields(strings.ReplaceAll(leader.Endpoint()+" "+strings.Join(c.Endpoints(), " "), "https://", ""))
+				for _, flags := range []string{"--prefer=any", "--prefer=first", "--prefer=leader", "--cacert= --cert= --key=", "--grpc --lend-certificate"} {
+					t.Log(flags)
+					g := gatewayStart(t, c, endpoints, strings.Fields(flags)...)
+					g.reachedByNewClient()
+					time.Sleep(time.Second)
+					reissue(defect)
+					for range 6 {
+						g.reachedByNewClient()
+					}
+					g.awaitWarning("member_certificate")
+					g.await("/health", "the member at "+endpoints[0]+" "+string(defect), 1)
+
+					reissue(noDefect)
+					g.await("/health", "member_certificate", 0)
+					if got := g.reachedByNewClient(); got != leader.ID() {
+						t.Errorf("with the new certificate, a client reaches %x instead of %x", got, leader.ID())
+					}
+					g.Kill()
+				}
+			})
+		})
+	}
+}
+
+// The gateway is the member's TLS client here.
+func TestGRPCGatewayRelaysJSONPastAnExpiredCertificate(t *testing.T) {
+	t.Parallel()
+	c := start(t, cluster.Config{TLS: true})
+	reissue := reissuing(t, c.Members()[0])
+	g := grpcGatewayStart(t, c, "--lend-certificate", "--prefer=first")
+	get := func() error {
+		_, err := jsonCall(harnessContext(t, setupTimeout), g.address, nil, "", "/v3/kv/range", jsonKey)
+		return err
+	}
+	must(t, get())
+	reissue(hasExpired)
+	eventually(t, setupTimeout, "a request succeeds", func() bool { return get() == nil })
+	g.awaitWarning("member_certificate")
+	for range 6 {
+		must(t, get())
+	}
+}
+
+func TestMisconfiguredClientDoesNotMoveOthersOffTheLeader(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{TLS: true})
+		g := gatewayStart(t, c, c.Endpoints(), "--prefer=leader")
+		cfg := g.plainConfig()
+		cfg.TLS, cfg.DialTimeout = &tls.Config{}, 0
+		if _, err := newOfficialClient(t, cfg).Get(harnessContext(t, 10*time.Second), "key"); err == nil {
+			t.Fatal("a client without the CA was served")
+		}
+		if got, want := g.reachedByNewClient(), leaderOf(t, c).ID(); got != want || strings.Contains(g.Output(), "member_certificate") {
+			t.Errorf("a client reaches %x, want %x and no warning", got, want)
+		}
+	})
+}
