@@ -14,6 +14,8 @@ var (
 	// These options add no settings, unlike -l, with which a shell reads its profile.
 	shellOption    = regexp.MustCompile(`^-[ceuvx]+$`)
 	assignmentWord = regexp.MustCompile(`^\w+=`)
+	// etcdBinary allows for a version. Any other program whose name begins with etcd is taken for a wrapper.
+	etcdBinary = regexp.MustCompile(`^etcd([-_]?v?\d[\d.]*)?$`)
 )
 
 var errNotEtcd = errors.New("its command does not start etcd")
@@ -32,7 +34,7 @@ func (p *process) run(command []string) error {
 	if !isEtcd(program) {
 		return fmt.Errorf("it runs %s instead of etcd: give etcd's YAML or environment file", program)
 	}
-	p.arguments = command[1:]
+	p.start(command)
 	return nil
 }
 
@@ -48,8 +50,16 @@ func (p *process) runScript(script string) error {
 	if command = p.skipEnv(command); len(command) == 0 || !isEtcd(command[0]) {
 		return errNotEtcd
 	}
-	p.arguments = command[1:]
+	p.start(command)
 	return nil
+}
+
+// start takes the command that is left after env and the shell.
+func (p *process) start(command []string) {
+	p.arguments = command[1:]
+	if !etcdBinary.MatchString(path.Base(command[0])) {
+		p.wrapper = command[0]
+	}
 }
 
 // skipEnv applies "env NAME=value..." and returns the command after it. It leaves any other use of

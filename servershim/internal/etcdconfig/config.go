@@ -37,9 +37,11 @@ type Config struct {
 
 // Origin says where the settings come from, besides the file that [Load] was given.
 type Origin struct {
-	ConfigFile  string   // ETCD_CONFIG_FILE, which makes etcd ignore all other variables.
-	AbsentFiles []string // The optional environment files of a unit that do not exist.
-	workingDir  string   // That of etcd, if a unit or a pod names it.
+	ConfigFile  string      // ETCD_CONFIG_FILE, which makes etcd ignore all other variables.
+	AbsentFiles []string    // The optional environment files of a unit that do not exist.
+	Wrapper     string      // The program that is started in place of etcd, and may add settings.
+	Foreign     ForeignKind // Empty unless the file only passes for a configuration of etcd.
+	workingDir  string      // That of etcd, if a unit or a pod names it.
 }
 
 // Security names the TLS files of etcd's client port, and the clients that it admits.
@@ -74,7 +76,7 @@ func Load(path string) (c Config, err error) {
 		if isUnit(text) {
 			c, err = loadUnit(path, text)
 		} else {
-			c, err = parse(text)
+			c, err = parseOrNameKind(text)
 		}
 		return err
 	})
@@ -85,7 +87,7 @@ func Load(path string) (c Config, err error) {
 			c, err = parseYAML(text)
 			return err
 		})
-		c.Origin = Origin{ConfigFile: path}
+		c.Origin = Origin{ConfigFile: path, Wrapper: origin.Wrapper}
 	}
 	s := &c.Security
 	for _, file := range []*string{&s.CertFile, &s.KeyFile, &s.ClientCertFile, &s.ClientKeyFile, &s.TrustedCAFile, &c.ClientTLSInfo.CRLFile} {

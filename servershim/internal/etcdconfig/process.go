@@ -24,6 +24,7 @@ var errExpansion = errors.New("variables expand to more than 1 MiB")
 type process struct {
 	variables   map[string]string
 	arguments   []string
+	wrapper     string   // See [Origin].
 	expanded    int      // Bytes that references have added.
 	absentFiles []string // Optional environment files that do not exist.
 }
@@ -66,7 +67,7 @@ func (p *process) config() (Config, error) {
 		return Config{}, errExpansion
 	}
 	return Config{
-		Origin:               Origin{ConfigFile: p.setting("config-file"), AbsentFiles: p.absentFiles},
+		Origin:               Origin{ConfigFile: p.setting("config-file"), AbsentFiles: p.absentFiles, Wrapper: p.wrapper},
 		Name:                 p.setting("name"),
 		DataDir:              p.setting("data-dir"),
 		ListenClientURLs:     p.setting("listen-client-urls"),

@@ -59,8 +59,14 @@ func warnOfAssumptions(log *slog.Logger, etcd etcdconfig.Config, flags *pflag.Fl
 	if files := etcd.Origin.AbsentFiles; len(files) > 0 {
 		log = log.With("absent-environment-files", strings.Join(files, ","))
 	}
+	if wrapper := etcd.Origin.Wrapper; wrapper != "" {
+		log.Warn("etcd is started by a wrapper, which may add TLS restrictions or other settings that the shim does not see", "wrapper", wrapper,
+			"remedy", "give a YAML or environment file with all of etcd's settings, or the shim may admit clients that etcd refuses")
+	}
 	flagsGiveAddresses := flags.Changed("etcd-endpoint") && flags.Changed("listen")
 	switch url := etcd.AssumedURL(); {
+	case etcd.Origin.Foreign != "":
+		log.Warn("the shim does not read this kind of file, so etcd's settings are assumed", "kind", etcd.Origin.Foreign, "remedy", etcdconfig.ForeignRemedy)
 	case url != "" && !flagsGiveAddresses:
 		log.Warn("etcd's configuration has no listen-client-urls, so they are assumed", "assumed", url,
 			"remedy", "give the file or systemd unit that sets them, or --etcd-endpoint and --listen")

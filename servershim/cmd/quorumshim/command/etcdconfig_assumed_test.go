@@ -104,3 +104,24 @@ func TestCentOSUnitIsRead(t *testing.T) {
 		})
 	}
 }
+
+func TestUnseenSettingsCauseAWarningDespiteFlags(t *testing.T) {
+	const unit = "[Service]\nEnvironment=ETCD_NAME=a\nExecStart="
+	for text, want := range map[string]string{
+		unit + "/opt/etcd-wrapper.sh":                          "wrapper=/opt/etcd-wrapper.sh",
+		unit + "/bin/sh -c 'exec etcd.sh'":                     "TLS restrictions",
+		unit + "/usr/lib/etcd-wrapper --config-file etcd.yaml": "TLS restrictions",
+		unit + "/opt/etcd-v3.5.9":                              "",
+
+		"name: shop\nservices: {etcd: {image: etcd}}":        `kind="Compose file" remedy="give --etcd-endpoint`,
+		"kind: StatefulSet\nscript: |\n  export ETCD_NAME=a": "StatefulSet",
+
+		"kind: Pod\nspec: {containers: [{command: [etcd-wrapper]}]}":                                                       "TLS restrictions",
+		"kind: Pod\nmetadata:\n ownerReferences:\n - kind: StatefulSet\nspec: {containers: [{command: [etcd, --name=a]}]}": "",
+	} {
+		_, warnings := directory{"given": text, "etcd.yaml": "name: a"}.derive(t, "--listen=:1", "--etcd-endpoint=a")
+		if !strings.Contains(warnings, want) || want == "" && warnings != "" {
+			t.Errorf("%q: the warnings are %q, want %q", text, warnings, want)
+		}
+	}
+}
