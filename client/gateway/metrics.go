@@ -10,6 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
+	"github.com/quorumwise/quorumwise/picker"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -50,6 +52,7 @@ func (g *gateway) report(v view) {
 func export(earlier, current view) {
 	for _, m := range current.members {
 		states.WithLabelValues(m.Endpoint, string(m.State)).Set(1)
+		closed.WithLabelValues(m.Endpoint, string(prober.Unhealthy)) // Prometheus sees no increase in a series that begins at 1.
 	}
 	for _, m := range earlier.members {
 		// Behind a load balancer, several members have one endpoint.
@@ -69,10 +72,28 @@ func export(earlier, current view) {
 	}
 }
 
+// metricsHandler keeps the metrics of calls and failovers out of the default registry. A program that embeds the gateway
+// may register the same names there, for a client or a gRPC server of its own, and its series then win.
+func (g *gateway) metricsHandler() http.Handler {
+	if g.GRPC == nil {
+		return promhttp.Handler()
+	}
+	own := prometheus.NewRegistry()
+	own.MustRegister(forward.Metrics)
+	for _, collector := range picker.Metrics() {
+		switch collector.(type) {
+		case prometheus.Counter, *prometheus.CounterVec: // The picker's gauges would repeat the gateway's, and their alerts.
+			own.MustRegister(collector)
+		}
+	}
+	both := promhttp.HandlerFor(prometheus.Gatherers{prometheus.DefaultGatherer, own}, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError})
+	return promhttp.InstrumentMetricHandler(prometheus.DefaultRegisterer, both)
+}
+
 func (g *gateway) serveMetrics() (*http.Server, error) {
 	maxConnections.Set(float64(g.MaxConnections))
 	mux := http.NewServeMux()
-	mux.Handle("/metrics", promhttp.Handler())
+	mux.Handle("/metrics", g.metricsHandler())
 	mux.HandleFunc("/health", g.health)
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute}
 	if g.MetricsListen == "" {

@@ -1,4 +1,4 @@
-# A Prometheus configuration for shims, gateways and alerts.yaml. The alerts expect these job names.
+# A Prometheus configuration for shims, gateways and alerts.yaml. The alerts and the dashboard expect these job names.
 rule_files:
 - alerts.yaml
 

@@ -115,6 +115,7 @@ func (l *Loop) updateLinks(now time.Time, t Topology) []candidate {
 		if record == nil {
 			record = &connRecord{link: link{downSince: now}}
 			l.conns[c.Conn] = record
+			startCounting(c.Conn.Address)
 		}
 		record.update(now, c.State, c.Conn.Socket())
 		if c.Unresponsive && !record.unresponsive {

@@ -55,7 +55,7 @@ func CallOptions() []grpc.CallOption {
 // NewServer returns a server for connections that [Count] has wrapped.
 func NewServer(c Config) *grpc.Server {
 	return grpc.NewServer(
-		grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error { return c.forward(s) }),
+		grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error { return c.handle(s) }),
 		grpc.ForceServerCodecV2(newCodec()),
 		grpc.MaxRecvMsgSize(c.MaxRequestBytes),
 		grpc.MaxHeaderListSize(MaxHeaderBytes),
@@ -70,17 +70,22 @@ func NewServer(c Config) *grpc.Server {
 var errTooManyCalls = status.Errorf(codes.ResourceExhausted,
 	"quorumwise: the gateway takes %d calls at once on a connection: make fewer, or open more connections", MaxCalls)
 
-func (c Config) forward(s grpc.ServerStream) error {
+func (c Config) handle(s grpc.ServerStream) error {
+	name, _ := grpc.MethodFromServerStream(s)
+	m := methodOf(name)
+	return m.measure(s, func(_ any, s grpc.ServerStream) error { return c.forward(s, name, m) })
+}
+
+func (c Config) forward(s grpc.ServerStream, name string, m method) error {
 	client := connectionOf(s.Context())
 	defer client.calls.Add(-1)
 	if client.calls.Add(1) > MaxCalls {
 		return errTooManyCalls
 	}
-	name, _ := grpc.MethodFromServerStream(s)
 	md, _ := metadata.FromIncomingContext(s.Context())
 	delete(md, "grpc-accept-encoding") // It describes the client's connection only.
 	ctx := metadata.NewOutgoingContext(s.Context(), md)
-	switch m := methodOf(name); {
+	switch {
 	case name == pb.Cluster_MemberList_FullMethodName:
 		return c.forwardMemberList(ctx, s)
 	case name == pb.Auth_Authenticate_FullMethodName:

@@ -13,7 +13,9 @@ type message = any
 
 // method says how to forward an RPC. Only what the picker has to read is decoded.
 type method struct {
+	label                   string // Its full name in the metrics.
 	unary                   bool
+	oneRequest              bool // Only the responses are a stream.
 	newRequest, newResponse func() message
 }
 
@@ -32,7 +34,7 @@ func (r *leaderResponse) GetKv() *mvccpb.KeyValue { return r.PrevKv }
 func newMessage[T any]() message { return new(T) }
 
 var (
-	rawStream = method{newRequest: newMessage[rawRequest], newResponse: newMessage[rawResponse]}
+	rawStream = method{label: "/unknown/unknown", newRequest: newMessage[rawRequest], newResponse: newMessage[rawResponse]}
 	rawUnary  = method{unary: true, newRequest: newMessage[rawRequest]}
 	methods   = knownMethods()
 )
@@ -51,6 +53,11 @@ func knownMethods() map[string]method {
 		for _, m := range service.Methods {
 			known["/"+service.ServiceName+"/"+m.MethodName] = rawUnary
 		}
+		for _, s := range service.Streams {
+			m := rawStream
+			m.oneRequest = !s.ClientStreams
+			known["/"+service.ServiceName+"/"+s.StreamName] = m
+		}
 	}
 	// The descriptions of these services are part of the etcd server, which clients must not import.
 	const locks, elections = "/v3lockpb.Lock/", "/v3electionpb.Election/"
@@ -60,7 +67,7 @@ func knownMethods() map[string]method {
 	for _, name := range []string{locks + "Lock", elections + "Campaign"} {
 		known[name] = method{unary: true, newRequest: newMessage[lockRequest]}
 	}
-	known[elections+"Observe"] = method{newRequest: newMessage[rawRequest], newResponse: newMessage[leaderResponse]}
+	known[elections+"Observe"] = method{oneRequest: true, newRequest: newMessage[rawRequest], newResponse: newMessage[leaderResponse]}
 	maps.Copy(known, map[string]method{
 		pb.KV_Range_FullMethodName:             {unary: true, newRequest: newMessage[pb.RangeRequest]},
 		pb.KV_Put_FullMethodName:               {unary: true, newRequest: newMessage[pb.PutRequest]},
@@ -70,5 +77,9 @@ func knownMethods() map[string]method {
 		pb.Watch_Watch_FullMethodName:          {newRequest: newMessage[pb.WatchRequest], newResponse: newMessage[pb.WatchResponse]},
 		pb.Lease_LeaseKeepAlive_FullMethodName: {newRequest: newMessage[pb.LeaseKeepAliveRequest], newResponse: newMessage[pb.LeaseKeepAliveResponse]},
 	})
+	for name, m := range known {
+		m.label = name
+		known[name] = m
+	}
 	return known
 }
