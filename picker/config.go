@@ -35,8 +35,9 @@ type channelConfig struct {
 	credentials loginKey // of the binding
 	// targeted is set for the channels of clientv3's Dial, Status, Defragment and HashKV. They stay
 	// on their endpoint, and are not reported as clients.
-	targeted bool
-	broken   compat.Broken // none for a proxy, which does not use clientv3
+	targeted       bool
+	hasManyCallers bool          // as in the gateway
+	broken         compat.Broken // none for a proxy, which does not use clientv3
 
 	wasIdle  atomic.Bool // gRPC has closed a policy of this channel
 	firstUse sync.Once
@@ -58,7 +59,7 @@ func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfi
 	b := bindings.load(c.Binding)
 	if b != nil {
 		b.parsed.Store(true)
-		c.logger, c.credentials = b.logger, b.login
+		c.logger, c.credentials, c.hasManyCallers = b.logger, b.login, b.isProxy
 	}
 	if b == nil || !b.isProxy {
 		c.broken = compat.Check()

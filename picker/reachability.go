@@ -68,7 +68,7 @@ func (s *slot) reachWarning() prober.Warning {
 // clientView returns the snapshot as it concerns this client: a member that it cannot reach is unhealthy,
 // and there is one warning per cause.
 func (e *endpointSet) clientView(view prober.Snapshot, found *discovery.Result) *prober.Snapshot {
-	all := slices.Concat(changedClientv3(e.config.broken), found.Warnings, view.Warnings)
+	all := slices.Concat(changedClientv3(e.config.broken), found.Warnings, view.Warnings, e.shortage.warnings)
 	if e.adoption.foreign != 0 {
 		all = slices.Insert(all, 0, e.adoption.warning())
 	}

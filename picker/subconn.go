@@ -118,12 +118,20 @@ type handshakeHook struct {
 }
 
 func (h handshakeHook) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if s, ok := credentials.ClientHandshakeInfoFromContext(ctx).Attributes.Value(subConnKey{}).(*subConn); ok {
-		if user := s.user.Load(); user != nil {
-			conn = user.Dialed(conn)
-		}
+	var user *inflight.Conn
+	s, ok := credentials.ClientHandshakeInfoFromContext(ctx).Attributes.Value(subConnKey{}).(*subConn)
+	if ok {
+		user = s.user.Load()
 	}
-	return h.TransportCredentials.ClientHandshake(ctx, authority, conn)
+	if user == nil {
+		return h.TransportCredentials.ClientHandshake(ctx, authority, conn)
+	}
+	conn, auth, err := h.TransportCredentials.ClientHandshake(ctx, authority, user.Dialed(conn))
+	if err != nil {
+		return nil, nil, err
+	}
+	_, hasTLS := auth.(credentials.TLSInfo)
+	return user.Streams.Observe(conn, hasTLS), auth, nil
 }
 
 func (h handshakeHook) Clone() credentials.TransportCredentials {

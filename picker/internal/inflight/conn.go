@@ -17,11 +17,12 @@ import (
 // lead to one etcd member.
 type Conn struct {
 	Address string
-	OnUse   func() // It is called when [Conn.Use] has risen, and must not block. It may be nil.
+	OnUse   func() // It is called when [Conn.Use] has risen or the last stream is taken, and must not block. It may be nil.
 
 	Quorum    Quorum
 	Writes    WriteLatency
 	Locks     LockKeys
+	Streams   StreamLimit
 	IsEjected atomic.Bool              // As of the latest step.
 	Progress  atomic.Pointer[Progress] // The latest reply on any of its watch streams.
 
@@ -64,6 +65,9 @@ func (m *Conn) add(s *send) {
 	if c.Kind == rpc.Lock {
 		m.Locks.begin(s.placed.Started, c.Key)
 	}
+	if c.holdsStream() && m.Streams.take() && m.OnUse != nil {
+		m.OnUse()
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if s.older = m.newest; s.older != nil {
@@ -77,6 +81,9 @@ func (m *Conn) remove(s *send, err error) {
 	m.inFlight[s.call.Kind].Add(-1)
 	if s.call.Kind == rpc.Lock {
 		m.Locks.end(time.Now(), s.call.Key, rpc.EndsLikeAContext(err))
+	}
+	if s.call.holdsStream() {
+		m.Streams.release()
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

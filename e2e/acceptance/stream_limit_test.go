@@ -1,0 +1,89 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+
+	"github.com/quorumwise/quorumwise/client"
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+)
+
+// streamLimit is that of etcd 3.4.16 with TLS.
+const streamLimit = 250
+
+// startWithStreamLimit gives the limit to the built-in etcd. One from -watch-etcd has to have it by itself.
+func startWithStreamLimit(t *testing.T, secure bool) *cluster.Cluster {
+	cfg := cluster.Config{TLS: secure, Etcd: []string{*watchEtcd}}
+	if *watchEtcd == "" {
+		cfg.EtcdFlags = []string{fmt.Sprint("--max-concurrent-streams=", streamLimit)}
+	}
+	return start(t, cfg)
+}
+
+func openWatchStreams(ctx context.Context, t *testing.T, conn *grpc.ClientConn, count int) {
+	for range count {
+		openRawWatchWith(ctx, t, conn, &pb.WatchCreateRequest{Key: []byte("key")}).expectCreated(0)
+	}
+}
+
+func TestGRPCGatewayWarnsOfTheStreamLimit(t *testing.T) {
+	t.Parallel()
+	for name, secure := range map[string]bool{"TLS": true, "plain": false} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				g := grpcGatewayStart(t, startWithStreamLimit(t, secure), fmt.Sprint("--lend-certificate=", secure))
+				conn, ctx := rawDial(t, g.address, nil), harnessContext(t, setupTimeout)
+				openWatchStreams(ctx, t, conn, streamLimit-10)
+				must(t, rawPut(ctx, conn, "other"))
+				if strings.Contains(g.Output(), "stream_limit") {
+					t.Error("there is a warning while streams are free")
+				}
+				for range 3 * streamLimit {
+					_, err := pb.NewWatchClient(conn).Watch(ctx)
+					must(t, err)
+				}
+				g.awaitWarning("stream_limit")
+				g.await("/health", fmt.Sprint("all ", streamLimit, " streams"), 1)
+				g.await("/health", "--max-concurrent-streams", 1)
+			})
+		})
+	}
+}
+
+func TestClientWarnsWhenItReachesTheStreamLimit(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		cli := newClient(t, startWithStreamLimit(t, true).ClientConfig())
+		warns := func() bool {
+			return slices.ContainsFunc(client.Warnings(cli), func(w client.Warning) bool { return w.Cause == "stream_limit" })
+		}
+		ctx := harnessContext(t, setupTimeout)
+		time.Sleep(time.Second)
+		openWatchStreams(ctx, t, cli.ActiveConnection(), 3*(streamLimit-1))
+		if time.Sleep(time.Second); warns() {
+			t.Fatal("there is a warning while every connection has a free stream")
+		}
+		openWatchStreams(ctx, t, cli.ActiveConnection(), 3)
+		eventually(t, time.Second, "the client warns", warns)
+	})
+}
+
+func TestWarningOfTheStreamLimitLastsAsLongAsTheStreams(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		g := grpcGatewayStart(t, startWithStreamLimit(t, false))
+		conn := rawDial(t, g.address, nil)
+		openWatchStreams(t.Context(), t, conn, 3*streamLimit)
+		time.Sleep(time.Minute)
+		g.awaitWarning("stream_limit")
+		conn.Close()
+		g.await("/health", "stream_limit", 0)
+	})
+}

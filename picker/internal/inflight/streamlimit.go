@@ -1,0 +1,69 @@
+package inflight
+
+import (
+	"bytes"
+	"net"
+	"sync/atomic"
+
+	"golang.org/x/net/http2"
+
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+)
+
+// StreamLimit compares the long-lived calls of a connection with the number of HTTP/2 streams that its member allows.
+// gRPC tells neither that number, nor that a call waits for a free stream.
+type StreamLimit struct {
+	// InPlainText has the limit read without TLS too. gRPC then needs 32 kB more, and no etcd has a limit there by default.
+	InPlainText bool
+
+	limit atomic.Int64 // Zero if there is none, or it is unknown.
+	held  atomic.Int64 // It includes the calls that wait.
+}
+
+// Reached returns the limit, and whether no stream is left for another call.
+func (l *StreamLimit) Reached() (limit int64, reached bool) {
+	limit = l.limit.Load()
+	return limit, limit > 0 && l.held.Load() >= limit
+}
+
+// holdsStream reports whether a call can last for any length of time.
+func (c *Call) holdsStream() bool { return c.Stream != nil || c.Kind == rpc.Lock }
+
+// take reports whether the stream was the last one.
+func (l *StreamLimit) take() bool { return l.held.Add(1) == l.limit.Load() }
+
+func (l *StreamLimit) release() { l.held.Add(-1) }
+
+// Observe returns a connection that notes the limit, which is in a server's first frame. It takes the result of
+// the handshake.
+func (l *StreamLimit) Observe(conn net.Conn, hasTLS bool) net.Conn {
+	if !hasTLS && !l.InPlainText {
+		return conn
+	}
+	return &settingsConn{Conn: conn, unset: l}
+}
+
+type settingsConn struct {
+	net.Conn
+	unset *StreamLimit // Nil after the first read.
+}
+
+// Read implements net.Conn. A server writes its settings at once, so the first read has all of them.
+func (c *settingsConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.unset != nil {
+		c.unset.limit.Store(int64(maxConcurrentStreams(p[:n])))
+		c.unset = nil
+	}
+	return n, err
+}
+
+func maxConcurrentStreams(preface []byte) (limit uint32) {
+	framer := http2.NewFramer(nil, bytes.NewReader(preface))
+	framer.SetMaxReadFrameSize(uint32(len(preface)))
+	frame, _ := framer.ReadFrame() // gRPC reports a preface that is wrong.
+	if settings, ok := frame.(*http2.SettingsFrame); ok {
+		limit, _ = settings.Value(http2.SettingMaxConcurrentStreams)
+	}
+	return limit
+}
