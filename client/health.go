@@ -34,9 +34,9 @@ type Warning = prober.Warning
 // several members share is replaced by those members. It is empty for a client that is closed, or was made
 // without [New] or [DialOptions].
 //
-// It makes no call through the client. The answer is current, because each question keeps all members
-// checked for three minutes. The first one after that waits for a round of checks if the client was
-// idle: usually a round trip, and at most 750 ms.
+// It makes no call through the client. The answer is current, because calling it keeps all members
+// checked for three minutes. On an idle client, the first call after that waits for new checks:
+// usually a round trip, and at most 750 ms.
 func Health(cli *clientv3.Client) []Member { return slices.Clone(snapshot(cli.Ctx(), cli).Members) }
 
 // Warnings returns the reasons why the client is not fully protected, at most one per cause. They

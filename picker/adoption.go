@@ -45,7 +45,7 @@ func (a adoption) next(now time.Time, offered membership.ID, slots []*slot, wake
 			undecided = true
 		}
 	}
-	waiting := undecided && wake.WaitUntil(a.since.Add(adoptionWait))
+	waiting := undecided && wake.WakeIfPending(a.since.Add(adoptionWait))
 	a.accepted = a.foreign == 0 && !waiting
 	return a
 }

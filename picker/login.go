@@ -147,6 +147,6 @@ func (l channelLogin) isPending(wake *schedule.Schedule) bool {
 	case <-l.pending:
 		return false
 	default:
-		return l.pending != nil && !l.shared.HasCredentials() && wake.WaitUntil(l.started.Add(firstLoginWait))
+		return l.pending != nil && !l.shared.HasCredentials() && wake.WakeIfPending(l.started.Add(firstLoginWait))
 	}
 }

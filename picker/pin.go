@@ -64,14 +64,14 @@ func (p *pinSearch) advance(now time.Time, wrongMember bool, wake *schedule.Sche
 		p.delays = backoff.NewExponentialBackOff(backoff.WithInitialInterval(firstRedialDelay), backoff.WithMultiplier(redialGrowth),
 			backoff.WithMaxInterval(maxRedialDelay), backoff.WithMaxElapsedTime(0))
 	}
-	if p.overdue = !wake.WaitUntil(p.began.Add(pinPatience)); p.overdue {
+	if p.overdue = !wake.WakeIfPending(p.began.Add(pinPatience)); p.overdue {
 		p.release()
 	}
-	if wake.WaitUntil(p.dialed.Add(p.delay)) {
+	if wake.WakeIfPending(p.dialed.Add(p.delay)) {
 		return false
 	}
 	if !wrongMember {
-		if wake.WaitUntil(p.dialed.Add(p.timeout)) {
+		if wake.WakeIfPending(p.dialed.Add(p.timeout)) {
 			return false
 		}
 		p.timeout = min(2*p.timeout, maxPinTimeout)

@@ -43,7 +43,7 @@ func (e *endpointSet) observeReachability(now time.Time, snapshot *prober.Snapsh
 		if s.state.ConnectivityState == connectivity.TransientFailure {
 			_, s.reach.failure = s.state.Picker.Pick(balancer.PickInfo{})
 		}
-		if !s.reach.reported && !wake.WaitUntil(s.reach.since.Add(unreachableAfter)) {
+		if !s.reach.reported && !wake.WakeIfPending(s.reach.since.Add(unreachableAfter)) {
 			s.reach.reported = true
 			logWarning(e.config.logger, s.reachWarning())
 		}

@@ -67,7 +67,7 @@ func (k *LockKeys) ForgetDeleted(worksSince time.Time, wake *schedule.Schedule) 
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for key, calls := range k.keys {
-		if calls.inFlight == 0 && !wake.WaitUntil(schedule.Later(calls.givenUp, worksSince).Add(lockCleanup)) {
+		if calls.inFlight == 0 && !wake.WakeIfPending(schedule.Later(calls.givenUp, worksSince).Add(lockCleanup)) {
 			delete(k.keys, key)
 		}
 	}

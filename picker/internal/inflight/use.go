@@ -40,11 +40,11 @@ func (u *usage) note(now time.Time, use prober.Usage, onRise func()) {
 // report returns the use, and schedules a step for when it falls.
 func (u *usage) report(hasBusyCalls, hasAnyCalls bool, wake *schedule.Schedule) prober.Usage {
 	switch {
-	case wake.WaitUntil(u.lastCall.Add(busyAfterCall)):
+	case wake.WakeIfPending(u.lastCall.Add(busyAfterCall)):
 		u.reported = prober.Busy
 	case u.reported == prober.Busy && hasBusyCalls:
-		wake.WaitUntil(wake.Now.Add(busyAfterCall))
-	case hasAnyCalls || wake.WaitUntil(schedule.Later(u.lastCall, u.lastInterest).Add(quietAfterCall)):
+		wake.WakeIfPending(wake.Now.Add(busyAfterCall))
+	case hasAnyCalls || wake.WakeIfPending(schedule.Later(u.lastCall, u.lastInterest).Add(quietAfterCall)):
 		u.reported = prober.Quiet
 	default:
 		u.reported = prober.Unused

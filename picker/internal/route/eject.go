@@ -65,7 +65,7 @@ func judgeConnection(c candidate, all []candidate, wake *schedule.Schedule) verd
 	switch {
 	case !c.unresponsive || i < 0:
 		return keep
-	case all[i].hasQuorum() || wake.WaitUntil(schedule.Later(all[i].answered, c.silent).Add(rpc.RequestTimeout)):
+	case all[i].hasQuorum() || wake.WakeIfPending(schedule.Later(all[i].answered, c.silent).Add(rpc.RequestTimeout)):
 		return vacate
 	}
 	return abandon
@@ -87,7 +87,7 @@ type ejection struct {
 func planEjection(now time.Time, v verdict, health prober.Member, t inflight.Traffic, l leadership) ejection {
 	var e ejection
 	wake := schedule.New(now)
-	due := func(deadline time.Time, applies bool) bool { return applies && !wake.WaitUntil(deadline) }
+	due := func(deadline time.Time, applies bool) bool { return applies && !wake.WakeIfPending(deadline) }
 	s := newSituation(v, health, t, l)
 	for _, c := range t.Calls {
 		switch {
@@ -99,7 +99,7 @@ func planEjection(now time.Time, v verdict, health prober.Member, t inflight.Tra
 		}
 	}
 	if v >= vacate && len(t.Calls) > 0 {
-		wake.WaitUntil(now.Add(min(max(now.Sub(health.Since)/8, minPoll), maxPoll)))
+		wake.WakeIfPending(now.Add(min(max(now.Sub(health.Since)/8, minPoll), maxPoll)))
 	}
 	e.next = wake.Next
 	return e

@@ -59,7 +59,7 @@ func planGate(r *routes, expiry *schedule.Schedule) gate {
 	switch doubted, wait := leaderInDoubt(s, r.all); {
 	case s.Leader.ID == 0 && awaitsFirstRound(r, expiry):
 		g.members = nil
-	case s.Leader.ID != 0 && expiry.WaitUntil(doubted.Add(wait)):
+	case s.Leader.ID != 0 && expiry.WakeIfPending(doubted.Add(wait)):
 		g.members, g.doubted = filter(r.leaders, isJudgedLeader), doubted
 	case leaderMayBeLost(s):
 		g.members, g.doubted, g.racing, g.lastResort = leaderFirst(r.all), s.Lost, true, true
@@ -75,7 +75,7 @@ func planGate(r *routes, expiry *schedule.Schedule) gate {
 // The round is not awaited for members that get no calls anyway.
 func awaitsFirstRound(r *routes, expiry *schedule.Schedule) bool {
 	isUnjudged := func(c candidate) bool { return c.health.State != prober.Healthy }
-	return slices.ContainsFunc(r.calls, isUnjudged) && expiry.WaitUntil(r.snapshot.Lost.Add(startupWait))
+	return slices.ContainsFunc(r.calls, isUnjudged) && expiry.WakeIfPending(r.snapshot.Lost.Add(startupWait))
 }
 
 // leaderInDoubt returns when the leader missed a check or lost its connection, or when all members missed theirs, and

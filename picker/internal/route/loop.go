@@ -150,10 +150,10 @@ func (l *Loop) eject(c candidate, v verdict, t inflight.Traffic, choices int, wa
 func (l *Loop) apply(c candidate, v verdict, t inflight.Traffic, why error, choices int, wake *schedule.Schedule) {
 	if record := l.conns[c.conn]; record.verdict != v {
 		record.verdict = v
-		wake.WaitUntil(wake.Now.Add(minPoll)) // A call that the previous routes have picked may still arrive.
+		wake.WakeIfPending(wake.Now.Add(minPoll)) // A call that the previous routes have picked may still arrive.
 	}
 	plan := planEjection(wake.Now, v, c.health, t, l.leadership)
-	wake.WaitUntil(plan.next)
+	wake.WakeIfPending(plan.next)
 	endCalls(plan.stuck, why)
 	endCalls(plan.orphaned, errLeaderLost)
 	for _, call := range t.Calls {
@@ -180,7 +180,7 @@ func (l *Loop) retire(conn *inflight.Conn, all []candidate, wake *schedule.Sched
 	case conn.Close(record.reasonForClosing()) && !conn.Locks.Any():
 		delete(l.conns, conn)
 	default:
-		wake.WaitUntil(wake.Now.Add(maxPoll))
+		wake.WakeIfPending(wake.Now.Add(maxPoll))
 	}
 }
 

@@ -52,7 +52,7 @@ func (r *connRecord) judgeRemoved(all []candidate, busy bool, wake *schedule.Sch
 		return vacate
 	case slices.ContainsFunc(all, func(c candidate) bool { return c.health.ID == r.health.ID && judge(c, all, wake) == eject }):
 		return retire // Its member fails at another endpoint, as when Sync has replaced a load balancer.
-	case !wake.WaitUntil(r.removed.Add(abandonAfter)) && replaced:
+	case !wake.WakeIfPending(r.removed.Add(abandonAfter)) && replaced:
 		return retire
 	}
 	return keep
@@ -62,5 +62,5 @@ func (r *connRecord) judgeRemoved(all []candidate, busy bool, wake *schedule.Sch
 // its pauses, so until then a retransmission can still bring it back, with the writes that wait on it.
 func (r *connRecord) isDead(lastReceived time.Time, wake *schedule.Schedule) bool {
 	silence := r.removed.Sub(lastReceived)
-	return r.unresponsive && silence > 0 && !wake.WaitUntil(r.removed.Add(silence))
+	return r.unresponsive && silence > 0 && !wake.WakeIfPending(r.removed.Add(silence))
 }

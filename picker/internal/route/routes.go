@@ -43,7 +43,7 @@ func planRoutes(now time.Time, s *prober.Snapshot, all []candidate, nearestOnly 
 		r.local = nearest(r.calls)
 	}
 	for _, c := range all {
-		if !c.attempted && expiry.WaitUntil(c.downSince.Add(connectionWait(c, r.calls))) {
+		if !c.attempted && expiry.WakeIfPending(c.downSince.Add(connectionWait(c, r.calls))) {
 			r.starting = true
 		}
 	}
@@ -72,7 +72,7 @@ func isStranded(all []candidate, expiry *schedule.Schedule) bool {
 		lastConnected = schedule.Later(lastConnected, c.downSince)
 	}
 	failed := slices.ContainsFunc(all, func(c candidate) bool { return c.failed })
-	return failed && !expiry.WaitUntil(lastConnected.Add(connectWait))
+	return failed && !expiry.WakeIfPending(lastConnected.Add(connectWait))
 }
 
 // leaderMayBeLost reports whether the cluster had a leader and no member passes its checks now.

@@ -38,5 +38,5 @@ func (s spreading) observe(now time.Time, all []candidate) spreading {
 
 // concerns reports whether a stream should be placed again, given how many members take watches now.
 func (s spreading) concerns(c inflight.CallState, choices int, wake *schedule.Schedule) bool {
-	return c.Kind == rpc.Watch && c.Choices < choices && c.Routed.Before(s.due) && !wake.WaitUntil(s.due)
+	return c.Kind == rpc.Watch && c.Choices < choices && c.Routed.Before(s.due) && !wake.WakeIfPending(s.due)
 }

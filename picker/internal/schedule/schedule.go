@@ -16,8 +16,8 @@ type Schedule struct{ Now, Next time.Time }
 // New returns a schedule on which nothing is due.
 func New(now time.Time) Schedule { return Schedule{Now: now, Next: now.Add(IdleRefresh)} }
 
-// WaitUntil reports whether the deadline is still ahead, and if so schedules a step for it.
-func (s *Schedule) WaitUntil(deadline time.Time) bool {
+// WakeIfPending reports whether the deadline is still ahead, and if so schedules a step for it.
+func (s *Schedule) WakeIfPending(deadline time.Time) bool {
 	if !deadline.After(s.Now) {
 		return false
 	}
