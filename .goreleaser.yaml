@@ -1,4 +1,4 @@
-# What a release consists of. `.ci/run release` builds and tests a snapshot: see docs/contributing.md.
+# What a release consists of. `.ci/run release` builds and tests a snapshot: see docs/dev/contributing.md.
 version: 2
 project_name: quorumshim
 dist: bin/release

@@ -22,7 +22,7 @@
 //
 // # Changing a rule
 //
-// A rule is a named function with its reason, a script testdata/NAME.txt, and a row in docs/design.md. script_test.go
+// A rule is a named function with its reason, a script testdata/NAME.txt, and a row in docs/dev/rules.md. script_test.go
 // describes the scripts. After a change, run
 //
 //	go test ./prober -run TestRules -rewrite

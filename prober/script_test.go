@@ -159,7 +159,7 @@ func (r *transcript) String() string {
 }
 
 func TestEveryRuleIsDocumented(t *testing.T) {
-	design, err := os.ReadFile("../docs/design.md")
+	rules, err := os.ReadFile("../docs/dev/rules.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,8 +168,8 @@ func TestEveryRuleIsDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, script := range scripts {
-		if !strings.Contains(string(design), "prober/testdata/"+script.Name()) {
-			t.Errorf("docs/design.md has no row that links to %s", script.Name())
+		if !strings.Contains(string(rules), "prober/testdata/"+script.Name()) {
+			t.Errorf("docs/dev/rules.md has no row that links to %s", script.Name())
 		}
 	}
 }

@@ -39,7 +39,7 @@ type lockDisturbance struct {
 	during      func(*lockQueue) // It runs just after that, and may be nil.
 }
 
-// lockDisturbances follows the list in docs/design.md. The unit tests of package route cover a corrupt member and a refused token.
+// lockDisturbances follows the list in docs/dev/rules.md. The unit tests of package route cover a corrupt member and a refused token.
 var lockDisturbances = map[string]lockDisturbance{
 	"ejected follower":     {},
 	"ejected leader":       {atLeader: true},

@@ -39,7 +39,7 @@ func TestReadmeProgramReadsThroughAPartition(t *testing.T) {
 	t.Logf("%s", out)
 	must(t, err)
 
-	_, sinceFault, _ := strings.Cut(string(out), "fault follower-cut")
+	_, sinceFault, _ := strings.Cut(string(out), "fault follower-cut-no-shims")
 	duringFault, _, healed := strings.Cut(sinceFault, "healed")
 	if !healed {
 		t.Fatal("the output shows no fault that was injected and healed")

@@ -20,7 +20,7 @@ import (
 // exception is a documented case in which a loss does not count against our client.
 type exception struct {
 	name Name
-	// manual is how its row begins in the section "Exceptions" of docs/guarantees.md.
+	// manual is how its row begins in the section "Exceptions" of docs/guarantees.md or docs/gateway.md.
 	manual  string
 	applies func(trial, loss.Loss) bool
 	// It also applies to the official client, whose loss would otherwise excuse all of ours. The totals compare the two.

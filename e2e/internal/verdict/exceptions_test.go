@@ -175,15 +175,19 @@ func TestAWaitIsExceptedOnlyForAFailedCallOfItsOwnApplication(t *testing.T) {
 }
 
 func TestEachExceptionHasItsPlaceInTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/guarantees.md")
-	if err != nil {
-		t.Fatal(err)
+	var sections string
+	for _, name := range []string{"docs/guarantees.md", "docs/gateway.md"} {
+		page, err := os.ReadFile("../../../" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, section, _ := strings.Cut(string(page), "\n## Exceptions\n")
+		section, _, _ = strings.Cut(section, "\n## ")
+		sections += section
 	}
-	_, section, _ := strings.Cut(string(page), "\n## Exceptions\n")
-	section, _, _ = strings.Cut(section, "\n## ")
 	for _, e := range exceptions {
-		if e.manual == "" || !regexp.MustCompile(`\n(\| )?`+regexp.QuoteMeta(e.manual)).MatchString(section) {
-			t.Errorf("%s: no line of the section begins with %q", e.name, e.manual)
+		if e.manual == "" || !regexp.MustCompile(`\n(\| )?`+regexp.QuoteMeta(e.manual)).MatchString(sections) {
+			t.Errorf("%s: no line under the headings Exceptions begins with %q", e.name, e.manual)
 		}
 	}
 }

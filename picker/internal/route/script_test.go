@@ -65,11 +65,11 @@ func TestRules(t *testing.T) {
 }
 
 func TestEveryRuleIsDocumented(t *testing.T) {
-	design, err := os.ReadFile("../../../docs/design.md")
+	rules, err := os.ReadFile("../../../docs/dev/rules.md")
 	scripts, _ := filepath.Glob("testdata/*")
 	for _, script := range scripts {
-		if !strings.Contains(string(design), "route/"+script) {
-			t.Errorf("docs/design.md does not link to %s (%v)", script, err)
+		if !strings.Contains(string(rules), "route/"+script) {
+			t.Errorf("docs/dev/rules.md does not link to %s (%v)", script, err)
 		}
 	}
 }

@@ -79,7 +79,7 @@ func startGRPCGateway(ctx context.Context, b *testbed) (*cluster.Process, string
 	return cluster.Gateway(ctx, b.network, "grpc-gateway", "shim", b.endpoints, filepath.Join(b.dir, "grpc-gateway.log"), "--grpc")
 }
 
-// haproxyConfig is the configuration of docs/gateway.md, except that it prefers the first member.
+// haproxyConfig is the configuration of docs/dev/measurements.md, except that it prefers the first member.
 const haproxyConfig = `listen etcd
     bind %s
     mode tcp

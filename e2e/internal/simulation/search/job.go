@@ -1,5 +1,5 @@
 // Package search plays seeds and named scenarios in the simulation, and repeats those that fail. Its test is the
-// command line, because only a test can make a bubble. See docs/search.md.
+// command line, because only a test can make a bubble. See docs/dev/testing.md.
 //
 // The attempts run in copies of the test program. A bubble that panics or stands still then ends only its copy.
 package search
