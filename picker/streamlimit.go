@@ -34,7 +34,7 @@ func (e *endpointSet) observeStreamLimits(now time.Time, wake *schedule.Schedule
 			logWarning(e.config.logger, e.shortage.warnings[0])
 		}
 	}
-	if !wake.WaitUntil(e.shortage.lastSeen.Add(streamLimitMemory)) {
+	if !wake.WakeIfPending(e.shortage.lastSeen.Add(streamLimitMemory)) {
 		e.shortage.warnings = nil
 	}
 }
