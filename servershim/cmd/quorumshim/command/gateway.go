@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/quorumwise/quorumwise/client/gateway"
 	"github.com/quorumwise/quorumwise/membership/endpoint"
@@ -98,6 +101,10 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	slog.SetDefault(log)
+	warnOfUnusedVariables(log, cmd)
+	warnOfUnusedAddresses(log, cmd.Flags())
+	o.warnOfOtherMode(log, cmd.Flags())
+	o.warnOfOtherDiscovery(log, cmd.Flags())
 	if err := o.connection.resolve(cmd); errors.Is(err, errNoPassword) {
 		// Relaying and quorum checks need no login, and the variable may be meant for a shim.
 		log.Warn("--user has no password, so the gateway does not log in: give --password-file", "user", o.connection.user)
@@ -123,6 +130,42 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 	}
 	c.User, c.Password, c.DialTimeout = o.connection.user, o.connection.password, o.connection.dialTimeout
 	return gateway.Run(cmd.Context(), c)
+}
+
+// warnOfUnusedAddresses names the addresses that give way to the first socket that systemd passes.
+func warnOfUnusedAddresses(log *slog.Logger, flags *pflag.FlagSet) {
+	// The package activation cannot count the sockets without taking them over.
+	sockets, _ := strconv.Atoi(os.Getenv("LISTEN_FDS"))
+	if sockets < 1 || os.Getenv("LISTEN_PID") != strconv.Itoa(os.Getpid()) {
+		return
+	}
+	if flag := flags.Lookup("listen-addr"); flag.Changed {
+		warnOfIgnored(log, settingName(flag), "systemd passes the socket: set ListenStream with 'systemctl edit quorumshim-gateway.socket'")
+	}
+	if sockets > 1 {
+		warnOfIgnored(log, "ListenStream", "only the first of systemd's sockets is served: write an empty ListenStream= before your address")
+	}
+}
+
+// warnOfOtherMode names the settings of the relay in the gRPC mode, and the reverse.
+func (o *gatewayOptions) warnOfOtherMode(log *slog.Logger, flags *pflag.FlagSet) {
+	if o.grpc.enabled {
+		warnOfIgnoredFlags(log, flags, "with --grpc it applies to no forwarded call, only to connections that are relayed", "prefer", "retry-delay")
+		return
+	}
+	warnOfIgnoredFlags(log, flags, "it needs --grpc", grpcOnlyFlags...)
+	if ca := flags.Lookup("cacert"); ownEnvironment.hasSet(ca) && ca.Value.String() != ownEnvironment.value(ca.Name) {
+		warnOfIgnored(log, settingName(ca), "without --grpc, QUORUMSHIM_TRUSTED_CA_FILE means the same and overrides it")
+	}
+}
+
+// warnOfOtherDiscovery names the settings for the source of endpoints that is not in use.
+func (o *gatewayOptions) warnOfOtherDiscovery(log *slog.Logger, flags *pflag.FlagSet) {
+	if o.config.DiscoverySRV == "" {
+		warnOfIgnoredFlags(log, flags, "it needs --discovery-srv", "discovery-srv-name", "insecure-discovery")
+	} else if flag := flags.Lookup("endpoints"); flag.Changed {
+		warnOfIgnored(log, settingName(flag), "--discovery-srv names the members")
+	}
 }
 
 var schemePrefix = regexp.MustCompile(`[a-zA-Z][a-zA-Z0-9+.-]*://`)

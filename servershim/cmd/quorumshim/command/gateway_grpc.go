@@ -51,9 +51,12 @@ func (g *grpcFlags) config(flags *pflag.FlagSet, member connect.Files, secure bo
 	return c, nil
 }
 
+// grpcOnlyFlags have no effect on the relay.
+var grpcOnlyFlags = []string{"cert-file", "key-file", "lend-certificate", "advertise-client-url", "max-request-bytes"}
+
 // refuseGRPCFlags ignores variables, which may be meant for a shim.
 func refuseGRPCFlags(flags *pflag.FlagSet) error {
-	for _, name := range []string{"cert-file", "key-file", "lend-certificate", "advertise-client-url", "max-request-bytes"} {
+	for _, name := range grpcOnlyFlags {
 		if flag := flags.Lookup(name); flag.Changed && !ownEnvironment.hasSet(flag) {
 			return fmt.Errorf("--%s has no effect on the TCP relay: add --grpc, or remove it", name)
 		}

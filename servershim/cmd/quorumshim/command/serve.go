@@ -109,6 +109,10 @@ func (o *serveOptions) complete(cmd *cobra.Command) (err error) {
 	if c.Logger, err = o.logs.logger(cmd.ErrOrStderr()); err != nil {
 		return err
 	}
+	warnOfUnusedVariables(c.Logger, cmd)
+	if !c.MoveSlowLeader {
+		warnOfIgnoredFlags(c.Logger, cmd.Flags(), "it needs --move-slow-leader", "peer-shims")
+	}
 	c.Client, c.DialTimeout = o.connection.files, o.connection.dialTimeout
 	if c.ElectionTimeout, err = parseElectionTimeout(o.electionTimeout); err != nil {
 		return fmt.Errorf("--election-timeout %w", err)
