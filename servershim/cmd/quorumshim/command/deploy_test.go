@@ -55,7 +55,7 @@ func TestDeployedFlagsExist(t *testing.T) {
 	}
 }
 
-// A misspelled variable would be ignored without a word.
+// A misspelled variable would be ignored.
 func TestGatewaysEnvironmentFileNamesItsFlags(t *testing.T) {
 	var known []string
 	for _, name := range flagNames(newGatewayCommand().Flags()) {
@@ -88,6 +88,26 @@ func TestUnitsAreStartedForEver(t *testing.T) {
 	}
 }
 
+// Installations keep keys and sockets anywhere, and add capabilities and commands in drop-ins.
+func TestUnitsHideNoFileAndLimitNoCapability(t *testing.T) {
+	restriction := regexp.MustCompile(`(?m)^(CapabilityBoundingSet|Private\w+|ProtectHome|ProtectProc|ProcSubset|InaccessiblePaths|IPAddressDeny|SocketBindDeny)=`)
+	files := deployed(t)
+	for _, name := range []string{"quorumshim.service", "quorumshim-gateway.service"} {
+		if found := restriction.FindString(files[name]); found != "" {
+			t.Errorf("%s: %s can break an existing installation", name, found)
+		}
+		if !strings.Contains(files[name], "\nRestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX AF_NETLINK\n") {
+			t.Errorf("%s does not allow the address families in use", name)
+		}
+	}
+}
+
+func TestShimUnitOpensNoPortForTheCommandOfADropIn(t *testing.T) {
+	if line := regexp.MustCompile(`(?m)^Environment=.*LISTEN.*`).FindString(deployed(t)["quorumshim.service"]); line != "" {
+		t.Errorf("%s would also apply to another ExecStart", line)
+	}
+}
+
 // Without IPv4 the probes of Kubernetes would end the shim again and again.
 func TestDeployedShimsListenWithIPv6(t *testing.T) {
 	for name, text := range deployed(t) {
@@ -101,7 +121,7 @@ func TestDeployedShimsListenWithIPv6(t *testing.T) {
 func TestDeployedShimsListenOnEveryAddress(t *testing.T) {
 	for name, text := range deployed(t) {
 		startsShim := strings.Contains(text, "- serve\n") || strings.Contains(text, "bin/quorumshim serve")
-		if startsShim && !regexp.MustCompile(`--listen[= ]:2378\s`).MatchString(text) {
+		if startsShim && !regexp.MustCompile(`--listen[= ]:2378\s|{QUORUMSHIM_LISTEN:-:2378}`).MatchString(text) {
 			t.Errorf("%s lacks --listen :2378, so some clients would not be told of a drain", name)
 		}
 	}
