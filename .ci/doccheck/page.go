@@ -28,7 +28,7 @@ func readPages(files fs.FS) (pages []*page, err error) {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && (entry.Name() == ".git" || entry.Name() == "node_modules"):
+		case entry.IsDir() && (name == "bin" || entry.Name() == ".git" || entry.Name() == "node_modules"):
 			return fs.SkipDir
 		case path.Ext(name) != ".md":
 			return nil
