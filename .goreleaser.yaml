@@ -5,12 +5,10 @@ dist: bin/release
 
 before:
   hooks:
-  # The units name /usr/local/bin, which is the administrator's. A package installs into /usr/bin.
-  - mkdir -p bin/units
-  - sh -c 'sed s,/usr/local/bin/,/usr/bin/, client/gateway/quorumshim-gateway.service >bin/units/quorumshim-gateway.service'
-  - sh -c 'sed s,/usr/local/bin/,/usr/bin/, servershim/deploy/quorumshim.service >bin/units/quorumshim.service'
+  - .ci/release/stage
 
 # There are three builds so that ONLY_LINUX=amd64 or ONLY_LINUX=arm64 can skip all other targets.
+# .ci/release/stage collects the licences for the same targets.
 builds:
 - &build
   id: linux-amd64
@@ -36,10 +34,10 @@ archives:
   - {goos: windows, formats: [zip]}
   wrap_in_directory: true
   files:
-  - LICENSE
-  - README.md
-  - CHANGELOG.md
-  - docs
+  - {src: bin/stage/doc, dst: .}
+  - {src: bin/stage/licenses, dst: licenses}
+  - {src: bin/stage/man, dst: man}
+  - {src: bin/stage/completions, dst: completions}
   - {src: client/gateway/quorumshim-gateway.*, dst: systemd, strip_parent: true}
   - {src: servershim/deploy/quorumshim.service, dst: systemd, strip_parent: true}
 
@@ -52,11 +50,19 @@ nfpms:
   maintainer: '{{ envOrDefault "PACKAGE_MAINTAINER" "quorumwise" }}'
   homepage: '{{ envOrDefault "PACKAGE_HOMEPAGE" "" }}'
   contents:
-  - {src: bin/units/quorumshim.service, dst: /usr/lib/systemd/system/quorumshim.service, file_info: {mode: 0644}}
-  - {src: bin/units/quorumshim-gateway.service, dst: /usr/lib/systemd/system/quorumshim-gateway.service, file_info: {mode: 0644}}
+  - {src: bin/stage/units/quorumshim.service, dst: /usr/lib/systemd/system/quorumshim.service, file_info: {mode: 0644}}
+  - {src: bin/stage/units/quorumshim-gateway.service, dst: /usr/lib/systemd/system/quorumshim-gateway.service, file_info: {mode: 0644}}
   - {src: client/gateway/quorumshim-gateway.socket, dst: /usr/lib/systemd/system/quorumshim-gateway.socket, file_info: {mode: 0644}}
   - {src: servershim/deploy/quorumshim.preset, dst: /usr/lib/systemd/system-preset/90-quorumshim.preset, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/quorumshim/copyright, file_info: {mode: 0644}}
+  - {src: bin/stage/doc, dst: /usr/share/doc/quorumshim, type: tree}
+  # Minimal systems leave out /usr/share/doc, so the licences are apart from it.
+  - {src: bin/stage/licenses, dst: /usr/share/licenses/quorumshim, type: tree}
+  - {src: bin/stage/man/*, dst: /usr/share/man/man1/}
+  - {src: bin/stage/completions/quorumshim.bash, dst: /usr/share/bash-completion/completions/quorumshim}
+  - {src: bin/stage/completions/quorumshim.fish, dst: /usr/share/fish/vendor_completions.d/quorumshim.fish}
+  - {src: bin/stage/completions/quorumshim.zsh, dst: /usr/share/zsh/vendor-completions/_quorumshim, packager: deb}
+  - {src: bin/stage/completions/quorumshim.zsh, dst: /usr/share/zsh/site-functions/_quorumshim, packager: rpm}
   - src: client/gateway/quorumshim-gateway.env
     dst: /etc/quorumshim-gateway.env
     type: config|noreplace
@@ -71,7 +77,8 @@ dockers:
   goarch: amd64
   image_templates: ['{{ .Env.IMAGE }}:{{ .Tag }}-amd64']
   build_flag_templates: [--platform=linux/amd64]
-  dockerfile: servershim/deploy/Dockerfile
+  dockerfile: .ci/release/Dockerfile
+  extra_files: [bin/stage/licenses]
   use: buildx
 - <<: *image
   goarch: arm64
