@@ -5,6 +5,8 @@ package acceptance
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
 	"debug/elf"
 	"encoding/json"
 	"fmt"
@@ -23,6 +25,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/testcert"
 )
 
 // installation is a host's file system, in a temporary directory.
@@ -34,7 +37,10 @@ type installation struct {
 	deb, archive string // The files that it can be installed from.
 }
 
-const gatewaySettings = "etc/quorumshim-gateway.env"
+const (
+	gatewaySettings    = "etc/quorumshim-gateway.env"
+	credentialsExample = "client/gateway/quorumshim-gateway.tls.conf"
+)
 
 // releaseDirectory returns where GoReleaser has put its output, or skips the test.
 func releaseDirectory(t *testing.T) string {
@@ -105,7 +111,7 @@ func (i *installation) addSetting(line string) {
 
 // unitSetting returns the value of a line in an installed unit, which starts with a path.
 func (i *installation) unitSetting(unit, name string) string {
-	text := contentOf(i.t, i.path(filepath.Join(i.units, unit)))
+	text := strings.ReplaceAll(contentOf(i.t, i.path(filepath.Join(i.units, unit))), "\\\n", " ")
 	match := regexp.MustCompile(`(?m)^` + name + `=(/.*)$`).FindStringSubmatch(text)
 	if match == nil {
 		i.t.Fatalf("%s has no %s:\n%s", unit, name, text)
@@ -250,11 +256,60 @@ func TestInstalledProgramIsStaticAndShowsTheRelease(t *testing.T) {
 	}
 }
 
-func TestInstalledShimUnitNamesThePackagedProgram(t *testing.T) {
+func TestInstalledShimUnitTakesItsAddressesFromTheEnvironment(t *testing.T) {
 	i := newInstallation(t)
 	i.installDeb()
-	command := strings.Fields(i.unitSetting("quorumshim.service", "ExecStart"))
-	i.run(i.path(command[0]), append(command[1:], "--help")...)
+	// A script takes the program's place, so that the test opens no fixed port.
+	must(t, os.WriteFile(i.path(debLayout.program), []byte(`echo "$* $QUORUMSHIM_LISTEN $QUORUMSHIM_METRICS_LISTEN"`), 0))
+	command := strings.NewReplacer("$$", "$", "/usr/bin/", "sh usr/bin/").Replace(i.unitSetting("quorumshim.service", "ExecStart"))
+	for setting, want := range map[string]string{
+		"":                                 "serve :2378 127.0.0.1:9378\n",
+		"QUORUMSHIM_LISTEN=":               "serve :2378 127.0.0.1:9378\n",
+		"QUORUMSHIM_LISTEN=127.0.0.1:2378": "serve 127.0.0.1:2378 127.0.0.1:9378\n",
+		"QUORUMSHIM_METRICS_LISTEN=:9000":  "serve :2378 :9000\n",
+	} {
+		if got := i.run("sh", "-c", setting+" "+command); got != want {
+			t.Errorf("with %q the unit runs %q, want %q", setting, got, want)
+		}
+	}
+}
+
+// applyDropIn copies a drop-in's credentials and sets its variables, as systemd does for the gateway.
+func (i *installation) applyDropIn(text string) {
+	for _, credential := range regexp.MustCompile(`(?m)^LoadCredential=(\S+):(\S+)`).FindAllStringSubmatch(text, -1) {
+		i.run("install", "-D", i.path(credential[2]), "run/credentials/%n/"+credential[1])
+	}
+	for _, variable := range regexp.MustCompile(`(?m)^Environment=(\w+=)(\S+)`).FindAllStringSubmatch(text, -1) {
+		i.addSetting(variable[1] + i.path(variable[2]))
+	}
+}
+
+func TestInstalledCredentialsExampleServesTLS(t *testing.T) {
+	i, c := newInstallation(t), start(t, cluster.Config{TLS: true})
+	i.installArchive()
+	server, err := testcert.Issue(testcert.Request{CommonName: "gateway", Hosts: []string{"127.0.0.1"}})
+	must(t, err)
+	i.run("install", "-D", c.Certs().CA, "etc/quorumshim/ca.pem")
+	must(t, server.Write(i.path("etc/quorumshim/server.pem"), i.path("etc/quorumshim/server.key")))
+	i.applyDropIn(contentOf(t, i.path("unpacked/"+credentialsExample)))
+	i.run("rm", "-r", "etc/quorumshim") // The gateway's user cannot read the originals.
+	i.addSetting("QUORUMSHIM_ENDPOINTS=" + strings.Join(c.Endpoints(), ","))
+	i.addSetting("QUORUMSHIM_LEND_CERTIFICATE=true\nQUORUMSHIM_CERT=" + c.Certs().Cert + "\nQUORUMSHIM_KEY=" + c.Certs().Key)
+
+	roots := x509.NewCertPool()
+	roots.AddCert(server.Cert)
+	cli := newOfficialClient(t, clientv3.Config{Endpoints: []string{i.startGateway(c)}, TLS: &tls.Config{RootCAs: roots}})
+	_, err = cli.Put(harnessContext(t, setupTimeout), "key", "value")
+	must(t, err)
+}
+
+func TestInstalledUnitsAreHardened(t *testing.T) {
+	i := newInstallation(t)
+	i.installDeb()
+	for _, unit := range []string{"quorumshim.service", "quorumshim-gateway.service"} {
+		// The threshold is ten times the exposure level.
+		i.run("systemd-analyze", "security", "--offline=true", "--threshold=55", filepath.Join(i.root, i.units, unit))
+	}
 }
 
 func TestInstalledFilesHaveChecksums(t *testing.T) {
