@@ -36,7 +36,7 @@ func judgeCertificates(now time.Time, all []certificate, hosts []string) badCert
 }
 
 // defect returns "" for a good certificate. The gateway does not know what its clients verify, so a name or a CA
-// counts only if another member has it.
+// counts only if most members have it. A name that only one has is usually its own, on a host that also has the gateway.
 func (c certificate) defect(now time.Time, all []certificate, hosts []string) string {
 	if now.Before(c.leaf.NotBefore) {
 		return "is not valid before " + c.leaf.NotBefore.Format(time.RFC3339)
@@ -46,14 +46,19 @@ func (c certificate) defect(now time.Time, all []certificate, hosts []string) st
 	}
 	for _, host := range hosts {
 		namesHost := func(other certificate) bool { return other.leaf.VerifyHostname(host) == nil }
-		if !namesHost(c) && slices.ContainsFunc(all, namesHost) {
+		if !namesHost(c) && holdsForMost(all, namesHost) {
 			return fmt.Sprintf("lacks the name %q, which clients dial", host)
 		}
 	}
-	if !c.verified && slices.ContainsFunc(all, func(other certificate) bool { return other.verified }) {
+	if !c.verified && holdsForMost(all, func(other certificate) bool { return other.verified }) {
 		return "is not signed by a trusted CA, or lacks the member's own name"
 	}
 	return ""
+}
+
+func holdsForMost(all []certificate, holds func(certificate) bool) bool {
+	others := slices.DeleteFunc(slices.Clone(all), holds)
+	return 2*len(others) < len(all)
 }
 
 // warnings returns one for all members, or none.

@@ -18,21 +18,22 @@ func TestWhichCertificatesAreBad(t *testing.T) {
 	expired, early := issue(-time.Hour, -time.Second, "gateway", false), issue(time.Second, time.Hour, "gateway", false)
 	unverified := issue(-time.Hour, time.Hour, "gateway", false)
 	for name, tt := range map[string]struct {
-		a, b      certificate
+		a, b, c   certificate
 		bad, says string
 	}{
-		"both are good":                 {good, good, "", ""},
-		"one has expired":               {expired, good, "a", "at a expired"},
-		"both have expired":             {expired, expired, "ab", "at b expired"},
-		"one is not valid yet":          {good, early, "b", "not valid before"},
-		"one lacks the name":            {good, misnamed, "b", `at b lacks the name "gateway"`},
-		"clients verify another name":   {misnamed, misnamed, "", ""},
-		"one is from another CA":        {unverified, good, "a", "trusted CA"},
-		"the gateway has no CA":         {unverified, unverified, "", ""},
-		"it has no CA, and one expired": {unverified, expired, "b", "expired"},
+		"all are good":                  {good, good, good, "", ""},
+		"one has expired":               {expired, good, good, "a", "at a expired"},
+		"all have expired":              {expired, expired, expired, "abc", "at b expired"},
+		"one is not valid yet":          {good, early, good, "b", "not valid before"},
+		"one lacks the name":            {good, misnamed, good, "b", `at b lacks the name "gateway"`},
+		"clients verify another name":   {misnamed, misnamed, misnamed, "", ""},
+		"the name is one member's own":  {good, misnamed, misnamed, "", ""},
+		"one is from another CA":        {unverified, good, good, "a", "trusted CA"},
+		"the gateway has no CA":         {unverified, unverified, unverified, "", ""},
+		"it has no CA, and one expired": {unverified, expired, unverified, "b", "expired"},
 	} {
-		tt.a.endpoint, tt.b.endpoint = "a", "b"
-		bad := judgeCertificates(now, []certificate{tt.a, tt.b}, []string{"", "gateway"})
+		tt.a.endpoint, tt.b.endpoint, tt.c.endpoint = "a", "b", "c"
+		bad := judgeCertificates(now, []certificate{tt.a, tt.b, tt.c}, []string{"", "gateway"})
 		if got := strings.Join(slices.Sorted(maps.Keys(bad)), ""); got != tt.bad {
 			t.Errorf("%s: got %v, want %q", name, bad, tt.bad)
 		} else if w := bad.warnings(); len(w) != min(len(bad), 1) || len(w) == 1 && !strings.Contains(w[0].Detail, tt.says) {

@@ -71,14 +71,28 @@ type order struct {
 	badCertificates badCertificates      // These come last of all: a failed dial leads to the next member, but a failed handshake does not.
 	load            map[string]int       // Connections, including those being dialled.
 	failed          map[string]time.Time // The latest dial, if it failed.
+
+	// retries is how many of the next connections go round robin: one for each brief TLS connection. A member that
+	// clients reject has the fewest connections, and would otherwise get every retry.
+	retries  int
+	turn     int // How many connections have been placed.
+	lastTurn map[string]int
+}
+
+// usage is lowest for the member that is due for a connection.
+func (o *order) usage(endpoint string) float64 {
+	weight := max(float64(o.shares[endpoint].weight), zeroWeight)
+	// The random fraction breaks ties, so that many gateways with one client each spread as well.
+	if o.retries > 0 {
+		return -(float64(o.turn-o.lastTurn[endpoint]) + o.random()) * weight
+	}
+	return (float64(o.load[endpoint]) + o.random()) / weight
 }
 
 func (o *order) sort(now time.Time, members []prober.Member) []prober.Member {
-	// The random fraction breaks ties, so that many gateways with one client each spread as well.
 	usage := make(map[string]float64, len(members))
 	for _, m := range members {
-		weight := max(float64(o.shares[m.Endpoint].weight), zeroWeight)
-		usage[m.Endpoint] = (float64(o.load[m.Endpoint]) + o.random()) / weight
+		usage[m.Endpoint] = o.usage(m.Endpoint)
 	}
 	return slices.SortedFunc(slices.Values(members), func(a, b prober.Member) int {
 		return cmp.Or(
@@ -99,6 +113,13 @@ func (o *order) prefers(m prober.Member) bool {
 func (o *order) failedWithin(period time.Duration, now time.Time, endpoint string) bool {
 	failed, ok := o.failed[endpoint]
 	return ok && now.Sub(failed) < period
+}
+
+// place adds one connection to the load of an endpoint.
+func (o *order) place(endpoint string) {
+	o.load[endpoint]++
+	o.turn++
+	o.lastTurn[endpoint], o.retries = o.turn, max(o.retries-1, 0)
 }
 
 // release takes one connection off the load of an endpoint.

@@ -95,3 +95,17 @@ func TestGatewaysWithOneClientEachSpread(t *testing.T) {
 		t.Errorf("300 gateways begin with %v", first)
 	}
 }
+
+func TestRetriesGoRoundRobinWhateverTheLoad(t *testing.T) {
+	o := order{random: seededRandom(), load: map[string]int{"b": 50, "c": 100}, lastTurn: make(map[string]int)}
+	next := func() string {
+		endpoint := o.sort(time.Time{}, membersIn("hhh"))[0].Endpoint
+		o.place(endpoint)
+		return endpoint
+	}
+	got := next()
+	o.retries = 2
+	if got += next() + next() + next() + next(); got != "abcaa" && got != "acbaa" {
+		t.Errorf("got %s, want each other member once, and then the one with the fewest connections", got)
+	}
+}

@@ -68,7 +68,7 @@ func (g *gateway) reserve(tried []string) (address string, ok bool) {
 	}
 	for _, address := range append(candidates, g.view.shared...) {
 		if !slices.Contains(tried, address) && !g.order.failedWithin(redialPause, now, address) {
-			g.order.load[address]++
+			g.order.place(address)
 			return address, true
 		}
 	}

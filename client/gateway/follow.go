@@ -142,6 +142,7 @@ func (g *gateway) setView(v view, seeds []seed, probed []prober.Endpoint) {
 		g.serverNames[e.Address] = e.ServerName
 	}
 	g.order.first, g.order.shares, g.order.badCertificates = seeds[0].Address(), sharesOf(probed, seeds), v.badCertificates
+	maps.DeleteFunc(g.order.lastTurn, func(endpoint string, _ int) bool { return indexOf(v.members, endpoint) < 0 })
 	maps.DeleteFunc(g.order.failed, func(_ string, at time.Time) bool { return time.Since(at) > max(g.RetryDelay, redialPause) })
 	g.mu.Unlock()
 	if g.GRPC == nil {

@@ -112,7 +112,10 @@ func newGateway(c Config, lis net.Listener) *gateway {
 		Config: c, listener: lis, dialer: dialerBeside(lis), log: slog.Default(),
 		relays: make(map[*relay]struct{}), mixed: make(map[*mixedConn]struct{}),
 		slots: semaphore.NewWeighted(int64(c.MaxConnections)), overLimit: rate.Sometimes{Interval: logInterval}, inspection: make(chan struct{}, 1),
-		order: order{prefer: c.Prefer, retry: c.RetryDelay, random: rand.Float64, load: make(map[string]int), failed: make(map[string]time.Time)},
+		order: order{
+			prefer: c.Prefer, retry: c.RetryDelay, random: rand.Float64,
+			load: make(map[string]int), failed: make(map[string]time.Time), lastTurn: make(map[string]int),
+		},
 	}
 	if c.User != "" {
 		g.login = membership.NewLogin(c.User, c.Password)
@@ -209,6 +212,7 @@ func (g *gateway) serve(ctx context.Context, client net.Conn, inner alpn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if usedTLS := r.dialledHost() != "" || inner != noTLS; usedTLS && time.Since(began) < briefConnection {
+		g.order.retries++
 		g.requestInspection(r.dialledHost())
 	}
 	// Such an endpoint has the fewest connections, and would get every new one. A healthy member turns

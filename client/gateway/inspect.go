@@ -84,10 +84,10 @@ func (g *gateway) dialledHosts() (hosts []string) {
 	return hosts
 }
 
-// fetchCertificates leaves out the members that get no new connections, and those that present no certificate.
+// fetchCertificates leaves out the members that present none.
 func (g *gateway) fetchCertificates(ctx context.Context) []certificate {
 	g.mu.Lock()
-	members := usable(g.view.members)
+	members := g.view.members
 	g.mu.Unlock()
 	all := make([]certificate, len(members))
 	var fetching sync.WaitGroup

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/testcert"
 )
@@ -97,6 +100,32 @@ func TestGatewayAvoidsAMemberWithABadCertificate(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The clients expect the address of a load balancer in front of the gateway, which TLS does not carry.
+func TestGatewayServesClientsWhoseNameItCannotSee(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const balancer = "127.0.0.99"
+		issued := 0
+		c := start(t, cluster.Config{TLS: true, ServerNames: func(names []string) []string {
+			if issued++; issued == 1 {
+				return names
+			}
+			return append(names, balancer)
+		}})
+		g := gatewayStart(t, c, c.Endpoints())
+		config, err := c.Certs().Config()
+		must(t, err)
+		config.ServerName = balancer
+		for range 6 {
+			kv := pb.NewKVClient(rawDial(t, g.address, config))
+			resp, err := kv.Range(harnessContext(t, 2*time.Second), &pb.RangeRequest{Key: []byte("key")}, grpc.WaitForReady(true))
+			must(t, err)
+			if resp.Header.MemberId == c.Members()[0].ID() {
+				t.Fatal("a client has accepted the certificate without its address")
+			}
+		}
+	})
 }
 
 // The gateway is the member's TLS client here.
