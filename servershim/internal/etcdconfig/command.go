@@ -14,8 +14,8 @@ var (
 	// These options add no settings, unlike -l, with which a shell reads its profile.
 	shellOption    = regexp.MustCompile(`^-[ceuvx]+$`)
 	assignmentWord = regexp.MustCompile(`^\w+=`)
-	// etcdBinary allows for a version. Any other program whose name begins with etcd is taken for a wrapper.
-	etcdBinary = regexp.MustCompile(`^etcd([-_]?v?\d[\d.]*)?$`)
+	// etcdBinary allows for a version and a platform. Any other program whose name begins with etcd is taken for a wrapper.
+	etcdBinary = regexp.MustCompile(`^etcd([-_]?v?\d[\d.]*)?([-_]linux[-_]\w+)?$`)
 )
 
 var errNotEtcd = errors.New("its command does not start etcd")

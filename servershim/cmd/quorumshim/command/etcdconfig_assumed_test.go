@@ -111,7 +111,7 @@ func TestUnseenSettingsCauseAWarningDespiteFlags(t *testing.T) {
 		unit + "/opt/etcd-wrapper.sh":                          "wrapper=/opt/etcd-wrapper.sh",
 		unit + "/bin/sh -c 'exec etcd.sh'":                     "TLS restrictions",
 		unit + "/usr/lib/etcd-wrapper --config-file etcd.yaml": "TLS restrictions",
-		unit + "/opt/etcd-v3.5.9":                              "",
+		unit + "/opt/etcd-v3.5.9-linux-amd64":                  "",
 
 		"name: shop\nservices: {etcd: {image: etcd}}":        `kind="Compose file" remedy="give --etcd-endpoint`,
 		"kind: StatefulSet\nscript: |\n  export ETCD_NAME=a": "StatefulSet",
