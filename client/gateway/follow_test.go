@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"io"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -10,11 +11,13 @@ import (
 )
 
 // connectsWithoutGRPC adds a client that is relayed in either mode. It sends too little for a member to refuse it.
-func (s *story) connectsWithoutGRPC() {
+func (s *story) connectsWithoutGRPC() net.Conn {
 	s.Cleanup(func() { time.Sleep(time.Second) }) // The picker releases its connections within a second.
-	if _, err := io.WriteString(s.connects(), "GET"); err != nil {
+	client := s.connects()
+	if _, err := io.WriteString(client, "GET"); err != nil {
 		s.Fatal(err)
 	}
+	return client
 }
 
 func TestFirstRelayedClientOfGRPCModeAvoidsAPartitionedMember(t *testing.T) {
@@ -45,10 +48,15 @@ func TestGRPCModeWarnsOnceRelayedClientsAreUnprotected(t *testing.T) {
 		if page := s.healthPage(); strings.Contains(page, "warning") {
 			s.Errorf("while nothing is relayed: %s", page)
 		}
-		s.connectsWithoutGRPC()
+		client := s.connectsWithoutGRPC()
 		time.Sleep(time.Minute)
 		if page := s.healthPage(); !strings.Contains(page, "warning members_unreachable: for relayed connections") {
 			s.Errorf("with a relayed client: %s", page)
+		}
+		client.Close()
+		time.Sleep(relayMemory + time.Second)
+		if page := s.healthPage(); strings.Contains(page, "warning") {
+			s.Errorf("long after that client: %s", page)
 		}
 	})
 	if n := strings.Count(logged.String(), "members_unreachable"); n != 1 {

@@ -57,6 +57,7 @@ type gateway struct {
 	order       order
 	relays      map[*relay]struct{}
 	mixed       map[*mixedConn]struct{}
+	lastRelayed time.Time     // When the latest relay ended.
 	briefHosts  []dialledHost // Newest first.
 }
 
@@ -227,6 +228,7 @@ func (g *gateway) serve(ctx context.Context, client net.Conn, inner alpn) {
 func (g *gateway) unregister(r *relay) {
 	if _, ok := g.relays[r]; ok {
 		delete(g.relays, r)
+		g.lastRelayed = time.Now()
 		g.order.release(r.endpoint)
 		connections.WithLabelValues(r.endpoint).Dec()
 	}

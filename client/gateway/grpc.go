@@ -32,6 +32,8 @@ const (
 	defaultMaxRequestBytes = 16 << 20
 	// reportInterval is how often /health and the metrics are brought up to date with the picker.
 	reportInterval = 250 * time.Millisecond
+	// relayMemory is how long the relay counts as in use after a client. A single request raises no shipped alert.
+	relayMemory = 5 * time.Minute
 	// stopGrace lets the calls in flight finish at shutdown. Streams never do.
 	stopGrace = time.Second
 )
@@ -141,11 +143,18 @@ func forRelayed(warnings []prober.Warning) (worded []prober.Warning) {
 	return worded
 }
 
-func (m *grpcMode) viewOf(s *prober.Snapshot) view {
+// relayWarnings returns none while the relay is not in use.
+func (m *grpcMode) relayWarnings() []prober.Warning {
 	m.mu.Lock()
-	ofRelay := m.view.warnings
-	m.mu.Unlock()
-	v := view{members: s.Members, warnings: discovery.MergeWarnings(s.Warnings, forRelayed(ofRelay)), quorum: s.Lost.IsZero()}
+	defer m.mu.Unlock()
+	if len(m.relays) == 0 && time.Since(m.lastRelayed) > relayMemory {
+		return nil
+	}
+	return forRelayed(m.view.warnings)
+}
+
+func (m *grpcMode) viewOf(s *prober.Snapshot) view {
+	v := view{members: s.Members, warnings: discovery.MergeWarnings(s.Warnings, m.relayWarnings()), quorum: s.Lost.IsZero()}
 	if len(s.Members) == 1 {
 		only := judgeOnlyMember(time.Now(), s, m.channel.GetState() == connectivity.Ready)
 		v.members, v.quorum = []prober.Member{only}, only.State == prober.Healthy
