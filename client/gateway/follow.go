@@ -120,9 +120,13 @@ func (g *gateway) openDiscovery(endpoints []prober.Endpoint) *discovery.Handle {
 }
 
 func (g *gateway) openProber(endpoints []prober.Endpoint) *prober.Handle {
+	log := g.log
+	if g.GRPC != nil {
+		log = log.With("for", "relay") // The picker logs its own view of the same members.
+	}
 	return prober.Open(prober.Config{
 		Endpoints: endpoints, StallTolerance: g.StallTolerance, SlowChecks: true,
-		Credentials: g.Credentials, Dial: g.dial, Identity: g.identity(), Login: g.login, Logger: g.log,
+		Credentials: g.Credentials, Dial: g.dial, Identity: g.identity(), Login: g.login, Logger: log,
 	})
 }
 

@@ -35,6 +35,7 @@ func TestGRPCGatewayExportsCallsAndFailovers(t *testing.T) {
 	for series, want := range map[string]int{
 		`grpc_server_handled_total{grpc_code="OK",` + put:              1,
 		`grpc_server_handled_total{grpc_code="InvalidArgument",` + put: 1,
+		`grpc_server_handled_total{grpc_code="Unavailable",` + put:     0,
 		`grpc_server_handling_seconds_count{` + put:                    2,
 
 		`grpc_server_started_total{grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"}`:            3,

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"maps"
+	"sync"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -14,6 +15,7 @@ type message = any
 // method says how to forward an RPC. Only what the picker has to read is decoded.
 type method struct {
 	label                   string // Its full name in the metrics.
+	firstCall               *sync.Once
 	unary                   bool
 	oneRequest              bool // Only the responses are a stream.
 	newRequest, newResponse func() message
@@ -34,7 +36,7 @@ func (r *leaderResponse) GetKv() *mvccpb.KeyValue { return r.PrevKv }
 func newMessage[T any]() message { return new(T) }
 
 var (
-	rawStream = method{label: "/unknown/unknown", newRequest: newMessage[rawRequest], newResponse: newMessage[rawResponse]}
+	rawStream = method{label: "/unknown/unknown", firstCall: new(sync.Once), newRequest: newMessage[rawRequest], newResponse: newMessage[rawResponse]}
 	rawUnary  = method{unary: true, newRequest: newMessage[rawRequest]}
 	methods   = knownMethods()
 )
@@ -78,7 +80,7 @@ func knownMethods() map[string]method {
 		pb.Lease_LeaseKeepAlive_FullMethodName: {newRequest: newMessage[pb.LeaseKeepAliveRequest], newResponse: newMessage[pb.LeaseKeepAliveResponse]},
 	})
 	for name, m := range known {
-		m.label = name
+		m.label, m.firstCall = name, new(sync.Once)
 		known[name] = m
 	}
 	return known
