@@ -93,7 +93,7 @@ type caller struct {
 	stopping context.Context
 }
 
-func (c Config) callerOf(ctx context.Context) caller {
+func (c *Config) callerOf(ctx context.Context) caller {
 	return caller{logins: &connectionOf(ctx).logins, stopping: c.Stopping}
 }
 

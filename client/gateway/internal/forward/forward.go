@@ -70,13 +70,14 @@ func NewServer(c Config) *grpc.Server {
 var errTooManyCalls = status.Errorf(codes.ResourceExhausted,
 	"quorumwise: the gateway takes %d calls at once on a connection: make fewer, or open more connections", MaxCalls)
 
-func (c Config) handle(s grpc.ServerStream) error {
+// handle passes only pointers down. With copies, the stack of each open stream doubles in size.
+func (c *Config) handle(s grpc.ServerStream) error {
 	name, _ := grpc.MethodFromServerStream(s)
 	m := methodOf(name)
 	return m.measure(s, func(_ any, s grpc.ServerStream) error { return c.forward(s, name, m) })
 }
 
-func (c Config) forward(s grpc.ServerStream, name string, m method) error {
+func (c *Config) forward(s grpc.ServerStream, name string, m *method) error {
 	client := connectionOf(s.Context())
 	defer client.calls.Add(-1)
 	if client.calls.Add(1) > MaxCalls {
@@ -97,7 +98,7 @@ func (c Config) forward(s grpc.ServerStream, name string, m method) error {
 	}
 }
 
-func (c Config) forwardUnary(ctx context.Context, s grpc.ServerStream, name string, request message) error {
+func (c *Config) forwardUnary(ctx context.Context, s grpc.ServerStream, name string, request message) error {
 	response := &rawResponse{}
 	if err := c.invoke(ctx, s, name, request, response); err != nil {
 		return err
@@ -105,7 +106,7 @@ func (c Config) forwardUnary(ctx context.Context, s grpc.ServerStream, name stri
 	return s.SendMsg(response)
 }
 
-func (c Config) invoke(ctx context.Context, s grpc.ServerStream, name string, request, response message) error {
+func (c *Config) invoke(ctx context.Context, s grpc.ServerStream, name string, request, response message) error {
 	if err := s.RecvMsg(request); err == io.EOF {
 		return status.Error(codes.Internal, "quorumwise: the call has no request message")
 	} else if err != nil {
@@ -115,7 +116,7 @@ func (c Config) invoke(ctx context.Context, s grpc.ServerStream, name string, re
 }
 
 // forwardLogin notes the result, but not the password.
-func (c Config) forwardLogin(ctx context.Context, s grpc.ServerStream, seen *logins) error {
+func (c *Config) forwardLogin(ctx context.Context, s grpc.ServerStream, seen *logins) error {
 	request, response := &pb.AuthenticateRequest{}, &pb.AuthenticateResponse{}
 	if err := c.invoke(ctx, s, pb.Auth_Authenticate_FullMethodName, request, response); err != nil {
 		seen.noteFailure(err)
@@ -126,7 +127,7 @@ func (c Config) forwardLogin(ctx context.Context, s grpc.ServerStream, seen *log
 }
 
 // forwardMemberList keeps the clients that follow the member list on the gateway.
-func (c Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) error {
+func (c *Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) error {
 	list := &pb.MemberListResponse{}
 	if err := c.invoke(ctx, s, pb.Cluster_MemberList_FullMethodName, &rawRequest{}, list); err != nil {
 		return err
@@ -145,7 +146,7 @@ func (c Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) erro
 
 var bothWays = &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
 
-func (c Config) forwardStream(ctx context.Context, client grpc.ServerStream, name string, m method) error {
+func (c *Config) forwardStream(ctx context.Context, client grpc.ServerStream, name string, m *method) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	member, err := c.Channel.NewStream(ctx, bothWays, name, grpc.WaitForReady(true), c.callerOf(ctx))
@@ -167,7 +168,7 @@ func (c Config) forwardStream(ctx context.Context, client grpc.ServerStream, nam
 }
 
 // forwardRequests leaves errors to the other direction. gRPC ends the client's stream if a request is bad.
-func forwardRequests(client grpc.ServerStream, member grpc.ClientStream, m method) {
+func forwardRequests(client grpc.ServerStream, member grpc.ClientStream, m *method) {
 	for {
 		request := m.newRequest()
 		err := client.RecvMsg(request)

@@ -38,15 +38,15 @@ func newMessage[T any]() message { return new(T) }
 var (
 	rawStream = method{label: "/unknown/unknown", firstCall: new(sync.Once), newRequest: newMessage[rawRequest], newResponse: newMessage[rawResponse]}
 	rawUnary  = method{unary: true, newRequest: newMessage[rawRequest]}
-	methods   = knownMethods()
+	methods   = labelled(knownMethods())
 )
 
 // methodOf takes an unknown method for a stream, which any call can be on the wire.
-func methodOf(name string) method {
+func methodOf(name string) *method {
 	if m, known := methods[name]; known {
 		return m
 	}
-	return rawStream
+	return &rawStream
 }
 
 func knownMethods() map[string]method {
@@ -79,9 +79,15 @@ func knownMethods() map[string]method {
 		pb.Watch_Watch_FullMethodName:          {newRequest: newMessage[pb.WatchRequest], newResponse: newMessage[pb.WatchResponse]},
 		pb.Lease_LeaseKeepAlive_FullMethodName: {newRequest: newMessage[pb.LeaseKeepAliveRequest], newResponse: newMessage[pb.LeaseKeepAliveResponse]},
 	})
+	return known
+}
+
+// labelled gives each method its own series in the metrics.
+func labelled(known map[string]method) map[string]*method {
+	byName := make(map[string]*method, len(known))
 	for name, m := range known {
 		m.label, m.firstCall = name, new(sync.Once)
-		known[name] = m
+		byName[name] = &m
 	}
-	return known
+	return byName
 }

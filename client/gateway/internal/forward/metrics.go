@@ -20,7 +20,7 @@ var measureUnary, measureStream = Metrics.UnaryServerInterceptor(), Metrics.Stre
 
 // measure runs the handler of a call. As interceptors of the server, the middleware would take every call for a
 // stream, and its labels from whatever name the client has sent.
-func (m method) measure(s grpc.ServerStream, handle grpc.StreamHandler) error {
+func (m *method) measure(s grpc.ServerStream, handle grpc.StreamHandler) error {
 	m.firstCall.Do(func() { Metrics.InitializeMetrics(m) }) // Prometheus would miss the first errors of each code.
 	if !m.unary {
 		return measureStream(nil, s, &grpc.StreamServerInfo{FullMethod: m.label, IsClientStream: !m.oneRequest, IsServerStream: true}, handle)
@@ -32,7 +32,7 @@ func (m method) measure(s grpc.ServerStream, handle grpc.StreamHandler) error {
 }
 
 // GetServiceInfo describes only m, so that a method which no client calls has no series.
-func (m method) GetServiceInfo() map[string]grpc.ServiceInfo {
+func (m *method) GetServiceInfo() map[string]grpc.ServiceInfo {
 	info := grpc.MethodInfo{Name: path.Base(m.label), IsClientStream: !m.unary && !m.oneRequest, IsServerStream: !m.unary}
 	return map[string]grpc.ServiceInfo{path.Base(path.Dir(m.label)): {Methods: []grpc.MethodInfo{info}}}
 }
