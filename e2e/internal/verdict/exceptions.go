@@ -51,7 +51,7 @@ var exceptions = []exception{
 	{name: "the gateway tries an expired JWT at each member", manual: "A client's JWT has expired", applies: trial.waitedForExpiredJWT},
 	{name: "the gateway hands a stream over", manual: "The gateway ends a watch stream", applies: trial.isFinalProgress},
 	{name: "the gateway reopens a stream for a refused watch", manual: "A watch of clientv3 has lost its permission", applies: trial.waitedForReopenedStream},
-	{name: "a client of the gateway cannot log in again", manual: "The client is not a clientv3 that has logged in", applies: trial.isWatchWithoutLogin},
+	{name: "a client of the gateway cannot log in again", manual: "The client is not clientv3, or did not log in", applies: trial.isWatchWithoutLogin},
 	{name: "clientv3 waits for a mutex with an old token", manual: "clientv3 adds a watch to an old stream", applies: trial.isLockOnStaleStream, eitherClient: true},
 	{name: "clientv3 hides an error from a slow reader", manual: "A watch of clientv3 ends while its reader is slow", applies: trial.isSilentEndBehindGateway, eitherClient: true},
 
