@@ -1,0 +1,123 @@
+package recipe
+
+import (
+	"fmt"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+)
+
+// Acquisition is the [Machine] of a Lock or Campaign call. Without contention, it makes one write. Otherwise it waits
+// for the deletion of the key just ahead of its own, and reads the queue again, until no key is ahead.
+type Acquisition struct {
+	name, key, value string
+	lease            int64
+
+	phase phase
+	// created and modified are the revisions of the key as the call last saw it, or zero if it did not exist. The
+	// create revision is its place in the queue, and the next write compares the mod revision.
+	created, modified int64
+	// written is the revision of the call's own last write. It is zero until the call has queued.
+	written int64
+	// ahead is the key to wait for while the phase is reading. It existed at the revision aheadAt.
+	ahead   string
+	aheadAt int64
+}
+
+// Acquire returns the machine of a call that queues for the named lock. The lease must not be zero.
+func Acquire(name string, lease int64, value string) *Acquisition {
+	return &Acquisition{name: name, key: fmt.Sprintf("%s/%x", name, lease), value: value, lease: lease}
+}
+
+// Key returns the caller's key.
+func (a *Acquisition) Key() []byte { return []byte(a.key) }
+
+// CreateRevision returns that of the caller's key, once the call has queued.
+func (a *Acquisition) CreateRevision() int64 { return a.created }
+
+// HasQueued reports whether the call knows that it has written its key.
+func (a *Acquisition) HasQueued() bool { return a.written != 0 }
+
+// Next implements [Machine].
+func (a *Acquisition) Next() Step {
+	switch a.phase {
+	case writing:
+		return Write{ifUnchanged(a.key, a.modified, a.put(), rangeOp(a.readQueue()))}
+	case reading:
+		return Read{Request: a.readQueue(), After: &Deletion{Key: []byte(a.ahead), Revision: a.aheadAt}}
+	case placeLost:
+		return PlaceLost
+	}
+	return Done
+}
+
+// put sets the caller's value only in its first write. A later one must not undo what another call has proclaimed.
+func (a *Acquisition) put() *pb.RequestOp {
+	put := &pb.PutRequest{Key: a.Key(), Lease: a.lease, IgnoreValue: a.HasQueued()}
+	if !put.IgnoreValue {
+		put.Value = []byte(a.value)
+	}
+	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}}
+}
+
+// readQueue asks for the caller's key and the one just ahead of it, in that order. A key that is being created is the
+// newest, so zero rightly sets no limit on the create revision.
+func (a *Acquisition) readQueue() *pb.RangeRequest {
+	return &pb.RangeRequest{
+		Key: []byte(a.name + "/"), RangeEnd: []byte(a.name + "0"), // "0" is the byte after "/".
+		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND, MaxCreateRevision: a.created,
+		Limit: 2, KeysOnly: true,
+	}
+}
+
+// OnWrite implements [Machine]. A key that is not as expected was written by an earlier attempt, or by another call
+// with the same lease. A call that has not queued yet takes that key over, and with it its place in the queue.
+func (a *Acquisition) OnWrite(r *pb.TxnResponse) {
+	if r.GetSucceeded() {
+		queue := lastRange(r)
+		a.created, a.written = keyAt(queue, 0).GetCreateRevision(), r.GetHeader().GetRevision()
+		a.onQueue(queue, a.written)
+		return
+	}
+	key := currentKey(r)
+	if a.HasQueued() && !a.hasPlace(key) {
+		a.phase = placeLost
+		return
+	}
+	a.created, a.modified = key.GetCreateRevision(), key.GetModRevision()
+}
+
+// OnRead implements [Machine].
+func (a *Acquisition) OnRead(r *pb.RangeResponse) { a.onQueue(r, r.GetHeader().GetRevision()) }
+
+// onQueue takes the result of [Acquisition.readQueue] at a revision.
+func (a *Acquisition) onQueue(queue *pb.RangeResponse, revision int64) {
+	own, ahead := keyAt(queue, 0), keyAt(queue, 1)
+	switch {
+	case !a.hasPlace(own):
+		a.phase = placeLost
+	case ahead != nil:
+		a.phase, a.ahead, a.aheadAt = reading, string(ahead.GetKey()), revision
+	case !a.wroteLast(own):
+		a.phase, a.modified = writing, own.GetModRevision()
+	default:
+		a.phase = done
+	}
+}
+
+// hasPlace is the first rule of the package comment. The key may be nil.
+func (a *Acquisition) hasPlace(key *mvccpb.KeyValue) bool {
+	return key != nil && key.GetCreateRevision() == a.created
+}
+
+// wroteLast is the second rule of the package comment.
+func (a *Acquisition) wroteLast(key *mvccpb.KeyValue) bool { return key.GetModRevision() == a.written }
+
+// Withdrawal returns the write that leaves the queue if the call is abandoned now, or nil if there is nothing to
+// delete. It deletes the key only if no other call has written it since, and so cannot hit a holder.
+func (a *Acquisition) Withdrawal() *pb.TxnRequest {
+	if !a.HasQueued() || a.phase == done {
+		return nil
+	}
+	return deleteIfUnchanged(a.key, a.written)
+}

@@ -1,0 +1,125 @@
+package recipe
+
+import (
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// behindRival returns a store in which the rival holds the lock.
+func behindRival() *store {
+	s := &store{revision: 1}
+	s.put(&pb.PutRequest{Key: []byte(rivalKey)})
+	return s
+}
+
+// expectResult fails unless the machine ends with the result after exactly so many requests.
+func expectResult(t *testing.T, s *store, m Machine, requests int, want Result) {
+	t.Helper()
+	for i := range requests {
+		if result, hasEnded := m.Next().(Result); hasEnded {
+			t.Fatalf("the call ends with %v after %d requests, want %d", result, i, requests)
+		}
+		s.answer(m)
+	}
+	if got := m.Next(); got != Step(want) {
+		t.Fatalf("after %d requests the next step is %#v, want the result %v", requests, got, want)
+	}
+}
+
+func TestUncontendedLockTakesOneRequestAndUnlockTwo(t *testing.T) {
+	s := &store{revision: 1}
+	expectResult(t, s, Acquire(lockName, ownerLease, ""), 1, Done)
+	expectResult(t, s, Unlock(ownerKey), 2, Done)
+	if s.owner.exists() {
+		t.Error("the key is left")
+	}
+	expectResult(t, s, Unlock(ownerKey), 1, Done)
+}
+
+func TestWaiterWatchesTheKeyAheadAndThenReadsOnce(t *testing.T) {
+	s, a := behindRival(), Acquire(lockName, ownerLease, "")
+	s.answer(a)
+	if wait := a.Next().(Read).After; string(wait.Key) != rivalKey || wait.Revision != s.revision {
+		t.Errorf("the call waits for %s from revision %d, want %s from %d", wait.Key, wait.Revision, rivalKey, s.revision)
+	}
+	s.delete([]byte(rivalKey))
+	expectResult(t, s, a, 1, Done)
+	if a.Withdrawal() != nil {
+		t.Error("a holder would withdraw")
+	}
+}
+
+func TestAbandonedWaiterLeavesTheQueue(t *testing.T) {
+	s, a := behindRival(), Acquire(lockName, ownerLease, "")
+	s.answer(a)
+	if s.txn(a.Withdrawal()); s.owner.exists() {
+		t.Error("the key is left")
+	}
+}
+
+func TestRepeatedCallKeepsItsPlaceAndSetsItsValue(t *testing.T) {
+	s, first, second := behindRival(), Acquire(lockName, ownerLease, "old"), Acquire(lockName, ownerLease, "new")
+	s.answer(first)
+	place := s.owner.created
+	s.answer(second)
+	s.answer(second)
+	s.txn(first.Withdrawal())
+	s.delete([]byte(rivalKey))
+	expectResult(t, s, second, 1, Done)
+	if s.owner.created != place || second.CreateRevision() != place || s.owner.value != "new" {
+		t.Errorf("the key is %+v, want the create revision %d and the new value", s.owner, place)
+	}
+}
+
+func TestCallThatFindsAWithdrawalUnderWayQueuesAgain(t *testing.T) {
+	s, first, second := behindRival(), Acquire(lockName, ownerLease, ""), Acquire(lockName, ownerLease, "")
+	s.answer(first)
+	s.answer(second)
+	s.txn(first.Withdrawal())
+	s.delete([]byte(rivalKey))
+	expectResult(t, s, second, 2, Done)
+}
+
+func TestWaiterKeepsAValueThatWasProclaimedMeanwhile(t *testing.T) {
+	s, a := behindRival(), Acquire(lockName, ownerLease, "old")
+	s.answer(a)
+	s.delete([]byte(rivalKey))
+	s.put(&pb.PutRequest{Key: []byte(ownerKey), Value: []byte("proclaimed")})
+	if expectResult(t, s, a, 2, Done); s.owner.value != "proclaimed" {
+		t.Errorf("the value is %q", s.owner.value)
+	}
+}
+
+func TestWaiterWhoseKeyIsDeletedLosesItsPlace(t *testing.T) {
+	s, a := behindRival(), Acquire(lockName, ownerLease, "")
+	s.answer(a)
+	s.delete([]byte(ownerKey))
+	expectResult(t, s, a, 1, PlaceLost)
+}
+
+func TestUnlockOutlastsAWriteOfItsKeyButSparesTheNextTurn(t *testing.T) {
+	s, own := &store{revision: 1}, &pb.PutRequest{Key: []byte(ownerKey)}
+	s.put(own)
+	overtaken, outdated := Unlock(ownerKey), Unlock(ownerKey)
+	s.answer(overtaken)
+	s.answer(outdated)
+	s.put(own)
+	if expectResult(t, s, overtaken, 2, Done); s.owner.exists() {
+		t.Fatal("the key is left")
+	}
+	s.put(own)
+	if expectResult(t, s, outdated, 1, Done); !s.owner.exists() {
+		t.Error("the key of the next turn is deleted")
+	}
+}
+
+func TestResignSparesAKeyWithAnotherRevision(t *testing.T) {
+	s := &store{revision: 1}
+	s.put(&pb.PutRequest{Key: []byte(ownerKey)})
+	for _, revision := range []int64{0, s.owner.created - 1} {
+		if expectResult(t, s, Resign(ownerKey, revision), 1, Done); !s.owner.exists() {
+			t.Fatalf("the revision %d deletes the key", revision)
+		}
+	}
+}
