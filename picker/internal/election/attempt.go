@@ -21,6 +21,8 @@ type attempt struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
+	// results has room for the one receive that is under way. So no goroutine waits for a caller who has stopped reading.
+	results  chan result
 	answered time.Time // When it had its first response. Only RecvMsg uses it.
 
 	mu      sync.Mutex // Guards the following.
@@ -31,12 +33,13 @@ type attempt struct {
 // result is a response, or the end of an attempt.
 type result struct {
 	from     *attempt
+	opened   grpc.ClientStream // The next response comes from it.
 	response message
 	err      error
 }
 
 func (s *stream) newAttempt() *attempt {
-	a := &attempt{owner: s}
+	a := &attempt{owner: s, results: make(chan result, 1)}
 	a.ctx, a.cancel = context.WithCancel(s.ctx)
 	return a
 }
@@ -77,7 +80,7 @@ func (a *attempt) open() (*send.Stream, error) {
 	return send.OpenStream(a.ctx, config)
 }
 
-// run opens and serves a replacement. etcd does not say that it has refused a token, so the first failure causes a login.
+// run opens a replacement, and receives its first response. etcd does not say that it has refused a token, so the first failure causes a login.
 func (a *attempt) run(earlierFailures int) {
 	if earlierFailures == 1 {
 		a.owner.logIn(a.ctx)
@@ -90,7 +93,7 @@ func (a *attempt) run(earlierFailures int) {
 	}
 	opened, err := a.open()
 	if err != nil {
-		a.report(nil, err)
+		a.results <- result{from: a, err: err}
 		return
 	}
 	_ = opened.SendMsg(a.owner.request) // RecvMsg reports a failure to send.
@@ -98,17 +101,9 @@ func (a *attempt) run(earlierFailures int) {
 	a.receive(opened)
 }
 
+// receive waits for one response, or for the end of the stream.
 func (a *attempt) receive(opened grpc.ClientStream) {
-	for err := error(nil); err == nil; {
-		response := reflect.New(a.owner.responseType).Interface()
-		err = opened.RecvMsg(response)
-		a.report(response, err)
-	}
-}
-
-func (a *attempt) report(response message, err error) {
-	select {
-	case a.owner.results <- result{a, response, err}:
-	case <-a.ctx.Done():
-	}
+	response := reflect.New(a.owner.responseType).Interface()
+	err := opened.RecvMsg(response)
+	a.results <- result{from: a, opened: opened, response: response, err: err}
 }

@@ -72,7 +72,6 @@ type stream struct {
 	request    message
 	requested  chan struct{} // Closed once there is a request.
 	advised    chan struct{} // The advice for some attempt has changed.
-	results    chan result
 
 	// Only RecvMsg uses the following.
 	responseType reflect.Type
@@ -87,7 +86,7 @@ type stream struct {
 
 // Open opens an Observe stream, whose goroutines end with ctx or when RecvMsg fails. logIn renews the caller's token if it can.
 func Open(ctx context.Context, config send.StreamConfig, logIn func(context.Context)) (grpc.ClientStream, error) {
-	s := &stream{config: config, logIn: logIn, requested: make(chan struct{}), advised: make(chan struct{}, 1), results: make(chan result)}
+	s := &stream{config: config, logIn: logIn, requested: make(chan struct{}), advised: make(chan struct{}, 1)}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	s.first = s.newAttempt()
 	opened, err := s.first.open()
@@ -115,22 +114,35 @@ func (s *stream) RecvMsg(m message) error {
 		s.running.Go(func() { s.first.receive(s.ClientStream) })
 	}
 	for s.err == nil {
-		select {
-		case <-s.followAdvice():
-			s.promote()
-		case <-s.advised:
-		case <-s.ctx.Done():
-			s.err = status.FromContextError(s.ctx.Err()).Err()
-		case r := <-s.results:
-			if s.take(r) {
-				reflect.ValueOf(m).Elem().Set(reflect.ValueOf(r.response).Elem())
-				return nil
-			}
+		if r, arrived := s.awaitResult(); arrived && s.take(r) {
+			reflect.ValueOf(m).Elem().Set(reflect.ValueOf(r.response).Elem())
+			return nil
 		}
 	}
 	s.cancel()
 	s.running.Wait()
 	return s.err
+}
+
+// awaitResult returns the next result of either attempt, or false if something else has happened first.
+func (s *stream) awaitResult() (_ result, arrived bool) {
+	takeover := s.followAdvice()
+	var fromReplacement <-chan result
+	if s.replacement != nil {
+		fromReplacement = s.replacement.results
+	}
+	select {
+	case r := <-s.current.results:
+		return r, true
+	case r := <-fromReplacement:
+		return r, true
+	case <-takeover:
+		s.promote()
+	case <-s.advised:
+	case <-s.ctx.Done():
+		s.err = status.FromContextError(s.ctx.Err()).Err()
+	}
+	return result{}, false
 }
 
 // followAdvice keeps one replacement for as long as the stream should move. It returns when that takes over, or nil.
@@ -156,13 +168,11 @@ func (s *stream) followAdvice() <-chan time.Time {
 
 // take reports whether the caller gets the response of a result.
 func (s *stream) take(r result) bool {
-	switch {
-	case r.from != s.current && r.from != s.replacement:
-		return false
-	case r.err != nil:
+	if r.err != nil {
 		s.onEnd(r.from, r.err)
 		return false
 	}
+	s.running.Go(func() { r.from.receive(r.opened) })
 	value, isFirst := proclamationOf(r.response), r.from.answered.IsZero()
 	if isFirst {
 		r.from.answered = time.Now()
