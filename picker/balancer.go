@@ -86,6 +86,7 @@ func (p *policy) run() {
 	for {
 		select {
 		case <-p.done:
+			sendLastWrites(loop.TakeLastWrites())
 			return
 		case <-loop.Checked():
 			loop.WakeWrites()

@@ -17,6 +17,7 @@
 //	adoption.go      whether the discovered members belong to this client's cluster
 //	liveness.go      when it is pinged and replaced
 //	check.go         how it is checked before a write
+//	lastwrites.go    what is sent on it when the client is closed
 //	reachability.go  what Health says while it cannot be made
 //	report.go        how Health and the metrics stay current; directory.go finds the report of a channel
 //	only.go          what they say about an only endpoint
@@ -32,6 +33,7 @@
 //	watch     moves watch streams, with resume as its pure core
 //	lease     moves keepalive streams
 //	election  moves Observe streams
+//	lock      answers the lock and election RPCs, with recipe as its pure core; chain hides its calls from interceptors
 //	token     finds the token of a call; tokenrefresh keeps those of the gateway's clients alive
 //	schedule  says when a rule is due again
 //	dial      opens and observes sockets

@@ -7,20 +7,26 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
+	"github.com/quorumwise/quorumwise/picker/internal/chain"
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/picker/internal/download"
 	"github.com/quorumwise/quorumwise/picker/internal/election"
 	"github.com/quorumwise/quorumwise/picker/internal/lease"
+	"github.com/quorumwise/quorumwise/picker/internal/lock"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/watch"
 )
 
 // Unary is the interceptor for unary calls. It tells the policy what kind of request each call is.
-// It repeats reads and logins, and writes only if they are certainly in no raft log.
+// It repeats reads and logins, and writes only if they are certainly in no raft log. It answers the Lock, Unlock,
+// Campaign and Resign RPCs itself, with calls that can fail over.
 func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	opts, first := interceptOnce(cc, opts)
-	if !first {
+	switch {
+	case !first:
 		return invoke(ctx, method, req, reply, cc, opts...)
+	case lock.Answers(method):
+		return lock.Answer(ctx, chain.Call{Method: method, Request: req, Reply: reply, Channel: cc, Next: invoke, Options: opts})
 	}
 	return send.Unary(ctx, method, req, reply, cc, invoke, opts...)
 }

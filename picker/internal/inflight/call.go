@@ -65,6 +65,8 @@ type Policy interface {
 	HasUntried(rpc.Request, Refusers) bool
 	// RunningSince returns since when the cluster has certainly not been restored, or nil.
 	RunningSince() *time.Time
+	// LastWrites returns what it sends when its channel is closed.
+	LastWrites() *LastWrites
 }
 
 // Refusers are the members that have refused a request which another member may accept. It can try each once.
@@ -179,7 +181,7 @@ func (s *send) init(c *Call) *send {
 		if c.Kind == rpc.Write && info.Err != nil && c.Err() != nil {
 			s.conn.AbandonWrite()
 		}
-		s.conn.remove(s, info.Err)
+		s.conn.remove(s)
 		if s == &c.spare {
 			c.spareBusy.Store(false)
 		}

@@ -21,7 +21,6 @@ type Conn struct {
 
 	Quorum    Quorum
 	Writes    WriteLatency
-	Locks     LockKeys
 	Streams   StreamLimit
 	IsEjected atomic.Bool              // As of the latest step.
 	Progress  atomic.Pointer[Progress] // The latest reply on any of its watch streams.
@@ -62,10 +61,7 @@ func (m *Conn) LastReceived() time.Time {
 func (m *Conn) add(s *send) {
 	c := s.call
 	m.inFlight[c.Kind].Add(1)
-	if c.Kind == rpc.Lock {
-		m.Locks.begin(s.placed.Started, c.Key)
-	}
-	if c.holdsStream() && m.Streams.take() && m.OnUse != nil {
+	if c.Stream != nil && m.Streams.take() && m.OnUse != nil {
 		m.OnUse()
 	}
 	m.mu.Lock()
@@ -77,12 +73,9 @@ func (m *Conn) add(s *send) {
 	m.usage.note(s.placed.Started, useOf(c.Request, c.Required != nil), m.OnUse)
 }
 
-func (m *Conn) remove(s *send, err error) {
+func (m *Conn) remove(s *send) {
 	m.inFlight[s.call.Kind].Add(-1)
-	if s.call.Kind == rpc.Lock {
-		m.Locks.end(time.Now(), s.call.Key, rpc.EndsLikeAContext(err))
-	}
-	if s.call.holdsStream() {
+	if s.call.Stream != nil {
 		m.Streams.release()
 	}
 	m.mu.Lock()
@@ -167,17 +160,15 @@ func (m *Conn) NoteInterest(now time.Time) {
 
 // Use returns how much the client depends on the connection, and schedules a step for when that falls.
 func (m *Conn) Use(wake *schedule.Schedule) prober.Usage {
-	hasLockKeys := m.Locks.Any()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	hasBusyCalls := m.Count(rpc.Read, rpc.Login, rpc.Write, rpc.Check) > 0
-	return m.usage.report(hasBusyCalls, m.newest != nil || hasLockKeys, wake)
+	return m.usage.report(hasBusyCalls, m.newest != nil, wake)
 }
 
-// isNeeded reports whether a reset would fail a call that somebody waits for, and that cannot be repeated. The
-// repetition of a lock needs the connection too, although it has not begun yet.
+// isNeeded reports whether a reset would fail a call that somebody waits for, and that cannot be repeated.
 func (m *Conn) isNeeded() bool {
-	return m.Locks.Any() || slices.ContainsFunc(m.calls(), func(c CallState) bool {
+	return slices.ContainsFunc(m.calls(), func(c CallState) bool {
 		continuesElsewhere := c.Reopened() || c.Mover != nil && m.IsEjected.Load()
 		return !c.Repeatable() && !continuesElsewhere && c.Kind != rpc.Check
 	})
@@ -190,19 +181,12 @@ func (m *Conn) AbandonWrite() {
 	}
 }
 
-// Close ends the calls and resets the socket, and reports false if locks keep it open. It is for a connection that
-// the policy no longer has.
-func (m *Conn) Close(why error) (closed bool) {
+// Close ends the calls and resets the socket. It is for a connection that the policy no longer has.
+func (m *Conn) Close(why error) {
 	for _, state := range m.calls() {
-		if state.Kind != rpc.Lock {
-			state.Call.End(why)
-		}
-	}
-	if m.Count(rpc.Lock) > 0 {
-		return false
+		state.Call.End(why)
 	}
 	if socket := m.socket.Swap(nil); socket != nil {
 		socket.Abort()
 	}
-	return true
 }

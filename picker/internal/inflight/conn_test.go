@@ -24,7 +24,7 @@ func TestSocketIsNotResetUnderACallThatCannotBeRepeated(t *testing.T) {
 		Kind   rpc.Kind
 		resets bool
 	}{
-		"a write": {rpc.Write, false}, "a lock": {rpc.Lock, false}, "a download": {rpc.Download, false},
+		"a write": {rpc.Write, false}, "a job": {rpc.Job, false}, "a download": {rpc.Download, false},
 		"a read": {rpc.Read, true}, "a watch": {rpc.Watch, true}, "a check": {rpc.Check, true},
 	} {
 		m, _, _ := dialedConn(t)

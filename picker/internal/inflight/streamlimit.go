@@ -6,18 +6,16 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/net/http2"
-
-	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
-// StreamLimit compares the long-lived calls of a connection with the number of HTTP/2 streams that its member allows.
+// StreamLimit compares the streams of a connection with the number of HTTP/2 streams that its member allows.
 // gRPC tells neither that number, nor that a call waits for a free stream.
 type StreamLimit struct {
 	// InPlainText has the limit read without TLS too. gRPC then needs 32 kB more, and no etcd has a limit there by default.
 	InPlainText bool
 
 	limit atomic.Int64 // Zero if there is none, or it is unknown.
-	held  atomic.Int64 // It includes the calls that wait.
+	held  atomic.Int64 // It includes the streams that wait.
 }
 
 // Reached returns the limit, and whether no stream is left for another call.
@@ -25,9 +23,6 @@ func (l *StreamLimit) Reached() (limit int64, reached bool) {
 	limit = l.limit.Load()
 	return limit, limit > 0 && l.held.Load() >= limit
 }
-
-// holdsStream reports whether a call can last for any length of time.
-func (c *Call) holdsStream() bool { return c.Stream != nil || c.Kind == rpc.Lock }
 
 // take reports whether the stream was the last one.
 func (l *StreamLimit) take() bool { return l.held.Add(1) == l.limit.Load() }

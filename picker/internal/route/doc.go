@@ -7,7 +7,7 @@
 //	picker.go      assigns each call
 //	gate.go        where and when a write goes; checker.go makes the checks that it waits for
 //	eject.go       when calls are ended; slow.go has what a slow leader keeps, and spread.go when watches return
-//	lock.go        where a repeated Lock or Campaign goes; newest.go and refusal.go are the other exceptions
+//	newest.go      which reads follow the newest revision; refusal.go has where a call goes whose token was refused
 //	routes.go      which members get which calls
 //	candidate.go   how members are ranked
 //

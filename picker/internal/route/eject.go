@@ -128,8 +128,6 @@ func newSituation(v verdict, health prober.Member, t inflight.Traffic, l leaders
 
 func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 	switch {
-	case c.Kind == rpc.Lock:
-		return time.Time{}, false // Cancelling it can give the lock two holders, see lock.go.
 	case s.verdict == keep, s.health.State == StateFallback:
 		// Nothing is wrong with a shared endpoint, so only what the application cannot notice moves.
 		return time.Time{}, false
@@ -144,7 +142,7 @@ func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 	case s.verdict != eject, leaderIsOnlySlow(s.health):
 		return time.Time{}, false
 	case c.Kind == rpc.Job, c.Downloading:
-		// They need no quorum and cannot be resumed. They end with the connection to a dead member.
+		// They cannot be resumed, and most need no quorum. They end with the connection to a dead member.
 		return time.Time{}, false
 	case c.Kind == rpc.Write:
 		return s.abandonWriteAt(c), !steppedDownSlowly(c, s.writeLatency, s.leadership)

@@ -89,7 +89,6 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 		{"write, failed follower or previous leader", flying(rpc.Write), eject, follower, time.Hour, 600 * ms},
 		{"compaction, slow leader", flying(rpc.Blocking), eject, slowLeader, time.Hour, notEnded},
 		{"compaction, failed member", flying(rpc.Blocking), eject, follower, time.Hour, 1700 * ms},
-		{"Lock, failed member", flying(rpc.Lock), eject, follower, time.Hour, notEnded},
 		{"Defragment", flying(rpc.Job), eject, follower, time.Hour, notEnded},
 		{"Snapshot without a response at a suspect member", flying(rpc.Download), moveReads, follower, time.Hour, notEnded},
 		{"Snapshot without a response", flying(rpc.Download), eject, follower, time.Hour, 0},
@@ -115,7 +114,6 @@ func TestCallsAfterALeaderChange(t *testing.T) {
 		{"write to the previous leader", flying(rpc.Write), abandonAfter},
 		{"write to the new leader", fresh, notEnded},
 		{"login", flying(rpc.Login), leaderNewsDelay},
-		{"Lock", flying(rpc.Lock), notEnded},
 		{"watch", flying(rpc.Watch), notEnded},
 	} {
 		if got := endedAfter(keep, prober.Member{}, inflight.Traffic{Calls: []inflight.CallState{tt.call}}, stepTime); got != tt.want {

@@ -58,8 +58,6 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	l.spreading = l.spreading.observe(now, all)
 	r, next := planRoutes(now, t.Snapshot, all, t.Nearest)
 	wake := &schedule.Schedule{Now: now, Next: next}
-	r.retired = retired
-	l.unpinLocks(all, wake)
 	p := &picker{routes: r, shared: l.shared, gate: planGate(&r, wake), checker: l.checker, created: now, report: t.Report, child: t.Overall.Picker}
 	l.shared.latest.Store(&p.routes)
 	l.published = balancer.State{ConnectivityState: t.Overall.ConnectivityState, Picker: p}
@@ -89,24 +87,6 @@ func (l *Loop) noteRetired(now time.Time, all []candidate) (retired []candidate)
 	return retired
 }
 
-// unpinLocks forgets the keys that their member has had the time to delete. Nothing more can be learned about a
-// member without an endpoint, so its time runs from the removal.
-func (l *Loop) unpinLocks(all []candidate, wake *schedule.Schedule) {
-	for conn, record := range l.conns {
-		since := record.removed
-		switch member := wayTo(record.candidate(conn), all); {
-		case member == nil:
-		case member.health.NotInCluster:
-			since = member.health.Since
-		default:
-			since = l.conns[member.conn].usableSince
-		}
-		if !since.IsZero() {
-			conn.Locks.ForgetDeleted(since, wake)
-		}
-	}
-}
-
 // updateLinks records the state of the connections and returns the members as candidates.
 func (l *Loop) updateLinks(now time.Time, t Topology) []candidate {
 	all := make([]candidate, len(t.Conns))
@@ -123,11 +103,6 @@ func (l *Loop) updateLinks(now time.Time, t Topology) []candidate {
 		}
 		record.health, record.unresponsive, record.answered = c.Health, c.Unresponsive, c.Answered
 		all[i] = record.candidate(c.Conn)
-		if all[i].rank() < rankFailing && t.Snapshot.Lost.IsZero() {
-			record.usableSince = cmp.Or(record.usableSince, now)
-		} else {
-			record.usableSince = time.Time{}
-		}
 	}
 	return all
 }
@@ -174,14 +149,12 @@ func (l *Loop) retire(conn *inflight.Conn, all []candidate, wake *schedule.Sched
 	t := conn.Traffic()
 	endChecks(t.Calls)
 	v := record.judgeRemoved(all, len(t.Calls) > 0, wake)
-	switch {
-	case v < vacate || len(t.Calls) > 0 && !record.isDead(t.LastReceived, wake):
+	if v < vacate || len(t.Calls) > 0 && !record.isDead(t.LastReceived, wake) {
 		l.apply(candidate{conn: conn, health: prober.Member{Since: record.removed}}, v, t, errNoEndpoint, 0, wake)
-	case conn.Close(record.reasonForClosing()) && !conn.Locks.Any():
-		delete(l.conns, conn)
-	default:
-		wake.WakeIfPending(wake.Now.Add(maxPoll))
+		return
 	}
+	conn.Close(record.reasonForClosing())
+	delete(l.conns, conn)
 }
 
 func (r *connRecord) reasonForClosing() error {
@@ -189,6 +162,14 @@ func (r *connRecord) reasonForClosing() error {
 		return errReplaced
 	}
 	return errNoEndpoint
+}
+
+// TakeLastWrites returns the writes to send before [Loop.Close], and the connection for them, which may be nil.
+func (l *Loop) TakeLastWrites() (ready balancer.Picker, _ []*inflight.LastWrite) {
+	if p, _ := l.published.Picker.(*picker); p != nil && p.gate.best != nil {
+		ready = p.gate.best.picker
+	}
+	return ready, l.shared.lastWrites.Take()
 }
 
 // Close ends the checks. It gives the connections a moment to end in order, and then resets them.

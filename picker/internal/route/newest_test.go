@@ -77,7 +77,7 @@ func TestReadFollowsALeaderInDoubtOnlyWhileItAnswers(t *testing.T) {
 	}
 }
 
-// A member that has restarted knows no earlier token, and has the fewest locks.
+// A member that has restarted knows no earlier token.
 func TestCallWithAnUnknownTokenTriesTheOtherMembers(t *testing.T) {
 	for method, tt := range map[string]struct {
 		message proto.Message
@@ -85,12 +85,9 @@ func TestCallWithAnUnknownTokenTriesTheOtherMembers(t *testing.T) {
 	}{
 		pb.KV_Range_FullMethodName: {&pb.RangeRequest{Serializable: true}, "2013"},
 		pb.KV_Put_FullMethodName:   {&pb.PutRequest{}, "0123"},
-		"/v3lockpb.Lock/Lock":      {nil, "2013"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := pickerOfAll("*H H H S U E h")
-			carry(p.all[0].conn, rpc.Lock, 5)
-			carry(p.all[1].conn, rpc.Lock, 5)
 			answered(p, 2, rpc.Login, 10)
 			tried := ""
 			invoke := func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {

@@ -16,10 +16,9 @@ import (
 // connRecord is what the loop remembers about a connection between steps.
 type connRecord struct {
 	link
-	health      prober.Member // as last known
-	usableSince time.Time     // zero while its member may be unable to commit a write
-	verdict     verdict
-	removed     time.Time // when it ceased to be part of the topology
+	health  prober.Member // as last known
+	verdict verdict
+	removed time.Time // when it ceased to be part of the topology
 }
 
 func (r *connRecord) candidate(conn *inflight.Conn) candidate {

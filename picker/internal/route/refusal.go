@@ -29,7 +29,7 @@ func (c candidate) mayStillAnswer() bool {
 
 // avoidRefusers replaces the usual choice if that member has refused the call already.
 func (r *routes) avoidRefusers(c *inflight.Call, usual *candidate) *candidate {
-	if _, isPinned := r.pinnedMember(c.Key); isPinned || !slices.Contains(c.Refusers, usual.conn) {
+	if !slices.Contains(c.Refusers, usual.conn) {
 		return usual
 	}
 	if other := r.untried(c.Request, c.Refusers); other != nil {

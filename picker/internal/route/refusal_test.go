@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -38,21 +37,6 @@ func TestWhoIsTriedAfterARefusal(t *testing.T) {
 		if got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
 		}
-	}
-}
-
-// The first call may still delete the key at its member, see lock.go.
-func TestRefusedLockStaysAtTheMemberThatMayDeleteItsKey(t *testing.T) {
-	p, r := pickerOfAll("*H H H"), rpc.Request{Kind: rpc.Lock, Key: rpc.LockKey{Name: "name", Lease: 1}}
-	member := &p.all[1]
-	inflight.NewCall(t.Context(), r).Track(member.conn, inflight.Placement{Started: time.Now()})
-	again := inflight.NewCall(t.Context(), r)
-	again.Refusers = inflight.Refusers{member.conn}
-	if err := pick(again, p); err != nil || connOf(again) != member.conn {
-		t.Fatalf("the call goes to %v (%v), want member 1", connOf(again), err)
-	}
-	if _, tryAnother := again.Refused(again.Refusers); tryAnother {
-		t.Error("the call would be sent to that member for ever")
 	}
 }
 

@@ -22,7 +22,6 @@ const (
 type routes struct {
 	snapshot *prober.Snapshot
 	all      []candidate
-	retired  []candidate // the connections that have left the topology, as they were then
 
 	calls   []candidate // get every call that the fields below do not cover
 	local   []candidate // get watches and serializable reads

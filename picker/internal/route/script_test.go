@@ -79,7 +79,7 @@ var scriptRequests = map[string]rpc.Request{
 	"timed-write": {Kind: rpc.Write, Timeout: time.Minute}, "hurried-write": {Kind: rpc.Write, Timeout: time.Second},
 	"strict-write": {Kind: rpc.Write, Timeout: time.Minute}, "tight-write": {Kind: rpc.Write, Timeout: 100 * ms},
 	"get": rpc.Classify(pb.KV_Range_FullMethodName, &pb.RangeRequest{}), "members": rpc.OfMethod(pb.Cluster_MemberList_FullMethodName),
-	"lock": {Kind: rpc.Lock, Key: rpc.LockKey{Name: "name", Lease: 1}}, "other-lock": {Kind: rpc.Lock, Key: rpc.LockKey{Name: "name", Lease: 2}}, "compaction": {Kind: rpc.Blocking},
+	"compaction": {Kind: rpc.Blocking},
 	"defragment": {Kind: rpc.Job}, "watch": {Kind: rpc.Watch}, "raw-watch": {Kind: rpc.Watch}, "keepalive": {Kind: rpc.Keepalive}, "observe": {Kind: rpc.Other},
 }
 
@@ -132,7 +132,6 @@ func newSimulation(t *testing.T) *simulation {
 	s.loop = NewLoop(func(state balancer.State) { s.picker = state.Picker.(*picker) }, answerCheck)
 	t.Cleanup(s.loop.checker.close)
 	s.loop.spreading.jitter = 0
-	s.loop.shared.turns.locks.Store(0)
 	s.loop.shared.turns.writes.Store(0)
 	for i, name := range []string{"a", "b", "c"} {
 		s.quorums[name] = newScriptQuorum()
@@ -197,9 +196,6 @@ func (s *simulation) changeMember(name, what, value string) {
 		m.Health.State, m.Health.Since, m.Health.Reason, m.Health.Draining = prober.State(what), time.Now(), "as scripted", false
 	case "draining":
 		m.Health.State, m.Health.Since, m.Health.Reason, m.Health.Draining = prober.Excluded, time.Now(), "drains", true
-	case "outside":
-		s.changeMember(name, "excluded", "")
-		m.Health.NotInCluster = true
 	case "replaced":
 		s.step()
 		m.Conn = &inflight.Conn{Address: name}

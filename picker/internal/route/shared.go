@@ -12,7 +12,7 @@ import (
 // turns holds a policy's round-robin positions. Costly requests have their own, so that no
 // pattern of cheap calls in between can keep them on one member.
 type turns struct {
-	ranged, logins, writes, locks, rest atomic.Uint32
+	ranged, logins, writes, rest atomic.Uint32
 }
 
 // shared is what outlasts the routes of a policy. It implements [inflight.Policy].
@@ -20,13 +20,15 @@ type shared struct {
 	turns  turns
 	newest inflight.Newest
 	latest atomic.Pointer[routes]
+
+	lastWrites inflight.LastWrites
 }
 
 // newShared starts the turns at random, so that the first calls of many clients spread too.
 func newShared() *shared {
 	s := &shared{}
 	t := &s.turns
-	for _, turn := range []*atomic.Uint32{&t.ranged, &t.logins, &t.writes, &t.locks, &t.rest} {
+	for _, turn := range []*atomic.Uint32{&t.ranged, &t.logins, &t.writes, &t.rest} {
 		turn.Store(rand.Uint32())
 	}
 	return s
@@ -42,3 +44,6 @@ func (s *shared) HasUntried(r rpc.Request, refusers inflight.Refusers) bool {
 
 // RunningSince implements [inflight.Policy].
 func (s *shared) RunningSince() *time.Time { return runningSince(s.latest.Load().all) }
+
+// LastWrites implements [inflight.Policy].
+func (s *shared) LastWrites() *inflight.LastWrites { return &s.lastWrites }

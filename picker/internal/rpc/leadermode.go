@@ -25,6 +25,16 @@ func LeaderModeOf(ctx context.Context) LeaderMode {
 	return AwaitLeader
 }
 
+// Replace is like [LeaderMode.ApplyTo], for a context that may have another mode already.
+func (m LeaderMode) Replace(ctx context.Context) context.Context {
+	if LeaderModeOf(ctx) == m {
+		return ctx
+	}
+	md, _ := metadata.FromOutgoingContext(ctx)
+	md.Delete(rpctypes.MetadataRequireLeaderKey)
+	return m.ApplyTo(metadata.NewOutgoingContext(ctx, md))
+}
+
 // ApplyTo returns the context for a call in this mode.
 func (m LeaderMode) ApplyTo(ctx context.Context) context.Context {
 	if m == RequireLeader {

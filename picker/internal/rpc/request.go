@@ -18,9 +18,8 @@ const (
 	Login                 // may be repeated, but passes through raft and costs its member a bcrypt
 	Write                 // goes to the leader and is never sent twice
 	Blocking              // a write that may then wait for long: a physical compaction
-	Lock                  // Lock or Campaign, which wait for as long as it takes
 	Handover              // MoveLeader, which only the leader accepts
-	Job                   // long work that needs no quorum, such as Defragment
+	Job                   // long work that cannot move, such as Defragment, or a Lock that is left to grpc-proxy
 	Download              // a stream that cannot be resumed, such as Snapshot
 	Keepalive             // a stream that can be reopened, and whose requests go to the leader
 	Watch                 // a stream that can be reopened
@@ -39,20 +38,15 @@ type Request struct {
 	OfKeys       bool          // a read of keys, as opposed to one of members or leases
 	Size         int           // how many bytes of values a write carries
 	Timeout      time.Duration // of a write, when it began; zero without a deadline
-	Key          LockKey
 }
 
-// lockRequest is the request of Lock and Campaign. Their types belong to the etcd server, which clients must not import.
-type lockRequest interface {
-	GetName() []byte
-	GetLease() int64
-}
-
-// LockKey is what etcd makes the key of. Without a lease it grants a new one, so no other call has that key.
-type LockKey struct {
-	Name  string
-	Lease int64
-}
+// These methods are described in the etcd server, which clients must not import.
+const (
+	LockMethod     = "/v3lockpb.Lock/Lock"
+	UnlockMethod   = "/v3lockpb.Lock/Unlock"
+	CampaignMethod = "/v3electionpb.Election/Campaign"
+	ResignMethod   = "/v3electionpb.Election/Resign"
+)
 
 // QueryMethod is the method of the calls by which we ask the policy of a channel. They reach no member.
 const QueryMethod = "/quorumwise/Snapshot"
@@ -67,13 +61,11 @@ func kindOf(method string) Kind {
 		return Read
 	case "Auth/Authenticate":
 		return Login
-	case "/v3lockpb.Lock/Unlock", "/v3electionpb.Election/Proclaim", "/v3electionpb.Election/Resign":
+	case UnlockMethod, ResignMethod, "/v3electionpb.Election/Proclaim":
 		return Write
-	case "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign":
-		return Lock
 	case "Maintenance/MoveLeader":
 		return Handover
-	case "Maintenance/Defragment", "Maintenance/Hash", "Maintenance/HashKV":
+	case "Maintenance/Defragment", "Maintenance/Hash", "Maintenance/HashKV", LockMethod, CampaignMethod:
 		return Job
 	case "KV/RangeStream", "Maintenance/Snapshot":
 		return Download
@@ -105,10 +97,6 @@ func Classify(method string, message any) Request {
 	case *pb.AlarmRequest:
 		if m.GetAction() == pb.AlarmRequest_GET {
 			return Request{Kind: Read}
-		}
-	case lockRequest:
-		if kindOf(method) == Lock {
-			return Request{Kind: Lock, Key: LockKey{Name: string(m.GetName()), Lease: m.GetLease()}}
 		}
 	}
 	return OfMethod(method)
@@ -159,6 +147,14 @@ func QuorumRead() *pb.RangeRequest {
 	return &pb.RangeRequest{Key: []byte("quorumwise"), CountOnly: true}
 }
 
+// ProxyProbe asks for a watch of an empty range, which both a member and grpc-proxy refuse. It must not be modified.
+var ProxyProbe = &pb.WatchCreateRequest{Key: []byte{1}, RangeEnd: []byte{1}}
+
+// IsAnswerOfMember takes the response to a [ProxyProbe]. Only a member puts its ID in the refusal.
+func IsAnswerOfMember(r *pb.WatchResponse) bool {
+	return r.GetCanceled() && r.GetHeader().GetMemberId() != 0
+}
+
 func isRanged(r *pb.RangeRequest) bool { return len(r.GetRangeEnd()) > 0 }
 
 // IsPointRead reports whether most of the request's latency is the wait for the read index.
@@ -169,7 +165,7 @@ func (r Request) IsPointRead() bool { return r.Kind == Read && !r.Serializable &
 func (r Request) ShowsQuorum() bool { return r.OfKeys && r.IsPointRead() }
 
 // Mutates reports whether the request changes state, and so must not be sent twice.
-func (r Request) Mutates() bool { return r.Kind == Write || r.Kind == Blocking || r.Kind == Lock }
+func (r Request) Mutates() bool { return r.Kind == Write || r.Kind == Blocking }
 
 // Repeatable reports whether another member can get the request although one has had it.
 func (r Request) Repeatable() bool { return r.Kind == Read || r.Kind == Login }

@@ -13,8 +13,10 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
+// ErrClientClosed ends the calls of a channel that has been closed.
+//
 //lint:ignore SA1019 nothing else tells a closed client from the end of a context
-var errClientClosed = grpc.ErrClientConnClosing
+var ErrClientClosed = grpc.ErrClientConnClosing
 
 // outcome releases the call and returns the error that its caller should see. clientv3 resends any
 // call, even a write, that ends as Canceled or DeadlineExceeded while the caller's context lives.
@@ -22,7 +24,7 @@ var errClientClosed = grpc.ErrClientConnClosing
 // if the context that we were given has ended. [resendGuard] covers that case.
 func outcome(caller context.Context, c *inflight.Call, err error) error {
 	defer c.End(nil)
-	if err == nil || caller.Err() != nil || errors.Is(err, errClientClosed) {
+	if err == nil || caller.Err() != nil || errors.Is(err, ErrClientClosed) {
 		return err
 	}
 	why := context.Cause(c) // It is set if the policy ended the call.

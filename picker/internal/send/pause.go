@@ -12,14 +12,19 @@ import (
 // The pause between attempts starts at about the length of a leader transfer.
 const firstRetryPause, maxRetryPause = 20 * time.Millisecond, 100 * time.Millisecond
 
-// pauses paces the attempts of one call. The zero value is ready for use.
-type pauses struct{ backoff backoff.BackOff }
+// Pauses paces the attempts of one call. The zero value is ready for use.
+type Pauses struct {
+	// Endless lets the attempts of a call without a deadline go on. Otherwise they end after etcd's request timeout.
+	Endless bool
 
-// wait reports whether there is another attempt. Without a deadline, they end after etcd's request timeout.
-func (p *pauses) wait(ctx context.Context) bool {
+	backoff backoff.BackOff
+}
+
+// Wait makes the next pause, and reports whether there is another attempt.
+func (p *Pauses) Wait(ctx context.Context) bool {
 	if p.backoff == nil {
 		limit := rpc.RequestTimeout
-		if _, ok := ctx.Deadline(); ok {
+		if _, ok := ctx.Deadline(); ok || p.Endless {
 			limit = 0
 		}
 		p.backoff = backoff.NewExponentialBackOff(

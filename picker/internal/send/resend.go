@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
+
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
 // resendWindow is how long a write that was given up is remembered. clientv3 resends it after 25 ms by default.
@@ -39,6 +41,21 @@ type resendGuard struct {
 }
 
 var unsettledWrites = resendGuard{writes: map[writeID]struct{}{}}
+
+// Once makes a call that we answer ourselves. As with a write, clientv3 cannot resend it after the timeout of one of
+// the application's interceptors, see [resendGuard].
+func Once(request, reply any, call func() error) error {
+	id, identified := writeIDOf(request, reply)
+	if !identified {
+		return call()
+	}
+	if !unsettledWrites.begin(id) {
+		return unanswered{errGivenUp}
+	}
+	err := call()
+	unsettledWrites.end(id, rpc.EndsLikeAContext(err) && !errors.Is(err, ErrClientClosed))
+	return err
+}
 
 // begin reports false if an earlier attempt is in flight or was given up. A third attempt is let
 // through: after the refusal, clientv3 makes one only for calls that are safe to repeat, such as Grant.

@@ -62,7 +62,7 @@ type unaryCall struct {
 
 // sendAttempts makes a call, and reports whether its last attempt was sent to a member.
 func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool, _ error) {
-	var paced pauses
+	var paced Pauses
 	var refusers inflight.Refusers
 	for attempt := 0; ; attempt++ {
 		c := inflight.NewCall(ctx, r)
@@ -78,7 +78,7 @@ func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool,
 		case repeatAtOnce:
 			RepeatedReads.Inc()
 		case repeatAfterPause:
-			repeats = paced.wait(ctx)
+			repeats = paced.Wait(ctx)
 		case repeatAtNewestMember:
 			r.AtNewest = true
 		case repeatAtOtherMember:

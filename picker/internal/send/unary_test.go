@@ -45,8 +45,7 @@ func TestWritesNeverEndLikeAContext(t *testing.T) {
 		{"a write that etcd gave up", rpc.Write, late, nil, rpctypes.ErrTimeout},
 		{"a write that something on the way cancelled", rpc.Write, canceled, nil, rpctypes.ErrTimeout},
 		{"a write for a leader that is lost", rpc.Write, canceled, errLeaderLost, rpctypes.ErrTimeout},
-		{"a write of a client that is closed", rpc.Write, errClientClosed, nil, errClientClosed},
-		{"a Lock that etcd gave up", rpc.Lock, late, nil, rpctypes.ErrTimeout},
+		{"a write of a client that is closed", rpc.Write, ErrClientClosed, nil, ErrClientClosed},
 		{"a read that etcd gave up", rpc.Read, late, nil, late},
 	} {
 		got := ended(t, tt.Kind, tt.err, tt.why)

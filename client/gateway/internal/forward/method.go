@@ -21,13 +21,6 @@ type method struct {
 	newRequest, newResponse func() message
 }
 
-// lockRequest is the request of Lock or Campaign. A KeyValue begins with fields of the same types, and passes
-// the value of a Campaign on as an unknown field.
-type lockRequest struct{ mvccpb.KeyValue }
-
-func (r *lockRequest) GetName() []byte { return r.Key }
-func (r *lockRequest) GetLease() int64 { return r.CreateRevision }
-
 // leaderResponse is the response of Observe. A PutResponse has the same fields.
 type leaderResponse struct{ pb.PutResponse }
 
@@ -63,11 +56,8 @@ func knownMethods() map[string]method {
 	}
 	// The descriptions of these services are part of the etcd server, which clients must not import.
 	const locks, elections = "/v3lockpb.Lock/", "/v3electionpb.Election/"
-	for _, name := range []string{locks + "Unlock", elections + "Proclaim", elections + "Leader", elections + "Resign"} {
+	for _, name := range []string{locks + "Lock", locks + "Unlock", elections + "Campaign", elections + "Proclaim", elections + "Leader", elections + "Resign"} {
 		known[name] = rawUnary
-	}
-	for _, name := range []string{locks + "Lock", elections + "Campaign"} {
-		known[name] = method{unary: true, newRequest: newMessage[lockRequest]}
 	}
 	known[elections+"Observe"] = method{oneRequest: true, newRequest: newMessage[rawRequest], newResponse: newMessage[leaderResponse]}
 	maps.Copy(known, map[string]method{

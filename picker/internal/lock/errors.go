@@ -1,0 +1,53 @@
+package lock
+
+import (
+	"context"
+	"errors"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
+)
+
+// These are etcd's errors for a Lock and for a Campaign whose key is gone.
+var (
+	errSessionExpired = status.Error(codes.Unknown, "mutex: session is expired")
+	errNotLeader      = status.Error(codes.Unknown, "election: not leader")
+)
+
+// isRefusal reports whether etcd has rejected a request, and would do so again. A lost member or connection causes
+// the other codes. Unknown is among them, because etcd has no code for the errors of raft.
+func isRefusal(err error) bool {
+	switch status.Code(err) {
+	case codes.Unavailable, codes.Unknown, codes.Internal, codes.Canceled, codes.DeadlineExceeded:
+		return false
+	}
+	return true
+}
+
+// isTransient reports whether another attempt may succeed. "No leader" is an answer that the caller has asked for.
+func isTransient(err error) bool {
+	return !isRefusal(err) && !rpc.IsNoLeader(err) && !errors.Is(err, send.ErrClientClosed)
+}
+
+func isAboutToken(err error) bool { return token.FaultOf(err.Error()) != token.NotAtFault }
+
+// errorForCaller returns the error that etcd's own RPC has for a failed request of its recipe. A member makes those
+// requests through a client, which keeps the text of etcd's errors but loses their code. An error about the token keeps
+// its code here, because that is how many clients learn that they have to log in again.
+func errorForCaller(ctx context.Context, err error) error {
+	var named rpctypes.EtcdError
+	switch {
+	case ctx.Err() != nil:
+		return status.FromContextError(ctx.Err()).Err()
+	case isAboutToken(err), rpc.IsNoLeader(err):
+		return err
+	case errors.As(rpctypes.Error(err), &named):
+		return status.Error(codes.Unknown, named.Error())
+	}
+	return err
+}

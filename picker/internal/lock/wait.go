@@ -1,0 +1,68 @@
+package lock
+
+import (
+	"context"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+
+	"github.com/quorumwise/quorumwise/picker/internal/chain"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/recipe"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+)
+
+// awaitDeletion returns when the key may have been deleted. It does not resume a watch that has ended, for whatever
+// reason, because the read of the queue that follows shows both the key and any error that concerns the caller.
+//
+// The policy ends the stream when its member is ejected or drains, and that is how a waiting call fails over.
+func (c *call) awaitDeletion(ctx context.Context, deletion *recipe.Deletion) {
+	// Older releases of etcd lose a deletion at the start revision if that is compacted, so the watch begins before it.
+	watch := &pb.WatchCreateRequest{
+		Key: deletion.Key, StartRevision: deletion.Revision, Filters: []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT},
+	}
+	var refusers inflight.Refusers
+	for tryAnother := true; tryAnother; {
+		stream, last, err := c.watchUntil(ctx, watch, refusers, hasEventOrHasEnded)
+		switch {
+		case err == nil && !isRefusedWatch(last):
+			return
+		case err == nil:
+			// A member that has restarted does not know the token, and has the fewest streams.
+			refusers, tryAnother = stream.Refused(refusers)
+		case isTransient(err):
+			tryAnother = false
+		default:
+			return
+		}
+	}
+	c.afterFailedWatch.Wait(ctx)
+}
+
+func hasEventOrHasEnded(r *pb.WatchResponse) bool { return len(r.GetEvents()) > 0 || r.GetCanceled() }
+
+func isRefusedWatch(r *pb.WatchResponse) bool { return r.GetCreated() && r.GetCanceled() }
+
+// watchUntil creates a watch on a stream of its own, and ends that at the first response for which isLast is true. The
+// stream is nil if it could not be opened.
+func (c *call) watchUntil(ctx context.Context, watch *pb.WatchCreateRequest, refusers inflight.Refusers, isLast func(*pb.WatchResponse) bool) (*send.Stream, *pb.WatchResponse, error) {
+	ctx, cancel := context.WithCancel(rpc.AwaitLeader.Replace(ctx))
+	defer cancel()
+	stream, err := send.OpenStream(ctx, send.StreamConfig{Method: pb.Watch_Watch_FullMethodName, Open: c.openWatchStream, Refusers: refusers})
+	if err != nil {
+		return nil, nil, err
+	}
+	_ = stream.SendMsg(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: watch}}) // RecvMsg reports a failure.
+	for {
+		response := &pb.WatchResponse{}
+		if err := stream.RecvMsg(response); err != nil || isLast(response) {
+			return stream, response, err
+		}
+	}
+}
+
+func (c *call) openWatchStream(ctx context.Context) (grpc.ClientStream, error) {
+	return chain.NewStream(ctx, &pb.Watch_ServiceDesc.Streams[0], c.channel, pb.Watch_Watch_FullMethodName, slices.Clip(c.options)...)
+}
