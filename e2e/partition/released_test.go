@@ -1,6 +1,6 @@
 package main
 
-// These tests list what scripts written for the releases eba8bf5, 00099d6, a1c0de1 and 30de249 rely on.
+// These tests list what scripts written for the releases eba8bf5, 00099d6, a1c0de1, 30de249 and 0fda215 rely on.
 // Entries may be added, but never changed or removed.
 
 import (
@@ -92,15 +92,17 @@ func TestReleasedScenarioNames(t *testing.T) {
 	}
 }
 
-// A report keeps the recorded calls of a failed attempt in play.json. The last three fields came with a1c0de1.
+// A report keeps the recorded calls of a failed attempt in play.json. The fields member, prevKV and prevRev came
+// with a1c0de1, and excepted with 0fda215.
 func TestReleasedRecordJSON(t *testing.T) {
 	text, err := json.Marshal(load.Record{
 		Key: "k", Value: "v", Rev: 2, Expect: 1, Other: true, Delete: true, Err: "late", Maybe: true, Member: 1, PrevKV: true, PrevRev: 1,
+		Excepted: "reason",
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for field := range strings.FieldsSeq("w k b e key v rev expect other delete err maybe member prevKV prevRev") {
+	for field := range strings.FieldsSeq("w k b e key v rev expect other delete err maybe member prevKV prevRev excepted") {
 		if !strings.Contains(string(text), `"`+field+`":`) {
 			t.Errorf("a record in play.json has no field %s", field)
 		}

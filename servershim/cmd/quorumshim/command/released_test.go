@@ -1,7 +1,7 @@
 package command
 
 // These tests list what scripts, dashboards and health checkers written for the releases eba8bf5,
-// 00099d6, a1c0de1 and 30de249 rely on. Entries may be added, but never changed or removed.
+// 00099d6, a1c0de1, 30de249 and 0fda215 rely on. Entries may be added, but never changed or removed.
 // `.ci/run api` checks the Go API.
 
 import (
@@ -166,13 +166,13 @@ func TestReleasedEtcdctlVariables(t *testing.T) {
 	}
 }
 
-// Alerts select on these values of the label "cause".
+// Alerts select on these values of the label "cause". The last two came with 0fda215.
 func TestReleasedWarningCauses(t *testing.T) {
 	causes := findInSource(t, `\bCause = "(\w+)"`)
 	for cause := range strings.FieldsSeq(`no_shim slow_disk no_tls no_login certificate_user late_writes late_writes_off
 		no_metrics leader_transfer checks_fail single_endpoint single_member same_member members_unreachable mixed_clusters
 		grpc_proxy discovery_failed leader_unknown leader_not_listed unknown_user policy_replaced cannot_connect tls_relayed
-		clientv3_changed`) {
+		clientv3_changed member_certificate stream_limit`) {
 		if !slices.Contains(causes, cause) {
 			t.Errorf("the cause %s is gone", cause)
 		}
@@ -316,6 +316,8 @@ func TestReleasedGatewayRoutesAndMetrics(t *testing.T) {
 		`quorumwise_gateway_unprotected{cause="checks_fail"} 0`,
 		"quorumwise_gateway_connection_limit [1-9]",
 		`quorumwise_gateway_refused_connections_total \d`)
+	// Since 0fda215, this series exists before the first failover.
+	awaitPage(t, "http://"+metrics+"/metrics", `quorumwise_gateway_disconnects_total{endpoint="`+members[0].address+`",state="unhealthy"} 0`)
 	members[1].partitioned.Store(true)
 	awaitPage(t, "http://"+metrics+"/metrics", `quorumwise_gateway_disconnects_total{endpoint="`+first+`",state="unhealthy"} 1`)
 }
@@ -338,6 +340,22 @@ func TestReleasedGRPCGatewayRoutesAndMetrics(t *testing.T) {
 		"quorumwise_gateway_grpc_connections 1",
 		`quorumwise_gateway_members{endpoint="`+first+`",state="healthy"} 1`,
 		"quorumwise_gateway_connection_limit [1-9]")
+
+	// The metrics of calls and failovers came with 0fda215. All gateways in this process share them.
+	if err := conn.Invoke(t.Context(), "/other.Service/Method", &pb.RangeRequest{}, &pb.RangeResponse{}); err == nil {
+		t.Fatal("a method outside etcd's API succeeded")
+	}
+	const labels = `grpc_method="Range",grpc_service="etcdserverpb.KV",grpc_type="unary"`
+	awaitPage(t, "http://"+metrics+"/metrics",
+		`grpc_server_started_total{`+labels+`} [1-9]`,
+		`grpc_server_started_total{grpc_method="unknown",grpc_service="unknown",grpc_type="bidi_stream"} [1-9]`,
+		`grpc_server_handled_total{grpc_code="OK",`+labels+`} [1-9]`,
+		`grpc_server_handled_total{grpc_code="DataLoss",`+labels+`} 0`,
+		`grpc_server_handling_seconds_bucket{`+labels+`,le=`,
+		`grpc_server_msg_received_total{`+labels+`} [1-9]`,
+		`grpc_server_msg_sent_total{`+labels+`} [1-9]`,
+		`quorumwise_client_disconnects_total{endpoint="`+first+`",state="unhealthy"} \d`,
+		`quorumwise_client_repeated_reads_total \d`)
 }
 
 // describeClientMetrics returns a line for each metric of the Go client, even if it has no series yet.
