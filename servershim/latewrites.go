@@ -22,6 +22,9 @@ const (
 	minPeerSilence      = 2 * time.Second        // Healthy peers are silent for up to 1.7 s.
 )
 
+// capabilityRemedy advises against setcap, because a unit with NoNewPrivileges, such as ours, ignores the capabilities of a file.
+const capabilityRemedy = "run the shim on Linux with CAP_NET_ADMIN (in a systemd unit, with AmbientCapabilities=CAP_NET_ADMIN instead of setcap), or give --drop-late-writes=false"
+
 // errNoPeers means that the member has peers, but the shim does not see their connections.
 var errNoPeers = errors.New("no peer is connected here")
 
@@ -32,7 +35,7 @@ var errNoPeers = errors.New("no peer is connected here")
 // The shims at both ends do this: etcd queues messages for a dead connection where no reset reaches them.
 func (s *Shim) dropLateWrites(ctx context.Context, etcd *remote) {
 	if err := sockdiag.CheckReset(); err != nil {
-		s.warnings.set(lateWritesWarning(err, "run the shim on Linux with CAP_NET_ADMIN, or give --drop-late-writes=false"))
+		s.warnings.set(lateWritesWarning(err, capabilityRemedy))
 		return
 	}
 	silence := max(s.member.longestElection(), minPeerSilence)
