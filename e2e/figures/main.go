@@ -40,6 +40,7 @@ var figures = []figure{
 	{"calls", "call rate and latency on a healthy cluster", bench.Speed},
 	{"noise", "the same for two official clients, which shows the measurement error", bench.Noise},
 	{"lone-write", "latency of one Put after a pause", bench.LoneWrite},
+	{"locks", "time of an uncontended lock, and what 1,000 waiters cost the members", bench.Locks},
 	{"memory", "what 2,000 clients in one process need", bench.Memory},
 	{"speed", "calls and memory", both(bench.Speed, bench.Memory)},
 	{"gateway-clients", "failover of clients in other languages behind the gateway", bench.GatewayClients},
