@@ -91,12 +91,12 @@ func TestHealthSaysWhatALinearizableReadWould(t *testing.T) {
 		oneEndpoint bool
 	}{
 		"list":                     {cluster: cluster.Config{Auth: true}},
-		"list with shims":          {cluster: withLongDrains},
+		"list with shims":          {cluster: cluster.Config{Shims: 3, ShimFlags: []string{"--drain-time=1m"}}},
 		"DNS name":                 {cluster: cluster.Config{Topology: cluster.DNS}},
 		"load balancer":            {cluster: cluster.Config{Topology: cluster.Balancer}},
 		"one member":               {cluster: cluster.Config{Members: 1}},
 		"one endpoint":             {oneEndpoint: true},
-		"one endpoint with a shim": {cluster: withLongDrains, oneEndpoint: true},
+		"one endpoint with a shim": {cluster: cluster.Config{Shims: 3, ShimFlags: []string{"--drain-time=1m"}}, oneEndpoint: true},
 		"one endpoint with logins": {cluster: cluster.Config{Auth: true}, oneEndpoint: true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -10,17 +10,51 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
+// This file has what the tests of the lock RPCs share, and the tests of their queue. With -official, the entry "library"
+// is the official client, whose calls a member runs.
+
 const lockName = "lock"
+
+// entry is how an application uses quorumwise.
+type entry string
+
+const (
+	viaLibrary entry = "library"
+	viaGateway entry = "gateway"
+)
+
+var entries = []entry{viaLibrary, viaGateway}
+
+// connect returns the application's connection, and its client if that is the library.
+func (e entry) connect(t *testing.T, c *cluster.Cluster) (*grpc.ClientConn, *clientv3.Client) {
+	if e == viaGateway {
+		return rawDial(t, grpcGatewayStart(t, c).address, nil), nil
+	}
+	cli := newComparedClient(t, c.ClientConfig())
+	if *useOfficial {
+		cli.ActiveConnection().Connect()
+		time.Sleep(time.Second)
+	} else {
+		discoveryAwait(t, cli, c.Members())
+	}
+	return cli.ActiveConnection(), cli
+}
+
+func simulateWithEachEntry(t *testing.T, test func(*testing.T, entry)) {
+	t.Parallel()
+	for _, via := range entries {
+		t.Run(string(via), func(t *testing.T) { simulate(t, func(t *testing.T) { test(t, via) }) })
+	}
+}
 
 // lockRPC is one of the two calls that wait until the caller's key is the oldest.
 type lockRPC string
@@ -30,46 +64,83 @@ const (
 	campaignCall lockRPC = "Campaign"
 )
 
-func (rpc lockRPC) call(ctx context.Context, conn *grpc.ClientConn, lease int64) (err error) {
+// rpcOf lets the contenders of a test use both in turn.
+func rpcOf(contender int) lockRPC { return []lockRPC{lockCall, campaignCall}[contender%2] }
+
+// releaseFunc calls Unlock or Resign.
+type releaseFunc func(context.Context) error
+
+func (rpc lockRPC) call(ctx context.Context, conn *grpc.ClientConn, name string, lease int64) (releaseFunc, error) {
 	if rpc == lockCall {
-		_, err = v3lockpb.NewLockClient(conn).Lock(ctx, &v3lockpb.LockRequest{Name: []byte(lockName), Lease: lease})
-	} else {
-		_, err = v3electionpb.NewElectionClient(conn).Campaign(ctx, &v3electionpb.CampaignRequest{Name: []byte(lockName), Lease: lease})
+		locks := v3lockpb.NewLockClient(conn)
+		held, err := locks.Lock(ctx, &v3lockpb.LockRequest{Name: []byte(name), Lease: lease})
+		return func(ctx context.Context) error {
+			_, err := locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: held.GetKey()})
+			return err
+		}, err
 	}
-	return err
+	elections := v3electionpb.NewElectionClient(conn)
+	won, err := elections.Campaign(ctx, &v3electionpb.CampaignRequest{Name: []byte(name), Lease: lease})
+	return func(ctx context.Context) error {
+		_, err := elections.Resign(ctx, &v3electionpb.ResignRequest{Leader: won.GetLeader()})
+		return err
+	}, err
 }
 
-// contender repeats its call with the same lease until it holds the lock, as jetcd does.
+// contender repeats its call with the same lease until it holds the lock, as jetcd and dotnet-etcd do.
 type contender struct {
+	rpc      lockRPC
+	conn     *grpc.ClientConn
+	lock     string
+	deadline time.Duration // Of each call. Zero means none.
+	pause    time.Duration // Before a repetition.
+
 	lease int64
-	holds chan struct{}
+	holds chan struct{} // Closed once a call has succeeded. The following can be read after that.
+
+	since    time.Time
+	release  releaseFunc
+	failures []error
 }
 
-// contend returns when the contender's key exists. Its first call ends with firstCall.
-func contend(firstCall context.Context, t *testing.T, c *cluster.Cluster, rpc lockRPC, conn *grpc.ClientConn) contender {
-	return contendWithPause(firstCall, t, c, rpc, conn, 300*time.Millisecond)
+// queue starts the calls, and returns when the contender's key exists.
+func (c contender) queue(t *testing.T, members *cluster.Cluster) *contender {
+	t.Helper()
+	admin := leaderOf(t, members).Client()
+	c.lease, c.holds = grantLease(t, admin.ActiveConnection()), make(chan struct{})
+	go c.callUntilHeld(t.Context())
+	eventually(t, setupTimeout, "the contender has its key", func() bool { return countKeys(t, admin, c.key()) == 1 })
+	return &c
 }
 
-func contendWithPause(firstCall context.Context, t *testing.T, c *cluster.Cluster, rpc lockRPC, conn *grpc.ClientConn, retryPause time.Duration) contender {
-	who := contender{lease: grantLease(t, conn), holds: make(chan struct{})}
-	go func() {
-		for ctx := firstCall; rpc.call(ctx, conn, who.lease) != nil; ctx = t.Context() {
-			if !clock.Sleep(t.Context(), retryPause) {
-				return
-			}
+func (c *contender) callUntilHeld(ctx context.Context) {
+	for ok := true; ok; ok = clock.Sleep(ctx, max(c.pause, time.Millisecond)) {
+		err := within(ctx, c.deadline, func(ctx context.Context) (err error) {
+			c.release, err = c.rpc.call(ctx, c.conn, c.lock, c.lease)
+			return err
+		})
+		if err == nil {
+			c.since = time.Now()
+			close(c.holds)
+			return
 		}
-		close(who.holds)
-	}()
-	eventually(t, setupTimeout, "the contender has its key", func() bool {
-		keys, err := leaderOf(t, c).Client().Get(t.Context(), who.key())
-		return err == nil && keys.Count == 1
-	})
-	return who
+		c.failures = append(c.failures, err)
+	}
 }
 
-func (c contender) key() string { return fmt.Sprintf("%s/%x", lockName, c.lease) }
+// within makes a call with a deadline, unless that is zero.
+func within(ctx context.Context, deadline time.Duration, call func(context.Context) error) error {
+	if deadline == 0 {
+		return call(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, deadline)
+	defer cancel()
+	return call(ctx)
+}
 
-func (c contender) isHolder() bool {
+func (c *contender) key() string { return fmt.Sprintf("%s/%x", c.lock, c.lease) }
+
+func (c *contender) isHolder() bool {
 	select {
 	case <-c.holds:
 		return true
@@ -78,109 +149,98 @@ func (c contender) isHolder() bool {
 	}
 }
 
-// expectOneHolderAtATime wants both contenders to get the lock, one after the other.
-func expectOneHolderAtATime(t *testing.T, c *cluster.Cluster, holder, waiter contender) {
+func countKeys(t *testing.T, cli *clientv3.Client, prefix string) int {
 	t.Helper()
-	eventually(t, setupTimeout, "a contender holds the lock", func() bool { return holder.isHolder() || waiter.isHolder() })
-	if time.Sleep(10 * time.Second); holder.isHolder() && waiter.isHolder() {
-		t.Fatal("both contenders hold the lock")
-	}
-	if waiter.isHolder() {
-		holder, waiter = waiter, holder
-	}
-	_, err := leaderOf(t, c).Client().Delete(t.Context(), holder.key())
+	keys, err := cli.Get(harnessContext(t, setupTimeout), prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
 	must(t, err)
-	eventually(t, setupTimeout, "the other contender gets the lock", waiter.isHolder)
+	return int(keys.Count)
 }
 
-// lockRoute is how contenders reach the cluster.
-type lockRoute func(*testing.T, *cluster.Cluster) *grpc.ClientConn
-
-func throughGateway(t *testing.T, c *cluster.Cluster) *grpc.ClientConn {
-	return rawDial(t, grpcGatewayStart(t, c).address, nil)
+// atMember returns a contender whose calls that member runs, on a connection that no fault of the network concerns.
+func atMember(m *cluster.Member, lock string) contender {
+	return contender{rpc: lockCall, conn: m.Client().ActiveConnection(), lock: lock}
 }
 
-func throughLibrary(t *testing.T, c *cluster.Cluster) *grpc.ClientConn {
-	cli := newClient(t, c.ClientConfig())
-	discoveryAwait(t, cli, c.Members())
-	return cli.ActiveConnection()
-}
-
-// etcd deletes the key of a cancelled call, and a member that was cut off does so when it returns.
-func TestLockRPCsHaveOneHolder(t *testing.T) {
-	t.Parallel()
-	for name, tt := range map[string]struct {
-		route   lockRoute
-		rpc     lockRPC
-		givesUp bool // The caller itself cancels its first call.
-	}{
-		"gateway/Lock":          {throughGateway, lockCall, false},
-		"library/Campaign":      {throughLibrary, campaignCall, false},
-		"gateway/given up/Lock": {throughGateway, lockCall, true},
-		"library/given up/Lock": {throughLibrary, lockCall, true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T) {
-				c := start(t, cluster.Config{})
-				conn := tt.route(t, c)
-				a := contend(t.Context(), t, c, tt.rpc, conn)
-				calls := pickerCount(t, c, string(tt.rpc))
-				firstCall, giveUp := context.WithCancel(t.Context())
-				defer giveUp()
-				b := contend(firstCall, t, c, tt.rpc, conn)
-				cutOff := c.Members()[slices.Index(calls(), 1)]
-				third := contend(t.Context(), t, c, tt.rpc, conn)
-				if leaderOf(t, c) != cutOff {
-					must(t, c.Transfer(t.Context(), cutOff))
-				}
-
-				must(t, c.SetPeerFault(cutOff, cluster.Fault{Drop: true}))
-				if time.Sleep(3 * time.Second); tt.givesUp {
-					giveUp()
-				}
-				time.Sleep(2 * time.Second)
-				eventually(t, setupTimeout, "another member leads", func() bool { return leaderOf(t, c) != cutOff })
-				admin := leaderOf(t, c).Client()
-				_, err := admin.Delete(t.Context(), a.key())
-				must(t, err)
-				time.Sleep(time.Second)
-				must(t, c.SetPeerFault(cutOff, cluster.Fault{}))
-				_, err = cutOff.Client().Get(harnessContext(t, setupTimeout), "key")
-				must(t, err)
-
-				expectOneHolderAtATime(t, c, b, third)
-			})
-		})
+// expectTurnsInOrder has each contender release the lock once it is the only one that has it.
+func expectTurnsInOrder(t *testing.T, queue []*contender) {
+	t.Helper()
+	for i, holder := range queue {
+		eventually(t, setupTimeout, fmt.Sprint("contender ", i, " gets its turn"), holder.isHolder)
+		time.Sleep(300 * time.Millisecond)
+		if other := slices.IndexFunc(queue[i+1:], (*contender).isHolder); other >= 0 {
+			t.Fatalf("contenders %d and %d both hold the lock", i, i+1+other)
+		}
+		if len(holder.failures) > 0 {
+			t.Errorf("the %s of contender %d has failed: %v", holder.rpc, i, holder.failures)
+		}
+		must(t, holder.release(harnessContext(t, setupTimeout)))
 	}
 }
 
-// With connections of their own, three of the nine would be at each member.
-func TestRestartOfTheLeaderFailsOnlyItsShareOfLocks(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		const waiters = 9
-		c := start(t, cluster.Config{})
-		g := grpcGatewayStart(t, c)
-		must(t, <-queueForLock(t, rawDial(t, g.address, nil), lockName, 1))
-		var outcomes []<-chan error
-		for i := range int64(waiters) {
-			outcomes = append(outcomes, queueForLock(t, rawDial(t, g.address, nil), lockName, i+2))
+// queueWithMutex is like [contender.queue], for the concurrency package of the official client.
+func queueWithMutex(t *testing.T, c *cluster.Cluster) *contender {
+	admin := leaderOf(t, c).Client()
+	session, err := concurrency.NewSession(admin)
+	must(t, err)
+	t.Cleanup(session.Orphan)
+	mutex := concurrency.NewMutex(session, lockName)
+	who := &contender{lock: lockName, lease: int64(session.Lease()), holds: make(chan struct{}), release: mutex.Unlock}
+	go func() {
+		if mutex.Lock(t.Context()) == nil {
+			close(who.holds)
 		}
-		leader := leaderOf(t, c)
-		must(t, c.Transfer(t.Context(), followersOf(t, c)[0]))
-		leader.Etcd().Kill()
-		must(t, leader.Start())
-		must(t, leader.Ready(harnessContext(t, setupTimeout)))
+	}()
+	eventually(t, setupTimeout, "the mutex has its key", func() bool { return countKeys(t, admin, who.key()) == 1 })
+	return who
+}
 
-		_, err := leaderOf(t, c).Client().Delete(t.Context(), lockName, clientv3.WithPrefix())
-		must(t, err)
-		failed := 0
-		for _, outcome := range outcomes {
-			if status.Code(<-outcome) == codes.Unavailable {
-				failed++
+func TestLockIsSharedWithEtcdsOwnRecipesInOrderOfArrival(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := startWatchCluster(t, cluster.Config{})
+		library, _ := viaLibrary.connect(t, c)
+		gateway, _ := viaGateway.connect(t, c)
+		var queue []*contender
+		for i := range 4 {
+			for _, conn := range []*grpc.ClientConn{library, c.Members()[0].Client().ActiveConnection(), gateway} {
+				queue = append(queue, contender{rpc: rpcOf(i), conn: conn, lock: lockName}.queue(t, c))
 			}
+			queue = append(queue, queueWithMutex(t, c))
 		}
-		if failed > waiters/3 {
-			t.Errorf("%d of %d waiting calls have failed", failed, waiters)
+		expectTurnsInOrder(t, queue)
+	})
+}
+
+// The proxy adds its namespace to the keys of a Txn, but not to those of the lock RPCs.
+func TestLockIsSharedWithTheOtherClientsOfAGRPCProxy(t *testing.T) {
+	t.Parallel()
+	c := startWatchCluster(t, cluster.Config{Members: 1})
+	cfg := c.ClientConfig()
+	cfg.Endpoints = []string{discoveryProxy(t, c, 0, "--endpoints", c.Endpoints()[0], "--namespace", "app/")}
+	official := newOfficialClient(t, cfg)
+	_, err := official.Get(harnessContext(t, setupTimeout), "key")
+	must(t, err)
+	var queue []*contender
+	for i := range 2 {
+		for _, cli := range []*clientv3.Client{official, newClient(t, cfg)} {
+			queue = append(queue, contender{rpc: rpcOf(i), conn: cli.ActiveConnection(), lock: lockName}.queue(t, c))
 		}
+	}
+	expectTurnsInOrder(t, queue)
+}
+
+func TestWaiterOutlastsCompactionsAndAWaiterAheadThatLeaves(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := startWatchCluster(t, cluster.Config{})
+		conn, _ := via.connect(t, c)
+		var queue []*contender
+		for i := range 4 {
+			queue = append(queue, contender{rpc: rpcOf(i), conn: conn, lock: lockName}.queue(t, c))
+		}
+		admin := leaderOf(t, c).Client()
+		deleted, err := admin.Revoke(t.Context(), clientv3.LeaseID(queue[1].lease))
+		must(t, err)
+		_, err = admin.Compact(t.Context(), deleted.Header.Revision)
+		must(t, err)
+		expectTurnsInOrder(t, slices.Delete(queue, 1, 2))
 	})
 }

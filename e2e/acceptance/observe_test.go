@@ -141,7 +141,8 @@ func TestObserveWithAnExpiredTokenOutlastsAStallAndIsNotSilentInAPartition(t *te
 func TestLibraryLogsInToMoveAnObserveStream(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := startWithTokens(t, simpleTokens)
-		conn, calls := throughLibrary(t, c), pickerCount(t, c, "Observe")
+		conn, _ := viaLibrary.connect(t, c)
+		calls := pickerCount(t, c, "Observe")
 		e := observeElection(t.Context(), t, c, conn, 1)
 		member := asFollower(t, c, c.Members()[slices.Index(calls(), 1)].ID())
 		e.proclaim(time.Second)

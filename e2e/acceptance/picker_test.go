@@ -283,25 +283,22 @@ func TestPickerRoutesByRequest(t *testing.T) {
 			}
 		})
 	})
-	t.Run("locks spread, and are released at the leader", func(t *testing.T) {
+	t.Run("locks are taken and released at the leader", func(t *testing.T) {
 		simulate(t, func(t *testing.T) {
 			c := start(t, cluster.Config{})
 			cli := pickerClient(t, c)
 			lease, err := cli.Grant(t.Context(), 60)
 			must(t, err)
-			locks, taken := v3lockpb.NewLockClient(cli.ActiveConnection()), map[uint64]int{}
+			locks := v3lockpb.NewLockClient(cli.ActiveConnection())
 			leader := leaderOf(t, c).ID()
 			for range 20 {
 				lock, err := locks.Lock(t.Context(), &v3lockpb.LockRequest{Name: []byte("lock"), Lease: int64(lease.ID)})
 				must(t, err)
 				unlock, err := locks.Unlock(t.Context(), &v3lockpb.UnlockRequest{Key: lock.Key})
 				must(t, err)
-				if taken[lock.Header.MemberId]++; unlock.Header.MemberId != leader {
-					t.Errorf("a lock was released at the follower %x", unlock.Header.MemberId)
+				if lock.Header.MemberId != leader || unlock.Header.MemberId != leader {
+					t.Errorf("a lock was taken at %x and released at %x, want the leader %x", lock.Header.MemberId, unlock.Header.MemberId, leader)
 				}
-			}
-			if len(taken) != len(c.Members()) {
-				t.Errorf("the locks were taken at %v, want all members", taken)
 			}
 		})
 	})

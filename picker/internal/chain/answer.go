@@ -34,15 +34,17 @@ type Call struct {
 	Options        []grpc.CallOption
 }
 
-// answeredOption marks a call that is on its way to a [Handler]. A channel that was given our dial options twice has
-// a second interceptor of ours, which must let the call pass.
+// answeredOption marks a call that is on its way to a [Handler].
 type answeredOption struct{ grpc.EmptyCallOption }
+
+// HasHandler reports whether an earlier interceptor is going to answer the call, as in a channel that was given our dial
+// options twice. The call must then only be passed to Next.
+func (c Call) HasHandler() bool {
+	return slices.ContainsFunc(c.Options, func(o grpc.CallOption) bool { _, isMark := o.(answeredOption); return isMark })
+}
 
 // Answer passes the call through the remaining interceptors, and then to the handler.
 func (c Call) Answer(ctx context.Context, handle Handler) error {
-	if slices.Contains(c.Options, grpc.CallOption(answeredOption{})) {
-		return c.Next(ctx, c.Method, c.Request, c.Reply, c.Channel, c.Options...)
-	}
 	if codec := codecOf(c.Options); codec != nil && isLast(c.Next) {
 		return c.answerDirectly(ctx, codec, handle)
 	}

@@ -2,9 +2,11 @@ package lock
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -84,15 +86,17 @@ func (c *call) run(ctx context.Context, machine recipe.Machine, beforeWait func(
 
 // request sends a request that is safe to repeat, until etcd answers or refuses it, or ctx ends.
 //
-// Without a deadline, it gives up once it has been failing for etcd's request timeout, as a member would. A call that
-// has queued goes on even then, because it would wait through an outage at a member too.
+// Without a deadline, it also gives up when etcd's request timeout has passed, as a member would. A call that has
+// queued goes on even then, because it would wait through an outage at a member too.
 func request[Response any](ctx context.Context, c *call, method string, message proto.Message) (*Response, error) {
-	paced := send.Pauses{Endless: c.queuedHeader != nil}
+	_, hasDeadline := ctx.Deadline()
+	paced := send.Pauses{Endless: hasDeadline || c.queuedHeader != nil}
 	for {
 		response := new(Response)
 		err := send.Unary(c.leaderMode.Replace(ctx), method, message, response, c.channel, c.invoke, c.options...)
 		c.leaderMode = rpc.AwaitLeader
-		if err == nil || !isTransient(err) || !paced.Wait(ctx) {
+		hasTimedOut := !paced.Endless && errors.Is(err, rpctypes.ErrGRPCTimeout)
+		if err == nil || hasTimedOut || !isTransient(err) || !paced.Wait(ctx) {
 			return response, err
 		}
 	}

@@ -49,6 +49,9 @@ func Answers(method string) bool { return serviceOf(method) != nil }
 
 // Answer does the work of an interceptor for one call. It sends only the metadata and the credentials of that call.
 func Answer(ctx context.Context, outer chain.Call) error {
+	if outer.HasHandler() {
+		return outer.Next(ctx, outer.Method, outer.Request, outer.Reply, outer.Channel, outer.Options...)
+	}
 	return send.Once(outer.Request, outer.Reply, func() error {
 		return outer.Answer(ctx, func(ctx context.Context, request []byte) (proto.Message, error) {
 			c := newCall(ctx, outer, request)

@@ -34,7 +34,7 @@ func TestUncontendedLockTakesOneRequestAndUnlockTwo(t *testing.T) {
 	if s.owner.exists() {
 		t.Error("the key is left")
 	}
-	expectResult(t, s, Unlock(ownerKey), 1, Done)
+	expectResult(t, s, Unlock(ownerKey), 2, Done)
 }
 
 func TestWaiterWatchesTheKeyAheadAndThenReadsOnce(t *testing.T) {
@@ -118,7 +118,7 @@ func TestResignSparesAKeyWithAnotherRevision(t *testing.T) {
 	s := &store{revision: 1}
 	s.put(&pb.PutRequest{Key: []byte(ownerKey)})
 	for _, revision := range []int64{0, s.owner.created - 1} {
-		if expectResult(t, s, Resign(ownerKey, revision), 1, Done); !s.owner.exists() {
+		if expectResult(t, s, Resign(ownerKey, revision), 2, Done); !s.owner.exists() {
 			t.Fatalf("the revision %d deletes the key", revision)
 		}
 	}

@@ -12,7 +12,7 @@ type Release struct {
 	phase phase
 	// created is the create revision of the key to delete. A key with another one belongs to a later turn.
 	created int64
-	// deletesAny is true while an Unlock has not seen the key, because its request names no revision.
+	// deletesAny is set for an Unlock, whose request names no revision. It takes that of the key which it reads.
 	deletesAny bool
 	// modified is the mod revision of the key as the call last saw it.
 	modified int64
@@ -37,27 +37,29 @@ func (r *Release) Next() Step {
 	return Done
 }
 
-// OnRead implements [Machine].
-func (r *Release) OnRead(response *pb.RangeResponse) { r.onKey(keyAt(response, 0)) }
+// OnRead implements [Machine]. Without a key to delete, the write compares the mod revision zero and so changes nothing.
+// It is sent all the same, so that a caller who may not write gets etcd's error.
+func (r *Release) OnRead(response *pb.RangeResponse) {
+	key := keyAt(response, 0)
+	if r.deletesAny {
+		r.created = key.GetCreateRevision()
+	}
+	if r.phase = writing; r.isTarget(key) {
+		r.modified = key.GetModRevision()
+	}
+}
 
 // OnWrite implements [Machine]. The comparison fails after an earlier attempt has deleted the key, and after another
 // call with the same lease has written it.
 func (r *Release) OnWrite(response *pb.TxnResponse) {
-	if response.GetSucceeded() {
-		r.phase = done
+	if key := currentKey(response); !response.GetSucceeded() && r.isTarget(key) {
+		r.modified = key.GetModRevision()
 		return
 	}
-	r.onKey(currentKey(response))
+	r.phase = done
 }
 
-// onKey takes the current state of the key, which is nil if it does not exist.
-func (r *Release) onKey(key *mvccpb.KeyValue) {
-	if r.deletesAny {
-		r.created, r.deletesAny = key.GetCreateRevision(), false
-	}
-	if key == nil || key.GetCreateRevision() != r.created {
-		r.phase = done
-		return
-	}
-	r.phase, r.modified = writing, key.GetModRevision()
+// isTarget takes the current state of the key, which is nil if it does not exist.
+func (r *Release) isTarget(key *mvccpb.KeyValue) bool {
+	return key != nil && key.GetCreateRevision() == r.created
 }

@@ -1,0 +1,156 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"context"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/client"
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+)
+
+// waitingCalls are Lock and Campaign calls behind a holder. Nobody repeats them.
+type waitingCalls struct {
+	*testing.T
+	admin    *clientv3.Client
+	outcomes chan error
+}
+
+// queueWaitingCalls makes the calls with ctx, which has any token. The holder is not on conn.
+func queueWaitingCalls(ctx context.Context, t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn) waitingCalls {
+	const waiters = 6
+	w := waitingCalls{T: t, admin: followersOf(t, c)[1].Client(), outcomes: make(chan error, waiters)}
+	atMember(followersOf(t, c)[1], lockName).queue(t, c)
+	for i := range waiters {
+		lease := grantLease(t, w.admin.ActiveConnection())
+		go func() {
+			_, err := rpcOf(i).call(ctx, conn, lockName, lease)
+			w.outcomes <- err
+		}()
+	}
+	eventually(t, setupTimeout, "all calls wait", func() bool { return countKeys(t, w.admin, lockName) == 1+waiters })
+	time.Sleep(time.Second)
+	return w
+}
+
+// expectEnded wants all calls to fail with the code, and only the holder's key to be left a while later.
+func (w waitingCalls) expectEnded(want codes.Code, cleanup time.Duration) {
+	w.Helper()
+	for range cap(w.outcomes) {
+		if err := <-w.outcomes; status.Code(err) != want {
+			w.Errorf("a call has ended with %v, want the code %v", err, want)
+		}
+	}
+	time.Sleep(cleanup)
+	if left := countKeys(w.T, w.admin, lockName) - 1; left != 0 {
+		w.Errorf("%d waiters have left their key", left)
+	}
+}
+
+func TestAbandonedLockLeavesTheQueueInAFault(t *testing.T) {
+	faults := []lockFault{{aFollower, cutOff}, {theLeader, cutOff}, {theLeader, killed}}
+	simulateEachFault(t, faults, func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, fault lockFault) {
+		ctx, abandon := context.WithCancel(t.Context())
+		lost, _ := fault.members(t, c)
+		w := queueWaitingCalls(ctx, t, c, conn)
+		fault.loss.begin(t, c, lost)
+		abandon()
+		w.expectEnded(codes.Canceled, 15*time.Second)
+	})
+}
+
+func TestCloseTakesWaitingCallsOutOfTheQueue(t *testing.T) {
+	t.Parallel()
+	for name, abandonsFirst := range map[string]bool{"while they wait": false, "just after they were abandoned": true} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := startWithTokens(t, simpleTokens)
+				conn, cli := viaLibrary.connect(t, c)
+				ctx, abandon := context.WithCancel(t.Context())
+				defer abandon()
+				w := queueWaitingCalls(ctx, t, c, conn)
+				if abandonsFirst {
+					abandon()
+				}
+				closeInTime(t, cli)
+				w.expectEnded(codes.Canceled, 100*time.Millisecond)
+			})
+		})
+	}
+}
+
+func TestStoppingGatewayTakesWaitingCallsOutOfTheQueue(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := startWithTokens(t, simpleTokens)
+		g := grpcGatewayStart(t, c)
+		conn := rawDial(t, g.address, nil)
+		w := queueWaitingCalls(logInOnce(t, conn, headerToken, cluster.AppUser, cluster.AppPassword).ctx, t, c, conn)
+		must(t, g.Signal(syscall.SIGTERM))
+		select {
+		case <-g.Done:
+		case <-time.After(2 * time.Second):
+			t.Fatal("the gateway has not exited within 2 s")
+		}
+		w.expectEnded(codes.Unavailable, 100*time.Millisecond)
+	})
+}
+
+func closeInTime(t *testing.T, cli *clientv3.Client) {
+	t.Helper()
+	began := time.Now()
+	if err := cli.Close(); err != nil && err != context.Canceled || time.Since(began) >= time.Second {
+		t.Errorf("Close has returned %v after %v, want it to succeed within a second", err, time.Since(began))
+	}
+}
+
+// The contexts of the calls never end, and nobody reads the streams again.
+func TestCloseLeavesNoGoroutineOfALockOrAnUnreadStream(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		if bubble == nil {
+			t.Skip("other tests have goroutines in this process")
+		}
+		c := start(t, cluster.Config{})
+		cli, err := client.New(c.ClientConfig())
+		must(t, err)
+		ctx, conn := context.Background(), cli.ActiveConnection()
+		election := &observedElection{T: t, cluster: c}
+		election.proclaim(0)
+		observed, err := v3electionpb.NewElectionClient(conn).Observe(ctx, &v3electionpb.LeaderRequest{Name: []byte(lockName)})
+		must(t, err)
+		_, err = observed.Recv()
+		must(t, err)
+		renewals, err := pb.NewLeaseClient(conn).LeaseKeepAlive(ctx)
+		must(t, err)
+		for range 3 {
+			election.proclaim(time.Second)
+			must(t, renewals.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
+		}
+		go lockCall.call(ctx, conn, lockName, grantLease(t, conn))
+		time.Sleep(time.Second)
+		for _, m := range c.Members() {
+			frozen.begin(t, c, m)
+			defer frozen.heal(t, c, m)
+		}
+
+		closeInTime(t, cli)
+		time.Sleep(time.Second)
+		stacks := make([]byte, 16<<20)
+		for stack := range strings.SplitSeq(string(stacks[:runtime.Stack(stacks, true)]), "\n\n") {
+			if strings.Contains(stack, "quorumwise/picker") {
+				t.Errorf("this goroutine is left:\n%s", stack)
+			}
+		}
+	})
+}

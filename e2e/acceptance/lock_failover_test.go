@@ -1,0 +1,299 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+)
+
+// memberLoss is one way to lose a member.
+type memberLoss string
+
+const (
+	cutOff     memberLoss = "cut off" // It has no peers, but clients reach it.
+	poweredOff memberLoss = "powered off"
+	frozen     memberLoss = "frozen"
+	killed     memberLoss = "killed"
+)
+
+var memberLosses = []memberLoss{cutOff, poweredOff, frozen, killed}
+
+func (l memberLoss) begin(t *testing.T, c *cluster.Cluster, m *cluster.Member) {
+	switch l {
+	case frozen:
+		must(t, m.Etcd().Freeze())
+	case killed:
+		m.Etcd().Kill()
+	default:
+		must(t, c.SetPeerFault(m, cluster.Fault{Drop: true}))
+		must(t, c.SetClientFault(m, cluster.Fault{Drop: l == poweredOff}))
+	}
+}
+
+func (l memberLoss) heal(t *testing.T, c *cluster.Cluster, m *cluster.Member) {
+	switch l {
+	case frozen:
+		must(t, m.Etcd().Thaw())
+	case killed:
+		must(t, m.Start())
+		must(t, m.Ready(harnessContext(t, setupTimeout)))
+	default:
+		must(t, c.SetPeerFault(m, cluster.Fault{}))
+		must(t, c.SetClientFault(m, cluster.Fault{}))
+	}
+}
+
+// memberRole says which member a fault hits.
+type memberRole string
+
+const (
+	aFollower memberRole = "follower"
+	theLeader memberRole = "leader"
+)
+
+// lockFault is the loss of one member.
+type lockFault struct {
+	role memberRole
+	loss memberLoss
+}
+
+func (f lockFault) String() string { return fmt.Sprint(f.role, " ", f.loss) }
+
+// members returns the member to lose, and a follower that survives.
+func (f lockFault) members(t *testing.T, c *cluster.Cluster) (lost, survivor *cluster.Member) {
+	followers := followersOf(t, c)
+	if f.role == theLeader {
+		return leaderOf(t, c), followers[1]
+	}
+	return followers[0], followers[1]
+}
+
+func eachLockFault() (all []lockFault) {
+	for _, loss := range memberLosses {
+		all = append(all, lockFault{aFollower, loss}, lockFault{theLeader, loss})
+	}
+	return all
+}
+
+func simulateEachFault(t *testing.T, faults []lockFault, test func(*testing.T, *cluster.Cluster, *grpc.ClientConn, lockFault)) {
+	t.Parallel()
+	for _, fault := range faults {
+		t.Run(fault.String(), func(t *testing.T) {
+			simulateWithEachEntry(t, func(t *testing.T, via entry) {
+				c := start(t, cluster.Config{})
+				conn, _ := via.connect(t, c)
+				test(t, c, conn, fault)
+			})
+		})
+	}
+}
+
+// standbyLocks is enough for each member to get two of the waiting calls.
+const standbyLocks = 6
+
+// queueStandbys gives each lock a holder, and a standby behind it that is like the given one.
+func queueStandbys(t *testing.T, c *cluster.Cluster, survivor *cluster.Member, like contender) (holders, standbys []*contender) {
+	for i := range standbyLocks {
+		like.rpc, like.lock = rpcOf(i), fmt.Sprint(lockName, i)
+		holders, standbys = append(holders, atMember(survivor, like.lock).queue(t, c)), append(standbys, like.queue(t, c))
+	}
+	return holders, standbys
+}
+
+// freeLocks deletes the keys of the holders as soon as the cluster has a leader, and returns when that was.
+func freeLocks(t *testing.T, survivor *cluster.Member, holders []*contender) time.Time {
+	var deletions []clientv3.Op
+	for _, holder := range holders {
+		deletions = append(deletions, clientv3.OpDelete(holder.key()))
+	}
+	eventually(t, setupTimeout, "the holders unlock", func() bool {
+		_, err := survivor.Client().Txn(harnessContext(t, 100*time.Millisecond)).Then(deletions...).Commit()
+		return err == nil
+	})
+	return time.Now()
+}
+
+// The application is otherwise idle, and the holders unlock elsewhere. So only the waiting calls can notice the fault.
+func TestStandbysTakeTheirLocksWithinASecond(t *testing.T) {
+	t.Parallel()
+	const outage = 20 * time.Second
+	faults := []lockFault{{aFollower, cutOff}, {aFollower, poweredOff}, {theLeader, cutOff}}
+	for name, deadline := range map[string]time.Duration{"deadline": 2 * time.Second, "no deadline": 0} {
+		t.Run(name, func(t *testing.T) {
+			simulateEachFault(t, faults, func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, fault lockFault) {
+				lost, survivor := fault.members(t, c)
+				holders, standbys := queueStandbys(t, c, survivor, contender{conn: conn, deadline: deadline})
+				time.Sleep(10*time.Second + randomDuration(2*time.Second))
+
+				fault.loss.begin(t, c, lost)
+				freed := freeLocks(t, survivor, holders)
+				time.Sleep(outage)
+				var longest time.Duration
+				for _, standby := range standbys {
+					if !standby.isHolder() {
+						t.Errorf("%s is still free after %v", standby.lock, outage)
+						continue
+					}
+					longest = max(longest, standby.since.Sub(freed))
+				}
+				if t.Logf("the last lock was taken after %.2f s", longest.Seconds()); longest > time.Second {
+					t.Error("want all within a second")
+				}
+			})
+		})
+	}
+}
+
+// The freeze outlasts the HTTP/2 keepalive, so the member finds its connections closed when it resumes.
+func TestLocksHaveOneHolderAfterALongFreeze(t *testing.T) {
+	simulateEachFault(t, []lockFault{{aFollower, frozen}}, func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, fault lockFault) {
+		lost, survivor := fault.members(t, c)
+		holders, standbys := queueStandbys(t, c, survivor, contender{conn: conn})
+		var rivals []*contender
+		for _, standby := range standbys {
+			rivals = append(rivals, atMember(survivor, standby.lock).queue(t, c))
+		}
+
+		fault.loss.begin(t, c, lost)
+		freeLocks(t, survivor, holders)
+		time.Sleep(3 * time.Minute)
+		for _, standby := range standbys {
+			if !standby.isHolder() {
+				t.Errorf("%s waits for the heal", standby.lock)
+			}
+		}
+		fault.loss.heal(t, c, lost)
+		time.Sleep(15 * time.Second)
+		for i, rival := range rivals {
+			if rival.isHolder() && standbys[i].isHolder() {
+				t.Errorf("%s has two holders", rival.lock)
+			}
+		}
+	})
+}
+
+func TestHolderKeepsItsKeyAfterAnAbandonedUnlock(t *testing.T) {
+	faults := []lockFault{{aFollower, cutOff}, {theLeader, cutOff}, {aFollower, frozen}, {theLeader, frozen}}
+	simulateEachFault(t, faults, func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, fault lockFault) {
+		const unlockDeadline = 500 * time.Millisecond
+		lost, survivor := fault.members(t, c)
+		var holders []*contender
+		for i := range standbyLocks {
+			holders = append(holders, contender{rpc: lockCall, conn: conn, lock: fmt.Sprint(lockName, i), deadline: time.Second}.queue(t, c))
+			<-holders[i].holds
+		}
+		must(t, rawPut(t.Context(), conn, "unrelated")) // The next writes then wait for no check.
+
+		fault.loss.begin(t, c, lost)
+		var relocking sync.WaitGroup
+		for _, holder := range holders {
+			relocking.Go(func() {
+				for within(t.Context(), unlockDeadline, holder.release) != nil && clock.Sleep(t.Context(), 50*time.Millisecond) {
+				}
+				holder.holds = make(chan struct{})
+				holder.callUntilHeld(t.Context())
+			})
+		}
+		time.Sleep(5 * time.Second)
+		fault.loss.heal(t, c, lost)
+		relocking.Wait()
+		time.Sleep(10 * time.Second)
+		if left := countKeys(t, survivor.Client(), lockName); left != len(holders) {
+			t.Errorf("%d of %d holders have lost their key", len(holders)-left, len(holders))
+		}
+	})
+}
+
+func TestLossOfAMemberFailsNoLockAndKeepsTheQueue(t *testing.T) {
+	simulateEachFault(t, eachLockFault(), func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, fault lockFault) {
+		lost, _ := fault.members(t, c)
+		var queue []*contender
+		for i := range 7 {
+			queue = append(queue, contender{rpc: rpcOf(i), conn: conn, lock: lockName}.queue(t, c))
+		}
+		stop := keepLocking(t, conn)
+		time.Sleep(200*time.Millisecond + randomDuration(100*time.Millisecond))
+
+		fault.loss.begin(t, c, lost)
+		expectTurnsInOrder(t, queue)
+		stop()
+	})
+}
+
+// keepLocking has workers take turns at two locks, so that a fault finds each kind of request in flight. A failed call
+// fails the test. Half of the workers set a deadline.
+func keepLocking(t *testing.T, conn *grpc.ClientConn) (stop func()) {
+	running, cancel := context.WithCancel(t.Context())
+	var workers sync.WaitGroup
+	for i := range 4 {
+		rpc, lock, lease := rpcOf(i), fmt.Sprint("busy", i%2), grantLease(t, conn)
+		deadline := time.Duration(i/2) * 20 * time.Second
+		workers.Go(func() {
+			for clock.Sleep(running, randomDuration(5*time.Millisecond)) {
+				var release releaseFunc
+				err := within(t.Context(), deadline, func(ctx context.Context) (err error) {
+					release, err = rpc.call(ctx, conn, lock, lease)
+					return err
+				})
+				if err == nil {
+					err = within(t.Context(), deadline, release)
+				}
+				if err != nil {
+					t.Errorf("a %s or its release has failed: %v", rpc, err)
+					return
+				}
+			}
+		})
+	}
+	return func() {
+		cancel()
+		workers.Wait()
+	}
+}
+
+func TestWaiterOutlastsALossOfQuorumButANewCallEnds(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := start(t, cluster.Config{})
+		conn, _ := via.connect(t, c)
+		var queue []*contender
+		for i := range 4 {
+			queue = append(queue, contender{rpc: rpcOf(i), conn: conn, lock: lockName}.queue(t, c))
+		}
+		lease, followers := grantLease(t, conn), followersOf(t, c)
+		for _, m := range followers {
+			killed.begin(t, c, m)
+		}
+		time.Sleep(5 * time.Second)
+
+		for name, call := range map[string]releaseFunc{
+			"Lock":   func(ctx context.Context) error { _, err := lockCall.call(ctx, conn, "other", lease); return err },
+			"Unlock": queue[0].release,
+		} {
+			began := time.Now()
+			err := call(t.Context())
+			if t.Logf("%s: %v after %v", name, err, time.Since(began)); err == nil || time.Since(began) > maxCallWithoutQuorum {
+				t.Errorf("want an error within %v", maxCallWithoutQuorum)
+			}
+			err = within(clientv3.WithRequireLeader(t.Context()), time.Second, call)
+			expectError(t, name+" that requires a leader", err, rpctypes.ErrGRPCNoLeader)
+		}
+		for _, m := range followers {
+			must(t, m.Start())
+		}
+		expectTurnsInOrder(t, queue)
+	})
+}
+
+// maxCallWithoutQuorum is twice etcd's request timeout, which a read can take, and a little.
+const maxCallWithoutQuorum = 15 * time.Second
