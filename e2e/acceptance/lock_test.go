@@ -210,22 +210,34 @@ func TestLockIsSharedWithEtcdsOwnRecipesInOrderOfArrival(t *testing.T) {
 	})
 }
 
-// The proxy adds its namespace to the keys of a Txn, but not to those of the lock RPCs.
+// A proxy adds its namespace to the keys of a Txn, but not to those of the lock RPCs.
 func TestLockIsSharedWithTheOtherClientsOfAGRPCProxy(t *testing.T) {
 	t.Parallel()
-	c := startWatchCluster(t, cluster.Config{Members: 1})
-	cfg := c.ClientConfig()
-	cfg.Endpoints = []string{discoveryProxy(t, c, 0, "--endpoints", c.Endpoints()[0], "--namespace", "app/")}
-	official := newOfficialClient(t, cfg)
-	_, err := official.Get(harnessContext(t, setupTimeout), "key")
-	must(t, err)
-	var queue []*contender
-	for i := range 2 {
-		for _, cli := range []*clientv3.Client{official, newClient(t, cfg)} {
-			queue = append(queue, contender{rpc: rpcOf(i), conn: cli.ActiveConnection(), lock: lockName}.queue(t, c))
-		}
+	for _, namespace := range []string{"", "app"} {
+		t.Run("namespace="+namespace, func(t *testing.T) {
+			c := startWatchCluster(t, cluster.Config{Members: 1})
+			cfg := c.ClientConfig()
+			cfg.Endpoints = []string{discoveryProxy(t, c, 0, "--endpoints", c.Endpoints()[0], "--namespace", namespace)}
+			official, ours := newOfficialClient(t, cfg), newClient(t, cfg)
+			_, err := official.Get(harnessContext(t, setupTimeout), "key")
+			must(t, err)
+			_, want := lockCall.call(t.Context(), official.ActiveConnection(), lockName, unknownLease)
+			_, err = lockCall.call(t.Context(), ours.ActiveConnection(), lockName, unknownLease)
+			expectError(t, "a Lock with an unknown lease", err, want)
+
+			atMember := pickerCount(t, c, string(lockCall))
+			var queue []*contender
+			for i := range 2 {
+				for _, cli := range []*clientv3.Client{official, ours} {
+					queue = append(queue, contender{rpc: rpcOf(i), conn: cli.ActiveConnection(), lock: lockName}.queue(t, c))
+				}
+			}
+			expectTurnsInOrder(t, queue)
+			if calls := atMember()[0]; namespace == "" && calls != 1 {
+				t.Errorf("the member has run %d Lock calls, want only that of the official client", calls)
+			}
+		})
 	}
-	expectTurnsInOrder(t, queue)
 }
 
 func TestWaiterOutlastsCompactionsAndAWaiterAheadThatLeaves(t *testing.T) {

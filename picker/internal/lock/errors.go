@@ -22,11 +22,19 @@ var (
 // isRefusal reports whether etcd has rejected a request, and would do so again. A lost member or connection causes
 // the other codes. Unknown is among them, because etcd has no code for the errors of raft.
 func isRefusal(err error) bool {
-	switch status.Code(err) {
+	switch codeOf(err) {
 	case codes.Unavailable, codes.Unknown, codes.Internal, codes.Canceled, codes.DeadlineExceeded:
 		return false
 	}
 	return true
+}
+
+// codeOf restores the code of etcd's errors, which grpc-proxy replaces by Unknown.
+func codeOf(err error) codes.Code {
+	if named, isEtcds := errors.AsType[rpctypes.EtcdError](rpctypes.Error(err)); isEtcds {
+		return named.Code()
+	}
+	return status.Code(err)
 }
 
 // isTransient reports whether another attempt may succeed. "No leader" is an answer that the caller has asked for.

@@ -4,11 +4,11 @@
 // because the member deletes the key of a cancelled call without a comparison, and possibly minutes later. So we run the
 // recipe ourselves, with calls that fail over like any other. Package recipe has its rules, and this one its I/O:
 //
-//	lock.go      the four RPCs; messages.go has their requests and responses
-//	call.go      sends the requests of a recipe, and repeats them; errors.go says when, and what the caller is told
-//	wait.go      waits for the deletion of the key ahead
-//	withdraw.go  deletes the key of a call that is abandoned
-//	proxy.go     leaves the RPCs to etcd's grpc-proxy
+//	lock.go       the four RPCs; messages.go has their requests and responses
+//	call.go       sends the requests of a recipe, and repeats them; errors.go says when, and what the caller is told
+//	wait.go       waits for the deletion of the key ahead
+//	withdraw.go   deletes the key of a call that is abandoned
+//	namespace.go  leaves the RPCs to a grpc-proxy that adds a namespace
 package lock
 
 import (
@@ -55,10 +55,10 @@ func Answer(ctx context.Context, outer chain.Call) error {
 	return send.Once(outer.Request, outer.Reply, func() error {
 		return outer.Answer(ctx, func(ctx context.Context, request []byte) (proto.Message, error) {
 			c := newCall(ctx, outer, request)
-			switch isProxy, err := c.isBehindProxy(ctx); {
+			switch hasNamespace, err := c.hasNamespace(ctx); {
 			case err != nil:
 				return nil, errorForCaller(ctx, err)
-			case isProxy:
+			case hasNamespace:
 				return c.passOn(ctx)
 			}
 			return serviceOf(outer.Method)(c, ctx)

@@ -25,7 +25,7 @@ func (c *call) awaitDeletion(ctx context.Context, deletion *recipe.Deletion) {
 	}
 	var refusers inflight.Refusers
 	for tryAnother := true; tryAnother; {
-		stream, last, err := c.watchUntil(ctx, watch, refusers, hasEventOrHasEnded)
+		stream, last, err := c.watchOnce(ctx, watch, refusers)
 		switch {
 		case err == nil && !isRefusedWatch(last):
 			return
@@ -41,13 +41,11 @@ func (c *call) awaitDeletion(ctx context.Context, deletion *recipe.Deletion) {
 	c.afterFailedWatch.Wait(ctx)
 }
 
-func hasEventOrHasEnded(r *pb.WatchResponse) bool { return len(r.GetEvents()) > 0 || r.GetCanceled() }
-
 func isRefusedWatch(r *pb.WatchResponse) bool { return r.GetCreated() && r.GetCanceled() }
 
-// watchUntil creates a watch on a stream of its own, and ends that at the first response for which isLast is true. The
-// stream is nil if it could not be opened.
-func (c *call) watchUntil(ctx context.Context, watch *pb.WatchCreateRequest, refusers inflight.Refusers, isLast func(*pb.WatchResponse) bool) (*send.Stream, *pb.WatchResponse, error) {
+// watchOnce creates a watch on a stream of its own, and returns the first response that has an event or ends the watch.
+// The stream is closed by then, and nil if it could not be opened.
+func (c *call) watchOnce(ctx context.Context, watch *pb.WatchCreateRequest, refusers inflight.Refusers) (*send.Stream, *pb.WatchResponse, error) {
 	ctx, cancel := context.WithCancel(rpc.AwaitLeader.Replace(ctx))
 	defer cancel()
 	stream, err := send.OpenStream(ctx, send.StreamConfig{Method: pb.Watch_Watch_FullMethodName, Open: c.openWatchStream, Refusers: refusers})
@@ -57,7 +55,7 @@ func (c *call) watchUntil(ctx context.Context, watch *pb.WatchCreateRequest, ref
 	_ = stream.SendMsg(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: watch}}) // RecvMsg reports a failure.
 	for {
 		response := &pb.WatchResponse{}
-		if err := stream.RecvMsg(response); err != nil || isLast(response) {
+		if err := stream.RecvMsg(response); err != nil || len(response.GetEvents()) > 0 || response.GetCanceled() {
 			return stream, response, err
 		}
 	}

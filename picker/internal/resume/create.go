@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
-	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
 // duplicateID is etcd's reason for refusing a watch whose ID is in use.
@@ -110,7 +108,7 @@ const (
 // NextCreation says what the next creation response will answer.
 func (st *Stream) NextCreation() Creation {
 	switch {
-	case len(st.sent) == 0 || st.sent[0].watch.request == rpc.ProxyProbe || !st.isCurrent(st.sent[0]):
+	case len(st.sent) == 0 || st.sent[0].watch.request == proxyProbe || !st.isCurrent(st.sent[0]):
 		return Unwanted
 	case st.sent[0].watch.announced():
 		return Recreated
@@ -130,7 +128,7 @@ func (st *Stream) onCreated(r *pb.WatchResponse) {
 		st.active[sub.serverID] = sub
 	}
 	switch {
-	case w.request == rpc.ProxyProbe:
+	case w.request == proxyProbe:
 		st.deactivate(sub)
 		st.onProxyProbe(r)
 	case !st.isCurrent(sub):

@@ -5,8 +5,6 @@ import (
 
 	"github.com/coreos/go-semver/semver"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
-	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
 // HasReliableProgress reports whether the progress replies of an etcd version never overtake
@@ -26,6 +24,10 @@ func HasReliableProgress(version string) bool {
 	return !v.LessThan(first)
 }
 
+// proxyProbe asks for an empty range. A member refuses it with its ID in the header, and grpc-proxy
+// without one. The proxy forwards Status, but does not support progress requests.
+var proxyProbe = &pb.WatchCreateRequest{Key: []byte{1}, RangeEnd: []byte{1}}
+
 // peer is what is known about the other end of a stream.
 type peer struct {
 	probed   bool // The probe has been queued.
@@ -38,8 +40,7 @@ type peer struct {
 func (p peer) isTrusted() bool { return p.isMember && p.reliable }
 
 // OnReliableVersion tells the stream that its member [HasReliableProgress]. Progress requests begin
-// once the stream is shown to end at that member and not at grpc-proxy, which forwards Status but does not
-// support progress requests.
+// once the stream is shown to end at that member and not at a proxy.
 func (st *Stream) OnReliableVersion() {
 	st.peer.reliable = true
 	st.probe()
@@ -52,12 +53,12 @@ func (st *Stream) probe() {
 		return
 	}
 	st.peer.probed = true
-	w := &watch{request: rpc.ProxyProbe, clientID: noWatch}
+	w := &watch{request: proxyProbe, clientID: noWatch}
 	st.subs[w] = &subscription{watch: w, serverID: noWatch}
 	st.unsent = slices.Insert(st.unsent, 0, st.subs[w])
 }
 
 func (st *Stream) onProxyProbe(r *pb.WatchResponse) {
-	st.peer.isMember = rpc.IsAnswerOfMember(r)
+	st.peer.isMember = r.GetCanceled() && r.GetHeader().GetMemberId() != 0
 	st.requestFirstProgress()
 }

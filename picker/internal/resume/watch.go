@@ -6,8 +6,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
-
-	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
 // noWatch is the watch ID of responses that belong to no single watch.
@@ -53,7 +51,7 @@ func (w *watch) chosenID() int64 { return w.request.GetWatchId() }
 func (w *watch) announced() bool { return w.clientID != noWatch }
 
 // isNew reports whether the client waits for the creation of the watch.
-func (w *watch) isNew() bool { return !w.announced() && w.request != rpc.ProxyProbe }
+func (w *watch) isNew() bool { return !w.announced() && w.request != proxyProbe }
 
 // start is the revision to recreate the watch from: the last complete one, whose events are dropped.
 // etcd accepts a watch that starts at the compaction revision, although it has discarded the previous

@@ -19,7 +19,7 @@ const (
 	Write                 // goes to the leader and is never sent twice
 	Blocking              // a write that may then wait for long: a physical compaction
 	Handover              // MoveLeader, which only the leader accepts
-	Job                   // long work that cannot move, such as Defragment, or a Lock that is left to grpc-proxy
+	Job                   // long work that cannot move, such as Defragment, or a Lock that is left to a proxy
 	Download              // a stream that cannot be resumed, such as Snapshot
 	Keepalive             // a stream that can be reopened, and whose requests go to the leader
 	Watch                 // a stream that can be reopened
@@ -145,14 +145,6 @@ func txnSize(txn *pb.TxnRequest) int {
 // QuorumRead returns the cheapest read that a member answers only with a quorum.
 func QuorumRead() *pb.RangeRequest {
 	return &pb.RangeRequest{Key: []byte("quorumwise"), CountOnly: true}
-}
-
-// ProxyProbe asks for a watch of an empty range, which both a member and grpc-proxy refuse. It must not be modified.
-var ProxyProbe = &pb.WatchCreateRequest{Key: []byte{1}, RangeEnd: []byte{1}}
-
-// IsAnswerOfMember takes the response to a [ProxyProbe]. Only a member puts its ID in the refusal.
-func IsAnswerOfMember(r *pb.WatchResponse) bool {
-	return r.GetCanceled() && r.GetHeader().GetMemberId() != 0
 }
 
 func isRanged(r *pb.RangeRequest) bool { return len(r.GetRangeEnd()) > 0 }
