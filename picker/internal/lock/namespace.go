@@ -44,11 +44,11 @@ func (c *call) hasNamespace(ctx context.Context) (bool, error) {
 	result := probeResult{at: time.Now()}
 	_, err := request[pb.TxnResponse](ctx, c, pb.KV_Txn_FullMethodName, namespaceProbe)
 	switch answer := rpctypes.Error(err); {
-	case err == nil, errors.Is(answer, rpctypes.ErrPermissionDenied):
-		result.hasNamespace = true
 	case errors.Is(answer, rpctypes.ErrEmptyKey):
 	case errors.Is(answer, rpctypes.ErrNoSpace):
 		return false, nil // etcd 3.4 then refuses every Txn, so the recipe cannot queue in the wrong place.
+	case err == nil, isRefusal(err) && !isAboutToken(err):
+		result.hasNamespace = true
 	default:
 		return false, err
 	}
