@@ -184,8 +184,7 @@ func TestLocksHaveOneHolderAfterALongFreeze(t *testing.T) {
 }
 
 func TestHolderKeepsItsKeyAfterAnAbandonedUnlock(t *testing.T) {
-	faults := []lockFault{{aFollower, cutOff}, {theLeader, cutOff}, {aFollower, frozen}, {theLeader, frozen}}
-	simulateEachFault(t, faults, func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, fault lockFault) {
+	simulateEachFault(t, eachLockFault(), func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, fault lockFault) {
 		const unlockDeadline = 500 * time.Millisecond
 		lost, survivor := fault.members(t, c)
 		var holders []*contender
