@@ -12,6 +12,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc"
@@ -73,8 +74,8 @@ func (s *lockTranscript) resign(leader *v3electionpb.LeaderKey) {
 	s.note("Resign", r.GetHeader(), "", err)
 }
 
-// rivalHolds gives the lock to somebody else. Once the caller has queued, it runs meanwhile and then frees the lock.
-func (s *lockTranscript) rivalHolds(meanwhile func(), call func()) {
+// rivalHolds gives the lock to somebody else, and frees it once the call has queued.
+func (s *lockTranscript) rivalHolds(call func()) {
 	_, err := s.admin.Put(s.Context(), "lock/rival", "", clientv3.WithLease(rivalLease))
 	must(s, err)
 	returned := make(chan struct{})
@@ -84,7 +85,6 @@ func (s *lockTranscript) rivalHolds(meanwhile func(), call func()) {
 	}()
 	eventually(s, setupTimeout, "the call queues", func() bool { return countKeys(s.T, s.admin, "lock/") == 2 })
 	time.Sleep(200 * time.Millisecond)
-	meanwhile()
 	_, err = s.admin.Delete(s.Context(), "lock/rival")
 	must(s, err)
 	<-returned
@@ -152,12 +152,9 @@ var lockScripts = map[string]func(*lockTranscript){
 		s.resign(second)
 	},
 	"after a wait": func(s *lockTranscript) {
-		s.rivalHolds(func() {}, func() { s.lock("lock", parityLease) })
+		s.rivalHolds(func() { s.lock("lock", parityLease) })
 		s.unlock("lock/1a")
-		s.rivalHolds(func() {}, func() { s.campaign("lock", "value", parityLease) })
-	},
-	"the lease ends in the wait": func(s *lockTranscript) {
-		s.rivalHolds(func() { s.admin.Revoke(s.Context(), parityLease) }, func() { s.lock("lock", parityLease) })
+		s.rivalHolds(func() { s.campaign("lock", "value", parityLease) })
 	},
 	"bad requests": func(s *lockTranscript) {
 		s.lock("lock", unknownLease)
@@ -171,7 +168,7 @@ var lockScripts = map[string]func(*lockTranscript){
 
 func TestLockRPCsAnswerAsEtcdDoes(t *testing.T) {
 	t.Parallel()
-	for name, cfg := range map[string]cluster.Config{"plain": {}, "TLS and passwords": {TLS: true, Auth: true}} {
+	for name, cfg := range map[string]cluster.Config{"plain": {Members: 1}, "TLS and passwords": {Members: 1, TLS: true, Auth: true}} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
 				c := startWatchCluster(t, cfg)
@@ -197,6 +194,28 @@ func TestLockRPCsWithoutALeaseGetOneForAMinute(t *testing.T) {
 		must(t, err)
 		if want := fmt.Sprintf("[%s/%x]", lockName, won.Leader.Lease); lease.GrantedTTL != 60 || fmt.Sprintf("%s", lease.Keys) != want {
 			t.Errorf("the lease lasts %d s and has the keys %s, want 60 s and %s", lease.GrantedTTL, lease.Keys, want)
+		}
+	})
+}
+
+// etcd would tell a Campaign that it leads, and etcd 3.4 a Lock too.
+func TestWaiterWhoseLeaseEndsGetsAnError(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := startWatchCluster(t, cluster.Config{})
+		conn, _ := via.connect(t, c)
+		admin := leaderOf(t, c).Client()
+		for rpc, want := range map[lockRPC]error{lockCall: concurrency.ErrSessionExpired, campaignCall: concurrency.ErrElectionNotLeader} {
+			holder, lease, outcome := atMember(leaderOf(t, c), lockName).queue(t, c), grantLease(t, conn), make(chan error)
+			go func() {
+				_, err := rpc.call(t.Context(), conn, lockName, lease)
+				outcome <- err
+			}()
+			eventually(t, setupTimeout, "the call queues", func() bool { return countKeys(t, admin, lockName) == 2 })
+			for _, id := range []int64{lease, holder.lease} {
+				_, err := admin.Revoke(t.Context(), clientv3.LeaseID(id))
+				must(t, err)
+			}
+			expectError(t, string(rpc), <-outcome, status.Error(codes.Unknown, want.Error()))
 		}
 	})
 }
