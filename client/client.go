@@ -20,7 +20,7 @@ func New(cfg clientv3.Config, opts ...Option) (*clientv3.Client, error) {
 	// gRPC would disconnect a client that only asks for its health, as that is no call.
 	defaults := []grpc.DialOption{grpc.WithContextDialer(picker.Dial), grpc.WithIdleTimeout(0)}
 	// Of two dial options of the same kind, the later one wins.
-	cfg.DialOptions = slices.Concat(defaults, options, cfg.DialOptions, policy)
+	cfg.DialOptions = slices.Concat(defaults, options, cfg.DialOptions, policy, picker.LastOptions())
 	cli, err := clientv3.New(cfg)
 	if err != nil {
 		return nil, err

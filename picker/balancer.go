@@ -86,7 +86,7 @@ func (p *policy) run() {
 	for {
 		select {
 		case <-p.done:
-			sendLastWrites(loop.TakeLastWrites())
+			sendClosingWrites(loop.TakeClosingWrites())
 			return
 		case <-loop.Checked():
 			loop.WakeWrites()

@@ -17,11 +17,12 @@
 //	adoption.go      whether the discovered members belong to this client's cluster
 //	liveness.go      when it is pinged and replaced
 //	check.go         how it is checked before a write
-//	lastwrites.go    what is sent on it when the client is closed
+//	closingwrites.go what is sent on it when the client is closed
 //	reachability.go  what Health says while it cannot be made
 //	report.go        how Health and the metrics stay current; directory.go finds the report of a channel
 //	only.go          what they say about an only endpoint
 //	assumptions.go   the warning about a clientv3 that has changed
+//	locks.go         which of our interceptors answers the lock RPCs
 //	binding.go       what dial options pass to the policy; login.go adds the client's login
 //
 // The internal packages do the rest:

@@ -26,7 +26,7 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 	case !first:
 		return invoke(ctx, method, req, reply, cc, opts...)
 	case lock.Answers(method):
-		return lock.Answer(ctx, chain.Call{Method: method, Request: req, Reply: reply, Channel: cc, Next: invoke, Options: opts})
+		return interceptLock(ctx, chain.Call{Method: method, Request: req, Reply: reply, Channel: cc, Next: invoke, Options: opts})
 	}
 	return send.Unary(ctx, method, req, reply, cc, invoke, opts...)
 }

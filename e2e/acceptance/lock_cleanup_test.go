@@ -71,6 +71,64 @@ func TestAbandonedLockLeavesTheQueueInAFault(t *testing.T) {
 	})
 }
 
+// addRTT delays the packets between the clients and all members.
+func addRTT(t *testing.T, c *cluster.Cluster, rtt time.Duration) {
+	setClientFaults(t, c, c.Members(), cluster.Fault{Delay: rtt / 2})
+}
+
+// A program can use a short deadline to try a lock.
+func TestLockThatEndsWithinItsFirstRoundTripsLeavesNoKey(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := start(t, cluster.Config{})
+		addRTT(t, c, 100*time.Millisecond)
+		conn, _ := via.connect(t, c)
+		admin := leaderOf(t, c).Client()
+		atMember(leaderOf(t, c), lockName).queue(t, c)
+		for deadline := 10 * time.Millisecond; deadline < 400*time.Millisecond; deadline += 20 * time.Millisecond {
+			lease, began := grantLease(t, admin.ActiveConnection()), time.Now()
+			_, err := lockCall.call(harnessContext(t, deadline), conn, lockName, lease)
+			if took := time.Since(began); status.Code(err) != codes.DeadlineExceeded || took > deadline+5*time.Millisecond {
+				t.Fatalf("with a deadline of %v, the call has returned %v after %v", deadline, err, took)
+			}
+			if time.Sleep(time.Second); countKeys(t, admin, lockName) != 1 {
+				t.Fatalf("with a deadline of %v, its key is left", deadline)
+			}
+		}
+	})
+}
+
+func TestAbandonedLockLeavesTheQueueAfterALongOutageOfItsClient(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := start(t, cluster.Config{})
+		conn, _ := via.connect(t, c)
+		ctx, abandon := context.WithCancel(t.Context())
+		w := queueWaitingCalls(ctx, t, c, conn)
+		setClientFaults(t, c, c.Members(), cluster.Fault{Drop: true})
+		abandon()
+		time.Sleep(3 * time.Minute)
+		setClientFaults(t, c, c.Members(), cluster.Fault{})
+		w.expectEnded(codes.Canceled, 15*time.Second)
+	})
+}
+
+// An asynchronous program may not wait for the response.
+func TestUnlockTakesEffectInItsFirstRoundTrip(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		const rtt = 50 * time.Millisecond
+		c := start(t, cluster.Config{})
+		addRTT(t, c, rtt)
+		conn, _ := via.connect(t, c)
+		for i := range 2 {
+			holder := contender{rpc: rpcOf(i), conn: conn, lock: lockName}.queue(t, c)
+			<-holder.holds
+			_ = within(t.Context(), rtt*9/10, holder.release)
+			if time.Sleep(time.Second); countKeys(t, leaderOf(t, c).Client(), lockName) != 0 {
+				t.Fatalf("the key of the %s is left", holder.rpc)
+			}
+		}
+	})
+}
+
 func TestCloseTakesWaitingCallsOutOfTheQueue(t *testing.T) {
 	t.Parallel()
 	for name, abandonsFirst := range map[string]bool{"while they wait": false, "just after they were abandoned": true} {

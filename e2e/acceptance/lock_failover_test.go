@@ -12,6 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
@@ -281,8 +283,8 @@ func TestWaiterOutlastsALossOfQuorumButANewCallEnds(t *testing.T) {
 		} {
 			began := time.Now()
 			err := call(t.Context())
-			if t.Logf("%s: %v after %v", name, err, time.Since(began)); err == nil || time.Since(began) > maxCallWithoutQuorum {
-				t.Errorf("want an error within %v", maxCallWithoutQuorum)
+			if t.Logf("%s: %v after %v", name, err, time.Since(began)); status.Code(err) != codes.Unavailable || time.Since(began) > maxCallWithoutQuorum {
+				t.Errorf("want Unavailable within %v", maxCallWithoutQuorum)
 			}
 			err = within(clientv3.WithRequireLeader(t.Context()), time.Second, call)
 			expectError(t, name+" that requires a leader", err, rpctypes.ErrGRPCNoLeader)
@@ -296,3 +298,19 @@ func TestWaiterOutlastsALossOfQuorumButANewCallEnds(t *testing.T) {
 
 // maxCallWithoutQuorum is twice etcd's request timeout, which a read can take, and a little.
 const maxCallWithoutQuorum = 15 * time.Second
+
+// A deadline that passes would tell the caller that somebody else holds the lock.
+func TestLockSaysAtOnceThatNoMemberCanBeReached(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		conn, _ := viaLibrary.connect(t, c)
+		for _, m := range c.Members() {
+			killed.begin(t, c, m)
+		}
+		time.Sleep(time.Second)
+		began := time.Now()
+		if _, err := lockCall.call(harnessContext(t, setupTimeout), conn, lockName, 1); status.Code(err) != codes.Unavailable || time.Since(began) > time.Second {
+			t.Errorf("the call has returned %v after %v, want Unavailable at once", err, time.Since(began))
+		}
+	})
+}

@@ -14,8 +14,10 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/client"
@@ -120,6 +122,46 @@ func TestTimeoutOfAnInterceptorEndsALock(t *testing.T) {
 			t.Error("its key is left")
 		}
 	})
+}
+
+// tlsOnlyToken is a credential that, like one of OAuth, refuses a connection without TLS.
+type tlsOnlyToken string
+
+func (tlsOnlyToken) RequireTransportSecurity() bool { return true }
+
+func (token tlsOnlyToken) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return map[string]string{string(headerToken): string(token)}, nil
+}
+
+func TestLockHonoursTheCallOptionsOfCallerAndInterceptor(t *testing.T) {
+	t.Parallel()
+	for name, connect := range interceptorOrders {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := startWatchCluster(t, cluster.Config{TLS: true, Auth: true})
+				_, token := logIn(t, leaderOf(t, c).Client().ActiveConnection(), cluster.AppUser, cluster.AppPassword)
+				withToken, target := grpc.PerRPCCredentials(tlsOnlyToken(token)), ""
+				addToUnlock := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+					if target = cc.Target(); path.Base(method) == "Unlock" {
+						opts = append(slices.Clip(opts), withToken)
+					}
+					return invoke(ctx, method, req, reply, cc, opts...)
+				}
+				cfg := c.ClientConfig()
+				cfg.Username, cfg.Password = "", ""
+				conn := connect(t, cfg, []grpc.DialOption{grpc.WithChainUnaryInterceptor(addToUnlock)}).ActiveConnection()
+
+				locks, member, finished := v3lockpb.NewLockClient(conn), &peer.Peer{}, 0
+				held, err := locks.Lock(t.Context(), &v3lockpb.LockRequest{Name: []byte(lockName)}, withToken, grpc.Peer(member), grpc.OnFinish(func(error) { finished++ }))
+				must(t, err)
+				if member.Addr == nil || finished != 1 || target != conn.Target() {
+					t.Errorf("the peer is %v, OnFinish was called %d times, and the interceptor has seen the target %q", member.Addr, finished, target)
+				}
+				_, err = locks.Unlock(t.Context(), &v3lockpb.UnlockRequest{Key: held.Key})
+				must(t, err)
+			})
+		})
+	}
 }
 
 // This runs on real processes, because a simulated gateway shares its registry with etcd.

@@ -31,21 +31,16 @@ var chainEnd = sync.OnceValue(func() (e end) {
 		e.open = open
 		return nil, nil
 	}
-	unused := newLocalChannel(grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(stream))
+	unused, err := grpc.NewClient("passthrough:///unused", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(stream))
+	if err != nil {
+		panic(err) // The target and the options are our own.
+	}
 	defer unused.Close()
 	_ = unused.Invoke(context.Background(), "", nil, nil)
 	_, _ = unused.NewStream(context.Background(), nil, "")
 	return e
 })
-
-// newLocalChannel returns a channel that needs no network.
-func newLocalChannel(options ...grpc.DialOption) *grpc.ClientConn {
-	channel, err := grpc.NewClient("passthrough:///quorumwise", append(options, grpc.WithTransportCredentials(insecure.NewCredentials()))...)
-	if err != nil {
-		panic(err) // The target and the options are our own.
-	}
-	return channel
-}
 
 // Invoke is a grpc.UnaryInvoker that bypasses the interceptors of the channel, and its default call options. The
 // channel's policy and credentials still apply.

@@ -65,8 +65,8 @@ type Policy interface {
 	HasUntried(rpc.Request, Refusers) bool
 	// RunningSince returns since when the cluster has certainly not been restored, or nil.
 	RunningSince() *time.Time
-	// LastWrites returns what it sends when its channel is closed.
-	LastWrites() *LastWrites
+	// ClosingWrites returns what it sends when its channel is closed.
+	ClosingWrites() *ClosingWrites
 }
 
 // Refusers are the members that have refused a request which another member may accept. It can try each once.

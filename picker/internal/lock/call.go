@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
@@ -18,28 +22,35 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 )
 
-// call is one call of the application, for which we make several requests. It belongs to one goroutine.
+// call is one call of the application, for which we make several requests. One goroutine at a time uses it.
 type call struct {
 	method  string
 	request []byte
 	channel *grpc.ClientConn
+	state   *channelState
 	options []grpc.CallOption
 
 	// leaderMode applies to the next request. As with etcd's own RPCs, a caller who requires a leader needs one only
 	// when the call begins.
 	leaderMode rpc.LeaderMode
-	// policy has placed the latest request. It is nil if the channel has another policy than ours.
-	policy inflight.Policy
+	// outlastsCaller is set for a Lock or Campaign, see [call.sendToTheEnd].
+	outlastsCaller bool
 	// afterFailedWatch keeps the call from reading the queue in a tight loop while its watches fail at once.
 	afterFailedWatch send.Pauses
+
+	// policy is that of the channel. It is nil until our policy has given some request of the call to a member.
+	policy inflight.Policy
+	// peer is the member that has got the latest request.
+	peer peer.Peer
 	// queuedHeader is that of the first write that was applied, and latestHeader that of the latest response.
 	queuedHeader, latestHeader *pb.ResponseHeader
 }
 
 func newCall(ctx context.Context, outer chain.Call, request []byte) *call {
 	return &call{
-		method: outer.Method, request: request, channel: outer.Channel, leaderMode: rpc.LeaderModeOf(ctx),
-		options: slices.DeleteFunc(slices.Clone(outer.Options), isForOuterCallOnly), afterFailedWatch: send.Pauses{Endless: true},
+		method: outer.Method, request: request, channel: outer.Channel, state: stateOf(outer.Channel),
+		options:    slices.Clip(slices.DeleteFunc(slices.Clone(outer.Options), isForOuterCallOnly)),
+		leaderMode: rpc.LeaderModeOf(ctx), afterFailedWatch: send.Pauses{Endless: true},
 	}
 }
 
@@ -54,67 +65,101 @@ func isForOuterCallOnly(option grpc.CallOption) bool {
 	return false
 }
 
-// run takes a machine to its result. It calls beforeWait whenever the machine waits for its turn.
-func (c *call) run(ctx context.Context, machine recipe.Machine, beforeWait func()) (recipe.Result, error) {
-	for {
-		switch step := machine.Next().(type) {
-		case recipe.Result:
-			return step, nil
-		case recipe.Write:
-			response, err := request[pb.TxnResponse](ctx, c, pb.KV_Txn_FullMethodName, step.Request)
-			if err != nil {
-				return 0, err
-			}
-			if c.latestHeader = response.GetHeader(); response.GetSucceeded() && c.queuedHeader == nil {
-				c.queuedHeader = response.GetHeader()
-			}
-			machine.OnWrite(response)
-		case recipe.Read:
-			if step.After != nil {
-				beforeWait()
-				c.awaitDeletion(ctx, step.After)
-			}
-			response, err := request[pb.RangeResponse](ctx, c, pb.KV_Range_FullMethodName, step.Request)
-			if err != nil {
-				return 0, err
-			}
-			c.latestHeader = response.GetHeader()
-			machine.OnRead(response)
+// step sends the next request of a machine, and gives it the response.
+func (c *call) step(ctx context.Context, machine recipe.Machine) error {
+	switch step := machine.Next().(type) {
+	case recipe.Write:
+		response, err := request[pb.TxnResponse](ctx, c, pb.KV_Txn_FullMethodName, step.Request)
+		if err != nil {
+			return err
 		}
+		if c.latestHeader = response.GetHeader(); response.GetSucceeded() && c.queuedHeader == nil {
+			c.queuedHeader = response.GetHeader()
+		}
+		machine.OnWrite(response)
+	case recipe.Read:
+		if step.After != nil {
+			c.awaitDeletion(ctx, step.After)
+		}
+		response, err := request[pb.RangeResponse](ctx, c, pb.KV_Range_FullMethodName, step.Request)
+		if err != nil {
+			return err
+		}
+		c.latestHeader = response.GetHeader()
+		machine.OnRead(response)
 	}
+	return nil
 }
 
-// request sends a request that is safe to repeat, until etcd answers or refuses it, or ctx ends.
+// request sends a request that is safe to repeat, until etcd answers or rejects it, or ctx ends.
 //
-// Without a deadline, it also gives up when etcd's request timeout has passed, as a member would. A call that has
-// queued goes on even then, because it would wait through an outage at a member too.
-func request[Response any](ctx context.Context, c *call, method string, message proto.Message) (*Response, error) {
+// Two failures end a call as they would end etcd's own RPC: that no member can be reached when it begins, and etcd's
+// request timeout if it has no deadline. The latter does not end a call that has queued, which would wait through an
+// outage at a member too.
+func request[Response any](ctx context.Context, c *call, method string, req proto.Message) (*Response, error) {
 	_, hasDeadline := ctx.Deadline()
-	paced := send.Pauses{Endless: hasDeadline || c.queuedHeader != nil}
-	for {
+	hasQueued := c.queuedHeader != nil
+	sendOnce := c.send
+	if c.outlastsCaller && !hasQueued {
+		sendOnce = c.sendToTheEnd
+	}
+	for paced := (send.Pauses{Endless: hasDeadline || hasQueued}); ; {
 		response := new(Response)
-		err := send.Unary(c.leaderMode.Replace(ctx), method, message, response, c.channel, c.invoke, c.options...)
+		err := sendOnce(c.leaderMode.Replace(ctx), method, req, response)
 		c.leaderMode = rpc.AwaitLeader
 		hasTimedOut := !paced.Endless && errors.Is(err, rpctypes.ErrGRPCTimeout)
-		if err == nil || hasTimedOut || !isTransient(err) || !paced.Wait(ctx) {
+		isFinal := err == nil || !isTransient(err) || hasTimedOut
+		if isFinal || c.policy == nil || !paced.Wait(ctx) {
 			return response, err
 		}
 	}
 }
 
-// invoke is a grpc.UnaryInvoker that bypasses the interceptors, and notes the policy.
-func (c *call) invoke(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, opts ...grpc.CallOption) error {
-	err := chain.Invoke(ctx, method, req, reply, cc, opts...)
-	if attempt, tracked := inflight.CallOf(ctx); tracked {
+func (c *call) send(ctx context.Context, method string, req, reply message) error {
+	return send.Unary(ctx, method, req, reply, c.channel, c.invoke, c.options...)
+}
+
+// sendToTheEnd is like [call.send], but waits for the response even after ctx has ended, if a member has the request by
+// then. Only that response tells a call which revision of its key it may delete. Without it, a deadline shorter than
+// the round trip would always leave a key in the queue.
+func (c *call) sendToTheEnd(ctx context.Context, method string, req, reply message) error {
+	detached, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	var latest atomic.Pointer[inflight.Call]
+	stop := context.AfterFunc(ctx, func() {
+		if attempt := latest.Load(); attempt == nil || !attempt.WasSent() {
+			cancel()
+		}
+	})
+	defer stop()
+	invoke := func(attemptCtx context.Context, method string, req, reply message, cc *grpc.ClientConn, opts ...grpc.CallOption) error {
+		attempt, _ := inflight.CallOf(attemptCtx)
+		if deadline, ok := ctx.Deadline(); ok {
+			attempt.Timeout = time.Until(deadline) // The gate for writes has to know what the caller can afford.
+		}
+		if latest.Store(attempt); ctx.Err() != nil {
+			cancel()
+			return status.FromContextError(ctx.Err()).Err()
+		}
+		return c.invoke(attemptCtx, method, req, reply, cc, opts...)
+	}
+	return send.Unary(detached, method, req, reply, c.channel, invoke, c.options...)
+}
+
+// invoke is a grpc.UnaryInvoker that bypasses the interceptors, and notes where the request went.
+func (c *call) invoke(ctx context.Context, method string, req, reply message, cc *grpc.ClientConn, opts ...grpc.CallOption) error {
+	err := chain.Invoke(ctx, method, req, reply, cc, append(opts, grpc.Peer(&c.peer))...)
+	if attempt, tracked := inflight.CallOf(ctx); tracked && attempt.WasSent() {
 		_, placed := attempt.LatestSend()
 		c.policy = placed.Policy
 	}
 	return err
 }
 
-// passOn sends the call itself to a member, which then runs etcd's own recipe.
+// passOn sends the call itself to a member, which then runs etcd's own recipe. Both messages keep the fields that their
+// types lack as unknown ones, so they pass unchanged.
 func (c *call) passOn(ctx context.Context) (proto.Message, error) {
 	request, response := &emptypb.Empty{}, &headerResponse{}
 	request.ProtoReflect().SetUnknown(c.request)
-	return response, send.Unary(ctx, c.method, request, response, c.channel, chain.Invoke, c.options...)
+	return response, c.send(ctx, c.method, request, response)
 }

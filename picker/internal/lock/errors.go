@@ -19,9 +19,9 @@ var (
 	errNotLeader      = status.Error(codes.Unknown, "election: not leader")
 )
 
-// isRefusal reports whether etcd has rejected a request, and would do so again. A lost member or connection causes
+// isRejection reports whether etcd has rejected a request, and would do so again. A lost member or connection causes
 // the other codes. Unknown is among them, because etcd has no code for the errors of raft.
-func isRefusal(err error) bool {
+func isRejection(err error) bool {
 	switch codeOf(err) {
 	case codes.Unavailable, codes.Unknown, codes.Internal, codes.Canceled, codes.DeadlineExceeded:
 		return false
@@ -39,22 +39,20 @@ func codeOf(err error) codes.Code {
 
 // isTransient reports whether another attempt may succeed. "No leader" is an answer that the caller has asked for.
 func isTransient(err error) bool {
-	return !isRefusal(err) && !rpc.IsNoLeader(err) && !errors.Is(err, send.ErrClientClosed)
+	return !isRejection(err) && !rpc.IsNoLeader(err) && !errors.Is(err, send.ErrClientClosed)
 }
 
 func isAboutToken(err error) bool { return token.FaultOf(err.Error()) != token.NotAtFault }
 
 // errorForCaller returns the error that etcd's own RPC has for a failed request of its recipe. A member makes those
-// requests through a client, which keeps the text of etcd's errors but loses their code. An error about the token keeps
-// its code here, because that is how many clients learn that they have to log in again.
+// requests through a client, which keeps the text of etcd's errors but loses their code. Here an error keeps its code if
+// that tells the caller to log in or to try again.
 func errorForCaller(ctx context.Context, err error) error {
-	var named rpctypes.EtcdError
+	named, isEtcds := errors.AsType[rpctypes.EtcdError](rpctypes.Error(err))
 	switch {
 	case ctx.Err() != nil:
 		return status.FromContextError(ctx.Err()).Err()
-	case isAboutToken(err), rpc.IsNoLeader(err):
-		return err
-	case errors.As(rpctypes.Error(err), &named):
+	case isEtcds && isRejection(err) && !isAboutToken(err):
 		return status.Error(codes.Unknown, named.Error())
 	}
 	return err

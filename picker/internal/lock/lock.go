@@ -5,27 +5,22 @@
 // recipe ourselves, with calls that fail over like any other. Package recipe has its rules, and this one its I/O:
 //
 //	lock.go       the four RPCs; messages.go has their requests and responses
+//	acquire.go    runs a Lock or Campaign, and deletes its key if it is abandoned
 //	call.go       sends the requests of a recipe, and repeats them; errors.go says when, and what the caller is told
 //	wait.go       waits for the deletion of the key ahead
-//	withdraw.go   deletes the key of a call that is abandoned
 //	namespace.go  leaves the RPCs to a grpc-proxy that adds a namespace
+//	channel.go    what the calls of one channel remember
 package lock
 
 import (
-	"cmp"
 	"context"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/quorumwise/quorumwise/picker/internal/chain"
 	"github.com/quorumwise/quorumwise/picker/internal/recipe"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
-	"github.com/quorumwise/quorumwise/picker/internal/send"
 )
-
-// defaultLeaseTTL is in seconds. etcd grants such a lease for a call that has none, and nobody renews it.
-const defaultLeaseTTL = 60
 
 // service answers one call of an RPC.
 type service func(*call, context.Context) (proto.Message, error)
@@ -49,20 +44,21 @@ func Answers(method string) bool { return serviceOf(method) != nil }
 
 // Answer does the work of an interceptor for one call. It sends only the metadata and the credentials of that call.
 func Answer(ctx context.Context, outer chain.Call) error {
-	if outer.HasHandler() {
-		return outer.Next(ctx, outer.Method, outer.Request, outer.Reply, outer.Channel, outer.Options...)
-	}
-	return send.Once(outer.Request, outer.Reply, func() error {
-		return outer.Answer(ctx, func(ctx context.Context, request []byte) (proto.Message, error) {
-			c := newCall(ctx, outer, request)
-			switch hasNamespace, err := c.hasNamespace(ctx); {
-			case err != nil:
-				return nil, errorForCaller(ctx, err)
-			case hasNamespace:
-				return c.passOn(ctx)
-			}
-			return serviceOf(outer.Method)(c, ctx)
-		})
+	return outer.Answer(ctx, func(ctx context.Context, request []byte) (chain.Response, error) {
+		c := newCall(ctx, outer, request)
+		hasNamespace, err := c.hasNamespace(ctx)
+		if err != nil {
+			return chain.Response{}, errorForCaller(ctx, err)
+		}
+		serve := serviceOf(outer.Method)
+		if hasNamespace {
+			serve = (*call).passOn
+		}
+		response, err := serve(c, ctx)
+		if err != nil {
+			return chain.Response{}, err
+		}
+		return chain.Response{Message: response, Peer: c.peer}, nil
 	})
 }
 
@@ -71,11 +67,18 @@ func (c *call) lock(ctx context.Context) (proto.Message, error) {
 	if err := decode(c.request, asMessage(&request)); err != nil {
 		return nil, err
 	}
-	held, err := c.acquire(ctx, request.Name, request.Lease, nil, errSessionExpired)
+	lease, err := c.leaseOrNew(ctx, request.Lease)
 	if err != nil {
 		return nil, errorForCaller(ctx, err)
 	}
-	return asMessage(&lockResponse{Header: c.latestHeader, Key: held.Key}), nil
+	machine := recipe.Lock(string(request.Name), lease)
+	switch err := c.acquire(ctx, machine); {
+	case err == errPlaceLost:
+		return nil, errSessionExpired
+	case err != nil:
+		return nil, errorForCaller(ctx, err)
+	}
+	return asMessage(&lockResponse{Header: c.latestHeader, Key: machine.Key()}), nil
 }
 
 func (c *call) campaign(ctx context.Context) (proto.Message, error) {
@@ -83,33 +86,19 @@ func (c *call) campaign(ctx context.Context) (proto.Message, error) {
 	if err := decode(c.request, asMessage(&request)); err != nil {
 		return nil, err
 	}
-	held, err := c.acquire(ctx, request.Name, request.Lease, request.Value, errNotLeader)
+	lease, err := c.leaseOrNew(ctx, request.Lease)
 	if err != nil {
 		return nil, errorForCaller(ctx, err)
 	}
-	return asMessage(&campaignResponse{Header: c.queuedHeader, Leader: held}), nil
-}
-
-// acquire returns the caller's key once that holds the lock, or placeLost if the key is deleted before.
-func (c *call) acquire(ctx context.Context, name []byte, lease int64, value []byte, placeLost error) (*leaderKey, error) {
-	if lease == 0 {
-		granted, err := request[pb.LeaseGrantResponse](ctx, c, pb.Lease_LeaseGrant_FullMethodName, &pb.LeaseGrantRequest{TTL: defaultLeaseTTL})
-		if err != nil {
-			return nil, err
-		}
-		lease = granted.GetID()
+	machine := recipe.Campaign(string(request.Name), lease, string(request.Value))
+	switch err := c.acquire(ctx, machine); {
+	case err == errPlaceLost:
+		return nil, errNotLeader
+	case err != nil:
+		return nil, errorForCaller(ctx, err)
 	}
-	machine := recipe.Acquire(string(name), lease, string(value))
-	var pending withdrawal
-	result, err := c.run(ctx, machine, func() { pending.prepare(ctx, c, machine.Withdrawal()) })
-	if err != nil {
-		pending.start(err)
-		return nil, err
-	}
-	if err := pending.cancel(); err != nil || result == recipe.PlaceLost {
-		return nil, cmp.Or(err, placeLost)
-	}
-	return &leaderKey{Name: name, Key: machine.Key(), Rev: machine.CreateRevision(), Lease: lease}, nil
+	leader := &leaderKey{Name: request.Name, Key: machine.Key(), Rev: machine.Revisions().Create, Lease: lease}
+	return asMessage(&campaignResponse{Header: c.queuedHeader, Leader: leader}), nil
 }
 
 func (c *call) unlock(ctx context.Context) (proto.Message, error) {
@@ -117,7 +106,8 @@ func (c *call) unlock(ctx context.Context) (proto.Message, error) {
 	if err := decode(c.request, asMessage(&request)); err != nil {
 		return nil, err
 	}
-	return c.release(ctx, recipe.Unlock(string(request.Key)))
+	key := string(request.Key)
+	return c.release(ctx, recipe.Unlock(key, c.state.takeHeld(key)))
 }
 
 func (c *call) resign(ctx context.Context) (proto.Message, error) {
@@ -128,18 +118,21 @@ func (c *call) resign(ctx context.Context) (proto.Message, error) {
 	if request.Leader == nil {
 		return c.passOn(ctx) // The member has the error for that.
 	}
-	return c.release(ctx, recipe.Resign(string(request.Leader.Key), request.Leader.Rev))
+	key := string(request.Leader.Key)
+	return c.release(ctx, recipe.Resign(key, request.Leader.Rev, c.state.takeHeld(key)))
 }
 
-// release leaves the call to a member if etcd refuses our requests, because its own Unlock needs less. That works for a
-// user who may only write, and on etcd 3.4 with a full database, which refuses every transaction.
+// release leaves the call to a member if etcd rejects our requests, because its own Unlock needs less. That works for a
+// user who may only write, and on etcd 3.4 with a full database, which rejects every transaction.
 func (c *call) release(ctx context.Context, machine *recipe.Release) (proto.Message, error) {
-	switch _, err := c.run(ctx, machine, nil); {
-	case err == nil:
-		return &headerResponse{Header: c.latestHeader}, nil
-	case isRefusal(err) && !isAboutToken(err):
-		return c.passOn(ctx)
-	default:
-		return nil, errorForCaller(ctx, err)
+	for machine.Next() != recipe.Done {
+		switch err := c.step(ctx, machine); {
+		case err == nil:
+		case isRejection(err) && !isAboutToken(err):
+			return c.passOn(ctx)
+		default:
+			return nil, errorForCaller(ctx, err)
+		}
 	}
+	return &headerResponse{Header: c.latestHeader}, nil
 }

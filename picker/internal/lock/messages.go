@@ -11,6 +11,9 @@ import (
 // The generated types of these messages are part of the etcd server, which clients must not import. The protobuf
 // library derives their encoding from the tags. They follow v3lock.proto and v3election.proto.
 
+// message is a request or response. gRPC takes no narrower type.
+type message = any
+
 // tagged gives a struct the methods of a protoadapt.MessageV1.
 type tagged struct{}
 
@@ -61,8 +64,7 @@ type resignRequest struct {
 	Leader *leaderKey `protobuf:"bytes,1,opt,name=leader,proto3"`
 }
 
-// headerResponse is the response of Unlock and Resign. It also holds any other response of a member, whose further
-// fields it keeps as unknown ones.
+// headerResponse has only a header, like the responses of Unlock and Resign.
 type headerResponse = pb.CompactionResponse
 
 // decode returns the error that a gRPC server has for a malformed request.

@@ -2,7 +2,7 @@ package lock
 
 import (
 	"context"
-	"slices"
+	"errors"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -19,7 +19,8 @@ import (
 //
 // The policy ends the stream when its member is ejected or drains, and that is how a waiting call fails over.
 func (c *call) awaitDeletion(ctx context.Context, deletion *recipe.Deletion) {
-	// Older releases of etcd lose a deletion at the start revision if that is compacted, so the watch begins before it.
+	// The watch begins at a revision at which the key still existed, and not at the next one. If the start revision is
+	// compacted, older releases of etcd accept the watch but lose a deletion at that revision.
 	watch := &pb.WatchCreateRequest{
 		Key: deletion.Key, StartRevision: deletion.Revision, Filters: []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT},
 	}
@@ -30,12 +31,12 @@ func (c *call) awaitDeletion(ctx context.Context, deletion *recipe.Deletion) {
 		case err == nil && !isRefusedWatch(last):
 			return
 		case err == nil:
-			// A member that has restarted does not know the token, and has the fewest streams.
+			// A member that has restarted does not know the token. It has the fewest streams, so it would be picked again.
 			refusers, tryAnother = stream.Refused(refusers)
-		case isTransient(err):
-			tryAnother = false
-		default:
+		case errors.Is(err, send.ErrClientClosed):
 			return
+		default:
+			tryAnother = false
 		}
 	}
 	c.afterFailedWatch.Wait(ctx)
@@ -62,5 +63,5 @@ func (c *call) watchOnce(ctx context.Context, watch *pb.WatchCreateRequest, refu
 }
 
 func (c *call) openWatchStream(ctx context.Context) (grpc.ClientStream, error) {
-	return chain.NewStream(ctx, &pb.Watch_ServiceDesc.Streams[0], c.channel, pb.Watch_Watch_FullMethodName, slices.Clip(c.options)...)
+	return chain.NewStream(ctx, &pb.Watch_ServiceDesc.Streams[0], c.channel, pb.Watch_Watch_FullMethodName, c.options...)
 }

@@ -13,36 +13,46 @@ type Acquisition struct {
 	name, key, value string
 	lease            int64
 
+	// setsValue is false for a Lock, which keeps the value of a key that exists.
+	setsValue bool
+
 	phase phase
-	// created and modified are the revisions of the key as the call last saw it, or zero if it did not exist. The
-	// create revision is its place in the queue, and the next write compares the mod revision.
-	created, modified int64
-	// written is the revision of the call's own last write. It is zero until the call has queued.
-	written int64
+	// seen has the revisions of the key as the call last saw it. The create revision is its place in the queue, and the
+	// next write compares the mod revision.
+	seen Revisions
+	// ownWrite is the revision of the call's own last write. It is zero until the call has queued.
+	ownWrite int64
 	// ahead is the key to wait for while the phase is reading. It existed at the revision aheadAt.
 	ahead   string
 	aheadAt int64
 }
 
-// Acquire returns the machine of a call that queues for the named lock. The lease must not be zero.
-func Acquire(name string, lease int64, value string) *Acquisition {
-	return &Acquisition{name: name, key: fmt.Sprintf("%s/%x", name, lease), value: value, lease: lease}
+// Lock returns the machine of a call that queues for the named lock. The lease must not be zero.
+func Lock(name string, lease int64) *Acquisition {
+	return &Acquisition{name: name, key: fmt.Sprintf("%s/%x", name, lease), lease: lease}
+}
+
+// Campaign is like [Lock], for a call that gives its key a value.
+func Campaign(name string, lease int64, value string) *Acquisition {
+	a := Lock(name, lease)
+	a.value, a.setsValue = value, true
+	return a
 }
 
 // Key returns the caller's key.
 func (a *Acquisition) Key() []byte { return []byte(a.key) }
 
-// CreateRevision returns that of the caller's key, once the call has queued.
-func (a *Acquisition) CreateRevision() int64 { return a.created }
+// Revisions returns those of the caller's key, once the call is [Done].
+func (a *Acquisition) Revisions() Revisions { return Revisions{Create: a.seen.Create, Mod: a.ownWrite} }
 
 // HasQueued reports whether the call knows that it has written its key.
-func (a *Acquisition) HasQueued() bool { return a.written != 0 }
+func (a *Acquisition) HasQueued() bool { return a.ownWrite != 0 }
 
 // Next implements [Machine].
 func (a *Acquisition) Next() Step {
 	switch a.phase {
 	case writing:
-		return Write{ifUnchanged(a.key, a.modified, a.put(), rangeOp(a.readQueue()))}
+		return Write{ifUnchanged(a.key, a.seen.Mod, a.put(), rangeOp(a.readQueue()))}
 	case reading:
 		return Read{Request: a.readQueue(), After: &Deletion{Key: []byte(a.ahead), Revision: a.aheadAt}}
 	case placeLost:
@@ -51,21 +61,22 @@ func (a *Acquisition) Next() Step {
 	return Done
 }
 
-// put sets the caller's value only in its first write. A later one must not undo what another call has proclaimed.
+// put sets the value of a Campaign only in its first write. A later one must not undo what another call has proclaimed.
 func (a *Acquisition) put() *pb.RequestOp {
-	put := &pb.PutRequest{Key: a.Key(), Lease: a.lease, IgnoreValue: a.HasQueued()}
+	exists := a.seen.Mod != 0
+	put := &pb.PutRequest{Key: a.Key(), Lease: a.lease, IgnoreValue: exists && (a.HasQueued() || !a.setsValue)}
 	if !put.IgnoreValue {
 		put.Value = []byte(a.value)
 	}
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}}
 }
 
-// readQueue asks for the caller's key and the one just ahead of it, in that order. A key that is being created is the
-// newest, so zero rightly sets no limit on the create revision.
+// readQueue asks for the caller's key and the one just ahead of it, in that order. Before the key exists, its create
+// revision is zero, which means no limit. That is right, because the key will be the newest.
 func (a *Acquisition) readQueue() *pb.RangeRequest {
 	return &pb.RangeRequest{
 		Key: []byte(a.name + "/"), RangeEnd: []byte(a.name + "0"), // "0" is the byte after "/".
-		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND, MaxCreateRevision: a.created,
+		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND, MaxCreateRevision: a.seen.Create,
 		Limit: 2, KeysOnly: true,
 	}
 }
@@ -75,8 +86,8 @@ func (a *Acquisition) readQueue() *pb.RangeRequest {
 func (a *Acquisition) OnWrite(r *pb.TxnResponse) {
 	if r.GetSucceeded() {
 		queue := lastRange(r)
-		a.created, a.written = keyAt(queue, 0).GetCreateRevision(), r.GetHeader().GetRevision()
-		a.onQueue(queue, a.written)
+		a.seen.Create, a.ownWrite = keyAt(queue, 0).GetCreateRevision(), r.GetHeader().GetRevision()
+		a.onQueue(queue, a.ownWrite)
 		return
 	}
 	key := currentKey(r)
@@ -84,7 +95,7 @@ func (a *Acquisition) OnWrite(r *pb.TxnResponse) {
 		a.phase = placeLost
 		return
 	}
-	a.created, a.modified = key.GetCreateRevision(), key.GetModRevision()
+	a.seen = revisionsOf(key)
 }
 
 // OnRead implements [Machine].
@@ -99,7 +110,7 @@ func (a *Acquisition) onQueue(queue *pb.RangeResponse, revision int64) {
 	case ahead != nil:
 		a.phase, a.ahead, a.aheadAt = reading, string(ahead.GetKey()), revision
 	case !a.wroteLast(own):
-		a.phase, a.modified = writing, own.GetModRevision()
+		a.phase, a.seen.Mod = writing, own.GetModRevision()
 	default:
 		a.phase = done
 	}
@@ -107,11 +118,11 @@ func (a *Acquisition) onQueue(queue *pb.RangeResponse, revision int64) {
 
 // hasPlace is the first rule of the package comment. The key may be nil.
 func (a *Acquisition) hasPlace(key *mvccpb.KeyValue) bool {
-	return key != nil && key.GetCreateRevision() == a.created
+	return key != nil && key.GetCreateRevision() == a.seen.Create
 }
 
 // wroteLast is the second rule of the package comment.
-func (a *Acquisition) wroteLast(key *mvccpb.KeyValue) bool { return key.GetModRevision() == a.written }
+func (a *Acquisition) wroteLast(key *mvccpb.KeyValue) bool { return key.GetModRevision() == a.ownWrite }
 
 // Withdrawal returns the write that leaves the queue if the call is abandoned now, or nil if there is nothing to
 // delete. It deletes the key only if no other call has written it since, and so cannot hit a holder.
@@ -119,5 +130,5 @@ func (a *Acquisition) Withdrawal() *pb.TxnRequest {
 	if !a.HasQueued() || a.phase == done {
 		return nil
 	}
-	return deleteIfUnchanged(a.key, a.written)
+	return deleteIfUnchanged(a.key, a.ownWrite)
 }

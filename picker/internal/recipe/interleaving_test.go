@@ -81,17 +81,18 @@ type world struct {
 type event string
 
 const (
-	begins              event = "begins"
-	beginsAsResign      event = "begins, as a Resign"
-	isAnswered          event = "is answered"
-	succeeds            event = "succeeds"
-	losesItsPlace       event = "loses its place"
-	isAbandoned         event = "is abandoned"
-	repeatsAWrite       event = "repeats a write that may still arrive"
-	latePutArrives      event = "a late put arrives"
-	lateDeletionArrives event = "a late deletion arrives"
-	rivalQueues         event = "the rival queues"
-	rivalDeletesKey     event = "the rival deletes its key"
+	begins                 event = "begins"
+	beginsAsResign         event = "begins, as a Resign"
+	beginsWithOldRevisions event = "begins, with the revisions of an earlier turn"
+	isAnswered             event = "is answered"
+	succeeds               event = "succeeds"
+	losesItsPlace          event = "loses its place"
+	isAbandoned            event = "is abandoned"
+	repeatsAWrite          event = "repeats a write that may still arrive"
+	latePutArrives         event = "a late put arrives"
+	lateDeletionArrives    event = "a late deletion arrives"
+	rivalQueues            event = "the rival queues"
+	rivalDeletesKey        event = "the rival deletes its key"
 )
 
 // noCall is the index for an event that concerns none of the owner's calls.
@@ -173,11 +174,13 @@ func transitions(w world) []transition {
 		switch {
 		case mayBegin && i < lockCalls:
 			add(begins, i, func(w *world) {
-				w.calls[i] = modelCall{stage: running, acquisition: *Acquire(lockName, ownerLease, "")}
+				w.calls[i] = modelCall{stage: running, acquisition: *Lock(lockName, ownerLease)}
 			})
 		case mayBegin:
-			add(begins, i, func(w *world) { w.beginUnlock(i, Unlock(ownerKey)) })
-			add(beginsAsResign, i, func(w *world) { w.beginUnlock(i, Resign(ownerKey, w.store.owner.created)) })
+			// Current revisions need no transition of their own, because they equal a read that is answered at once.
+			add(begins, i, func(w *world) { w.beginUnlock(i, Unlock(ownerKey, Revisions{})) })
+			add(beginsWithOldRevisions, i, func(w *world) { w.beginUnlock(i, Unlock(ownerKey, Revisions{outdated, outdated})) })
+			add(beginsAsResign, i, func(w *world) { w.beginUnlock(i, Resign(ownerKey, w.store.owner.created, Revisions{})) })
 		case c.stage == running:
 			answered := w
 			outcome := answered.answer(i)
@@ -205,11 +208,13 @@ func transitions(w world) []transition {
 	return all
 }
 
+// beginUnlock includes the first request, which changes nothing. A delay before it equals a call that begins later.
 func (w *world) beginUnlock(i int, machine *Release) {
 	w.calls[i], w.ownerHolds = modelCall{stage: running, isUnlock: true, release: *machine}, false
 	for j := range lockCalls {
 		w.calls[j].metUnlock = w.calls[j].acquisition.HasQueued()
 	}
+	w.answer(i)
 }
 
 // answer has the store answer the next request of a call.

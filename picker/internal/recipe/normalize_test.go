@@ -33,14 +33,17 @@ func (w *world) renumberRevisions() {
 	for i := range lockCalls {
 		a := &w.calls[i].acquisition
 		a.ahead, a.aheadAt = "", 0 // The model does not wait, but reads at any time.
-		revisions = append(revisions, &a.created)
-		addModRevision(&a.modified)
-		addModRevision(&a.written)
+		if a.phase == reading {
+			a.seen.Mod = a.ownWrite // The next read replaces it.
+		}
+		revisions = append(revisions, &a.seen.Create)
+		addModRevision(&a.seen.Mod)
+		addModRevision(&a.ownWrite)
 	}
 	for i := range unlockCalls {
 		r := &w.calls[lockCalls+i].release
-		revisions = append(revisions, &r.created)
-		addModRevision(&r.modified)
+		revisions = append(revisions, &r.target.Create)
+		addModRevision(&r.target.Mod)
 	}
 	for i := range w.late {
 		addModRevision(&w.late[i].modRevision)

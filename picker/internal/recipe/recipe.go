@@ -66,6 +66,14 @@ func (Write) isStep()  {}
 func (Read) isStep()   {}
 func (Result) isStep() {}
 
+// Revisions are those of a key. They are zero if it does not exist.
+type Revisions struct{ Create, Mod int64 }
+
+// revisionsOf takes nil for a key that does not exist.
+func revisionsOf(key *mvccpb.KeyValue) Revisions {
+	return Revisions{Create: key.GetCreateRevision(), Mod: key.GetModRevision()}
+}
+
 // phase says which step a machine is at.
 type phase int
 

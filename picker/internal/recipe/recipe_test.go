@@ -27,18 +27,34 @@ func expectResult(t *testing.T, s *store, m Machine, requests int, want Result) 
 	}
 }
 
-func TestUncontendedLockTakesOneRequestAndUnlockTwo(t *testing.T) {
-	s := &store{revision: 1}
-	expectResult(t, s, Acquire(lockName, ownerLease, ""), 1, Done)
-	expectResult(t, s, Unlock(ownerKey), 2, Done)
-	if s.owner.exists() {
+func TestUncontendedLockAndUnlockTakeOneRequestEach(t *testing.T) {
+	s, a := &store{revision: 1}, Lock(lockName, ownerLease)
+	expectResult(t, s, a, 1, Done)
+	if expectResult(t, s, Unlock(ownerKey, a.Revisions()), 1, Done); s.owner.exists() {
 		t.Error("the key is left")
 	}
-	expectResult(t, s, Unlock(ownerKey), 2, Done)
+}
+
+func TestUnlockWithoutCurrentRevisionsFindsThem(t *testing.T) {
+	for _, acquired := range []Revisions{{}, {Create: 1, Mod: 1}} {
+		s := &store{revision: 1}
+		s.put(&pb.PutRequest{Key: []byte(ownerKey)})
+		if expectResult(t, s, Unlock(ownerKey, acquired), 2, Done); s.owner.exists() {
+			t.Errorf("with the revisions %v, the key is left", acquired)
+		}
+	}
+}
+
+func TestRepeatedLockKeepsTheValueOfItsKey(t *testing.T) {
+	s := &store{revision: 1}
+	s.put(&pb.PutRequest{Key: []byte(ownerKey), Value: []byte("owner")})
+	if expectResult(t, s, Lock(lockName, ownerLease), 2, Done); s.owner.value != "owner" {
+		t.Errorf("the value is %q", s.owner.value)
+	}
 }
 
 func TestWaiterWatchesTheKeyAheadAndThenReadsOnce(t *testing.T) {
-	s, a := behindRival(), Acquire(lockName, ownerLease, "")
+	s, a := behindRival(), Lock(lockName, ownerLease)
 	s.answer(a)
 	if wait := a.Next().(Read).After; string(wait.Key) != rivalKey || wait.Revision != s.revision {
 		t.Errorf("the call waits for %s from revision %d, want %s from %d", wait.Key, wait.Revision, rivalKey, s.revision)
@@ -51,7 +67,7 @@ func TestWaiterWatchesTheKeyAheadAndThenReadsOnce(t *testing.T) {
 }
 
 func TestAbandonedWaiterLeavesTheQueue(t *testing.T) {
-	s, a := behindRival(), Acquire(lockName, ownerLease, "")
+	s, a := behindRival(), Lock(lockName, ownerLease)
 	s.answer(a)
 	if s.txn(a.Withdrawal()); s.owner.exists() {
 		t.Error("the key is left")
@@ -59,7 +75,7 @@ func TestAbandonedWaiterLeavesTheQueue(t *testing.T) {
 }
 
 func TestRepeatedCallKeepsItsPlaceAndSetsItsValue(t *testing.T) {
-	s, first, second := behindRival(), Acquire(lockName, ownerLease, "old"), Acquire(lockName, ownerLease, "new")
+	s, first, second := behindRival(), Campaign(lockName, ownerLease, "old"), Campaign(lockName, ownerLease, "new")
 	s.answer(first)
 	place := s.owner.created
 	s.answer(second)
@@ -67,13 +83,13 @@ func TestRepeatedCallKeepsItsPlaceAndSetsItsValue(t *testing.T) {
 	s.txn(first.Withdrawal())
 	s.delete([]byte(rivalKey))
 	expectResult(t, s, second, 1, Done)
-	if s.owner.created != place || second.CreateRevision() != place || s.owner.value != "new" {
+	if s.owner.created != place || second.Revisions().Create != place || s.owner.value != "new" {
 		t.Errorf("the key is %+v, want the create revision %d and the new value", s.owner, place)
 	}
 }
 
 func TestCallThatFindsAWithdrawalUnderWayQueuesAgain(t *testing.T) {
-	s, first, second := behindRival(), Acquire(lockName, ownerLease, ""), Acquire(lockName, ownerLease, "")
+	s, first, second := behindRival(), Lock(lockName, ownerLease), Lock(lockName, ownerLease)
 	s.answer(first)
 	s.answer(second)
 	s.txn(first.Withdrawal())
@@ -82,7 +98,7 @@ func TestCallThatFindsAWithdrawalUnderWayQueuesAgain(t *testing.T) {
 }
 
 func TestWaiterKeepsAValueThatWasProclaimedMeanwhile(t *testing.T) {
-	s, a := behindRival(), Acquire(lockName, ownerLease, "old")
+	s, a := behindRival(), Campaign(lockName, ownerLease, "old")
 	s.answer(a)
 	s.delete([]byte(rivalKey))
 	s.put(&pb.PutRequest{Key: []byte(ownerKey), Value: []byte("proclaimed")})
@@ -92,7 +108,7 @@ func TestWaiterKeepsAValueThatWasProclaimedMeanwhile(t *testing.T) {
 }
 
 func TestWaiterWhoseKeyIsDeletedLosesItsPlace(t *testing.T) {
-	s, a := behindRival(), Acquire(lockName, ownerLease, "")
+	s, a := behindRival(), Lock(lockName, ownerLease)
 	s.answer(a)
 	s.delete([]byte(ownerKey))
 	expectResult(t, s, a, 1, PlaceLost)
@@ -101,7 +117,7 @@ func TestWaiterWhoseKeyIsDeletedLosesItsPlace(t *testing.T) {
 func TestUnlockOutlastsAWriteOfItsKeyButSparesTheNextTurn(t *testing.T) {
 	s, own := &store{revision: 1}, &pb.PutRequest{Key: []byte(ownerKey)}
 	s.put(own)
-	overtaken, outdated := Unlock(ownerKey), Unlock(ownerKey)
+	overtaken, outdated := Unlock(ownerKey, Revisions{}), Unlock(ownerKey, Revisions{})
 	s.answer(overtaken)
 	s.answer(outdated)
 	s.put(own)
@@ -118,7 +134,7 @@ func TestResignSparesAKeyWithAnotherRevision(t *testing.T) {
 	s := &store{revision: 1}
 	s.put(&pb.PutRequest{Key: []byte(ownerKey)})
 	for _, revision := range []int64{0, s.owner.created - 1} {
-		if expectResult(t, s, Resign(ownerKey, revision), 2, Done); !s.owner.exists() {
+		if expectResult(t, s, Resign(ownerKey, revision, Revisions{s.owner.created, s.owner.modified}), 2, Done); !s.owner.exists() {
 			t.Fatalf("the revision %d deletes the key", revision)
 		}
 	}

@@ -164,12 +164,12 @@ func (r *connRecord) reasonForClosing() error {
 	return errNoEndpoint
 }
 
-// TakeLastWrites returns the writes to send before [Loop.Close], and the connection for them, which may be nil.
-func (l *Loop) TakeLastWrites() (ready balancer.Picker, _ []*inflight.LastWrite) {
+// TakeClosingWrites returns the writes to send before [Loop.Close], and the connection for them, which may be nil.
+func (l *Loop) TakeClosingWrites() (ready balancer.Picker, _ []*inflight.ClosingWrite) {
 	if p, _ := l.published.Picker.(*picker); p != nil && p.gate.best != nil {
 		ready = p.gate.best.picker
 	}
-	return ready, l.shared.lastWrites.Take()
+	return ready, l.shared.closingWrites.Take()
 }
 
 // Close ends the checks. It gives the connections a moment to end in order, and then resets them.

@@ -21,7 +21,7 @@ type shared struct {
 	newest inflight.Newest
 	latest atomic.Pointer[routes]
 
-	lastWrites inflight.LastWrites
+	closingWrites inflight.ClosingWrites
 }
 
 // newShared starts the turns at random, so that the first calls of many clients spread too.
@@ -45,5 +45,5 @@ func (s *shared) HasUntried(r rpc.Request, refusers inflight.Refusers) bool {
 // RunningSince implements [inflight.Policy].
 func (s *shared) RunningSince() *time.Time { return runningSince(s.latest.Load().all) }
 
-// LastWrites implements [inflight.Policy].
-func (s *shared) LastWrites() *inflight.LastWrites { return &s.lastWrites }
+// ClosingWrites implements [inflight.Policy].
+func (s *shared) ClosingWrites() *inflight.ClosingWrites { return &s.closingWrites }

@@ -42,9 +42,9 @@ type resendGuard struct {
 
 var unsettledWrites = resendGuard{writes: map[writeID]struct{}{}}
 
-// Once makes a call that we answer ourselves. As with a write, clientv3 cannot resend it after the timeout of one of
-// the application's interceptors, see [resendGuard].
-func Once(request, reply any, call func() error) error {
+// WithoutResend makes a call that we answer ourselves, and guards it like a write. If one of the application's
+// interceptors times it out, clientv3 would resend it, so that second attempt is refused here.
+func WithoutResend(request, reply any, call func() error) error {
 	id, identified := writeIDOf(request, reply)
 	if !identified {
 		return call()

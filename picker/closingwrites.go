@@ -12,17 +12,17 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 )
 
-// lastWritesTimeout is how long Close waits for the last writes. The connections then get 500 ms to end, and Close
+// closingWritesTimeout is how long Close waits for the closing writes. The connections then get 500 ms to end, and Close
 // has to take under a second.
-const lastWritesTimeout = 400 * time.Millisecond
+const closingWritesTimeout = 400 * time.Millisecond
 
-// sendLastWrites makes one attempt for each write, on the given connection, which may be nil. gRPC closes the policy
+// sendClosingWrites makes one attempt for each write, on the given connection, which may be nil. gRPC closes the policy
 // after it has stopped taking calls, but before it closes the connections.
-func sendLastWrites(ready balancer.Picker, writes []*inflight.LastWrite) {
+func sendClosingWrites(ready balancer.Picker, writes []*inflight.ClosingWrite) {
 	if ready == nil {
 		return
 	}
-	deadline := time.Now().Add(lastWritesTimeout)
+	deadline := time.Now().Add(closingWritesTimeout)
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	for _, w := range writes {

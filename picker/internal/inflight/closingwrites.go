@@ -10,32 +10,32 @@ import (
 	"google.golang.org/grpc"
 )
 
-// LastWrite is a transaction that the policy sends when its channel is closed. It removes the key of a waiting Lock or
+// ClosingWrite is a transaction that the policy sends when its channel is closed. It removes the key of a waiting Lock or
 // Campaign, as a member would when the connection ends.
-type LastWrite struct {
+type ClosingWrite struct {
 	Context context.Context // It has the metadata of the call, and never ends.
 	Request *pb.TxnRequest
 	Options []grpc.CallOption
 }
 
-// LastWrites are those of one policy. The zero value is ready for use, and it is safe for concurrent use.
-type LastWrites struct {
+// ClosingWrites are those of one policy. The zero value is ready for use, and it is safe for concurrent use.
+type ClosingWrites struct {
 	mu      sync.Mutex
-	pending map[*LastWrite]struct{}
+	pending map[*ClosingWrite]struct{}
 }
 
 // Add registers a write.
-func (l *LastWrites) Add(w *LastWrite) {
+func (l *ClosingWrites) Add(w *ClosingWrite) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.pending == nil {
-		l.pending = make(map[*LastWrite]struct{})
+		l.pending = make(map[*ClosingWrite]struct{})
 	}
 	l.pending[w] = struct{}{}
 }
 
-// Remove reports false if it is too late, because [LastWrites.Take] has returned the write.
-func (l *LastWrites) Remove(w *LastWrite) bool {
+// Remove reports false if it is too late, because [ClosingWrites.Take] has returned the write.
+func (l *ClosingWrites) Remove(w *ClosingWrite) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_, isPending := l.pending[w]
@@ -44,7 +44,7 @@ func (l *LastWrites) Remove(w *LastWrite) bool {
 }
 
 // Take returns the registered writes, and removes them.
-func (l *LastWrites) Take() []*LastWrite {
+func (l *ClosingWrites) Take() []*ClosingWrite {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	writes := slices.Collect(maps.Keys(l.pending))
