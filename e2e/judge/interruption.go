@@ -20,7 +20,7 @@ type Interruption struct {
 }
 
 // successes are what each kind of worker is there for. Those that call the Lock and Campaign RPCs are left
-// out, because they wait for long holds, and on a partitioned member for the heal.
+// out, because they wait for long holds. Package verdict limits how long their locks stay free.
 var successes = map[string][]load.What{
 	"get": {load.Get}, "put": {load.Put}, "txn": {load.Txn}, "own": {load.Put, load.Txn}, "watch": {load.Event}, "lock": {load.Locked},
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -40,7 +41,7 @@ func holds(app []load.Record, p load.Play) (all []hold) {
 		case r.What == load.Locked && r.Err == "":
 			current[r.Worker], latest[r.Value] = len(all), len(all)
 			all = append(all, hold{Record: r, until: p.Ended})
-		case r.What == load.Unlocked && holding:
+		case (r.What == load.Unlocked || r.What == habit.UnlockGivenUp) && holding:
 			all[i].until = r.Begin
 			delete(current, r.Worker)
 		}

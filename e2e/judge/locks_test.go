@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -43,6 +44,14 @@ func TestTwoHoldersByLockOrCampaignAreFound(t *testing.T) {
 			{"the holder's lease has expired", func(s *story) {
 				deleteLate(s)
 				s.app = append(s.app, load.Record{Worker: first, What: load.Lost, End: at(7100), Key: "/lock", Value: "lease0"})
+			}, nil},
+			{"the holder has given an older call up", func(s *story) {
+				deleteLate(s)
+				s.app = slices.Insert(s.app, 2, load.Record{Worker: first, What: habit.LockGivenUp, Begin: at(2050), End: at(4100), Key: "/lock", Value: "lease0"})
+			}, []string{overlap}},
+			{"the holder has given an Unlock up", func(s *story) {
+				deleteLate(s)
+				s.app = slices.Insert(s.app, 2, load.Record{Worker: first, What: habit.UnlockGivenUp, Begin: at(6050), End: at(7000), Key: "/lock", Value: "lease0"})
 			}, nil},
 			{"the second call fails", func(s *story) {
 				deleteLate(s)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 )
 
 const (
@@ -76,25 +77,60 @@ func (c contender) contend(leased context.Context, conn *grpc.ClientConn, lease 
 	}
 }
 
-// takeTurns repeats a failed call with the same lease, and so with the same key, as jetcd does. The pause
-// before each call lets a healthy member delete the key of the previous one.
+// takeTurns repeats a failed call with the same lease, and so with the same key, as jetcd does.
 func (c contender) takeTurns(ctx context.Context, conn *grpc.ClientConn, lease clientv3.LeaseID, r Record) {
-	for c.app.pause(ctx, pace) {
-		release, ok := c.acquire(ctx, conn, lease, r)
-		if !ok {
+	var older sync.WaitGroup // These are the calls that a newer one has replaced.
+	defer older.Wait()
+	for pause := pace; c.app.pause(ctx, pause); {
+		newest := c.acquire(ctx, &older, func(ctx context.Context) lockCall { return c.call(ctx, conn, lease, r) })
+		c.app.out.add(newest.Record)
+		if pause = pace; newest.What == habit.LockGivenUp && c.app.Habits.Haste.NoPause {
+			pause = 0
+		}
+		if newest.release == nil {
 			continue
 		}
 		c.acquired()
 		clock.Sleep(ctx, holdTime)
-		r.What = Unlocked
-		for c.app.call(r, func(ctx context.Context, _ *Record) error { return release(ctx) }) != nil && clock.Sleep(ctx, pace) {
-		}
+		older.Wait() // A call that outlived the turn could take the lock again, without anybody knowing.
+		c.release(ctx, newest.release, r)
 	}
 }
 
-// acquire makes one call. It records none that the contender itself gave up, because that is how a wait for
-// a held lock ends, and no loss.
-func (c contender) acquire(ctx context.Context, conn *grpc.ClientConn, lease clientv3.LeaseID, r Record) (release releaseFunc, ok bool) {
+// lockCall is a Lock or Campaign that has ended.
+type lockCall struct {
+	Record
+	release releaseFunc // It is nil unless the call has got the lock.
+}
+
+// acquire makes one call, or with [habit.LockHaste.Overlap] a series of them, and returns the newest. The success of
+// an older one is not recorded: the contender does not rely on it, and the newer one may yet give their key up.
+func (c contender) acquire(ctx context.Context, older *sync.WaitGroup, call func(context.Context) lockCall) lockCall {
+	overlap := c.app.Habits.Haste.Overlap
+	if overlap == 0 {
+		return call(ctx)
+	}
+	for {
+		running, ended := context.WithCancel(ctx)
+		result := make(chan lockCall, 1)
+		go func() {
+			defer ended()
+			result <- call(ctx)
+		}()
+		if !c.app.pause(running, c.app.LockDeadline-overlap) {
+			return <-result
+		}
+		older.Go(func() {
+			if replaced := <-result; replaced.release == nil {
+				c.app.out.add(replaced.Record)
+			}
+		})
+	}
+}
+
+// call makes one Lock or Campaign. If the contender itself gives it up, the record has no error, because that is how
+// a wait for a held lock ends, and no loss.
+func (c contender) call(ctx context.Context, conn *grpc.ClientConn, lease clientv3.LeaseID, r Record) lockCall {
 	if deadline := c.app.LockDeadline; deadline > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, deadline)
@@ -102,14 +138,42 @@ func (c contender) acquire(ctx context.Context, conn *grpc.ClientConn, lease cli
 	}
 	r.What, r.Begin = Locked, time.Now()
 	release, err := c.service.acquire(ctx, conn, c.lock, lease)
-	if err != nil {
-		if gaveUp(ctx) {
-			return nil, false
-		}
+	switch {
+	case err == nil:
+		return lockCall{r, release}
+	case gaveUp(ctx):
+		r.What = habit.LockGivenUp
+	default:
+		r.Err = err.Error()
+	}
+	return lockCall{Record: r}
+}
+
+// release repeats the Unlock or Resign until it succeeds or ctx ends. It tries at least once.
+func (c contender) release(ctx context.Context, release releaseFunc, r Record) {
+	r.What = Unlocked
+	if c.app.Habits.Haste.UnlockDeadline > 0 && c.releaseHastily(release, r) {
+		return
+	}
+	for c.app.call(r, func(ctx context.Context, _ *Record) error { return release(ctx) }) != nil && clock.Sleep(ctx, pace) {
+	}
+}
+
+// releaseHastily reports whether a call has succeeded within [habit.LockHaste.UnlockDeadline]. To reach that is no loss.
+func (c contender) releaseHastily(release releaseFunc, r Record) bool {
+	ctx, cancel := context.WithTimeout(c.app.cli.Ctx(), c.app.Habits.Haste.UnlockDeadline)
+	defer cancel()
+	r.Begin = time.Now()
+	err := release(ctx)
+	switch {
+	case err == nil:
+	case gaveUp(ctx):
+		r.What = habit.UnlockGivenUp
+	default:
 		r.Err = err.Error()
 	}
 	c.app.out.add(r)
-	return release, err == nil
+	return err == nil
 }
 
 // gaveUp reports whether the caller has stopped waiting. It reads the clock, because the member knows the

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// lockService is one of etcd's two services for mutual exclusion. Unlike with package concurrency, the member
-// waits on the caller's behalf, and deletes the caller's key if the call is cancelled.
+// lockService is one of etcd's two services for mutual exclusion. Unlike with package concurrency, one call
+// waits on the caller's behalf, and whoever serves it deletes the caller's key if it is cancelled.
 type lockService struct {
 	name    string // It names the workers and their locks.
 	acquire func(ctx context.Context, conn *grpc.ClientConn, lock string, lease clientv3.LeaseID) (releaseFunc, error)

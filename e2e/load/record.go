@@ -26,7 +26,7 @@ const (
 
 // Record is one thing that an application did or saw.
 type Record struct {
-	Worker string    `json:"w"` // the goroutine, as "get 1" or "watch 2"; it does one thing after another
+	Worker string    `json:"w"` // the goroutine, as "get 1" or "watch 2"; it does one thing after another, apart from overlapping Lock and Campaign calls
 	What   What      `json:"k"`
 	Begin  time.Time `json:"b"`
 	End    time.Time `json:"e"`

@@ -24,8 +24,9 @@ func (p *Plan) drawHabits(seed uint) {
 	}
 	// The TCP relay closes the connection of a waiting call, after which only a new lease is safe.
 	h.LockRPCs = p.Entry != Gateway && chance(seed, "lock rpcs", 0.25)
-	if h.LockRPCs && !p.mayDeposeLiveLeader() {
+	if h.LockRPCs {
 		h.LockDeadline = choose(seed, "lock deadline", weights[time.Duration]{0: 1, 1300 * ms: 1, 3 * time.Second: 1})
+		h.Haste = drawLockHaste(seed, h.LockDeadline)
 	}
 	// Without a rest, a seed is over after one rare call.
 	if p.Rest() > 0 && chance(seed, "rare calls", 0.9) {
@@ -52,13 +53,15 @@ func (p *Plan) drawHabits(seed uint) {
 	}
 }
 
-// mayDeposeLiveLeader reports whether a leader can return after another was elected. It then passes on what the
-// followers had forwarded to it, so the deletion for a cancelled Lock comes after the repetition, with any client.
-func (p Plan) mayDeposeLiveLeader() bool {
-	targetMayLead := p.TargetLeads || p.Has(LeaderMove) || p.Has(RestartAndLead) && p.Topology.Shared()
-	targetFails := p.Has(Partition) || p.Has(Snapshot) || p.Has(Stall)
-	allFail := p.Has(StallInTurn) || p.Has(StallAll)
-	return p.Members > 1 && (targetMayLead && targetFails || allFail)
+// drawLockHaste has times of a millisecond, which end a call between two of its requests to a near cluster, and longer
+// ones, which do so in a fault or at a distance.
+func drawLockHaste(seed uint, lockDeadline time.Duration) habit.LockHaste {
+	haste := habit.LockHaste{UnlockDeadline: choose(seed, "unlock deadline", weights[time.Duration]{0: 2, ms: 1, 300 * ms: 1})}
+	if lockDeadline > 0 {
+		haste.Overlap = choose(seed, "lock overlap", weights[time.Duration]{0: 3, ms: 1, 50 * ms: 1, 600 * ms: 1})
+		haste.NoPause = haste.Overlap == 0 && chance(seed, "no pause after a lock deadline", 0.5)
+	}
+	return haste
 }
 
 // prolongFault makes the first fault long that can last. Few of those that [From] draws are long enough to tell an
@@ -90,7 +93,9 @@ func describeHabits(h habit.Set) string {
 		rareCall = "Put"
 	}
 	return list(when(h.STM, "STM"), when(h.Ordering, "ordering"), when(h.ReadBack, "reads at the revision just written"),
-		when(h.LockRPCs, "Lock and Campaign"+when(h.LockDeadline > 0, fmt.Sprintf(" that are repeated every %g s", h.LockDeadline.Seconds()))),
+		when(h.LockRPCs, "Lock and Campaign"+when(h.LockDeadline > 0, fmt.Sprintf(" that are repeated every %g s", h.LockDeadline.Seconds()))+
+			when(h.Haste.NoPause, " without a pause")+when(h.Haste.Overlap > 0, fmt.Sprint(" less an overlap of ", h.Haste.Overlap))),
+		when(h.Haste.UnlockDeadline > 0, fmt.Sprint("Unlock and Resign that are repeated after ", h.Haste.UnlockDeadline)),
 		when(h.ReadPause > 0, fmt.Sprintf("a reader that pauses for %g s", h.ReadPause.Seconds())),
 		when(h.Rare.Every > 0, fmt.Sprintf("a client with one %s of %g s every %g s", rareCall, h.Rare.Deadline.Seconds(), h.Rare.Every.Seconds())),
 		when(h.Health.Every > 0, fmt.Sprintf("Health%s every %g s", when(h.Health.Idle, " of an idle client"), h.Health.Every.Seconds())),

@@ -14,6 +14,7 @@ func TestThreeHundredSimulatedSeedsDrawEveryHabit(t *testing.T) {
 		"STM", "ordering", "at the revision just written", "Lock and Campaign", "pauses for 15 s", "one Put of", "one Get of",
 		"Health every", "Health of an idle client", "the header token", "the header authorization", "half-closed watches",
 		"reads after writes", "before `created`", "10100 abandoned streams", "for 22 s",
+		"without a pause", "an overlap of 1ms", "an overlap of 600ms", "repeated after 1ms", "repeated after 300ms",
 	} {
 		if !strings.Contains(all.String(), words) {
 			t.Errorf("no plan has %q", words)

@@ -22,6 +22,7 @@ type Set struct {
 	LockDeadline time.Duration // of those calls, which are then repeated with the same lease; 0: none
 	ReadPause    time.Duration // one more watch has a reader that pauses for so long, again and again
 
+	Haste  LockHaste
 	Rare   RareCalls
 	Health Questions
 	Stubs  Stubs
@@ -29,6 +30,17 @@ type Set struct {
 
 // MaxReadPause is the longest [Set.ReadPause] that the judge allows for.
 const MaxReadPause = 15 * time.Second
+
+// LockHaste brings the calls of one lease closer together, so that one can change the key of another. With the zero
+// value, a contender pauses between two calls and gives each Unlock or Resign the usual deadline.
+type LockHaste struct {
+	// NoPause repeats a Lock or Campaign in the instant in which it has reached [Set.LockDeadline].
+	NoPause bool
+	// Overlap repeats it so long before that deadline, while it is still running. It must be less than the deadline.
+	Overlap time.Duration
+	// UnlockDeadline is that of the first Unlock or Resign of each turn. If it passes, the call is repeated at once.
+	UnlockDeadline time.Duration
+}
 
 // RareCalls are all that one more client does, so that it rests between them.
 type RareCalls struct {

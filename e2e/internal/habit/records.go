@@ -23,6 +23,13 @@ const (
 	Warned = "warned"
 	// Unreleased is a failed Unlock or Resign that was not repeated. Key is the holder's key and Value the error.
 	Unreleased = "unreleased"
+	// LockGivenUp is a Lock or Campaign RPC that its caller has stopped waiting for. Key is the lock and Value the lease.
+	LockGivenUp = "lock given up"
+	// UnlockGivenUp is an Unlock or Resign RPC that has reached [LockHaste.UnlockDeadline]. It has the same fields.
+	UnlockGivenUp = "unlock given up"
+	// Displaced is what the judge makes of a Lock or Campaign RPC that has failed because another call with its lease
+	// deleted their key. Key is the lock and Value the error.
+	Displaced = "displaced"
 	// Waited is added by the judge for a wait to which an exception applies. Key is the worker.
 	Waited = "waited"
 )
@@ -74,6 +81,11 @@ func (k Kind) Worker(number int) string { return fmt.Sprint(k, " ", number) }
 func KindOf(worker string) Kind {
 	first, _, _ := strings.Cut(worker, " ")
 	return Kind(first)
+}
+
+// CallsLockRPCs reports whether the worker contends for a lock by the Lock or the Campaign RPC.
+func CallsLockRPCs(worker string) bool {
+	return KindOf(worker) == LockRPC || KindOf(worker) == Campaign
 }
 
 // Adds reports whether a habit has added the worker. Such a worker is compared only with its own kind. Otherwise one

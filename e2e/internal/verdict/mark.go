@@ -20,6 +20,7 @@ func markExceptions(t trial) load.Play {
 }
 
 func (t trial) markApplication(client string, app []load.Record) []load.Record {
+	t.markDisplaced(app)
 	// Notifications come first, because an excepted one does not show that its watch has lasted.
 	for i, r := range app {
 		if loss.IsProgress(r) {
