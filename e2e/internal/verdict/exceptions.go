@@ -25,6 +25,9 @@ type exception struct {
 	applies func(trial, loss.Loss) bool
 	// It also applies to the official client, whose loss would otherwise excuse all of ours. The totals compare the two.
 	eitherClient bool
+	// It also applies to the lock RPCs that the library and the gRPC mode repeat until their deadline. That takes a
+	// cause which no repetition mends: the lease is gone, or the gateway itself.
+	evenIfRepeated bool
 }
 
 // Name identifies an exception in records and totals.
@@ -34,28 +37,26 @@ type Name string
 var exceptions = []exception{
 	{name: "the leader is lost", manual: "The leader is lost", applies: trial.wasAtLostLeader},
 	{name: "etcd drops a write in a leader transfer", manual: "The leader hands over", applies: trial.wasDroppedInTransfer, eitherClient: true},
-	{name: "the leader stalls beyond a lease's TTL", manual: "The leader freezes or defragments", applies: trial.wasRevokedByStalledLeader},
+	{name: "the leader stalls beyond a lease's TTL", manual: "The leader freezes or defragments", applies: trial.wasRevokedByStalledLeader, evenIfRepeated: true},
 	{name: "the TCP relay reconnects", manual: "You use the gateway's TCP relay", applies: trial.followsRelayReconnect},
 	{name: "a connection is reset for an abandoned write", manual: "A write is given up during a network outage", applies: trial.followsReset},
 	{name: "the RTT has jumped", manual: "The RTT or the latency of the cluster has just jumped", applies: trial.metRTTJump},
 	{name: "a distant member restarts", manual: "Any member crashes", applies: trial.waitedForDistantRestart},
-	{name: "a waiting lock's connection is dead", manual: "The connection of a waiting `Lock`", applies: trial.waitedOnDeadConnection},
 
 	{name: "the deadline has no room for a login", manual: "The leader has restarted and forgotten your token", applies: trial.hadNoTimeToLogIn},
-	{name: "Lock has an outdated JWT", manual: "Users or roles change, with JWT", applies: trial.isLockWithOutdatedJWT},
 	{name: "a member does not know a new token yet", manual: "A watch follows its login at once", applies: trial.isLoginRace, eitherClient: true},
 
-	{name: "the gateway restarts", manual: "The gateway restarts", applies: trial.followsGatewayRestart},
+	{name: "the gateway restarts", manual: "The gateway restarts", applies: trial.followsGatewayRestart, evenIfRepeated: true},
 	{name: "the gateway waits for a member", manual: "All members are down", applies: trial.waitedForAnyMember},
 	{name: "the gateway looks for a member that knows the token", manual: "The leader has restarted and forgotten a client's token", applies: trial.waitedForTokenSearch},
-	{name: "the gateway tries an expired JWT at each member", manual: "A client's JWT has expired", applies: trial.waitedForExpiredJWT},
+	{name: "the gateway tries an expired JWT at each member", manual: "A client's JWT has expired", applies: trial.waitedForExpiredJWT, evenIfRepeated: true},
 	{name: "the gateway hands a stream over", manual: "The gateway ends a watch stream", applies: trial.isFinalProgress},
 	{name: "the gateway reopens a stream for a refused watch", manual: "A watch of clientv3 has lost its permission", applies: trial.waitedForReopenedStream},
 	{name: "a client of the gateway cannot log in again", manual: "The client is not clientv3, or did not log in", applies: trial.isWatchWithoutLogin},
 	{name: "clientv3 waits for a mutex with an old token", manual: "clientv3 adds a watch to an old stream", applies: trial.isLockOnStaleStream, eitherClient: true},
 	{name: "clientv3 hides an error from a slow reader", manual: "A watch of clientv3 ends while its reader is slow", applies: trial.isSilentEndBehindGateway, eitherClient: true},
 
-	{name: "the scenario declares it", manual: "A scenario can declare", applies: trial.isDeclared},
+	{name: "the scenario declares it", manual: "A scenario can declare", applies: trial.isDeclared, evenIfRepeated: true},
 }
 
 // appliesToEitherClient reports whether chance decides which client has the losses of an exception.
@@ -242,12 +243,6 @@ func (t trial) waitedForDistantRestart(l loss.Loss) bool {
 	return isResume && t.during(l, ofKind(draw.RestartAndLead), electionTime)
 }
 
-// waitedOnDeadConnection covers a call whose reference has no deadline, and waits for ever instead of failing.
-func (t trial) waitedOnDeadConnection(l loss.Loss) bool {
-	hasWaited := l.Is(loss.Locks) && isOf(l, habit.LockRPC, habit.Campaign) && !isRefusedToken(l)
-	return hasWaited && t.during(l, ofKind(draw.NATForgets), forever)
-}
-
 // followsForgottenToken reports whether a member has lost its simple tokens before the loss.
 func (t trial) followsForgottenToken(l loss.Loss) bool {
 	return t.Plan.Auth && !t.Plan.JWT && t.during(l, ofKind(draw.Restart, draw.RestartAndLead, draw.RollingRestart), forever)
@@ -281,11 +276,6 @@ func (t trial) waitedForExpiredJWT(l loss.Loss) bool {
 	}
 	atExpiry := l.Begin.Sub(t.play.Began) <= draw.TokenTTL+2*load.LeaseTTL
 	return atExpiry && (l.Is(loss.Time) || showsLostLease(l) && t.Plan.App.TTL <= load.LeaseTTL)
-}
-
-func (t trial) isLockWithOutdatedJWT(l loss.Loss) bool {
-	isOutdated := t.Plan.JWT && t.Plan.OutlivesTokens() && says(l, rpctypes.ErrAuthOldRevision)
-	return isOutdated && isOf(l, habit.LockRPC, habit.Campaign)
 }
 
 func (t trial) isLoginRace(l loss.Loss) bool {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/raft/v3"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
@@ -42,6 +43,9 @@ func between(from, to float64) change {
 func beside(others ...load.Record) change {
 	return func(s *situation) { s.play = withElection(with(played(0, 0), others, nil)) }
 }
+func byRPC(kind habit.Kind, what load.What) change {
+	return func(s *situation) { s.Worker, s.What = kind.Worker(0), what; s.Kind, _ = loss.Of(s.Record) }
+}
 func given(facts Facts) change { return func(s *situation) { s.Facts = facts } }
 
 func distant(f *Facts)       { f.Plan.RTT = 600 * time.Millisecond }
@@ -71,6 +75,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	refusedConnection := load.Record{What: load.Disconnected, Begin: at(2), End: at(2)}
 	declared := situationOf(Facts{}, loss.Locks, broken)
 	declared.Declared = []judge.Loss{judge.FailedWrites, judge.LostTime}
+	lockRPCs := []change{byRPC(habit.LockRPC, load.Locked), byRPC(habit.Campaign, load.Locked), byRPC(habit.LockRPC, load.Unlocked), byRPC(habit.Campaign, load.Unlocked)}
 	tested := map[Name]bool{}
 	for _, c := range []struct {
 		want      Name
@@ -80,6 +85,13 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader, simulated), loss.Writes, failure(load.Put, 0.1, 2, io.EOF)), []change{
 			being(loss.Reads), between(0.12, 2), between(-1, -0.5), saying(rpctypes.ErrInvalidAuthToken), given(seed(library, draw.Partition)), func(s *situation) { s.play.Elections = 0 }}},
 		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Writes, failure(load.Put, 0.2, 2, io.EOF)), []change{between(0.25, 2)}},
+		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Locks, of(habit.Mutex, failure(load.Locked, 0, 2, io.EOF))), lockRPCs},
+		{"the leader is lost", situationOf(seed(gateway, draw.Partition, atLeader), loss.Writes, of(habit.LockRPC, failure(load.Granted, 0, 2, io.EOF))), lockRPCs},
+		{"the leader is lost", situationOf(seed(relay, draw.Partition, atLeader), loss.Locks, lockRPC(0, load.Locked, 0, 2, io.EOF)), nil},
+		{"etcd drops a write in a leader transfer", situationOf(seed(gateway, draw.LeaderMove, leaderStops), loss.Writes, givenUp), lockRPCs},
+		{"a connection is reset for an abandoned write", situationOf(seed(library, draw.NetworkGone, seenByTCP, cannotConnect), loss.Writes, broken, givenUp, closedAt(2)), lockRPCs},
+		{"the leader stalls beyond a lease's TTL", situationOf(seed(library, draw.Stall, atLeader), loss.Locks, lockRPC(0, load.Locked, 0, 7, concurrency.ErrElectionNotLeader)), []change{saying(io.EOF)}},
+		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart), loss.Locks, lockRPC(0, load.Locked, 0, 2, io.EOF)), []change{muchLater}},
 		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader, distant), loss.Writes, broken), []change{between(3, 4)}},
 		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Time, wait(habit.Mutex), of(habit.Mutex, inFlight)), []change{
 			byWorker(habit.Put), beside(inFlight), beside(of(habit.Mutex, broken)), between(3, 5), between(1, 7)}},
@@ -107,12 +119,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			between(1, 3), byWorker(habit.Put), saying(io.EOF), beside(earlierRare, earlierRare, earlierRare), given(seed(library, draw.Stall, distant)), given(seed(library, draw.Stall, shims))}},
 		{"a distant member restarts", situationOf(seed(library, draw.RestartAndLead, distant), loss.Time, wait(habit.Mutex)), []change{
 			between(1, 9), byWorker(habit.Get), given(seed(library, draw.RestartAndLead))}},
-		{"a waiting lock's connection is dead", situationOf(seed(library, draw.NATForgets), loss.Locks, of(habit.LockRPC, broken)), []change{
-			byWorker(habit.Mutex), between(-1, -1), saying(rpctypes.ErrInvalidAuthToken)}},
 		{"the deadline has no room for a login", situationOf(seed(library, draw.Restart, passwords, distant), loss.Writes, givenUp), []change{
 			between(1, 3), saying(io.EOF), given(seed(library, draw.Restart, jwt, distant))}},
-		{"Lock has an outdated JWT", situationOf(seed(library, draw.UsersChange, jwt), loss.Locks, of(habit.LockRPC, call(rpctypes.ErrAuthOldRevision))), []change{
-			byWorker(habit.Put), saying(io.EOF), given(seed(library, draw.Stall, jwt))}},
 		{"a member does not know a new token yet", situationOf(seed(library, draw.Stall), loss.Watches, failure(load.Event, -1, -1, rpctypes.ErrInvalidAuthToken)), []change{
 			between(1, 1), being(loss.Writes), saying(io.EOF)}},
 		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart), loss.Writes, broken), []change{

@@ -107,7 +107,7 @@ func isOf(l loss.Loss, workers ...habit.Kind) bool {
 }
 
 func showsLostLease(l loss.Loss) bool {
-	return l.Is(loss.Leases) || says(l, rpctypes.ErrLeaseNotFound, concurrency.ErrSessionExpired)
+	return l.Is(loss.Leases) || says(l, rpctypes.ErrLeaseNotFound, concurrency.ErrSessionExpired, concurrency.ErrElectionNotLeader)
 }
 
 func overlapsOutage(l loss.Loss, p load.Play) bool {

@@ -11,6 +11,12 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
+// repeatsItself reports whether a loss of ours is a Lock, Campaign, Unlock or Resign RPC whose recipe the library or the
+// gRPC mode has run. They repeat its requests until the caller's deadline, whereas the TCP relay passes the RPC on.
+func (t trial) repeatsItself(l loss.Loss) bool {
+	return !t.Relay && habit.CallsLockRPCs(l.Worker) && (l.What == load.Locked || l.What == load.Unlocked)
+}
+
 // lostItsPlace reports whether a Lock or Campaign RPC has found its key deleted.
 func lostItsPlace(r load.Record) bool {
 	return r.What == load.Locked && habit.CallsLockRPCs(r.Worker) && says(loss.Loss{Record: r}, concurrency.ErrSessionExpired, concurrency.ErrElectionNotLeader)

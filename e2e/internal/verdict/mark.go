@@ -45,8 +45,9 @@ func (t trial) markApplication(client string, app []load.Record) []load.Record {
 // exceptionFor returns nothing if the loss counts.
 func (t trial) exceptionFor(client string, l loss.Loss) Name {
 	t.loser = client
+	isRepeated := client == load.Ours && t.repeatsItself(l)
 	for _, e := range exceptions {
-		if (client == load.Ours || e.eitherClient) && e.applies(t, l) {
+		if (client == load.Ours || e.eitherClient) && (!isRepeated || e.evenIfRepeated) && e.applies(t, l) {
 			return e.name
 		}
 	}
