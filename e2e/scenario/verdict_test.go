@@ -23,11 +23,9 @@ func TestVerdictOnLockRPCs(t *testing.T) {
 			{Worker: worker, What: load.Unlocked, Begin: released, End: released, Key: lock, Value: worker},
 		}
 	}
-	const soon = 500 * time.Millisecond
+	const soon = -5 * time.Second // This is a second after the fault.
 	recovers := turn("lockrpc 0", "/a", soon)
 	twoHolders := append(turn("lockrpc 0", "/a", soon), turn("lockrpc 1", "/a", soon+time.Millisecond)...)
-	refused := turn("lockrpc 0", "/a", soon)[:1]
-	refused[0].Err = "unavailable"
 	for _, c := range []struct {
 		name           string
 		ours, official []load.Record
@@ -35,12 +33,10 @@ func TestVerdictOnLockRPCs(t *testing.T) {
 		late           bool
 		why            string
 	}{
-		{"a call waits for the heal", recovers, nil, Passed, false, ""},
+		{"a call succeeds in the fault", recovers, nil, Passed, false, ""},
 		{"the official client has two holders", recovers, twoHolders, Passed, false, ""},
 		{"ours has two holders", twoHolders, twoHolders, Failed, false, `lockrpc 1 got "/a"`},
-		{"one lock stays stuck", append(turn("campaign 0", "/b", -soon), recovers...), nil, Failed, true, `nobody got "/b" in the 1.0 s after the heal`},
-		{"only the end of the run frees it", turn("lockrpc 0", "/a", 3*soon), nil, Failed, true, `nobody got "/a"`},
-		{"calls only fail", refused, refused, Failed, true, `nobody got "/a"`},
+		{"one lock stays free until the heal", append(turn("campaign 0", "/b", 0), recovers...), nil, Failed, true, `"/b" stayed free from +0.000s while contenders waited for 6.0 s`},
 	} {
 		p := base
 		p.Apps = map[string][]load.Record{

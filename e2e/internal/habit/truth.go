@@ -25,6 +25,20 @@ type Period struct{ From, To time.Time }
 // Overlaps reports whether the period shares a moment with the time from one moment to another.
 func (p Period) Overlaps(from, to time.Time) bool { return !p.From.After(to) && !p.To.Before(from) }
 
+// Within returns the part of the period that lies in another. If there is none, its length is zero.
+func (p Period) Within(other Period) Period {
+	if p.From.Before(other.From) {
+		p.From = other.From
+	}
+	if p.To.After(other.To) {
+		p.To = other.To
+	}
+	return p
+}
+
+// Length is zero for a period that ends before it begins.
+func (p Period) Length() time.Duration { return max(0, p.To.Sub(p.From)) }
+
 // AllMembers is the ID in an [Impairment] of the whole cluster.
 const AllMembers = 0
 

@@ -1,6 +1,8 @@
 package verdict
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -8,6 +10,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -52,4 +55,89 @@ func (t trial) cleanUpAfter(end time.Time) habit.Period {
 		}
 	}
 	return cleanUp
+}
+
+// checkHandovers limits how long a lock stays free while a contender waits for it. It stands in for the limit on
+// waiting, which cannot apply to a call that queues behind several long holds.
+func (t trial) checkHandovers() (bad []string) {
+	if !t.LockRPCs {
+		return nil
+	}
+	byLock := map[string][]load.Record{}
+	for _, r := range t.ours() {
+		if habit.CallsLockRPCs(r.Worker) {
+			byLock[r.Key] = append(byLock[r.Key], r)
+		}
+	}
+	for _, lock := range slices.Sorted(maps.Keys(byLock)) {
+		for _, free := range t.freePeriods(byLock[lock]) {
+			if waited := t.waitedIn(free, byLock[lock]); waited > max(t.MaxWait, Patience) {
+				bad = append(bad, fmt.Sprintf("%q stayed free from %+.3fs while contenders waited for %.1f s, not counting leaderless time",
+					lock, free.From.Sub(t.play.Fault).Seconds(), waited.Seconds()))
+			}
+		}
+	}
+	return bad
+}
+
+// freePeriods returns the judged times in which one lock had no holder. A hold ends when the first Unlock begins.
+func (t trial) freePeriods(calls []load.Record) (all []habit.Period) {
+	type change struct {
+		at    time.Time
+		holds bool
+	}
+	var changes []change
+	holding := map[string]bool{} // The keys are workers.
+	for _, r := range calls {
+		switch {
+		case r.What == load.Locked && r.Err == "":
+			holding[r.Worker], changes = true, append(changes, change{r.End, true})
+		case (r.What == load.Unlocked || r.What == habit.UnlockGivenUp) && holding[r.Worker]:
+			holding[r.Worker], changes = false, append(changes, change{r.Begin, false})
+		}
+	}
+	// The next holder can be recorded before the Unlock that let it in has returned.
+	slices.SortStableFunc(changes, func(a, b change) int { return a.at.Compare(b.at) })
+	judged, last := habit.Period{From: t.judgedFrom(), To: t.play.Ended}, change{at: t.play.Began}
+	for _, next := range append(changes, change{at: t.play.Ended}) {
+		if free := (habit.Period{From: last.at, To: next.at}).Within(judged); !last.holds && free.Length() > 0 {
+			all = append(all, free)
+		}
+		last = next
+	}
+	return all
+}
+
+// waitedIn returns for how much of a period a contender was in a Lock or Campaign while the cluster served others.
+func (t trial) waitedIn(period habit.Period, calls []load.Record) (waited time.Duration) {
+	for _, r := range slices.SortedFunc(slices.Values(calls), func(a, b load.Record) int { return a.Begin.Compare(b.Begin) }) {
+		isWait := r.What == load.Locked || r.What == habit.LockGivenUp || r.What == habit.Displaced
+		if wait := (habit.Period{From: r.Begin, To: r.End}).Within(period); isWait && wait.Length() > 0 {
+			waited += t.servedIn(wait)
+			period.From = wait.To // The time that several calls share counts once.
+		}
+	}
+	return waited
+}
+
+// servedIn returns the length of a period without its leaderless time.
+func (t trial) servedIn(period habit.Period) time.Duration {
+	served := period.Length()
+	for _, outage := range judge.Leaderless(t.play) {
+		served -= habit.Period{From: outage[0], To: outage[1]}.Within(period).Length()
+	}
+	return served
+}
+
+// checkLockRPCsOfHabits applies the failover rule to the contenders of a simulated seed, which [judge.Habits] only
+// compares with those of the official client. A raw stub never logs in again, so nothing mends its refused token.
+func (t trial) checkLockRPCsOfHabits() []string {
+	failed := slices.DeleteFunc(t.needlessFailures(), func(l loss.Loss) bool {
+		cannotLogIn := t.Plan.Habits.Stubs.Header != "" && t.Plan.OutlivesTokens() && isRefusedToken(l)
+		return !t.repeatsItself(l) || cannotLogIn
+	})
+	if len(failed) == 0 {
+		return nil
+	}
+	return []string{t.describeFailures(failed)}
 }

@@ -1,9 +1,11 @@
 package verdict
 
 import (
+	"context"
 	"io"
 	"testing"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
@@ -53,6 +55,60 @@ func TestALostPlaceIsNoLossOnlyAfterAnOverlappingCallOfItsLease(t *testing.T) {
 			if _, isLoss := loss.Of(app[1]); isLoss != c.isLoss {
 				t.Errorf("%s: the record of %s is %+v, want a loss: %v", name, client, app[1], c.isLoss)
 			}
+		}
+	}
+}
+
+func TestAReleasedLockGetsItsNextHolderInTime(t *testing.T) {
+	holds := lockRPC(0, load.Locked, -1, -1, nil)
+	unlocks := func(from, to float64) load.Record { return lockRPC(0, load.Unlocked, from, to, nil) }
+	gets := func(from, to float64) load.Record { return lockRPC(1, load.Locked, from, to, nil) }
+	givesUp := func(from, to float64) load.Record { return lockRPC(2, habit.LockGivenUp, from, to, nil) }
+	for name, c := range map[string]struct {
+		calls  records
+		passes bool
+	}{
+		"it is never released":               {records{holds, givesUp(-1, 8)}, true},
+		"it passes on in the fault":          {records{holds, unlocks(2, 2), gets(-1, 3.9)}, true},
+		"before the Unlock has returned":     {records{holds, gets(-1, 2.1), unlocks(2, 2.2), givesUp(-1, 8)}, true},
+		"an election takes part of the time": {records{holds, unlocks(0, 1), gets(-1, 2.9)}, true},
+		"nobody waits at first":              {records{holds, unlocks(1, 1), gets(4, 5)}, true},
+		"two wait at the same time":          {records{holds, unlocks(2, 2), givesUp(-1, 3.5), gets(-1, 3.5)}, true},
+		"the run ends":                       {records{holds, unlocks(6, 6), givesUp(-1, 9)}, true},
+		"it stays free until the heal":       {records{holds, unlocks(2, 2), gets(-1, 6)}, false},
+		"the Unlock is slow":                 {records{holds, unlocks(2, 5), gets(-1, 5)}, false},
+		"the Unlock is given up":             {records{holds, lockRPC(0, habit.UnlockGivenUp, 2, 4, nil), unlocks(4, 5), gets(-1, 5)}, false},
+		"waiters only reach their deadlines": {records{holds, unlocks(2, 2), givesUp(2, 3.5), givesUp(3.6, 5)}, false},
+	} {
+		bad := trial{Expectation: Expectation{LockRPCs: true}, play: withElection(with(played(0, 0), c.calls, nil))}.checkHandovers()
+		if (len(bad) == 0) != c.passes {
+			t.Errorf("%s: got %q, want it to pass: %v", name, bad, c.passes)
+		}
+	}
+}
+
+func TestALostLeaderFailsNoLockRPCThatHadTime(t *testing.T) {
+	scenario := Facts{Simulated: true, Incidents: seed(draw.New, "", atLeader).Incidents}
+	virtual := seed(draw.GRPCGateway, draw.Partition, atLeader, simulated, passwords)
+	virtual.Plan.Virtual = true
+	expiredStubs := virtual
+	expiredStubs.Plan.Habits.Stubs.Header, expiredStubs.Plan.FinalRest = habit.Token, draw.TokenTTL
+	refused := lockRPC(0, load.Locked, 2, 2, rpctypes.ErrInvalidAuthToken)
+	for name, c := range map[string]struct {
+		facts Facts
+		call  load.Record
+		fails bool
+	}{
+		"a Lock":                            {scenario, lockRPC(0, load.Locked, -1, 1, io.EOF), true},
+		"a Lock in a seed":                  {virtual, lockRPC(0, load.Locked, -1, 1, io.EOF), true},
+		"an Unlock with time to spare":      {scenario, lockRPC(0, load.Unlocked, 0, 5, context.DeadlineExceeded), true},
+		"an Unlock without":                 {scenario, lockRPC(0, load.Unlocked, 0, 1.5, context.DeadlineExceeded), false},
+		"a refused token":                   {virtual, refused, true},
+		"the expired token of a raw client": {expiredStubs, refused, false},
+	} {
+		got := Judge(withElection(with(played(0, 5), records{c.call}, records{c.call})), Expectation{}, c.facts)
+		if got.Broke(FailoverRule) != c.fails {
+			t.Errorf("%s: got %v, want a finding of the failover rule: %v", name, got.Attempt, c.fails)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -112,8 +113,11 @@ func (t trial) needlessFailures() (failed []loss.Loss) {
 func (t trial) callsFailOver() bool { return t.isSeed() && callsCanFailOver(t.Plan) }
 
 // anotherMemberCouldServe is false for a write while the leader may be hit, and for a read whose deadline has passed
-// in an election.
+// in an election. A lock RPC that repeats itself has to succeed if its deadline outlasts the election and the failover.
 func (t trial) anotherMemberCouldServe(call loss.Loss) bool {
+	if t.repeatsItself(call) {
+		return !timedOut(call) || !overlapsOutage(call, t.play) || t.servedIn(habit.Period{From: call.Begin, To: call.End}) > Patience
+	}
 	if !call.Is(loss.Reads) {
 		return !t.Unaimed && !t.during(call, hitLeader, 0)
 	}

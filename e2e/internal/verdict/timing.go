@@ -3,7 +3,6 @@ package verdict
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -130,28 +129,6 @@ func (t trial) watchEndedBefore(worker string, at time.Time) bool {
 	return slices.ContainsFunc(loss.All(t.ours(), t.play), func(l loss.Loss) bool {
 		return l.Worker == worker && l.Key == load.BusyKey && l.End.Before(at)
 	})
-}
-
-// checkHandovers requires that each lock gets a new holder between the heal and the end of the run. It stands in
-// for the limit on waiting, which cannot apply to Lock and Campaign: a call that waits on a partitioned member
-// must stay there, and holds up those behind it.
-func (t trial) checkHandovers() (bad []string) {
-	if !t.LockRPCs {
-		return nil
-	}
-	p := t.play
-	handedOver := map[string]bool{} // The keys are the names of the locks.
-	for _, r := range t.ours() {
-		if r.What == load.Locked {
-			handedOver[r.Key] = handedOver[r.Key] || r.Err == "" && r.End.After(p.Healed) && r.End.Before(p.Ended)
-		}
-	}
-	for _, lock := range slices.Sorted(maps.Keys(handedOver)) {
-		if !handedOver[lock] {
-			bad = append(bad, fmt.Sprintf("nobody got %q in the %.1f s after the heal", lock, p.Ended.Sub(p.Healed).Seconds()))
-		}
-	}
-	return bad
 }
 
 // RecoveryTime is how soon after the leader has become slow Put latency must be back within twice its healthy value.

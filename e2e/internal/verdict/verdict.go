@@ -2,7 +2,7 @@
 // It does no I/O.
 //
 //   - [Judge] judges one attempt. It marks the losses that have an exception (exceptions.go), and applies the rules
-//     (rules.go, timing.go, and those of package judge) to the rest.
+//     (rules.go, timing.go, lockrpcs.go, and those of package judge) to the rest.
 //   - A [Policy] says what several attempts amount to.
 //   - [Totals] judge a whole run, for what depends on chance.
 package verdict
@@ -85,6 +85,7 @@ func Judge(p load.Play, want Expectation, facts Facts) Verdict {
 	standard.applyRules(&v.Attempt)
 	if facts.Plan.Virtual {
 		v.Findings = append(v.Findings, judge.Habits(whole.play, whole.truth())...)
+		v.add(FailoverRule, whole.checkLockRPCsOfHabits()...)
 	}
 	switch unequal := standard.unequalExposure(); {
 	case unequal != "" && !v.Broke(judge.SafetyRule):
