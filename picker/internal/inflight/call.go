@@ -57,6 +57,9 @@ type Placement struct {
 	Policy   Policy
 }
 
+// spansElection reports whether the call has outlasted an election, see [Policy.ElectedSince].
+func (p Placement) spansElection() bool { return p.Policy != nil && p.Policy.ElectedSince(p.Started) }
+
 // Policy is what a call can ask the policy that has placed it. The answers follow its latest routes.
 type Policy interface {
 	// Newest returns the record of the newest revision that its calls have seen.
@@ -67,6 +70,9 @@ type Policy interface {
 	RunningSince() *time.Time
 	// ClosingWrites returns what it sends when its channel is closed.
 	ClosingWrites() *ClosingWrites
+	// ElectedSince reports whether a leader has been lost and replaced since the given time. The answer to a write of
+	// that age has waited for the election or for the end of a partition, so it shows a quorum but no latency.
+	ElectedSince(time.Time) bool
 }
 
 // Refusers are the members that have refused a request which another member may accept. It can try each once.
@@ -124,7 +130,7 @@ func (c *Call) Succeeded() {
 	c.End(nil)
 	switch m, placed := c.LatestSend(); {
 	case m == nil:
-	case c.ShowsQuorum():
+	case c.ShowsQuorum(), c.Kind == rpc.Write && placed.spansElection():
 		m.Quorum.OnRead(time.Now())
 	case c.Kind == rpc.Write:
 		now := time.Now()

@@ -36,8 +36,9 @@ func newChecker(check Check) *checker {
 	return k
 }
 
-// request starts a check of the member, unless there is one to share.
-func (k *checker) request(now time.Time, m *candidate, mode rpc.LeaderMode) {
+// request starts a check of the member, unless there is one to share. leaderChanged reports whether the leader
+// has changed since m was described.
+func (k *checker) request(now time.Time, m *candidate, mode rpc.LeaderMode, leaderChanged func() bool) {
 	if !m.conn.Quorum.ClaimCheck(now, mode, checkSharedFor) {
 		return
 	}
@@ -45,7 +46,7 @@ func (k *checker) request(now time.Time, m *candidate, mode rpc.LeaderMode) {
 	defer k.mu.Unlock()
 	if k.ctx.Err() == nil {
 		k.running.Go(func() {
-			k.run(m, mode)
+			k.run(m, mode, leaderChanged)
 			m.conn.Quorum.ReleaseCheck(now, mode)
 			k.announce()
 		})
@@ -53,7 +54,7 @@ func (k *checker) request(now time.Time, m *candidate, mode rpc.LeaderMode) {
 }
 
 // run lists the check as a call in flight. That wakes the prober, and has a silent connection pinged.
-func (k *checker) run(m *candidate, mode rpc.LeaderMode) {
+func (k *checker) run(m *candidate, mode rpc.LeaderMode, leaderChanged func() bool) {
 	ctx, cancel := context.WithTimeout(mode.ApplyTo(k.ctx), checkTimeout)
 	defer cancel()
 	c := inflight.NewCall(ctx, rpc.Request{Kind: rpc.Check})
@@ -62,6 +63,11 @@ func (k *checker) run(m *candidate, mode rpc.LeaderMode) {
 	err := k.check(c, m.picker)
 	done(balancer.DoneInfo{Err: err})
 	switch {
+	case err == nil && leaderChanged():
+		// A leader change fails only etcd's oldest batch of reads. The next batch passes, late by the whole election or
+		// partition, and its latency says nothing about the writes that follow.
+		m.conn.Quorum.OnRead(time.Now())
+		return
 	case err == nil:
 		now := time.Now()
 		m.conn.Quorum.OnCheck(now, now.Sub(sent))

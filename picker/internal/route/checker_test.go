@@ -78,12 +78,12 @@ func TestClosedCheckerHasEndedItsChecksAndStartsNoMore(t *testing.T) {
 		q.set(stalls)
 		member := func() *candidate { return &candidate{conn: &inflight.Conn{}, link: link{picker: q}} }
 		before, after, began := member(), member(), time.Now()
-		k.request(began, before, rpc.AwaitLeader)
+		k.request(began, before, rpc.AwaitLeader, nil)
 		synctest.Wait()
 		if k.close(); before.conn.Busy() || time.Since(began) > 0 {
 			t.Errorf("after %v, the check is in flight: %t", time.Since(began), before.conn.Busy())
 		}
-		k.request(began, after, rpc.AwaitLeader)
+		k.request(began, after, rpc.AwaitLeader, nil)
 		if synctest.Wait(); q.unreported.Load() != 1 {
 			t.Errorf("the member got %d checks, want only the first", q.unreported.Load())
 		}

@@ -51,3 +51,8 @@ func (l leadership) observe(now time.Time, s *prober.Snapshot) leadership {
 func (l leadership) handedOverSince(t time.Time) bool {
 	return t.Before(l.changed) && l.lost.IsZero() && !l.recovered.After(t)
 }
+
+// electedSince reports whether the leader has changed since t, and not by a handover.
+func (l leadership) electedSince(t time.Time) bool {
+	return t.Before(l.changed) && !l.handedOverSince(t)
+}

@@ -23,6 +23,8 @@ type routes struct {
 	snapshot *prober.Snapshot
 	all      []candidate
 
+	leadership leadership
+
 	calls   []candidate // get every call that the fields below do not cover
 	local   []candidate // get watches and serializable reads
 	leaders []candidate // the connected endpoints of the leader, in whatever state

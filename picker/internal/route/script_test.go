@@ -249,7 +249,7 @@ func (s *simulation) start(name, what string, at []string) {
 	}
 	if len(at) > 0 {
 		m := s.member(at[1])
-		c.done = c.Call.Track(m.Conn, inflight.Placement{Started: time.Now(), Routed: s.picker.created, Choices: len(s.picker.local), AtLeader: m.Health.Leads})
+		c.done = c.Call.Track(m.Conn, inflight.Placement{Started: time.Now(), Routed: s.picker.created, Choices: len(s.picker.local), AtLeader: m.Health.Leads, Policy: s.loop.shared})
 	}
 	s.calls = append(s.calls, c)
 	s.observeCalls()

@@ -47,3 +47,6 @@ func (s *shared) RunningSince() *time.Time { return runningSince(s.latest.Load()
 
 // ClosingWrites implements [inflight.Policy].
 func (s *shared) ClosingWrites() *inflight.ClosingWrites { return &s.closingWrites }
+
+// ElectedSince implements [inflight.Policy].
+func (s *shared) ElectedSince(t time.Time) bool { return s.latest.Load().leadership.electedSince(t) }
