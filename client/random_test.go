@@ -12,7 +12,6 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
@@ -25,7 +24,7 @@ func TestRandomFaults(t *testing.T) {
 	played := map[int]bool{
 		44:   true,                         // A member returns in a round that spares it, and its stall must not become its RTT.
 		1033: true, 1477: true, 1757: true, // A member with a wrong or silent shim fails.
-		1129: true, 1359: true, // A deposed leader returns while it has writes, and fails again.
+		1129: true, 1359: true, 1502: true, // A deposed leader returns while it has writes or checks, and fails again.
 	}
 	for seed := range *seeds {
 		if !testing.Short() || seed%5 == 0 {
@@ -71,19 +70,19 @@ func (r faults) play(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) 
 		}
 	}()
 	leader, known, astray := 0, true, 0 // astray: Puts to lost members before the leader was known
-	var deposed *fakemember.Member
 	for range 6 {
 		cut, far, silent, wrong, first := r.IntN(5), r.IntN(9), r.IntN(6), r.IntN(6), r.IntN(5)/4
 		known = known && cut != leader && far != leader && first <= leader
 		for _, election := range []bool{cut == leader, false} {
-			changeDiscardingWrites(c, deposed, func() {
+			c.Set(func() {
 				for i, m := range c.Members[:3] { // cut off from the others, or from us
 					m.Lost, m.Unreachable, m.Silent, m.Wrong = election || i == cut || i == far, i == far, i == silent, i == wrong
 				}
 			})
+			synctest.Wait()
 			if election {
 				time.Sleep(time.Duration(1+r.IntN(3)) * time.Second)
-				deposed, leader = c.Members[leader], (leader+1+r.IntN(2))%3
+				leader = (leader + 1 + r.IntN(2)) % 3
 				c.Elect(c.Members[leader])
 			}
 		}
@@ -106,15 +105,4 @@ func (r faults) play(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) 
 			}
 		})
 	}
-}
-
-// changeDiscardingWrites fails the writes that wait at a deposed leader, if the change lets it return. In etcd, the new
-// leader's log replaces them. The fake would acknowledge them seconds late, and so earn the allowance of a slow leader.
-func changeDiscardingWrites(c *fakemember.Cluster, deposed *fakemember.Member, change func()) {
-	if deposed != nil && deposed.Lost {
-		c.Set(func() { deposed.Writes = rpctypes.ErrGRPCTimeoutDueToLeaderFail })
-		defer c.Set(func() { deposed.Writes = nil })
-	}
-	c.Set(change)
-	synctest.Wait()
 }
