@@ -47,7 +47,7 @@ func inNetwork(t *testing.T, test func(*testing.T, *network)) {
 			if n.Close(); n.logged("secret") > 0 {
 				t.Error("a password or token was logged")
 			}
-			if t.Failed() {
+			if t.Failed() && testing.Verbose() {
 				t.Log(n.log.String())
 			}
 		})

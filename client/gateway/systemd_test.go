@@ -2,7 +2,9 @@ package gateway
 
 import (
 	"context"
+	"flag"
 	"io"
+	"log/slog"
 	"net"
 	"os"
 	"os/exec"
@@ -13,10 +15,14 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// TestMain also is the gateway that a test starts as systemd would.
+// TestMain also is the gateway that a test starts as systemd would. It shows the default log only with -v, because the
+// lines of the tests that pass would bury a finding.
 func TestMain(m *testing.M) {
 	if os.Getenv("LISTEN_FDS") == "" {
 		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: dialTestDNS}
+		if flag.Parse(); !testing.Verbose() {
+			slog.SetDefault(slog.New(slog.DiscardHandler))
+		}
 		os.Exit(m.Run())
 	}
 	panic(Run(context.Background(), Config{Endpoints: os.Args[1:], Credentials: insecure.NewCredentials()}))
