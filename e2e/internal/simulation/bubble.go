@@ -13,6 +13,7 @@ import (
 	"os"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -26,6 +27,10 @@ const (
 	windDown = time.Minute
 	// maxVirtualTime ends a run that waits for something that never happens, while timers keep it alive.
 	maxVirtualTime = 6 * time.Hour
+	// maxBusyStandstills is how many times maxStandstill an instant may last while its goroutines are working. A leader
+	// that resumes after a long freeze answers thousands of queued heartbeats at once, and for each answer the new leader
+	// sends it up to 1 MB of its log. That ends by itself, but can take minutes of CPU time.
+	maxBusyStandstills = 8
 )
 
 // maxStandstill is the least real time after which virtual time counts as stopped. Thousands of watches can take seconds
@@ -140,7 +145,7 @@ func watchForStandstill(seconds *atomic.Int64) (stop func()) {
 				abort(fmt.Sprint("the simulation has not ended in ", maxVirtualTime, " of virtual time"))
 			case now != seen:
 				seen, unchanged = now, 0
-			case unchanged < looks:
+			case (unchanged+1)%looks != 0, unchanged < (maxBusyStandstills-1)*looks && isWorking():
 				unchanged++
 			default:
 				abort(fmt.Sprintf("virtual time stands still after %d s", now))
@@ -149,6 +154,11 @@ func watchForStandstill(seconds *atomic.Int64) (stop func()) {
 	}()
 	return func() { close(stopped) }
 }
+
+// isWorking reports whether some goroutine of a bubble has a CPU, or waits for one.
+func isWorking() bool { return slices.ContainsFunc(goroutines(), workingInBubble.MatchString) }
+
+var workingInBubble = regexp.MustCompile(`^goroutine \d+ \[(running|runnable|GC assist)[^\]]*synctest bubble`)
 
 // abort prints the goroutines that can keep time from advancing before the others.
 func abort(reason string) {

@@ -137,6 +137,17 @@ func TestAStandstillEndsTheProgramWithTheStackOfItsCause(t *testing.T) {
 	}
 }
 
+func TestWorkInABubbleIsToldFromAStandstill(t *testing.T) {
+	if isWorking() {
+		t.Error("a goroutine outside any bubble counts as work")
+	}
+	Run(t, func(t *testing.T, _ *Network) {
+		if !isWorking() {
+			t.Error("a running goroutine of the bubble does not count as work")
+		}
+	})
+}
+
 func sleepUnderAContendedMutex() {
 	var mu sync.Mutex
 	mu.Lock()
