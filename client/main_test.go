@@ -2,14 +2,15 @@ package client_test
 
 import (
 	"flag"
-	"log/slog"
+	"io"
+	"log"
 	"testing"
 )
 
 // TestMain shows the default log only with -v, because the lines of the tests that pass would bury a finding.
 func TestMain(m *testing.M) {
 	if flag.Parse(); !testing.Verbose() {
-		slog.SetDefault(slog.New(slog.DiscardHandler))
+		log.SetOutput(io.Discard) // The default slog handler writes there too, and a test can still capture it.
 	}
 	m.Run()
 }

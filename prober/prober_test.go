@@ -3,7 +3,6 @@ package prober
 import (
 	"bytes"
 	"log"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -152,8 +151,8 @@ func TestMembersThatAreLostOneAfterAnother(t *testing.T) {
 
 func TestEndpointsThatLeftTheCluster(t *testing.T) {
 	var told bytes.Buffer
+	defer log.SetOutput(log.Writer())
 	log.SetOutput(&told)
-	defer log.SetOutput(os.Stderr)
 	probing(t, nil, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
 		leave := func(m *fakemember.Member) {
 			c.Set(func() { m.Lost, m.Removed = true, true })

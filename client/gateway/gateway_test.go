@@ -8,7 +8,6 @@ import (
 	"log"
 	"net"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -215,8 +214,9 @@ func TestAFaultIsLoggedOnce(t *testing.T) {
 // captureLog returns the log, which may be read once the gateway has stopped.
 func captureLog(t *testing.T) *bytes.Buffer {
 	var logged bytes.Buffer
+	usual := log.Writer()
 	log.SetOutput(&logged)
-	t.Cleanup(func() { log.SetOutput(os.Stderr) })
+	t.Cleanup(func() { log.SetOutput(usual) })
 	return &logged
 }
 

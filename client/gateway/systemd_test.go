@@ -4,7 +4,7 @@ import (
 	"context"
 	"flag"
 	"io"
-	"log/slog"
+	"log"
 	"net"
 	"os"
 	"os/exec"
@@ -21,7 +21,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv("LISTEN_FDS") == "" {
 		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: dialTestDNS}
 		if flag.Parse(); !testing.Verbose() {
-			slog.SetDefault(slog.New(slog.DiscardHandler))
+			log.SetOutput(io.Discard) // The default slog handler writes there too, and a test can still capture it.
 		}
 		os.Exit(m.Run())
 	}
