@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -54,9 +55,6 @@ func usable(members []prober.Member) []prober.Member {
 	return slices.DeleteFunc(slices.Clone(members), func(m prober.Member) bool { return outranked(rankOf(m), members) })
 }
 
-// share is the priority and weight of an SRV record (RFC 2782).
-type share struct{ priority, weight uint16 }
-
 // zeroWeight gives a record of weight 0 the very small chance that the RFC asks for.
 const zeroWeight = 0.01
 
@@ -67,7 +65,7 @@ type order struct {
 	retry  time.Duration  // How long a member that could not be dialled comes last.
 	random func() float64 // Uniform in [0, 1).
 
-	shares          map[string]share
+	shares          map[string]seeds.Share
 	badCertificates badCertificates      // These come last of all: a failed dial leads to the next member, but a failed handshake does not.
 	load            map[string]int       // Connections, including those being dialled.
 	failed          map[string]time.Time // The latest dial, if it failed.
@@ -81,7 +79,7 @@ type order struct {
 
 // usage is lowest for the member that is due for a connection.
 func (o *order) usage(endpoint string) float64 {
-	weight := max(float64(o.shares[endpoint].weight), zeroWeight)
+	weight := max(float64(o.shares[endpoint].Weight), zeroWeight)
 	// The random fraction breaks ties, so that many gateways with one client each spread as well.
 	if o.retries > 0 {
 		return -(float64(o.turn-o.lastTurn[endpoint]) + o.random()) * weight
@@ -100,7 +98,7 @@ func (o *order) sort(now time.Time, members []prober.Member) []prober.Member {
 			trueFirst(!o.failedWithin(o.retry, now, a.Endpoint), !o.failedWithin(o.retry, now, b.Endpoint)),
 			cmp.Compare(rankOf(a), rankOf(b)),
 			trueFirst(o.prefers(a), o.prefers(b)),
-			cmp.Compare(o.shares[a.Endpoint].priority, o.shares[b.Endpoint].priority),
+			cmp.Compare(o.shares[a.Endpoint].Priority, o.shares[b.Endpoint].Priority),
 			cmp.Compare(usage[a.Endpoint], usage[b.Endpoint]),
 		)
 	})

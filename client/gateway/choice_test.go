@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -65,15 +66,15 @@ func TestOrder(t *testing.T) {
 func TestConnectionsSpread(t *testing.T) {
 	for _, tt := range []struct {
 		name, members string
-		shares        map[string]share
+		shares        map[string]seeds.Share
 		want          [3]int
 	}{
 		{"evenly", "hhh", nil, [3]int{30, 30, 30}},
 		{"over healthy members", "huh", nil, [3]int{45, 0, 45}},
-		{"by weight", "hhh", map[string]share{"a": {0, 60}, "b": {0, 20}, "c": {0, 10}}, [3]int{60, 20, 10}},
-		{"hardly to weight 0", "hhh", map[string]share{"a": {0, 0}, "b": {0, 1000}, "c": {0, 1000}}, [3]int{0, 45, 45}},
-		{"over the lowest priority", "hhh", map[string]share{"a": {1, 1}, "b": {2, 99}, "c": {1, 2}}, [3]int{30, 0, 60}},
-		{"over the next priority after a failure", "uhh", map[string]share{"a": {1, 1}, "b": {2, 1}, "c": {3, 1}}, [3]int{0, 90, 0}},
+		{"by weight", "hhh", map[string]seeds.Share{"a": {Priority: 0, Weight: 60}, "b": {Priority: 0, Weight: 20}, "c": {Priority: 0, Weight: 10}}, [3]int{60, 20, 10}},
+		{"hardly to weight 0", "hhh", map[string]seeds.Share{"a": {Priority: 0, Weight: 0}, "b": {Priority: 0, Weight: 1000}, "c": {Priority: 0, Weight: 1000}}, [3]int{0, 45, 45}},
+		{"over the lowest priority", "hhh", map[string]seeds.Share{"a": {Priority: 1, Weight: 1}, "b": {Priority: 2, Weight: 99}, "c": {Priority: 1, Weight: 2}}, [3]int{30, 0, 60}},
+		{"over the next priority after a failure", "uhh", map[string]seeds.Share{"a": {Priority: 1, Weight: 1}, "b": {Priority: 2, Weight: 1}, "c": {Priority: 3, Weight: 1}}, [3]int{0, 90, 0}},
 	} {
 		o := order{random: seededRandom(), shares: tt.shares, load: make(map[string]int)}
 		for range 90 {

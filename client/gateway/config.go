@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/membership/endpoint"
 )
 
@@ -99,4 +100,8 @@ func (c Config) validate() error {
 		return fmt.Errorf("--dial-timeout %v: want a positive duration, such as 2s", c.DialTimeout)
 	}
 	return c.GRPC.validate()
+}
+
+func (c Config) source() seeds.Source {
+	return seeds.Source{Endpoints: c.Endpoints, SRVDomain: c.DiscoverySRV, SRVName: c.DiscoverySRVName, AllowsPlainText: c.InsecureDiscovery}
 }

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"net"
 	"net/http/httptrace"
-	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/cenkalti/backoff/v4"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 )
 
 const (
@@ -112,27 +113,9 @@ func (g *gateway) dialWithTimeout(ctx context.Context, address string) (net.Conn
 // dial refuses addresses that lead back to the gateway, which members or the DNS may advertise.
 func (g *gateway) dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := g.dialer(ctx, address)
-	if err == nil && pointsAt(conn.RemoteAddr().String(), g.listener.Addr()) {
+	if err == nil && seeds.PointsAt(conn.RemoteAddr().String(), g.listener.Addr()) {
 		conn.Close()
 		return nil, fmt.Errorf("%s is this gateway itself", address)
 	}
 	return conn, err
-}
-
-// pointsAt reports whether a connection to an IP address and port would reach the listener.
-func pointsAt(address string, listener net.Addr) bool {
-	listen, isTCP := listener.(*net.TCPAddr)
-	target, err := netip.ParseAddrPort(address)
-	if !isTCP || err != nil || int(target.Port()) != listen.Port {
-		return false
-	}
-	ip := net.IP(target.Addr().AsSlice())
-	if !listen.IP.IsUnspecified() {
-		return ip.Equal(listen.IP)
-	}
-	own, _ := net.InterfaceAddrs() // Without them, loopback is still recognized.
-	return ip.IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {
-		network, ok := a.(*net.IPNet)
-		return ok && network.IP.Equal(ip)
-	})
 }

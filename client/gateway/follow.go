@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
@@ -20,22 +21,20 @@ const reviewInterval = 100 * time.Millisecond
 // finds, until ctx ends. It calls settled whenever the view is.
 //
 // The checks begin when needed is closed. Discovery begins at once, because by then the seeds may be down.
-func (g *gateway) follow(ctx context.Context, seeds []seed, needed <-chan struct{}, settled func()) {
+func (g *gateway) follow(ctx context.Context, given seeds.List, needed <-chan struct{}, settled func()) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	newSeeds := make(chan []seed)
-	if g.DiscoverySRV != "" {
-		initial := seeds
-		running.Go(func() { g.followSRV(ctx, initial, newSeeds) })
-	}
-	finder := g.openDiscovery(endpointsOf(seeds))
+	newSeeds := make(chan seeds.List)
+	initial := given
+	running.Go(func() { g.source().Follow(ctx, initial, newSeeds, g.log) })
+	finder := g.openDiscovery(given.Endpoints())
 	defer finder.Close()
 	for idle := true; idle; {
 		select {
 		case <-ctx.Done():
 			return
-		case seeds = <-newSeeds:
-			finder.SetEndpoints(endpointsOf(seeds))
+		case given = <-newSeeds:
+			finder.SetEndpoints(given.Endpoints())
 		case <-needed:
 			idle = false
 		}
@@ -44,10 +43,10 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, needed <-chan struct
 	var certificates badCertificates
 	verdicts := make(chan badCertificates)
 	running.Go(func() { g.inspectCertificates(ctx, verdicts) })
-	probed := endpointsOf(seeds)
+	probed := given.Endpoints()
 	checker := g.openProber(probed)
 	defer checker.Close()
-	defer func() { g.setView(view{}, seeds, nil) }() // The metrics outlive the gateway.
+	defer func() { g.setView(view{}, given, nil) }() // The metrics outlive the gateway.
 
 	var logged []prober.Warning
 	for {
@@ -59,7 +58,7 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, needed <-chan struct
 		snapshot, newSnapshot := checker.Snapshot()
 		current := newView(snapshot, found, g.Config).withCertificates(certificates)
 		logged = g.logNewWarnings(logged, found, certificates)
-		g.setView(current, seeds, probed)
+		g.setView(current, given, probed)
 		finder.Observe(snapshot)
 		if g.isSettled(current) {
 			settled()
@@ -71,8 +70,8 @@ func (g *gateway) follow(ctx context.Context, seeds []seed, needed <-chan struct
 		select {
 		case <-ctx.Done():
 			return
-		case seeds = <-newSeeds:
-			finder.SetEndpoints(endpointsOf(seeds))
+		case given = <-newSeeds:
+			finder.SetEndpoints(given.Endpoints())
 		case certificates = <-verdicts:
 		case <-newMembers:
 		case <-newSnapshot:
@@ -139,13 +138,13 @@ func (g *gateway) isSettled(v view) bool {
 }
 
 // setView makes v the basis for new connections.
-func (g *gateway) setView(v view, seeds []seed, probed []prober.Endpoint) {
+func (g *gateway) setView(v view, given seeds.List, probed []prober.Endpoint) {
 	g.mu.Lock()
 	g.view, g.serverNames = v, make(map[string]string)
-	for _, e := range append(endpointsOf(seeds), probed...) {
+	for _, e := range append(given.Endpoints(), probed...) {
 		g.serverNames[e.Address] = e.ServerName
 	}
-	g.order.first, g.order.shares, g.order.badCertificates = seeds[0].Address(), sharesOf(probed, seeds), v.badCertificates
+	g.order.first, g.order.shares, g.order.badCertificates = given[0].Address(), given.Shares(probed), v.badCertificates
 	maps.DeleteFunc(g.order.lastTurn, func(endpoint string, _ int) bool { return indexOf(v.members, endpoint) < 0 })
 	maps.DeleteFunc(g.order.failed, func(_ string, at time.Time) bool { return time.Since(at) > max(g.RetryDelay, redialPause) })
 	g.mu.Unlock()

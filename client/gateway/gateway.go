@@ -29,6 +29,7 @@ import (
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
 )
@@ -69,7 +70,7 @@ func Run(ctx context.Context, c Config) (err error) {
 	if c.MaxConnections, err = connectionLimit(c.MaxConnections, descriptorLimit()); err != nil {
 		return err
 	}
-	seeds, err := c.seeds()
+	given, err := c.source().Read()
 	if err != nil {
 		return err
 	}
@@ -90,8 +91,8 @@ func Run(ctx context.Context, c Config) (err error) {
 
 	// Clients are served while the names are verified, so that a slow DNS delays them only once.
 	tasks, ctx := errgroup.WithContext(ctx)
-	tasks.Go(func() error { return g.run(ctx, seeds) })
-	tasks.Go(func() error { return g.announce(ctx, seeds) })
+	tasks.Go(func() error { return g.run(ctx, given) })
+	tasks.Go(func() error { return g.announce(ctx, given) })
 	return tasks.Wait()
 }
 
@@ -125,21 +126,21 @@ func newGateway(c Config, lis net.Listener) *gateway {
 }
 
 // announce reports that the gateway is ready, unless its endpoints turn out to be bad input.
-func (g *gateway) announce(ctx context.Context, seeds []seed) error {
-	if err := verifySeeds(ctx, seeds, g.listener.Addr()); ctx.Err() != nil {
+func (g *gateway) announce(ctx context.Context, given seeds.List) error {
+	if err := g.source().Verify(ctx, given, g.listener.Addr()); ctx.Err() != nil {
 		return nil
 	} else if err != nil {
-		return fmt.Errorf("%s: %w", g.seedFlag(), err)
+		return err
 	}
 	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
 		return fmt.Errorf("tell systemd that the gateway is ready: %w", err)
 	}
-	g.log.Info("listening", "address", g.listener.Addr().String(), "endpoints", addressesOf(endpointsOf(seeds)), "max_connections", g.MaxConnections)
+	g.log.Info("listening", "address", g.listener.Addr().String(), "endpoints", given.Addresses(), "max_connections", g.MaxConnections)
 	return nil
 }
 
 // run follows the members and serves clients until ctx ends.
-func (g *gateway) run(ctx context.Context, seeds []seed) error {
+func (g *gateway) run(ctx context.Context, given seeds.List) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -148,7 +149,7 @@ func (g *gateway) run(ctx context.Context, seeds []seed) error {
 
 	// In gRPC mode the relay's checks start with the first connection that needs them.
 	needed, settled := make(chan struct{}), make(chan struct{})
-	running.Go(func() { g.follow(ctx, seeds, needed, sync.OnceFunc(func() { close(settled) })) })
+	running.Go(func() { g.follow(ctx, given, needed, sync.OnceFunc(func() { close(settled) })) })
 	startRelay := sync.OnceFunc(func() {
 		close(needed)
 		select {
@@ -161,11 +162,11 @@ func (g *gateway) run(ctx context.Context, seeds []seed) error {
 		startRelay()
 		return g.accept(ctx, &running, func(client net.Conn) { g.serve(ctx, client, noTLS) })
 	}
-	mode, err := g.newGRPCMode(seeds, startRelay)
+	mode, err := g.newGRPCMode(given, startRelay)
 	if err != nil {
 		return err
 	}
-	running.Go(func() { mode.run(ctx, seeds) })
+	running.Go(func() { mode.run(ctx, given) })
 	return g.accept(ctx, &running, func(client net.Conn) { mode.serve(ctx, client) })
 }
 

@@ -38,7 +38,7 @@ func play(t *testing.T, c Config, down string, tell func(*story)) {
 		c.RetryDelay, c.Prefer, c.MaxConnections = time.Minute, cmp.Or(c.Prefer, First), cmp.Or(c.MaxConnections, 1000)
 		s.gateway = newGateway(c, s.lis)
 		s.dialer = s.Cluster.Dial
-		seeds, err := c.seeds()
+		seeds, err := c.source().Read()
 		if err != nil {
 			t.Fatal(err)
 		}

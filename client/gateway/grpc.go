@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/resolver/manual"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/picker"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
@@ -54,12 +55,12 @@ type grpcMode struct {
 	refusals   rate.Sometimes
 }
 
-func (g *gateway) newGRPCMode(seeds []seed, startRelay func()) (*grpcMode, error) {
+func (g *gateway) newGRPCMode(given seeds.List, startRelay func()) (*grpcMode, error) {
 	m := &grpcMode{
 		gateway: g, startRelay: startRelay, endpoints: manual.NewBuilderWithScheme("gateway"),
 		handoff: newHandoff(g.listener.Addr()), refusals: rate.Sometimes{Interval: logInterval},
 	}
-	m.endpoints.InitialState(resolverState(seeds))
+	m.endpoints.InitialState(resolverState(given))
 	var err error
 	if m.channel, err = m.newChannel(); err != nil {
 		return nil, fmt.Errorf("--grpc: %w", err)
@@ -76,8 +77,8 @@ func (g *gateway) newGRPCMode(seeds []seed, startRelay func()) (*grpcMode, error
 	return m, nil
 }
 
-func resolverState(seeds []seed) (state resolver.State) {
-	for _, e := range endpointsOf(seeds) {
+func resolverState(given seeds.List) (state resolver.State) {
+	for _, e := range given.Endpoints() {
 		state.Addresses = append(state.Addresses, resolver.Address{Addr: e.Address, ServerName: e.ServerName})
 	}
 	return state
@@ -103,17 +104,15 @@ func (m *grpcMode) newChannel() (*grpc.ClientConn, error) {
 }
 
 // run follows the seeds and reports the picker's view until ctx ends, and then stops serving.
-func (m *grpcMode) run(ctx context.Context, seeds []seed) {
+func (m *grpcMode) run(ctx context.Context, given seeds.List) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer m.stop()
 	defer m.report(view{}) // The metrics outlive the gateway.
 	m.channel.Connect()
 	running.Go(func() { _ = m.server.Serve(m.handoff) }) // It fails only when it is stopped.
-	newSeeds := make(chan []seed)
-	if m.DiscoverySRV != "" {
-		running.Go(func() { m.followSRV(ctx, seeds, newSeeds) })
-	}
+	newSeeds := make(chan seeds.List)
+	running.Go(func() { m.source().Follow(ctx, given, newSeeds, m.log) })
 	for {
 		if s := picker.Snapshot(ctx, m.channel); s != nil {
 			m.report(m.viewOf(s))

@@ -48,7 +48,7 @@ func startMixedGateway(t *testing.T, maxConnections int) mixedGateway {
 
 	server, config := newTLS(t)
 	c := Config{Endpoints: []string{member.Addr().String()}, NoDiscovery: true, MaxConnections: maxConnections, GRPC: &GRPCConfig{ServerTLS: server}}
-	seeds, err := c.seeds()
+	seeds, err := c.source().Read()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,13 +13,15 @@ import (
 	"time"
 
 	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/testdns"
 )
 
 // TestMain also is the gateway that a test starts as systemd would. It shows the default log only with -v, because the
 // lines of the tests that pass would bury a finding.
 func TestMain(m *testing.M) {
 	if os.Getenv("LISTEN_FDS") == "" {
-		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: dialTestDNS}
+		testdns.Install()
 		if flag.Parse(); !testing.Verbose() {
 			log.SetOutput(io.Discard) // The default slog handler writes there too, and a test can still capture it.
 		}

@@ -97,3 +97,10 @@ func (v view) accepts(endpoint string) bool {
 func indexOf(members []prober.Member, endpoint string) int {
 	return slices.IndexFunc(members, func(m prober.Member) bool { return m.Endpoint == endpoint })
 }
+
+func addressesOf(endpoints []prober.Endpoint) (addresses []string) {
+	for _, e := range endpoints {
+		addresses = append(addresses, e.Address)
+	}
+	return addresses
+}
