@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/resolver/manual"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/mux"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/picker"
 	"github.com/quorumwise/quorumwise/prober"
@@ -50,7 +51,7 @@ type grpcMode struct {
 	channel    *grpc.ClientConn
 	server     *grpc.Server
 	beginStop  context.CancelFunc // It has watch streams tell their clients where to resume.
-	handoff    *handoff
+	handoff    *mux.Handoff
 	relayedTLS atomic.Bool
 	refusals   rate.Sometimes
 }
@@ -58,7 +59,7 @@ type grpcMode struct {
 func (g *gateway) newGRPCMode(given seeds.List, startRelay func()) (*grpcMode, error) {
 	m := &grpcMode{
 		gateway: g, startRelay: startRelay, endpoints: manual.NewBuilderWithScheme("gateway"),
-		handoff: newHandoff(g.listener.Addr()), refusals: rate.Sometimes{Interval: logInterval},
+		handoff: mux.NewHandoff(g.listener.Addr()), refusals: rate.Sometimes{Interval: logInterval},
 	}
 	m.endpoints.InitialState(resolverState(given))
 	var err error
@@ -174,7 +175,7 @@ func (m *grpcMode) stop() {
 
 // serve returns when the connection has ended.
 func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
-	client, spoken, err := sniff(ctx, raw, m.GRPC.ServerTLS)
+	client, spoken, err := mux.Sniff(ctx, raw, m.GRPC.ServerTLS)
 	if err != nil {
 		raw.Close()
 		if !errors.Is(err, io.EOF) && ctx.Err() == nil { // TCP health checks connect and leave.
@@ -183,9 +184,9 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 		return
 	}
 	switch {
-	case spoken == protocolGRPC:
+	case spoken == mux.GRPC:
 		m.serveGRPC(client)
-	case spoken == protocolMixed, spoken == protocolHTTP2 && m.GRPC.MemberTLS == nil: // Without TLS, etcd takes all HTTP/2 for gRPC.
+	case spoken == mux.Mixed, spoken == mux.HTTP2 && m.GRPC.MemberTLS == nil: // Without TLS, etcd takes all HTTP/2 for gRPC.
 		m.serveMixed(ctx, client)
 	default:
 		m.serveRelayed(ctx, client, spoken)
@@ -195,23 +196,32 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 func (m *grpcMode) serveGRPC(client net.Conn) {
 	grpcConnections.Inc()
 	defer grpcConnections.Dec()
-	m.handoff.serve(forward.Count(client))
+	m.handoff.Serve(forward.Count(client))
 }
 
-func (m *grpcMode) serveRelayed(ctx context.Context, client net.Conn, spoken protocol) {
-	if spoken == protocolTLS && !m.relayedTLS.Swap(true) {
+func (m *grpcMode) serveRelayed(ctx context.Context, client net.Conn, spoken mux.Protocol) {
+	if spoken == mux.TLS && !m.relayedTLS.Swap(true) {
 		m.log.Warn(tlsRelayed.Detail, "cause", tlsRelayed.Cause, "remedy", tlsRelayed.Remedy)
 	}
 	m.startRelay()
 	m.gateway.serve(ctx, client, m.memberALPN(spoken))
 }
 
+// alpn names the protocol inside a TLS connection.
+type alpn string
+
+const (
+	noTLS     alpn = ""
+	alpnHTTP1 alpn = "http/1.1"
+	alpnHTTP2 alpn = "h2"
+)
+
 // memberALPN returns the protocol to ask of a member in the gateway's own TLS handshake, if it makes one.
-func (m *grpcMode) memberALPN(spoken protocol) alpn {
+func (m *grpcMode) memberALPN(spoken mux.Protocol) alpn {
 	switch {
-	case m.GRPC.MemberTLS == nil || spoken == protocolTLS:
+	case m.GRPC.MemberTLS == nil || spoken == mux.TLS:
 		return noTLS
-	case spoken == protocolHTTP2:
+	case spoken == mux.HTTP2:
 		return alpnHTTP2
 	default:
 		return alpnHTTP1

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/mux"
 )
 
 const (
@@ -84,7 +85,7 @@ func rewriteForPipe(r *httputil.ProxyRequest) {
 
 // RoundTrip implements http.RoundTripper.
 func (c *mixedConn) RoundTrip(r *http.Request) (*http.Response, error) {
-	if isGRPC(r.Header.Get("Content-Type")) {
+	if mux.IsGRPC(r.Header.Get("Content-Type")) {
 		return c.toGRPC.RoundTrip(r)
 	}
 	return c.toRelay.RoundTrip(r)
@@ -103,13 +104,13 @@ func (c *mixedConn) openRelay(ctx context.Context, m *grpcMode) (net.Conn, error
 	})
 	pipe, err := c.openPipe(relayPipeSize, func(pipe net.Conn) {
 		defer release()
-		m.serveRelayed(open, pipe, protocolOther)
+		m.serveRelayed(open, pipe, mux.Other)
 	})
 	if err != nil {
 		release()
 		return nil, err
 	}
-	return notifyingConn{pipe, release}, nil
+	return mux.OnClose(pipe, release), nil
 }
 
 // awaitSlot counts further connections to members against the limit, as if the client had opened more of its own.
@@ -156,7 +157,7 @@ func serveHTTP2(ctx context.Context, client net.Conn, handler http.Handler) {
 		Handler: handler, Protocols: onlyHTTP2(), MaxHeaderBytes: forward.MaxHeaderBytes, ErrorLog: unlogged,
 		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 2 * forward.MaxCalls}, // As in the gRPC server.
 	}
-	lis := newHandoff(client.LocalAddr())
+	lis := mux.NewHandoff(client.LocalAddr())
 	ctx, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { _ = server.Serve(lis) }) // It fails only when it is stopped.
@@ -167,7 +168,7 @@ func serveHTTP2(ctx context.Context, client net.Conn, handler http.Handler) {
 		_ = server.Shutdown(grace)
 		client.Close()
 	})
-	lis.serve(client)
+	lis.Serve(client)
 	stop()
 	running.Wait()
 }

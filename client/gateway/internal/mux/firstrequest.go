@@ -1,4 +1,4 @@
-package gateway
+package mux
 
 import (
 	"bytes"
@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// firstRequestWait is short of the time after which clients miss the acknowledgement of their settings.
-	firstRequestWait = 5 * time.Second
+	// FirstRequestWait is short of the time after which clients miss the acknowledgement of their settings.
+	FirstRequestWait = 5 * time.Second
 	// maxSniffedBytes is twice the data that flow control lets a client send before it has a server's settings.
 	maxSniffedBytes = 128 << 10
 	// These are the initial values of HTTP/2 (RFC 9113, section 6.5.2).
@@ -42,18 +42,18 @@ type opening struct {
 
 // protocol leaves a connection to gRPC's own transport, which is the fastest but refuses other requests,
 // only if its client is unlikely to send any.
-func (o opening) protocol() protocol {
+func (o opening) protocol() Protocol {
 	switch {
 	case o.first == otherRequest:
-		return protocolHTTP2
+		return HTTP2
 	case !o.offersHTTP1:
 		// gRPC libraries offer only h2, and may connect long before their first call.
-		return protocolGRPC
+		return GRPC
 	case o.first == grpcRequest && !o.setsPush:
 		// grpc-go also offers http/1.1 if it shares its TLS settings with net/http. HTTP libraries and proxies turn push off.
-		return protocolGRPC
+		return GRPC
 	default:
-		return protocolMixed
+		return Mixed
 	}
 }
 
@@ -65,7 +65,7 @@ func (o opening) isComplete() bool { return o.acknowledged && (o.first != noRequ
 // gRPC clients send no request before they have a server's settings, so it sends empty ones. The server then sends
 // its own, which a client takes for an update. The server must not see the acknowledgement of ours.
 func (o *opening) read(conn net.Conn) ([]byte, error) {
-	_ = conn.SetReadDeadline(time.Now().Add(firstRequestWait))
+	_ = conn.SetReadDeadline(time.Now().Add(FirstRequestWait))
 	var frames bytes.Buffer
 	framer := http2.NewFramer(conn, io.TeeReader(io.LimitReader(conn, maxSniffedBytes), &frames))
 	framer.SetMaxReadFrameSize(initialMaxFrameSize)
@@ -100,11 +100,12 @@ func (o *opening) read(conn net.Conn) ([]byte, error) {
 
 // kindOf leaves headers beyond the limit to the gRPC server, which refuses them.
 func kindOf(request *http2.MetaHeadersFrame) requestKind {
-	announcesGRPC := func(h hpack.HeaderField) bool { return h.Name == "content-type" && isGRPC(h.Value) }
+	announcesGRPC := func(h hpack.HeaderField) bool { return h.Name == "content-type" && IsGRPC(h.Value) }
 	if request.Truncated || slices.ContainsFunc(request.Fields, announcesGRPC) {
 		return grpcRequest
 	}
 	return otherRequest
 }
 
-func isGRPC(contentType string) bool { return strings.HasPrefix(contentType, "application/grpc") }
+// IsGRPC reports whether a content type is that of a gRPC call.
+func IsGRPC(contentType string) bool { return strings.HasPrefix(contentType, "application/grpc") }
