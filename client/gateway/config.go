@@ -18,6 +18,17 @@ import (
 // minStallTolerance is the shortest stall that the prober can detect.
 const minStallTolerance = 200 * time.Millisecond
 
+// Prefer says where new connections go while several members are healthy. Among members that are
+// equally preferred, connections are spread.
+type Prefer string
+
+// What can be preferred.
+const (
+	Any    Prefer = "any"
+	First  Prefer = "first"  // of the endpoints: the member on the gateway's own host, for instance
+	Leader Prefer = "leader" // so that no write is forwarded
+)
+
 // Config says what [Run] relays. Fields are named after the command's flags, which errors name.
 type Config struct {
 	ListenAddr    string   // host:port

@@ -3,23 +3,10 @@ package gateway
 import (
 	"net"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/testdns"
 )
-
-func TestSlowLookupDoesNotCountAgainstTheDialTimeout(t *testing.T) {
-	const timeout = 300 * time.Millisecond
-	testdns.Use(t, sync.OnceValue(func() []string { time.Sleep(2 * timeout); return nil }))
-	_, port, _ := net.SplitHostPort(listenOnLoopback(t).Addr().String())
-	conn, err := newGateway(Config{DialTimeout: timeout}, listenOnLoopback(t)).dialWithTimeout(t.Context(), "a.test:"+port)
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn.Close()
-}
 
 func TestNameOfTheGatewayItselfIsNotDialled(t *testing.T) {
 	testdns.Use(t, func() []string { return nil })

@@ -17,7 +17,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"sync"
 	"time"
@@ -29,8 +28,8 @@ import (
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
-	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -43,23 +42,17 @@ const (
 
 type gateway struct {
 	Config
-	listener   net.Listener
-	dialer     func(context.Context, string) (net.Conn, error)
-	login      *membership.Login
-	log        *slog.Logger
-	slots      *semaphore.Weighted // One for each client, which includes a connection to a member.
-	overLimit  rate.Sometimes
-	inspection chan struct{} // It asks for the members' certificates to be inspected.
+	listener  net.Listener
+	dialer    func(context.Context, string) (net.Conn, error)
+	log       *slog.Logger
+	relay     *relay.Relay
+	slots     *semaphore.Weighted // One for each client, which includes a connection to a member.
+	overLimit rate.Sometimes
 
-	mu          sync.Mutex        // Guards the fields below.
-	view        view              // The relay's.
-	reported    view              // For /health and the metrics. In gRPC mode it is the picker's.
-	serverNames map[string]string // By address.
-	order       order
-	relays      map[*relay]struct{}
-	mixed       map[*mixedConn]struct{}
-	lastRelayed time.Time     // When the latest relay ended.
-	briefHosts  []dialledHost // Newest first.
+	mu       sync.Mutex // Guards the fields below.
+	reported view       // For /health and the metrics. In gRPC mode it is the picker's.
+	followed view       // That of the relay.
+	mixed    map[*mixedConn]struct{}
 }
 
 // Run relays until ctx ends. What cannot get better by waiting is an error.
@@ -105,23 +98,19 @@ func listen(address string) (net.Listener, error) {
 }
 
 func newGateway(c Config, lis net.Listener) *gateway {
-	c.DialTimeout = cmp.Or(c.DialTimeout, defaultDialTimeout)
 	c.StallTolerance = cmp.Or(c.StallTolerance, prober.DefaultStallTolerance)
 	if c.Credentials == nil {
 		c.Credentials = insecure.NewCredentials()
 	}
 	g := &gateway{
 		Config: c, listener: lis, dialer: dialerBeside(lis), log: slog.Default(),
-		relays: make(map[*relay]struct{}), mixed: make(map[*mixedConn]struct{}),
-		slots: semaphore.NewWeighted(int64(c.MaxConnections)), overLimit: rate.Sometimes{Interval: logInterval}, inspection: make(chan struct{}, 1),
-		order: order{
-			prefer: c.Prefer, retry: c.RetryDelay, random: rand.Float64,
-			load: make(map[string]int), failed: make(map[string]time.Time), lastTurn: make(map[string]int),
-		},
+		mixed: make(map[*mixedConn]struct{}),
+		slots: semaphore.NewWeighted(int64(c.MaxConnections)), overLimit: rate.Sometimes{Interval: logInterval},
 	}
-	if c.User != "" {
-		g.login = membership.NewLogin(c.User, c.Password)
-	}
+	g.relay = relay.New(relay.Config{
+		Prefer: relay.Prefer(c.Prefer), RetryDelay: c.RetryDelay, DialTimeout: c.DialTimeout, StallTolerance: c.StallTolerance,
+		Dial: g.dial, Credentials: c.Credentials,
+	})
 	return g
 }
 
@@ -147,6 +136,7 @@ func (g *gateway) run(ctx context.Context, given seeds.List) error {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { g.listener.Close() })()
 
+	running.Go(func() { g.relay.Run(ctx) })
 	// In gRPC mode the relay's checks start with the first connection that needs them.
 	needed, settled := make(chan struct{}), make(chan struct{})
 	running.Go(func() { g.follow(ctx, given, needed, sync.OnceFunc(func() { close(settled) })) })
@@ -160,7 +150,7 @@ func (g *gateway) run(ctx context.Context, given seeds.List) error {
 	})
 	if g.GRPC == nil {
 		startRelay()
-		return g.accept(ctx, &running, func(client net.Conn) { g.serve(ctx, client, noTLS) })
+		return g.accept(ctx, &running, func(client net.Conn) { g.relay.Serve(ctx, client, nil) })
 	}
 	mode, err := g.newGRPCMode(given, startRelay)
 	if err != nil {
@@ -196,41 +186,12 @@ func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup, serve fun
 	}
 }
 
-// serve relays one connection until either side ends it, ctx ends, or its member is ejected. Unless
-// inner is noTLS, the gateway is the member's TLS client.
-func (g *gateway) serve(ctx context.Context, client net.Conn, inner alpn) {
-	r, err := g.connect(ctx, client)
-	if err != nil {
-		client.Close()
-		return
+// dial refuses addresses that lead back to the gateway, which members or the DNS may advertise.
+func (g *gateway) dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := g.dialer(ctx, address)
+	if err == nil && seeds.PointsAt(conn.RemoteAddr().String(), g.listener.Addr()) {
+		conn.Close()
+		return nil, fmt.Errorf("%s is this gateway itself", address)
 	}
-	defer context.AfterFunc(ctx, r.close)()
-	member := r.member
-	if inner != noTLS {
-		member = g.secure(r, inner)
-	}
-	began := time.Now()
-	turnedAway := r.run(member)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if usedTLS := r.dialledHost() != "" || inner != noTLS; usedTLS && time.Since(began) < briefConnection {
-		g.order.retries++
-		g.requestInspection(r.dialledHost())
-	}
-	// Such an endpoint has the fewest connections, and would get every new one. A healthy member turns
-	// only bad clients away.
-	if turnedAway && g.view.isUnjudged(r.endpoint) {
-		g.order.failed[r.endpoint] = time.Now()
-	}
-	g.unregister(r)
-}
-
-// unregister may be called more than once for a relay. The caller holds g.mu.
-func (g *gateway) unregister(r *relay) {
-	if _, ok := g.relays[r]; ok {
-		delete(g.relays, r)
-		g.lastRelayed = time.Now()
-		g.order.release(r.endpoint)
-		connections.WithLabelValues(r.endpoint).Dec()
-	}
+	return conn, err
 }

@@ -11,13 +11,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
-	"github.com/quorumwise/quorumwise/prober"
 )
 
 // story is a gateway of members a, b and c in a bubble, which ends well only if no goroutine is left.
@@ -52,8 +50,8 @@ func play(t *testing.T, c Config, down string, tell func(*story)) {
 		defer func() {
 			stop()
 			running.Wait()
-			if len(s.relays) > 0 || len(s.order.load) > 0 {
-				t.Errorf("%d relays and the load %v are left", len(s.relays), s.order.load)
+			if left := s.relay.Usage(); len(left.Endpoints) > 0 || left.Dialling != 0 {
+				t.Errorf("%+v is left", left)
 			}
 		}()
 		tell(s)
@@ -81,11 +79,9 @@ func (s *story) after(d time.Duration, what, want string) {
 
 func (s *story) at() string {
 	synctest.Wait()
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	var at []byte
-	for r := range s.relays {
-		at = append(at, r.endpoint[len("10.0.0.")]-'1'+'a')
+	for _, endpoint := range s.relay.Usage().Endpoints {
+		at = append(at, endpoint[len("10.0.0.")]-'1'+'a')
 	}
 	slices.Sort(at)
 	return string(at)
@@ -132,28 +128,6 @@ func TestNobodyIsRefused(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.connects()
 		s.after(0, "which is forgotten", "abb")
-	})
-}
-
-// While all members are down each is dialled ten times a second, and not ten times for every client that waits.
-func TestManyWaitForAMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var dials atomic.Int32
-		g := newGateway(Config{}, nil)
-		g.view.members = []prober.Member{{Endpoint: "a"}}
-		g.dialer = func(context.Context, string) (net.Conn, error) {
-			dials.Add(1)
-			return nil, io.ErrClosedPipe
-		}
-		var waiting sync.WaitGroup
-		for range 400 {
-			waiting.Go(func() { g.connect(t.Context(), nil) })
-			time.Sleep(time.Millisecond)
-		}
-		waiting.Wait()
-		if n := dials.Load(); n < 100 || n > 1000 {
-			t.Errorf("%d dials in 20 s, want 10 a second", n)
-		}
 	})
 }
 
@@ -269,7 +243,7 @@ func TestSlowLeaderKeepsItsConnectionsUntilItHangs(t *testing.T) {
 		s.connects()
 		s.after(0, "new clients avoid it", "ab")
 		s.Set(func() { s.Members[0].Lost = true })
-		s.after(slowLeaderGrace+2*reviewInterval, "it no longer answers", "b")
+		s.after(2200*time.Millisecond, "it no longer answers", "b")
 	})
 }
 

@@ -145,12 +145,12 @@ func forRelayed(warnings []prober.Warning) (worded []prober.Warning) {
 
 // relayWarnings returns none while the relay is not in use.
 func (m *grpcMode) relayWarnings() []prober.Warning {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if len(m.relays) == 0 && time.Since(m.lastRelayed) > relayMemory {
+	if u := m.relay.Usage(); len(u.Endpoints) == 0 && time.Since(u.LastEnded) > relayMemory {
 		return nil
 	}
-	return forRelayed(m.view.warnings)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return forRelayed(m.followed.warnings)
 }
 
 func (m *grpcMode) viewOf(s *prober.Snapshot) view {
@@ -204,39 +204,27 @@ func (m *grpcMode) serveRelayed(ctx context.Context, client net.Conn, spoken mux
 		m.log.Warn(tlsRelayed.Detail, "cause", tlsRelayed.Cause, "remedy", tlsRelayed.Remedy)
 	}
 	m.startRelay()
-	m.gateway.serve(ctx, client, m.memberALPN(spoken))
-}
-
-// alpn names the protocol inside a TLS connection.
-type alpn string
-
-const (
-	noTLS     alpn = ""
-	alpnHTTP1 alpn = "http/1.1"
-	alpnHTTP2 alpn = "h2"
-)
-
-// memberALPN returns the protocol to ask of a member in the gateway's own TLS handshake, if it makes one.
-func (m *grpcMode) memberALPN(spoken mux.Protocol) alpn {
-	switch {
-	case m.GRPC.MemberTLS == nil || spoken == mux.TLS:
-		return noTLS
-	case spoken == mux.HTTP2:
-		return alpnHTTP2
-	default:
-		return alpnHTTP1
-	}
-}
-
-// secure returns a TLS connection to the member of a relay. If the files cannot be read, it is a closed one.
-func (g *gateway) secure(r *relay, inner alpn) net.Conn {
-	config, err := g.GRPC.MemberTLS()
+	config, err := m.memberTLS(spoken)
 	if err != nil {
-		g.log.Error("cannot relay a connection", "error", err)
-		r.close()
-		return r.member
+		m.log.Error("cannot relay a connection", "error", err)
+		client.Close()
+		return
+	}
+	m.relay.Serve(ctx, client, config)
+}
+
+// memberTLS returns nil unless the gateway has to make its own TLS handshake with a member.
+func (m *grpcMode) memberTLS(spoken mux.Protocol) (*tls.Config, error) {
+	if m.GRPC.MemberTLS == nil || spoken == mux.TLS {
+		return nil, nil
+	}
+	config, err := m.GRPC.MemberTLS()
+	if err != nil {
+		return nil, err
 	}
 	config = config.Clone()
-	config.ServerName, config.NextProtos = g.serverName(r.endpoint), []string{string(inner)}
-	return tls.Client(r.member, config)
+	if config.NextProtos = []string{"http/1.1"}; spoken == mux.HTTP2 {
+		config.NextProtos = []string{"h2"}
+	}
+	return config, nil
 }

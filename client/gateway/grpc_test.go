@@ -193,10 +193,9 @@ func TestGRPCModeRelaysOtherConnectionsAndWarnsOfTLS(t *testing.T) {
 		time.Sleep(time.Second)
 		health := httptest.NewRecorder()
 		s.health(health, nil)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if page := health.Body.String(); len(s.relays) != 2 || strings.Count(page, " healthy") != 3 || !strings.Contains(page, "warning tls_relayed") {
-			s.Errorf("%d connections are relayed, and /health says:\n%s", len(s.relays), page)
+		relayed := len(s.relay.Usage().Endpoints)
+		if page := health.Body.String(); relayed != 2 || strings.Count(page, " healthy") != 3 || !strings.Contains(page, "warning tls_relayed") {
+			s.Errorf("%d connections are relayed, and /health says:\n%s", relayed, page)
 		}
 	})
 }

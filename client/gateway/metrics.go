@@ -16,14 +16,8 @@ import (
 )
 
 var (
-	connections = promauto.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "quorumwise_gateway_connections", Help: "Connections that are relayed to a member.",
-	}, []string{"endpoint"})
 	states = promauto.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "quorumwise_gateway_members", Help: "1 for the state that a member is in.",
-	}, []string{"endpoint", "state"})
-	closed = promauto.NewCounterVec(prometheus.CounterOpts{
-		Name: "quorumwise_gateway_disconnects_total", Help: "Connections that the gateway closed, by the state that the member was in.",
 	}, []string{"endpoint", "state"})
 	unprotected = promauto.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "quorumwise_gateway_unprotected", Help: "1 while failover or --prefer leader cannot work, by cause. /health names the remedy.",
@@ -52,7 +46,6 @@ func (g *gateway) report(v view) {
 func export(earlier, current view) {
 	for _, m := range current.members {
 		states.WithLabelValues(m.Endpoint, string(m.State)).Set(1)
-		closed.WithLabelValues(m.Endpoint, string(prober.Unhealthy)) // Prometheus sees no increase in a series that begins at 1.
 	}
 	for _, m := range earlier.members {
 		// Behind a load balancer, several members have one endpoint.

@@ -18,18 +18,10 @@ type view struct {
 	shared   []string // Given endpoints that lead to any member. They are the last resort.
 	warnings []prober.Warning
 	quorum   bool // Some member passes its checks.
-
-	badCertificates badCertificates
-	stallTolerance  time.Duration
-}
-
-func (v view) withCertificates(bad badCertificates) view {
-	v.badCertificates, v.warnings = bad, discovery.MergeWarnings(v.warnings, bad.warnings())
-	return v
 }
 
 func newView(snapshot *prober.Snapshot, found *discovery.Result, c Config) view {
-	v := view{members: snapshot.Members, shared: addressesOf(found.Fallback), quorum: snapshot.Lost.IsZero(), stallTolerance: c.StallTolerance}
+	v := view{members: snapshot.Members, shared: addressesOf(found.Fallback), quorum: snapshot.Lost.IsZero()}
 	for _, w := range discovery.MergeWarnings(found.Warnings, snapshot.Warnings) {
 		if c.Prefer == Leader || !concernsLeaderRouting(w.Cause) {
 			v.warnings = append(v.warnings, w)
@@ -85,17 +77,7 @@ func judgeOnlyMember(now time.Time, s *prober.Snapshot, connected bool) prober.M
 }
 
 func (v view) isUnjudged(endpoint string) bool {
-	i := indexOf(v.members, endpoint)
-	return i >= 0 && v.members[i].State == prober.Unknown
-}
-
-// accepts reports whether a new connection may go to an endpoint.
-func (v view) accepts(endpoint string) bool {
-	return slices.Contains(v.shared, endpoint) || indexOf(usable(v.members), endpoint) >= 0
-}
-
-func indexOf(members []prober.Member, endpoint string) int {
-	return slices.IndexFunc(members, func(m prober.Member) bool { return m.Endpoint == endpoint })
+	return slices.ContainsFunc(v.members, func(m prober.Member) bool { return m.Endpoint == endpoint && m.State == prober.Unknown })
 }
 
 func addressesOf(endpoints []prober.Endpoint) (addresses []string) {

@@ -1,9 +1,6 @@
 package gateway
 
 import (
-	"context"
-	"net"
-	"slices"
 	"testing"
 
 	"github.com/quorumwise/quorumwise/prober"
@@ -35,22 +32,11 @@ func TestWhenTheFirstClientsAreServed(t *testing.T) {
 	}
 }
 
-func TestSharedEndpointIsTheLastResort(t *testing.T) {
-	g := newGateway(Config{Prefer: Leader}, listenOnLoopback(t))
-	g.view = view{members: membersIn("hh"), shared: []string{"shared"}}
-	var dialled []string
-	g.dialer = func(_ context.Context, address string) (net.Conn, error) {
-		dialled = append(dialled, address)
-		switch address {
-		case "b":
-			g.view.members = membersIn("hu") // It is ejected during the dial.
-		case "a":
-			return nil, net.ErrClosed
-		}
-		conn, _ := net.Pipe()
-		return conn, nil
+// membersIn returns members from the initials of their states: h(ealthy), s(uspect) or ? (unknown). The last one leads.
+func membersIn(initials string) (members []prober.Member) {
+	states := map[rune]prober.State{'h': prober.Healthy, 's': prober.Suspect, '?': prober.Unknown}
+	for i, s := range initials {
+		members = append(members, prober.Member{State: states[s], Leads: i == len(initials)-1})
 	}
-	if _, err := g.tryEachMember(t.Context(), nil); err != nil || !slices.Equal(dialled, []string{"b", "a", "shared"}) {
-		t.Errorf("dialled %v: %v", dialled, err)
-	}
+	return members
 }

@@ -1,4 +1,4 @@
-package gateway
+package relay
 
 import (
 	"testing"
@@ -39,11 +39,11 @@ func TestWhichConnectionsAreClosed(t *testing.T) {
 		{name: "load balancer, and any member fails", members: "huh", endpoint: "shared", want: disconnect},
 		{name: "shared name that led to a healthy member", members: "huh", endpoint: "shared", remote: "a", want: keep},
 	} {
-		v := view{members: membersIn(tt.members), shared: []string{"shared"}}
-		for i := range v.members {
-			v.members[i].Since, v.members[i].Unreachable = missed, tt.unreachable
+		v := View{Members: membersIn(tt.members), Shared: []string{"shared"}}
+		for i := range v.Members {
+			v.Members[i].Since, v.Members[i].Unreachable = missed, tt.unreachable
 			if tt.slowPass > 0 {
-				v.members[i].SlowPass = missed.Add(tt.slowPass)
+				v.Members[i].SlowPass = missed.Add(tt.slowPass)
 			}
 		}
 		if got, _ := v.decide(missed.Add(tt.now), link{tt.endpoint, tt.remote, missed.Add(tt.progress)}); got != tt.want {

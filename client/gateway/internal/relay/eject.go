@@ -1,4 +1,4 @@
-package gateway
+package relay
 
 import (
 	"slices"
@@ -38,10 +38,10 @@ type link struct {
 }
 
 // decide returns what to do with a connection, and because of which member.
-func (v view) decide(now time.Time, l link) (action, prober.Member) {
+func (v View) decide(now time.Time, l link) (action, prober.Member) {
 	result, cause := keep, prober.Member{}
 	for _, m := range v.possibleMembers(l) {
-		if !outranked(rankOf(m), v.members) {
+		if !outranked(rankOf(m), v.Members) {
 			continue
 		}
 		// Slow checks start with the ejection, so the time before it does not count.
@@ -55,14 +55,14 @@ func (v view) decide(now time.Time, l link) (action, prober.Member) {
 }
 
 // possibleMembers returns the members that a connection may lead to. Through a load balancer it may be any.
-func (v view) possibleMembers(l link) []prober.Member {
+func (v View) possibleMembers(l link) []prober.Member {
 	for _, address := range []string{l.endpoint, l.remote} {
-		if i := indexOf(v.members, address); i >= 0 {
-			return v.members[i : i+1]
+		if i := indexOf(v.Members, address); i >= 0 {
+			return v.Members[i : i+1]
 		}
 	}
-	if slices.Contains(v.shared, l.endpoint) {
-		return v.members
+	if slices.Contains(v.Shared, l.endpoint) {
+		return v.Members
 	}
 	return []prober.Member{{Endpoint: l.endpoint, State: stateGone}}
 }

@@ -4,18 +4,15 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
-	"time"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
+	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
-
-// reviewInterval is how often spared connections are looked at again.
-const reviewInterval = 100 * time.Millisecond
 
 // follow passes the seeds to discovery and its members to the prober, and acts on what the prober
 // finds, until ctx ends. It calls settled whenever the view is.
@@ -27,7 +24,8 @@ func (g *gateway) follow(ctx context.Context, given seeds.List, needed <-chan st
 	newSeeds := make(chan seeds.List)
 	initial := given
 	running.Go(func() { g.source().Follow(ctx, initial, newSeeds, g.log) })
-	finder := g.openDiscovery(given.Endpoints())
+	login := g.newLogin()
+	finder := g.openDiscovery(given.Endpoints(), login)
 	defer finder.Close()
 	for idle := true; idle; {
 		select {
@@ -40,11 +38,8 @@ func (g *gateway) follow(ctx context.Context, given seeds.List, needed <-chan st
 		}
 	}
 
-	var certificates badCertificates
-	verdicts := make(chan badCertificates)
-	running.Go(func() { g.inspectCertificates(ctx, verdicts) })
 	probed := given.Endpoints()
-	checker := g.openProber(probed)
+	checker := g.openProber(probed, login)
 	defer checker.Close()
 	defer func() { g.setView(view{}, given, nil) }() // The metrics outlive the gateway.
 
@@ -56,33 +51,29 @@ func (g *gateway) follow(ctx context.Context, given seeds.List, needed <-chan st
 			checker.SetEndpoints(probed)
 		}
 		snapshot, newSnapshot := checker.Snapshot()
-		current := newView(snapshot, found, g.Config).withCertificates(certificates)
+		certificates := g.relay.Warnings()
+		current := newView(snapshot, found, g.Config)
+		current.warnings = discovery.MergeWarnings(current.warnings, certificates)
 		logged = g.logNewWarnings(logged, found, certificates)
 		g.setView(current, given, probed)
 		finder.Observe(snapshot)
 		if g.isSettled(current) {
 			settled()
 		}
-		var review <-chan time.Time
-		if spared := g.eject(); spared {
-			review = time.After(reviewInterval)
-		}
 		select {
 		case <-ctx.Done():
 			return
 		case given = <-newSeeds:
 			finder.SetEndpoints(given.Endpoints())
-		case certificates = <-verdicts:
+		case <-g.relay.WarningsChanged():
 		case <-newMembers:
 		case <-newSnapshot:
-		case <-review:
 		}
 	}
 }
 
 // logNewWarnings is for those that neither the prober nor discovery logs. It returns the current ones.
-func (g *gateway) logNewWarnings(logged []prober.Warning, found *discovery.Result, certificates badCertificates) []prober.Warning {
-	current := certificates.warnings()
+func (g *gateway) logNewWarnings(logged []prober.Warning, found *discovery.Result, current []prober.Warning) []prober.Warning {
 	if g.GRPC != nil {
 		current = forRelayed(slices.Concat(current, found.Warnings))
 	}
@@ -107,25 +98,25 @@ func (c Config) discoveryMode() discovery.Mode {
 // identity shares no prober or discovery with others, because the dialer is this gateway's own.
 func (g *gateway) identity() string { return fmt.Sprintf("gateway %p", g) }
 
-func (g *gateway) openDiscovery(endpoints []prober.Endpoint) *discovery.Handle {
+func (g *gateway) openDiscovery(endpoints []prober.Endpoint, login *membership.Login) *discovery.Handle {
 	log := g.log
 	if g.GRPC != nil {
 		log = slog.New(slog.DiscardHandler) // Its warnings matter only once something is relayed, and follow logs them then.
 	}
 	return discovery.Open(discovery.Config{
 		Endpoints: endpoints, Mode: g.discoveryMode(), NoPinning: true,
-		Credentials: g.Credentials, Dial: g.dial, Identity: g.identity(), Login: g.login, Logger: log,
+		Credentials: g.Credentials, Dial: g.dial, Identity: g.identity(), Login: login, Logger: log,
 	})
 }
 
-func (g *gateway) openProber(endpoints []prober.Endpoint) *prober.Handle {
+func (g *gateway) openProber(endpoints []prober.Endpoint, login *membership.Login) *prober.Handle {
 	log := g.log
 	if g.GRPC != nil {
 		log = log.With("for", "relay") // The picker logs its own view of the same members.
 	}
 	return prober.Open(prober.Config{
 		Endpoints: endpoints, StallTolerance: g.StallTolerance, SlowChecks: true,
-		Credentials: g.Credentials, Dial: g.dial, Identity: g.identity(), Login: g.login, Logger: log,
+		Credentials: g.Credentials, Dial: g.dial, Identity: g.identity(), Login: login, Logger: log,
 	})
 }
 
@@ -137,40 +128,25 @@ func (g *gateway) isSettled(v view) bool {
 	return v.settled(g.Prefer) && !v.lagsBehind(g.reported)
 }
 
-// setView makes v the basis for new connections.
+// setView makes v the basis for the relay's decisions.
 func (g *gateway) setView(v view, given seeds.List, probed []prober.Endpoint) {
-	g.mu.Lock()
-	g.view, g.serverNames = v, make(map[string]string)
+	serverNames := make(map[string]string)
 	for _, e := range append(given.Endpoints(), probed...) {
-		g.serverNames[e.Address] = e.ServerName
+		serverNames[e.Address] = e.ServerName
 	}
-	g.order.first, g.order.shares, g.order.badCertificates = given[0].Address(), given.Shares(probed), v.badCertificates
-	maps.DeleteFunc(g.order.lastTurn, func(endpoint string, _ int) bool { return indexOf(v.members, endpoint) < 0 })
-	maps.DeleteFunc(g.order.failed, func(_ string, at time.Time) bool { return time.Since(at) > max(g.RetryDelay, redialPause) })
+	g.relay.SetView(relay.View{Members: v.members, Shared: v.shared, First: given[0].Address(), Shares: given.Shares(probed), ServerNames: serverNames})
+	g.mu.Lock()
+	g.followed = v
 	g.mu.Unlock()
 	if g.GRPC == nil {
 		g.report(v)
 	}
 }
 
-// eject closes the connections that have to leave their member, and reports whether it has spared any.
-func (g *gateway) eject() (spared bool) {
-	var leaving []*relay
-	now := time.Now()
-	g.mu.Lock()
-	for r := range g.relays {
-		switch action, cause := g.view.decide(now, r.link()); action {
-		case spare:
-			spared = true
-		case disconnect:
-			g.unregister(r)
-			closed.WithLabelValues(r.endpoint, string(cause.State)).Inc()
-			leaving = append(leaving, r)
-		}
+// newLogin returns nil if the gateway has no user.
+func (c Config) newLogin() *membership.Login {
+	if c.User == "" {
+		return nil
 	}
-	g.mu.Unlock()
-	for _, r := range leaving {
-		r.reset()
-	}
-	return spared
+	return membership.NewLogin(c.User, c.Password)
 }

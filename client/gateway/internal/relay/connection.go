@@ -1,4 +1,4 @@
-package gateway
+package relay
 
 import (
 	"io"
@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// relay is a client's connection and the one to its member.
-type relay struct {
+// connection is a client's connection and the one to its member.
+type connection struct {
 	endpoint       string
 	client, member net.Conn
 	download       downloadMeter
@@ -17,50 +17,50 @@ type relay struct {
 }
 
 // dialledHost is empty unless the client speaks TLS to the member.
-func (r *relay) dialledHost() string {
-	if host := r.host.Load(); host != nil {
+func (c *connection) dialledHost() string {
+	if host := c.host.Load(); host != nil {
 		return *host
 	}
 	return ""
 }
 
-func (r *relay) link() link {
-	return link{endpoint: r.endpoint, remote: r.member.RemoteAddr().String(), progress: r.download.lastProgress()}
+func (c *connection) link() link {
+	return link{endpoint: c.endpoint, remote: c.member.RemoteAddr().String(), progress: c.download.lastProgress()}
 }
 
 // run copies bytes in both directions until either connection ends. It reports whether the member hung up
-// without a byte, as a port forwarder does whose member is down. member is r.member, or TLS on top of it.
-func (r *relay) run(member net.Conn) (turnedAway bool) {
+// without a byte, as a port forwarder does whose member is down. member is c.member, or TLS on top of it.
+func (c *connection) run(member net.Conn) (turnedAway bool) {
 	var clientLeft atomic.Bool
 	answered := false
 	var upstream sync.WaitGroup
 	upstream.Go(func() {
-		r.host.Store(new(forwardHello(member, r.client)))
-		pump(member, r.client, r.download.sent)
+		c.host.Store(new(forwardHello(member, c.client)))
+		pump(member, c.client, c.download.sent)
 		clientLeft.Store(true)
-		r.close()
+		c.close()
 	})
-	pump(r.client, member, func(bytes int) {
+	pump(c.client, member, func(bytes int) {
 		answered = true
-		r.download.received(bytes)
+		c.download.received(bytes)
 	})
 	turnedAway = !answered && !clientLeft.Load()
-	r.close()
+	c.close()
 	upstream.Wait()
 	return turnedAway
 }
 
-func (r *relay) close() {
-	r.client.Close()
-	r.member.Close()
+func (c *connection) close() {
+	c.client.Close()
+	c.member.Close()
 }
 
-// reset closes the relay and discards what the member has not received, so that it cannot arrive as a late write.
-func (r *relay) reset() {
-	if tcp, ok := r.member.(interface{ SetLinger(int) error }); ok {
+// reset closes both connections and discards what the member has not received, so that it cannot arrive as a late write.
+func (c *connection) reset() {
+	if tcp, ok := c.member.(interface{ SetLinger(int) error }); ok {
 		tcp.SetLinger(0)
 	}
-	r.close()
+	c.close()
 }
 
 const (

@@ -1,4 +1,4 @@
-package gateway
+package relay
 
 import (
 	"cmp"
@@ -9,15 +9,14 @@ import (
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-// Prefer says where new connections go while several members are healthy. Among members that are
-// equally preferred, connections are spread.
+// Prefer says where new connections go while several members are healthy. It has the values of the flag --prefer.
 type Prefer string
 
 // What can be preferred.
 const (
 	Any    Prefer = "any"
-	First  Prefer = "first"  // of the endpoints: the member on the gateway's own host, for instance
-	Leader Prefer = "leader" // so that no write is forwarded
+	First  Prefer = "first"
+	Leader Prefer = "leader"
 )
 
 // rank orders members by how likely they are to serve a client. Lower is better.

@@ -1,4 +1,4 @@
-package gateway
+package relay
 
 import (
 	"cmp"
@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/credentials"
+
+	"github.com/quorumwise/quorumwise/prober"
 )
 
 const (
@@ -31,51 +33,49 @@ type dialledHost struct {
 }
 
 // requestInspection follows a brief TLS connection. The host is empty if the gateway was its TLS client. The caller
-// holds g.mu.
-func (g *gateway) requestInspection(host string) {
-	others := slices.DeleteFunc(g.briefHosts, func(d dialledHost) bool { return d.host == host })
-	g.briefHosts = slices.Insert(others[:min(len(others), maxHosts-1)], 0, dialledHost{host, time.Now()})
-	select {
-	case g.inspection <- struct{}{}:
-	default:
-	}
+// holds r.mu.
+func (r *Relay) requestInspection(host string) {
+	others := slices.DeleteFunc(r.briefHosts, func(d dialledHost) bool { return d.host == host })
+	r.briefHosts = slices.Insert(others[:min(len(others), maxHosts-1)], 0, dialledHost{host, time.Now()})
+	signal(r.inspection)
 }
 
-// inspectCertificates sends a verdict after each request, and goes on while a certificate is bad. Quorum checks cannot
-// tell that: they keep their connections beyond an expiry, and dial another name than the clients.
-func (g *gateway) inspectCertificates(ctx context.Context, verdicts chan<- badCertificates) {
+// inspectCertificates judges the members' certificates after each request, and goes on while one is bad. Quorum checks
+// cannot tell that: they keep their connections beyond an expiry, and dial another name than the clients.
+func (r *Relay) inspectCertificates(ctx context.Context) {
 	var bad badCertificates
-	for {
-		if len(bad) == 0 {
-			select {
-			case <-g.inspection:
-			case <-ctx.Done():
-				return
-			}
-		}
-		certificates := g.fetchCertificates(ctx)
-		bad = judgeCertificates(time.Now(), certificates, g.dialledHosts())
-		select {
-		case verdicts <- bad:
-		case <-ctx.Done():
-		}
-		select {
-		case <-time.After(inspectInterval):
-		case <-ctx.Done():
+	for len(bad) > 0 || awaitSignal(ctx, r.inspection) {
+		certificates := r.fetchCertificates(ctx)
+		bad = judgeCertificates(time.Now(), certificates, r.dialledHosts())
+		r.mu.Lock()
+		r.order.badCertificates = bad
+		r.mu.Unlock()
+		signal(r.changed)
+		if !sleep(ctx, inspectInterval) {
 			return
 		}
 	}
 }
 
+// Warnings returns a warning if clients would reject the certificate of a member.
+func (r *Relay) Warnings() []prober.Warning {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.order.badCertificates.warnings()
+}
+
+// WarningsChanged returns a channel for one receiver, which gets a value when [Relay.Warnings] may have changed.
+func (r *Relay) WarningsChanged() <-chan struct{} { return r.changed }
+
 // dialledHosts returns the hosts of the brief connections that are recent, or whose clients have connected since.
-func (g *gateway) dialledHosts() (hosts []string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (r *Relay) dialledHosts() (hosts []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	connected := make(map[string]bool)
-	for r := range g.relays {
-		connected[r.dialledHost()] = true
+	for c := range r.connections {
+		connected[c.dialledHost()] = true
 	}
-	for _, d := range g.briefHosts {
+	for _, d := range r.briefHosts {
 		if connected[d.host] || time.Since(d.ended) < hostMemory {
 			hosts = append(hosts, d.host)
 		}
@@ -85,33 +85,33 @@ func (g *gateway) dialledHosts() (hosts []string) {
 }
 
 // fetchCertificates leaves out the members that present none.
-func (g *gateway) fetchCertificates(ctx context.Context) []certificate {
-	g.mu.Lock()
-	members := g.view.members
-	g.mu.Unlock()
+func (r *Relay) fetchCertificates(ctx context.Context) []certificate {
+	r.mu.Lock()
+	members := r.view.Members
+	r.mu.Unlock()
 	all := make([]certificate, len(members))
 	var fetching sync.WaitGroup
 	for i, m := range members {
-		fetching.Go(func() { all[i] = g.fetchCertificate(ctx, m.Endpoint) })
+		fetching.Go(func() { all[i] = r.fetchCertificate(ctx, m.Endpoint) })
 	}
 	fetching.Wait()
 	return slices.DeleteFunc(all, func(c certificate) bool { return c.leaf == nil })
 }
 
 // fetchCertificate connects as the quorum checks do, so that etcd logs no refusal where those work.
-func (g *gateway) fetchCertificate(ctx context.Context, endpoint string) certificate {
-	conn, err := g.dialWithTimeout(ctx, endpoint)
+func (r *Relay) fetchCertificate(ctx context.Context, endpoint string) certificate {
+	conn, err := r.dialWithTimeout(ctx, endpoint)
 	if err != nil {
 		return certificate{}
 	}
 	defer conn.Close()
-	client := g.Credentials
+	client := r.config.Credentials
 	if client.Info().SecurityProtocol != "tls" {
 		client = credentials.NewTLS(nil) // Like "etcd gateway", the relay can run without the files for TLS.
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	_, auth, err := client.ClientHandshake(ctx, g.serverName(endpoint), conn)
+	_, auth, err := client.ClientHandshake(ctx, r.serverName(endpoint), conn)
 	if rejected, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return certificate{endpoint: endpoint, leaf: rejected.UnverifiedCertificates[0]}
 	}
@@ -122,8 +122,8 @@ func (g *gateway) fetchCertificate(ctx context.Context, endpoint string) certifi
 }
 
 // serverName returns the name that the gateway itself expects in the certificate of a member.
-func (g *gateway) serverName(endpoint string) string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return hostOf(cmp.Or(g.serverNames[endpoint], endpoint))
+func (r *Relay) serverName(endpoint string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return hostOf(cmp.Or(r.view.ServerNames[endpoint], endpoint))
 }

@@ -1,0 +1,108 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http/httptrace"
+	"slices"
+	"time"
+
+	"github.com/cenkalti/backoff/v4"
+)
+
+const (
+	defaultDialTimeout = time.Second
+	// connectTimeout is how long a client waits for any member. gRPC waits as long for a connection,
+	// and an earlier refusal would only add its backoff.
+	connectTimeout = 20 * time.Second
+	// A member that could not be dialled is skipped for redialPause by all clients, however many wait.
+	redialPause    = 100 * time.Millisecond
+	maxRedialPause = 500 * time.Millisecond
+)
+
+var errNoMember = errors.New("no member accepts the connection")
+
+// connect tries one member after the other until one takes the connection.
+func (r *Relay) connect(ctx context.Context, client net.Conn) (*connection, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	pauses := backoff.NewExponentialBackOff(backoff.WithInitialInterval(redialPause), backoff.WithMaxInterval(maxRedialPause))
+	return backoff.RetryWithData(func() (*connection, error) { return r.tryEachMember(ctx, client) }, backoff.WithContext(pauses, ctx))
+}
+
+func (r *Relay) tryEachMember(ctx context.Context, client net.Conn) (*connection, error) {
+	var tried []string
+	for ctx.Err() == nil {
+		address, ok := r.reserve(tried)
+		if !ok {
+			break
+		}
+		tried = append(tried, address)
+		member, err := r.dialWithTimeout(ctx, address)
+		if err != nil {
+			r.recordFailure(address)
+			continue
+		}
+		limitRetransmissions(member)
+		c := &connection{endpoint: address, client: client, member: member}
+		if r.register(c) {
+			return c, nil
+		}
+		member.Close()
+	}
+	return nil, errNoMember
+}
+
+// reserve chooses the best endpoint that has not been tried. It counts the connection at once, so
+// that a burst of clients spreads before the first dial has finished.
+func (r *Relay) reserve(tried []string) (address string, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := time.Now()
+	var candidates []string
+	for _, m := range r.order.sort(now, usable(r.view.Members)) {
+		candidates = append(candidates, m.Endpoint)
+	}
+	for _, address := range append(candidates, r.view.Shared...) {
+		if !slices.Contains(tried, address) && !r.order.failedWithin(redialPause, now, address) {
+			r.order.place(address)
+			return address, true
+		}
+	}
+	return "", false
+}
+
+func (r *Relay) recordFailure(address string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.order.release(address)
+	r.order.failed[address] = time.Now()
+}
+
+// register records a new connection, unless its member was ejected during the dial.
+func (r *Relay) register(c *connection) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.order.failed, c.endpoint)
+	if !r.view.accepts(c.endpoint) {
+		r.order.release(c.endpoint)
+		return false
+	}
+	r.connections[c] = struct{}{}
+	openConnections.WithLabelValues(c.endpoint).Inc()
+	return true
+}
+
+// dialWithTimeout leaves the name lookup out of the dial timeout. If the first DNS server is down,
+// every lookup takes five seconds, and moving on to another member would only start them over.
+func (r *Relay) dialWithTimeout(ctx context.Context, address string) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timeout := time.AfterFunc(r.config.DialTimeout, cancel)
+	defer timeout.Stop()
+	return r.config.Dial(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		DNSStart: func(httptrace.DNSStartInfo) { timeout.Stop() },
+		DNSDone:  func(httptrace.DNSDoneInfo) { timeout.Reset(r.config.DialTimeout) },
+	}), address)
+}

@@ -1,0 +1,81 @@
+package relay
+
+import (
+	"context"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/testdns"
+	"github.com/quorumwise/quorumwise/picker"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+func TestMain(m *testing.M) {
+	testdns.Install()
+	os.Exit(m.Run())
+}
+
+// While all members are down each is dialled ten times a second, and not ten times for every client that waits.
+func TestManyWaitForAMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var dials atomic.Int32
+		r := New(Config{})
+		r.view.Members = []prober.Member{{Endpoint: "a"}}
+		r.config.Dial = func(context.Context, string) (net.Conn, error) {
+			dials.Add(1)
+			return nil, io.ErrClosedPipe
+		}
+		var waiting sync.WaitGroup
+		for range 400 {
+			waiting.Go(func() { r.connect(t.Context(), nil) })
+			time.Sleep(time.Millisecond)
+		}
+		waiting.Wait()
+		if n := dials.Load(); n < 100 || n > 1000 {
+			t.Errorf("%d dials in 20 s, want 10 a second", n)
+		}
+	})
+}
+
+func TestSharedEndpointIsTheLastResort(t *testing.T) {
+	r := New(Config{Prefer: Leader})
+	r.view = View{Members: membersIn("hh"), Shared: []string{"shared"}}
+	var dialled []string
+	r.config.Dial = func(_ context.Context, address string) (net.Conn, error) {
+		dialled = append(dialled, address)
+		switch address {
+		case "b":
+			r.view.Members = membersIn("hu") // It is ejected during the dial.
+		case "a":
+			return nil, net.ErrClosed
+		}
+		conn, _ := net.Pipe()
+		return conn, nil
+	}
+	if _, err := r.tryEachMember(t.Context(), nil); err != nil || !slices.Equal(dialled, []string{"b", "a", "shared"}) {
+		t.Errorf("dialled %v: %v", dialled, err)
+	}
+}
+
+func TestSlowLookupDoesNotCountAgainstTheDialTimeout(t *testing.T) {
+	const timeout = 300 * time.Millisecond
+	testdns.Use(t, sync.OnceValue(func() []string { time.Sleep(2 * timeout); return nil }))
+	member, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer member.Close()
+	_, port, _ := net.SplitHostPort(member.Addr().String())
+	conn, err := New(Config{DialTimeout: timeout, Dial: picker.Dial}).dialWithTimeout(t.Context(), "a.test:"+port)
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn.Close()
+}

@@ -1,0 +1,15 @@
+package relay
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+var (
+	openConnections = promauto.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "quorumwise_gateway_connections", Help: "Connections that are relayed to a member.",
+	}, []string{"endpoint"})
+	disconnects = promauto.NewCounterVec(prometheus.CounterOpts{
+		Name: "quorumwise_gateway_disconnects_total", Help: "Connections that the gateway closed, by the state that the member was in.",
+	}, []string{"endpoint", "state"})
+)

@@ -1,0 +1,198 @@
+// Package relay connects clients to the healthy members of a cluster, and passes their bytes on as they are. When a
+// member is unhealthy and another one healthy, it closes the connections to that member, and clients connect again.
+//
+// It checks no member itself, but is given a [View]. Its decisions are pure: choice.go orders the members for a new
+// connection, eject.go says which connections to close, and certificate.go which certificates clients would reject.
+package relay
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/credentials"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// reviewInterval is how often spared connections are looked at again.
+const reviewInterval = 100 * time.Millisecond
+
+// Config says how to relay.
+type Config struct {
+	Prefer         Prefer
+	RetryDelay     time.Duration // How long a member that could not be dialled comes last.
+	DialTimeout    time.Duration // For one member, without the name lookup. Zero means one second.
+	StallTolerance time.Duration // That of the prober whose view the relay gets.
+
+	Dial        func(ctx context.Context, address string) (net.Conn, error)
+	Credentials credentials.TransportCredentials // The relay fetches the members' certificates with these.
+}
+
+// Relay holds the connections to members. It needs [Relay.Run] and [Relay.SetView].
+type Relay struct {
+	config     Config
+	inspection chan struct{} // It asks for the members' certificates to be inspected.
+	review     chan struct{} // It asks for the spared connections to be looked at again soon.
+	changed    chan struct{} // See [Relay.WarningsChanged].
+
+	mu          sync.Mutex // Guards the fields below.
+	view        View
+	order       order
+	connections map[*connection]struct{}
+	lastEnded   time.Time     // When the latest connection ended.
+	briefHosts  []dialledHost // Newest first.
+}
+
+// New returns a relay that knows no member yet.
+func New(c Config) *Relay {
+	c.DialTimeout = cmp.Or(c.DialTimeout, defaultDialTimeout)
+	return &Relay{
+		config: c, inspection: make(chan struct{}, 1), review: make(chan struct{}, 1), changed: make(chan struct{}, 1),
+		connections: make(map[*connection]struct{}),
+		order: order{
+			prefer: c.Prefer, retry: c.RetryDelay, random: rand.Float64,
+			load: make(map[string]int), failed: make(map[string]time.Time), lastTurn: make(map[string]int),
+		},
+	}
+}
+
+// Run inspects the members' certificates and reviews spared connections, until ctx ends.
+func (r *Relay) Run(ctx context.Context) {
+	var inspecting sync.WaitGroup
+	defer inspecting.Wait()
+	inspecting.Go(func() { r.inspectCertificates(ctx) })
+	for awaitSignal(ctx, r.review) && sleep(ctx, reviewInterval) {
+		r.eject()
+	}
+}
+
+// SetView makes v the basis for new connections, and closes those that have to leave their member.
+func (r *Relay) SetView(v View) {
+	r.mu.Lock()
+	v.stallTolerance = r.config.StallTolerance
+	r.view, r.order.first, r.order.shares = v, v.First, v.Shares
+	maps.DeleteFunc(r.order.lastTurn, func(endpoint string, _ int) bool { return indexOf(v.Members, endpoint) < 0 })
+	maps.DeleteFunc(r.order.failed, func(_ string, at time.Time) bool { return time.Since(at) > max(r.config.RetryDelay, redialPause) })
+	r.mu.Unlock()
+	for _, m := range v.Members {
+		disconnects.WithLabelValues(m.Endpoint, string(prober.Unhealthy)) // Prometheus sees no increase in a series that begins at 1.
+	}
+	r.eject()
+}
+
+// eject closes the connections that have to leave their member. If it spares any, it is called again soon.
+func (r *Relay) eject() {
+	var leaving []*connection
+	now := time.Now()
+	r.mu.Lock()
+	for c := range r.connections {
+		switch action, cause := r.view.decide(now, c.link()); action {
+		case spare:
+			signal(r.review)
+		case disconnect:
+			r.unregister(c)
+			disconnects.WithLabelValues(c.endpoint, string(cause.State)).Inc()
+			leaving = append(leaving, c)
+		}
+	}
+	r.mu.Unlock()
+	for _, c := range leaving {
+		c.reset()
+	}
+}
+
+// Serve relays one client until either side ends the connection, ctx ends, or its member is ejected. Unless
+// config is nil, the relay is the member's TLS client.
+func (r *Relay) Serve(ctx context.Context, client net.Conn, config *tls.Config) {
+	c, err := r.connect(ctx, client)
+	if err != nil {
+		client.Close()
+		return
+	}
+	defer context.AfterFunc(ctx, c.close)()
+	member := c.member
+	if config != nil {
+		config = config.Clone()
+		config.ServerName = r.serverName(c.endpoint)
+		member = tls.Client(member, config)
+	}
+	began := time.Now()
+	turnedAway := c.run(member)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if usedTLS := c.dialledHost() != "" || config != nil; usedTLS && time.Since(began) < briefConnection {
+		r.order.retries++
+		r.requestInspection(c.dialledHost())
+	}
+	// Such an endpoint has the fewest connections, and would get every new one. A healthy member turns
+	// only bad clients away.
+	if turnedAway && r.view.isUnjudged(c.endpoint) {
+		r.order.failed[c.endpoint] = time.Now()
+	}
+	r.unregister(c)
+}
+
+// unregister may be called more than once for a connection. The caller holds r.mu.
+func (r *Relay) unregister(c *connection) {
+	if _, ok := r.connections[c]; ok {
+		delete(r.connections, c)
+		r.lastEnded = time.Now()
+		r.order.release(c.endpoint)
+		openConnections.WithLabelValues(c.endpoint).Dec()
+	}
+}
+
+// Usage says what the relay carries.
+type Usage struct {
+	Endpoints []string  // That of each open connection, in no order.
+	Dialling  int       // Connections that count at a member, but are not open yet.
+	LastEnded time.Time // When the latest connection ended.
+}
+
+// Usage returns what the relay carries now.
+func (r *Relay) Usage() Usage {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	u := Usage{Dialling: -len(r.connections), LastEnded: r.lastEnded}
+	for c := range r.connections {
+		u.Endpoints = append(u.Endpoints, c.endpoint)
+	}
+	for _, load := range r.order.load {
+		u.Dialling += load
+	}
+	return u
+}
+
+// signal wakes the receiver of a channel that has room for one value.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// awaitSignal returns false if ctx ends first.
+func awaitSignal(ctx context.Context, c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
