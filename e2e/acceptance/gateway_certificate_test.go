@@ -102,6 +102,29 @@ func TestGatewayAvoidsAMemberWithABadCertificate(t *testing.T) {
 	}
 }
 
+func TestRelayStillAvoidsABadCertificateWhileAnotherMemberIsDown(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{TLS: true})
+		leader, followers := leaderOf(t, c), followersOf(t, c)
+		reissue := reissuing(t, leader)
+		g := gatewayStart(t, c, c.Endpoints(), "--prefer=leader")
+		reissue(lacksName)
+		g.reachedByNewClient()
+		g.awaitWarning("member_certificate")
+		followers[0].Etcd().Kill()
+		time.Sleep(20 * time.Second)
+		config, err := c.Certs().Config()
+		must(t, err)
+		for i := range 10 {
+			kv := pb.NewKVClient(rawDial(t, g.address, config))
+			if _, err := kv.Range(harnessContext(t, 2*time.Second), &pb.RangeRequest{Key: []byte("key")}); err != nil {
+				t.Errorf("new client %d: %v", i, err)
+			}
+		}
+		g.awaitWarning("member_certificate")
+	})
+}
+
 // The clients expect the address of a load balancer in front of the gateway, which TLS does not carry.
 func TestGatewayServesClientsWhoseNameItCannotSee(t *testing.T) {
 	simulate(t, func(t *testing.T) {

@@ -17,14 +17,26 @@ const causeMemberCertificate prober.Cause = "member_certificate"
 // certificate is what a member has presented in a TLS handshake.
 type certificate struct {
 	endpoint string
-	leaf     *x509.Certificate
-	verified bool // The gateway's own TLS settings accept it.
+	leaf     *x509.Certificate // It is nil if the member has never presented one.
+	verified bool              // The gateway's own TLS settings accept it.
 }
 
 // badCertificates says, by endpoint, why clients would reject the member's certificate.
 type badCertificates map[string]string
 
-// judgeCertificates takes the hosts that clients dial.
+// withLastKnown lets a member that has presented no certificate, as when it is down, keep the one from an earlier
+// inspection. The verdict on one member depends on the certificates of the others.
+func withLastKnown(fetched, earlier []certificate) []certificate {
+	all := slices.Clone(fetched)
+	for i, c := range all {
+		if j := slices.IndexFunc(earlier, func(old certificate) bool { return old.endpoint == c.endpoint }); c.leaf == nil && j >= 0 {
+			all[i] = earlier[j]
+		}
+	}
+	return all
+}
+
+// judgeCertificates takes an entry for every member, and the hosts that clients dial.
 func judgeCertificates(now time.Time, all []certificate, hosts []string) badCertificates {
 	bad := badCertificates{}
 	for _, c := range all {
@@ -38,6 +50,9 @@ func judgeCertificates(now time.Time, all []certificate, hosts []string) badCert
 // defect returns "" for a good certificate. The gateway does not know what its clients verify, so a name or a CA
 // counts only if most members have it. A name that only one has is usually its own, on a host that also has the gateway.
 func (c certificate) defect(now time.Time, all []certificate, hosts []string) string {
+	if c.leaf == nil {
+		return ""
+	}
 	if now.Before(c.leaf.NotBefore) {
 		return "is not valid before " + c.leaf.NotBefore.Format(time.RFC3339)
 	}
@@ -56,9 +71,11 @@ func (c certificate) defect(now time.Time, all []certificate, hosts []string) st
 	return ""
 }
 
+// holdsForMost assumes that a certificate which was never seen is like those for which the condition holds, if there are any.
 func holdsForMost(all []certificate, holds func(certificate) bool) bool {
-	others := slices.DeleteFunc(slices.Clone(all), holds)
-	return 2*len(others) < len(all)
+	seen := slices.DeleteFunc(slices.Clone(all), func(c certificate) bool { return c.leaf == nil })
+	failing := slices.DeleteFunc(slices.Clone(seen), holds)
+	return len(failing) < len(seen) && 2*len(failing) < len(all)
 }
 
 // warnings returns one for all members, or none.

@@ -28,6 +28,8 @@ func TestWhichCertificatesAreBad(t *testing.T) {
 		"one lacks the name":            {good, misnamed, good, "b", `at b lacks the name "gateway"`},
 		"clients verify another name":   {misnamed, misnamed, misnamed, "", ""},
 		"the name is one member's own":  {good, misnamed, misnamed, "", ""},
+		"one lacks it, one is unseen":   {good, misnamed, certificate{}, "b", "lacks the name"},
+		"only one without it is seen":   {certificate{}, misnamed, certificate{}, "", ""},
 		"one is from another CA":        {unverified, good, good, "a", "trusted CA"},
 		"the gateway has no CA":         {unverified, unverified, unverified, "", ""},
 		"it has no CA, and one expired": {unverified, expired, unverified, "b", "expired"},
@@ -39,5 +41,14 @@ func TestWhichCertificatesAreBad(t *testing.T) {
 		} else if w := bad.warnings(); len(w) != min(len(bad), 1) || len(w) == 1 && !strings.Contains(w[0].Detail, tt.says) {
 			t.Errorf("%s: the warnings are %v, want %q", name, w, tt.says)
 		}
+	}
+}
+
+func TestMemberThatIsDownKeepsItsLastCertificate(t *testing.T) {
+	old, renewed := &x509.Certificate{}, &x509.Certificate{}
+	earlier := []certificate{{endpoint: "removed", leaf: old}, {endpoint: "a", leaf: old}, {endpoint: "b", leaf: old, verified: true}}
+	fetched := []certificate{{endpoint: "a", leaf: renewed}, {endpoint: "b"}, {endpoint: "added"}}
+	if got, want := withLastKnown(fetched, earlier), []certificate{fetched[0], earlier[2], fetched[2]}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

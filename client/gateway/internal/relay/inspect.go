@@ -43,9 +43,10 @@ func (r *Relay) requestInspection(host string) {
 // inspectCertificates judges the members' certificates after each request, and goes on while one is bad. Quorum checks
 // cannot tell that: they keep their connections beyond an expiry, and dial another name than the clients.
 func (r *Relay) inspectCertificates(ctx context.Context) {
+	var certificates []certificate
 	var bad badCertificates
 	for len(bad) > 0 || awaitSignal(ctx, r.inspection) {
-		certificates := r.fetchCertificates(ctx)
+		certificates = withLastKnown(r.fetchCertificates(ctx), certificates)
 		bad = judgeCertificates(time.Now(), certificates, r.dialledHosts())
 		r.mu.Lock()
 		r.order.badCertificates = bad
@@ -84,7 +85,7 @@ func (r *Relay) dialledHosts() (hosts []string) {
 	return hosts
 }
 
-// fetchCertificates leaves out the members that present none.
+// fetchCertificates returns an entry for every member.
 func (r *Relay) fetchCertificates(ctx context.Context) []certificate {
 	r.mu.Lock()
 	members := r.view.Members
@@ -95,14 +96,14 @@ func (r *Relay) fetchCertificates(ctx context.Context) []certificate {
 		fetching.Go(func() { all[i] = r.fetchCertificate(ctx, m.Endpoint) })
 	}
 	fetching.Wait()
-	return slices.DeleteFunc(all, func(c certificate) bool { return c.leaf == nil })
+	return all
 }
 
 // fetchCertificate connects as the quorum checks do, so that etcd logs no refusal where those work.
 func (r *Relay) fetchCertificate(ctx context.Context, endpoint string) certificate {
 	conn, err := r.dialWithTimeout(ctx, endpoint)
 	if err != nil {
-		return certificate{}
+		return certificate{endpoint: endpoint}
 	}
 	defer conn.Close()
 	client := r.config.Credentials
@@ -118,7 +119,7 @@ func (r *Relay) fetchCertificate(ctx context.Context, endpoint string) certifica
 	if accepted, ok := auth.(credentials.TLSInfo); ok {
 		return certificate{endpoint: endpoint, leaf: accepted.State.PeerCertificates[0], verified: true}
 	}
-	return certificate{}
+	return certificate{endpoint: endpoint}
 }
 
 // serverName returns the name that the gateway itself expects in the certificate of a member.
