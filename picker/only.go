@@ -39,7 +39,7 @@ func (o *onlyEndpoint) report(logger *slog.Logger, connected bool) (*prober.Snap
 	found, outdated := o.probes.Snapshot()
 	checked := found.Members[0]
 	member := prober.Member{
-		Endpoint: checked.Endpoint, ID: checked.ID, State: prober.Unknown, Since: checked.Since, Reason: onlyEndpointReason,
+		Endpoint: checked.Endpoint, ServerName: checked.ServerName, ID: checked.ID, State: prober.Unknown, Since: checked.Since, Reason: onlyEndpointReason,
 		Leads: checked.Leads, Outdated: checked.Outdated,
 	}
 	if !found.Lost.IsZero() {
@@ -78,7 +78,7 @@ const onlyEndpointReason = "it is the only endpoint, so there is none to compare
 func unprobed(endpoints []prober.Endpoint) *prober.Snapshot {
 	s := &prober.Snapshot{}
 	for _, e := range endpoints {
-		s.Members = append(s.Members, prober.Member{Endpoint: e.Address, State: prober.Unknown, Reason: onlyEndpointReason})
+		s.Members = append(s.Members, prober.Member{Endpoint: e.Address, ServerName: e.ServerName, State: prober.Unknown, Reason: onlyEndpointReason})
 	}
 	return s
 }

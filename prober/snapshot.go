@@ -34,11 +34,13 @@ type Leader struct {
 // Member is one endpoint in a [Snapshot].
 type Member struct {
 	Endpoint string
-	ID       membership.ID // Zero if it is not known.
-	State    State
-	Since    time.Time // When State began.
-	Reason   string    // Why it is not healthy.
-	Leads    bool
+	// ServerName is the name that the certificate at Endpoint must have, as in [Endpoint]. It may be empty.
+	ServerName string
+	ID         membership.ID // Zero if it is not known.
+	State      State
+	Since      time.Time // When State began.
+	Reason     string    // Why it is not healthy.
+	Leads      bool
 	// Draining is set if the member is excluded only because it drains, and still has a quorum.
 	Draining bool
 	// NotInCluster is set if the member is excluded because it was removed, or belongs to another cluster.
@@ -106,7 +108,8 @@ func (m *machine) snapshot(now time.Time) *Snapshot {
 	for i, found := range cluster.Members {
 		described, ejected := m.identity.Describe(i), found.State == finding.Unhealthy
 		shown := Member{
-			Endpoint: m.members[i].endpoint.Address, ID: described.ID, State: State(found.State), Since: found.Since,
+			Endpoint: m.members[i].endpoint.Address, ServerName: m.members[i].endpoint.ServerName,
+			ID: described.ID, State: State(found.State), Since: found.Since,
 			Reason: m.reason(now, i, found), Leads: found.Leads,
 			Draining:     described.Exclusion.Cause == identity.Draining && !ejected,
 			NotInCluster: described.Exclusion.Cause == identity.Removed || described.Exclusion.Cause == identity.Foreign,
