@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -11,8 +12,10 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/membership/endpoint"
+	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
 // minStallTolerance is the shortest stall that the prober can detect.
@@ -51,7 +54,7 @@ type Config struct {
 	StallTolerance time.Duration // how long a member may stall before it is ejected; 0: 400 ms
 	MaxConnections int           // further clients are refused; 0: as many as the descriptor limit allows
 
-	// GRPC, unless it is nil, has gRPC calls forwarded one by one. Other connections are still relayed.
+	// GRPC, unless it is nil, has the calls of gRPC and JSON forwarded one by one. The rest is still relayed.
 	GRPC *GRPCConfig
 }
 
@@ -59,7 +62,7 @@ type Config struct {
 // with [Config.Credentials]. They thereby get whatever a client certificate in those allows.
 type GRPCConfig struct {
 	ServerTLS *tls.Config // for clients; nil: plain text
-	// MemberTLS returns the settings of Config.Credentials, for connections that are not gRPC. It is nil for plain text.
+	// MemberTLS returns the settings of Config.Credentials, for requests in HTTP. It is nil for plain text.
 	MemberTLS          func() (*tls.Config, error)
 	LoopbackOnly       bool   // it is an error to listen where other hosts can connect
 	AdvertiseClientURL string // replaces the members' client URLs in the member list; "": none
@@ -115,4 +118,25 @@ func (c Config) validate() error {
 
 func (c Config) source() seeds.Source {
 	return seeds.Source{Endpoints: c.Endpoints, SRVDomain: c.DiscoverySRV, SRVName: c.DiscoverySRVName, AllowsPlainText: c.InsecureDiscovery}
+}
+
+func (c Config) discoveryMode() discovery.Mode {
+	switch {
+	case c.Cluster:
+		return discovery.Always
+	case c.NoDiscovery:
+		return discovery.Off
+	}
+	return discovery.Auto
+}
+
+func (c Config) forRelay(dial func(context.Context, string) (net.Conn, error)) relay.Config {
+	r := relay.Config{
+		Prefer: relay.Prefer(c.Prefer), RetryDelay: c.RetryDelay, DialTimeout: c.DialTimeout, StallTolerance: c.StallTolerance,
+		MaxConnections: c.MaxConnections, Dial: dial, Credentials: c.Credentials,
+	}
+	if c.GRPC != nil {
+		r.MemberTLS = c.GRPC.MemberTLS
+	}
+	return r
 }

@@ -1,14 +1,17 @@
 // Package gateway brings programs that cannot use our client, in any language, to the healthy members of an
 // etcd cluster. It has two modes.
 //
-// The TCP relay passes bytes on as they are, and TLS goes from end to end. When a member is unhealthy and another
-// one healthy, it closes the connections to that member, and clients connect again. Its decisions are pure:
-// choice.go orders the members for a new connection, and eject.go says which connections to close. follow.go feeds
-// them with what discovery and the prober find, and with the members' certificates (inspect.go, certificate.go).
+// The gRPC mode (grpcmode.go) forwards each call over a channel with the picker, so that the client's connection survives
+// a failover. The relay mode (relaymode.go) passes bytes on as they are, and fails over by closing connections.
+// Each mode has one view of the cluster, which publisher.go passes to the relay, the metrics and the health page.
 //
-// The gRPC mode (grpc.go) forwards each call over a channel with the picker, so that the client's connection
-// survives a failover. sniff.go leaves the connections that are not gRPC to the relay, and mixed.go divides
-// those that carry both.
+// The work is done by the packages under internal:
+//
+//   - seeds reads the endpoints that flags and SRV records name.
+//   - mux tells which protocol a connection speaks.
+//   - forward passes gRPC calls to the channel.
+//   - jsonapi translates etcd's JSON API into such calls.
+//   - relay connects to one member what cannot be forwarded call by call.
 package gateway
 
 import (
@@ -40,19 +43,30 @@ const (
 	acceptPause = 100 * time.Millisecond
 )
 
+// gateway accepts clients, and leaves them to its mode.
 type gateway struct {
 	Config
+	parts
 	listener  net.Listener
 	dialer    func(context.Context, string) (net.Conn, error)
-	log       *slog.Logger
-	relay     *relay.Relay
 	slots     *semaphore.Weighted // One for each client, which includes a connection to a member.
 	overLimit rate.Sometimes
+}
 
-	mu       sync.Mutex // Guards the fields below.
-	reported view       // For /health and the metrics. In gRPC mode it is the picker's.
-	followed view       // That of the relay.
-	mixed    map[*mixedConn]struct{}
+// parts are what both modes work with.
+type parts struct {
+	dial  func(context.Context, string) (net.Conn, error)
+	log   *slog.Logger
+	relay *relay.Relay
+	views *publisher
+}
+
+// mode is a way to serve clients.
+type mode interface {
+	// run publishes the view of the cluster until ctx ends.
+	run(ctx context.Context, given seeds.List, newSeeds <-chan seeds.List)
+	// serve returns when the connection has ended.
+	serve(ctx context.Context, client net.Conn)
 }
 
 // Run relays until ctx ends. What cannot get better by waiting is an error.
@@ -103,14 +117,12 @@ func newGateway(c Config, lis net.Listener) *gateway {
 		c.Credentials = insecure.NewCredentials()
 	}
 	g := &gateway{
-		Config: c, listener: lis, dialer: dialerBeside(lis), log: slog.Default(),
-		mixed: make(map[*mixedConn]struct{}),
+		Config: c, listener: lis, dialer: dialerBeside(lis),
 		slots: semaphore.NewWeighted(int64(c.MaxConnections)), overLimit: rate.Sometimes{Interval: logInterval},
 	}
-	g.relay = relay.New(relay.Config{
-		Prefer: relay.Prefer(c.Prefer), RetryDelay: c.RetryDelay, DialTimeout: c.DialTimeout, StallTolerance: c.StallTolerance,
-		Dial: g.dial, Credentials: c.Credentials,
-	})
+	g.dial, g.log = g.dialMember, slog.Default()
+	g.relay = relay.New(c.forRelay(g.dial))
+	g.views = newPublisher(g.relay, c.Prefer, g.log)
 	return g
 }
 
@@ -130,34 +142,29 @@ func (g *gateway) announce(ctx context.Context, given seeds.List) error {
 
 // run follows the members and serves clients until ctx ends.
 func (g *gateway) run(ctx context.Context, given seeds.List) error {
+	defer g.views.close()
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { g.listener.Close() })()
 
-	running.Go(func() { g.relay.Run(ctx) })
-	// In gRPC mode the relay's checks start with the first connection that needs them.
-	needed, settled := make(chan struct{}), make(chan struct{})
-	running.Go(func() { g.follow(ctx, given, needed, sync.OnceFunc(func() { close(settled) })) })
-	startRelay := sync.OnceFunc(func() {
-		close(needed)
-		select {
-		case <-settled:
-		case <-time.After(startupWait):
-		case <-ctx.Done():
-		}
-	})
-	if g.GRPC == nil {
-		startRelay()
-		return g.accept(ctx, &running, func(client net.Conn) { g.relay.Serve(ctx, client, nil) })
-	}
-	mode, err := g.newGRPCMode(given, startRelay)
+	m, err := g.newMode(given)
 	if err != nil {
 		return err
 	}
-	running.Go(func() { mode.run(ctx, given) })
-	return g.accept(ctx, &running, func(client net.Conn) { mode.serve(ctx, client) })
+	newSeeds := make(chan seeds.List)
+	running.Go(func() { g.source().Follow(ctx, given, newSeeds, g.log) })
+	running.Go(func() { g.relay.Run(ctx) })
+	running.Go(func() { m.run(ctx, given, newSeeds) })
+	return g.accept(ctx, &running, func(client net.Conn) { m.serve(ctx, client) })
+}
+
+func (g *gateway) newMode(given seeds.List) (mode, error) {
+	if g.GRPC == nil {
+		return &relayMode{g.Config, g.parts}, nil
+	}
+	return newGRPCMode(g.Config, g.parts, given, g.listener.Addr())
 }
 
 // accept serves each client in a goroutine of running. A client over the limit is accepted and
@@ -174,7 +181,7 @@ func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup, serve fun
 		case err != nil:
 			failures.Do(func() { g.log.Error("cannot accept connections", "error", err) })
 			time.Sleep(acceptPause)
-		case g.takeSlot():
+		case g.slots.TryAcquire(1):
 			running.Go(func() {
 				defer g.slots.Release(1)
 				serve(client)
@@ -186,8 +193,8 @@ func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup, serve fun
 	}
 }
 
-// dial refuses addresses that lead back to the gateway, which members or the DNS may advertise.
-func (g *gateway) dial(ctx context.Context, address string) (net.Conn, error) {
+// dialMember refuses addresses that lead back to the gateway, which members or the DNS may advertise.
+func (g *gateway) dialMember(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := g.dialer(ctx, address)
 	if err == nil && seeds.PointsAt(conn.RemoteAddr().String(), g.listener.Addr()) {
 		conn.Close()

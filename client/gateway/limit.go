@@ -1,10 +1,6 @@
 package gateway
 
-import (
-	"fmt"
-	"maps"
-	"slices"
-)
+import "fmt"
 
 const (
 	// descriptorsPerConnection counts the socket to the client and the one to its member.
@@ -30,20 +26,6 @@ func connectionLimit(wanted, descriptors int) (int, error) {
 		return fitting, nil
 	}
 	return wanted, nil
-}
-
-// takeSlot acquires one of g.slots. At the limit, the idle connections that are kept for JSON requests give way.
-func (g *gateway) takeSlot() bool {
-	if g.slots.TryAcquire(1) {
-		return true
-	}
-	g.mu.Lock()
-	mixed := slices.Collect(maps.Keys(g.mixed))
-	g.mu.Unlock()
-	for _, c := range mixed {
-		c.toRelay.CloseIdleConnections()
-	}
-	return g.slots.TryAcquire(1)
 }
 
 func (g *gateway) noteRefusal() {

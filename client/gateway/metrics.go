@@ -33,15 +33,6 @@ var (
 	})
 )
 
-// report makes v the basis for /health and the metrics. One goroutine calls it.
-func (g *gateway) report(v view) {
-	g.mu.Lock()
-	earlier := g.reported
-	g.reported = v
-	g.mu.Unlock()
-	export(earlier, v)
-}
-
 // export changes only the series that differ between two views, so that a scrape never misses one.
 func export(earlier, current view) {
 	for _, m := range current.members {
@@ -102,9 +93,7 @@ func (g *gateway) serveMetrics() (*http.Server, error) {
 // health is 200 while a member has a quorum, and 503 otherwise. Warnings do not change the status,
 // because an unprotected gateway still serves its clients.
 func (g *gateway) health(w http.ResponseWriter, _ *http.Request) {
-	g.mu.Lock()
-	v := g.reported
-	g.mu.Unlock()
+	v := g.views.latest.Load()
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	if !v.servesReads() {
 		w.WriteHeader(http.StatusServiceUnavailable)

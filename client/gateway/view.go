@@ -1,37 +1,62 @@
 package gateway
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
-// startupWait bounds how long the first clients wait for the view to settle. That usually takes
-// milliseconds, but can include a login.
-const startupWait = 3 * time.Second
-
 // view is what the gateway knows about the cluster at one moment. It is immutable.
 type view struct {
 	members  []prober.Member
-	shared   []string // Given endpoints that lead to any member. They are the last resort.
+	shared   []string // Given endpoints that may lead to any member. They are the relay's last resort.
 	warnings []prober.Warning
 	quorum   bool // Some member passes its checks.
+	given    seeds.List
 }
 
-func newView(snapshot *prober.Snapshot, found *discovery.Result, c Config) view {
-	v := view{members: snapshot.Members, shared: addressesOf(found.Fallback), quorum: snapshot.Lost.IsZero()}
-	for _, w := range discovery.MergeWarnings(found.Warnings, snapshot.Warnings) {
-		if c.Prefer == Leader || !concernsLeaderRouting(w.Cause) {
-			v.warnings = append(v.warnings, w)
-		}
-	}
+// withWarnings adds those warnings whose cause v lacks.
+func (v view) withWarnings(more []prober.Warning) view {
+	v.warnings = discovery.MergeWarnings(v.warnings, more)
 	return v
 }
 
-func concernsLeaderRouting(c prober.Cause) bool {
-	return c == prober.CauseLeaderUnknown || c == prober.CauseLeaderNotListed
+// forRelay returns what the relay needs of v.
+func (v view) forRelay() relay.View {
+	endpoints := v.given.Endpoints()
+	for _, m := range v.members {
+		endpoints = append(endpoints, prober.Endpoint{Address: m.Endpoint, ServerName: cmp.Or(m.ServerName, m.Endpoint)})
+	}
+	serverNames := make(map[string]string)
+	for _, e := range endpoints {
+		serverNames[e.Address] = e.ServerName
+	}
+	members := byEndpoint(v.members)
+	isOfMember := func(address string) bool {
+		return slices.ContainsFunc(members, func(m prober.Member) bool { return m.Endpoint == address })
+	}
+	return relay.View{
+		Members: members, Shared: slices.DeleteFunc(slices.Clone(v.shared), isOfMember),
+		First: v.given[0].Address(), Shares: v.given.Shares(endpoints), ServerNames: serverNames,
+	}
+}
+
+// byEndpoint merges the members behind a load balancer into one whose state is unknown. The picker keeps a connection to
+// each of them, but the relay can neither choose among them nor tell which one it has reached.
+func byEndpoint(members []prober.Member) (merged []prober.Member) {
+	for _, m := range members {
+		if i := slices.IndexFunc(merged, func(other prober.Member) bool { return other.Endpoint == m.Endpoint }); i >= 0 {
+			merged[i] = prober.Member{Endpoint: m.Endpoint, State: prober.Unknown}
+		} else {
+			merged = append(merged, m)
+		}
+	}
+	return merged
 }
 
 // settled reports whether waiting would not improve the choice of a member. After a restart all
@@ -40,17 +65,10 @@ func (v view) settled(prefer Prefer) bool {
 	switch {
 	case len(v.warnings) > 0:
 		return true
-	case len(v.members) == 1:
+	case len(v.members) < 2:
 		return false // Discovery will either find more or warn.
 	}
 	return prefer != Leader || slices.ContainsFunc(v.members, func(m prober.Member) bool { return m.Leads && m.State == prober.Healthy })
-}
-
-// lagsBehind reports whether v has yet to find a member healthy that another view has.
-func (v view) lagsBehind(other view) bool {
-	return slices.ContainsFunc(other.members, func(m prober.Member) bool {
-		return m.State == prober.Healthy && v.isUnjudged(m.Endpoint)
-	})
 }
 
 // servesReads reports whether some member has a quorum. That includes one that drains, and those that the prober does
@@ -74,15 +92,4 @@ func judgeOnlyMember(now time.Time, s *prober.Snapshot, connected bool) prober.M
 		only.State, only.Reason = prober.Healthy, ""
 	}
 	return only
-}
-
-func (v view) isUnjudged(endpoint string) bool {
-	return slices.ContainsFunc(v.members, func(m prober.Member) bool { return m.Endpoint == endpoint && m.State == prober.Unknown })
-}
-
-func addressesOf(endpoints []prober.Endpoint) (addresses []string) {
-	for _, e := range endpoints {
-		addresses = append(addresses, e.Address)
-	}
-	return addresses
 }

@@ -152,17 +152,18 @@ func TestGatewayServesClientsWhoseNameItCannotSee(t *testing.T) {
 }
 
 // The gateway is the member's TLS client here.
-func TestGRPCGatewayRelaysJSONPastAnExpiredCertificate(t *testing.T) {
+func TestGRPCGatewayPassesHTTPPastAnExpiredCertificate(t *testing.T) {
 	t.Parallel()
 	c := start(t, cluster.Config{TLS: true})
 	reissue := reissuing(t, c.Members()[0])
 	g := grpcGatewayStart(t, c, "--lend-certificate", "--prefer=first")
 	get := func() error {
-		_, err := jsonCall(harnessContext(t, setupTimeout), g.address, nil, "", "/v3/kv/range", jsonKey)
+		_, err := jsonCall(harnessContext(t, setupTimeout), g.address, nil, "", "/version", "")
 		return err
 	}
 	must(t, get())
 	reissue(hasExpired)
+	expectJSON(t, g.address, nil, "", "200 OK")
 	eventually(t, setupTimeout, "a request succeeds", func() bool { return get() == nil })
 	g.awaitWarning("member_certificate")
 	for range 6 {

@@ -122,8 +122,7 @@ func TestGRPCGatewayServesWhatEtcdServesOverTLS(t *testing.T) {
 				continue
 			}
 			run("gRPC", func(c alpnClient) { c.usesGRPC(server.url) })
-			// The relay, which a member with TLS allows, does not rewrite the member list.
-			run("JSON then gRPC", func(c alpnClient) { c.usesJSON(); c.usesGRPC("http") })
+			run("JSON then gRPC", func(c alpnClient) { c.usesJSON(); c.usesGRPC(server.url) })
 			if len(offer) > 1 {
 				run("gRPC then JSON", func(c alpnClient) { c.usesGRPC(server.url); c.usesJSON() })
 			}

@@ -15,32 +15,37 @@ import (
 // maxLogins is how many logins of a connection are remembered. A stream is usually opened with the latest.
 const maxLogins = 16
 
-// connection is what the calls of one client share. Handlers find it through the peer's address.
+// connection is what the calls of one client share. Handlers find it as the local address of their call, which both
+// gRPC and net/http pass on unchanged.
 type connection struct {
 	net.Addr
 	calls  atomic.Int32
-	logins logins
+	logins atomic.Pointer[logins] // The connections of one JSON client share them, see [tokenIndex].
 }
 
 type trackedConn struct {
 	net.Conn
-	remote *connection
+	local *connection
 }
 
-// RemoteAddr implements net.Conn.
-func (c trackedConn) RemoteAddr() net.Addr { return c.remote }
+// LocalAddr implements net.Conn.
+func (c trackedConn) LocalAddr() net.Addr { return c.local }
 
 // Count prepares a connection for the server, which counts its calls and notes its logins.
-func Count(conn net.Conn) net.Conn { return trackedConn{conn, &connection{Addr: conn.RemoteAddr()}} }
+func Count(conn net.Conn) net.Conn {
+	local := &connection{Addr: conn.LocalAddr()}
+	local.logins.Store(&logins{})
+	return trackedConn{conn, local}
+}
 
 func connectionOf(ctx context.Context) *connection {
 	client, _ := peer.FromContext(ctx)
-	return client.Addr.(*connection)
+	return client.LocalAddr.(*connection)
 }
 
 type login struct{ user, token string }
 
-// logins are the latest on one connection. No token ever passes to another connection, or to another user.
+// logins are the latest of one caller. No token ever passes to another caller, or to another user.
 type logins struct {
 	mu      sync.Mutex
 	recent  []login // Newest first.
@@ -94,7 +99,7 @@ type caller struct {
 }
 
 func (c *Config) callerOf(ctx context.Context) caller {
-	return caller{logins: &connectionOf(ctx).logins, stopping: c.Stopping}
+	return caller{logins: connectionOf(ctx).logins.Load(), stopping: c.Stopping}
 }
 
 // Stopping ends when the server begins to shut down.

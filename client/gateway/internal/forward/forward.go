@@ -6,13 +6,11 @@ import (
 	"context"
 	"io"
 	"math"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	_ "google.golang.org/grpc/encoding/gzip" // etcd accepts compressed calls too.
-	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
@@ -20,6 +18,8 @@ import (
 const (
 	// MaxCalls is how many calls and streams a client may have in flight on one connection.
 	MaxCalls = 10_000
+	// MaxStreams is the limit of HTTP/2, at which clients would wait. It bounds the refusals that they do not read.
+	MaxStreams = 2 * MaxCalls
 	// MaxHeaderBytes is needed because HPACK headers can expand several thousandfold.
 	MaxHeaderBytes = 16 << 10
 
@@ -52,27 +52,11 @@ func CallOptions() []grpc.CallOption {
 	return []grpc.CallOption{grpc.ForceCodecV2(newCodec()), grpc.MaxCallRecvMsgSize(math.MaxInt32)}
 }
 
-// NewServer returns a server for connections that [Count] has wrapped.
-func NewServer(c Config) *grpc.Server {
-	return grpc.NewServer(
-		grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error { return c.handle(s) }),
-		grpc.ForceServerCodecV2(newCodec()),
-		grpc.MaxRecvMsgSize(c.MaxRequestBytes),
-		grpc.MaxHeaderListSize(MaxHeaderBytes),
-		grpc.MaxConcurrentStreams(2*MaxCalls), // At this limit clients would wait. It bounds the refusals that they do not read.
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
-		grpc.StaticStreamWindowSize(StreamWindow), grpc.StaticConnWindowSize(ConnWindow),
-		grpc.ReadBufferSize(readBuffer), grpc.WriteBufferSize(writeBuffer),
-		grpc.NumStreamWorkers(workers),
-	)
-}
-
 var errTooManyCalls = status.Errorf(codes.ResourceExhausted,
 	"quorumwise: the gateway takes %d calls at once on a connection: make fewer, or open more connections", MaxCalls)
 
 // handle passes only pointers down. With copies, the stack of each open stream doubles in size.
-func (c *Config) handle(s grpc.ServerStream) error {
-	name, _ := grpc.MethodFromServerStream(s)
+func (c *Config) handle(s grpc.ServerStream, name string) error {
 	m := methodOf(name)
 	return m.measure(s, func(_ any, s grpc.ServerStream) error { return c.forward(s, name, m) })
 }
@@ -90,7 +74,7 @@ func (c *Config) forward(s grpc.ServerStream, name string, m *method) error {
 	case name == pb.Cluster_MemberList_FullMethodName:
 		return c.forwardMemberList(ctx, s)
 	case name == pb.Auth_Authenticate_FullMethodName:
-		return c.forwardLogin(ctx, s, &client.logins)
+		return c.forwardLogin(ctx, s, client.logins.Load())
 	case m.unary:
 		return c.forwardUnary(ctx, s, name, m.newRequest())
 	default:

@@ -45,7 +45,7 @@ type opening struct {
 func (o opening) protocol() Protocol {
 	switch {
 	case o.first == otherRequest:
-		return HTTP2
+		return HTTP
 	case !o.offersHTTP1:
 		// gRPC libraries offer only h2, and may connect long before their first call.
 		return GRPC
@@ -53,7 +53,7 @@ func (o opening) protocol() Protocol {
 		// grpc-go also offers http/1.1 if it shares its TLS settings with net/http. HTTP libraries and proxies turn push off.
 		return GRPC
 	default:
-		return Mixed
+		return HTTP
 	}
 }
 

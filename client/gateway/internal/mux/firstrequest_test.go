@@ -36,10 +36,10 @@ func TestFirstRequestTellsTheProtocol(t *testing.T) {
 		"idle gRPC library":            {false, idle, GRPC, FirstRequestWait},
 		"keepalive":                    {false, func(f *http2.Framer) { f.WritePing(false, [8]byte{}); idle(f) }, GRPC, 0},
 		"grpc-go with shared settings": {true, request("application/grpc"), GRPC, 0},
-		"gRPC from an HTTP library":    {true, withoutPush(request("application/grpc")), Mixed, 0},
-		"idle browser":                 {true, idle, Mixed, FirstRequestWait},
-		"JSON with only h2":            {false, request("application/json"), HTTP2, 0},
-		"JSON from curl":               {true, withoutPush(request("application/json")), HTTP2, 0},
+		"gRPC from an HTTP library":    {true, withoutPush(request("application/grpc")), HTTP, 0},
+		"idle browser":                 {true, idle, HTTP, FirstRequestWait},
+		"JSON with only h2":            {false, request("application/json"), HTTP, 0},
+		"JSON from curl":               {true, withoutPush(request("application/json")), HTTP, 0},
 		"no end of other frames": {false, func(f *http2.Framer) {
 			for f.WriteWindowUpdate(0, 1) == nil {
 			}

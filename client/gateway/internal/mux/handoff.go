@@ -25,7 +25,7 @@ func NewHandoff(address net.Addr) *Handoff {
 func (h *Handoff) Serve(conn net.Conn) {
 	ended := make(chan struct{})
 	select {
-	case h.conns <- OnClose(conn, func() { close(ended) }):
+	case h.conns <- &notifyingConn{conn, sync.OnceFunc(func() { close(ended) })}:
 		<-ended
 	case <-h.closed.Done():
 		conn.Close()
@@ -51,10 +51,8 @@ func (h *Handoff) Close() error {
 // Addr implements net.Listener.
 func (h *Handoff) Addr() net.Addr { return h.address }
 
-// OnClose returns a connection that calls a function when it is closed for the first time.
-func OnClose(conn net.Conn, closed func()) net.Conn {
-	return notifyingConn{conn, sync.OnceFunc(closed)}
-}
+// Unwrap takes a connection that a [Handoff] has returned from Accept, and returns the one that was given to Serve.
+func Unwrap(accepted net.Conn) net.Conn { return accepted.(*notifyingConn).Conn }
 
 type notifyingConn struct {
 	net.Conn
@@ -62,7 +60,7 @@ type notifyingConn struct {
 }
 
 // Close implements net.Conn.
-func (c notifyingConn) Close() error {
+func (c *notifyingConn) Close() error {
 	defer c.onClose()
 	return c.Conn.Close()
 }

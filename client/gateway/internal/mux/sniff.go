@@ -30,11 +30,9 @@ type Protocol int
 
 // The protocols that the gateway tells apart.
 const (
-	GRPC  Protocol = iota
-	Mixed          // HTTP/2 that may carry both gRPC calls and other requests.
-	HTTP2          // HTTP/2 whose first request is not gRPC.
+	GRPC Protocol = iota // HTTP/2 that carries only gRPC calls.
+	HTTP                 // Anything else but TLS. With HTTP/2, it may carry gRPC calls too.
 	TLS
-	Other
 )
 
 // Sniff finds out what a client speaks, and returns a connection from which that can still be read.
@@ -55,7 +53,7 @@ func Sniff(ctx context.Context, conn net.Conn, server *tls.Config) (net.Conn, Pr
 	case first[0] == tlsHandshake:
 		return &sniffedConn{conn, first}, TLS, nil
 	case string(first) != prefaceStart:
-		return &sniffedConn{conn, first}, Other, nil
+		return &sniffedConn{conn, first}, HTTP, nil
 	case server == nil:
 		return &sniffedConn{conn, first}, GRPC, nil
 	}

@@ -11,7 +11,8 @@ import (
 // connection is a client's connection and the one to its member.
 type connection struct {
 	endpoint       string
-	client, member net.Conn
+	client, member net.Conn // client is nil if the gateway itself uses the member's connection.
+	began          time.Time
 	download       downloadMeter
 	host           atomic.Pointer[string] // It is set once the client's first bytes have passed.
 }
@@ -29,18 +30,18 @@ func (c *connection) link() link {
 }
 
 // run copies bytes in both directions until either connection ends. It reports whether the member hung up
-// without a byte, as a port forwarder does whose member is down. member is c.member, or TLS on top of it.
-func (c *connection) run(member net.Conn) (turnedAway bool) {
+// without a byte, as a port forwarder does whose member is down.
+func (c *connection) run() (turnedAway bool) {
 	var clientLeft atomic.Bool
 	answered := false
 	var upstream sync.WaitGroup
 	upstream.Go(func() {
-		c.host.Store(new(forwardHello(member, c.client)))
-		pump(member, c.client, c.download.sent)
+		c.host.Store(new(forwardHello(c.member, c.client)))
+		pump(c.member, c.client, c.download.sent)
 		clientLeft.Store(true)
 		c.close()
 	})
-	pump(c.client, member, func(bytes int) {
+	pump(c.client, c.member, func(bytes int) {
 		answered = true
 		c.download.received(bytes)
 	})
@@ -51,7 +52,9 @@ func (c *connection) run(member net.Conn) (turnedAway bool) {
 }
 
 func (c *connection) close() {
-	c.client.Close()
+	if c.client != nil {
+		c.client.Close()
+	}
 	c.member.Close()
 }
 

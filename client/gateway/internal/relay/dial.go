@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"net/http/httptrace"
@@ -45,7 +46,7 @@ func (r *Relay) tryEachMember(ctx context.Context, client net.Conn) (*connection
 			continue
 		}
 		limitRetransmissions(member)
-		c := &connection{endpoint: address, client: client, member: member}
+		c := &connection{endpoint: address, client: client, member: member, began: time.Now()}
 		if r.register(c) {
 			return c, nil
 		}
@@ -60,17 +61,57 @@ func (r *Relay) reserve(tried []string) (address string, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
-	var candidates []string
-	for _, m := range r.order.sort(now, usable(r.view.Members)) {
-		candidates = append(candidates, m.Endpoint)
-	}
-	for _, address := range append(candidates, r.view.Shared...) {
+	for _, address := range r.candidates(now) {
 		if !slices.Contains(tried, address) && !r.order.failedWithin(redialPause, now, address) {
 			r.order.place(address)
 			return address, true
 		}
 	}
 	return "", false
+}
+
+// candidates returns the endpoints that a new connection may go to, the best first. The caller holds r.mu.
+func (r *Relay) candidates(now time.Time) (endpoints []string) {
+	for _, m := range r.order.sort(now, usable(r.view.Members)) {
+		endpoints = append(endpoints, m.Endpoint)
+	}
+	return append(endpoints, r.view.Shared...)
+}
+
+// Endpoints returns those that a new connection may go to, the best first.
+func (r *Relay) Endpoints() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.candidates(time.Now())
+}
+
+// DialEndpoint connects for HTTP/1.1. The relay neither counts nor closes that connection.
+func (r *Relay) DialEndpoint(ctx context.Context, endpoint string) (net.Conn, error) {
+	conn, err := r.config.Dial(ctx, endpoint)
+	if err != nil {
+		return nil, err
+	}
+	return r.secure(ctx, conn, endpoint)
+}
+
+// secure makes the TLS handshake for HTTP/1.1, if the members need one. It closes the connection if that fails.
+func (r *Relay) secure(ctx context.Context, conn net.Conn, endpoint string) (net.Conn, error) {
+	if r.config.MemberTLS == nil {
+		return conn, nil
+	}
+	config, err := r.config.MemberTLS()
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	config = config.Clone()
+	config.ServerName, config.NextProtos = r.serverName(endpoint), []string{"http/1.1"}
+	secured := tls.Client(conn, config)
+	if err := secured.HandshakeContext(ctx); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return secured, nil
 }
 
 func (r *Relay) recordFailure(address string) {

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/credentials"
 
 	"github.com/quorumwise/quorumwise/prober"
@@ -29,14 +30,17 @@ type Config struct {
 	RetryDelay     time.Duration // How long a member that could not be dialled comes last.
 	DialTimeout    time.Duration // For one member, without the name lookup. Zero means one second.
 	StallTolerance time.Duration // That of the prober whose view the relay gets.
+	MaxConnections int           // To members, for all that [HTTPClient] passes on.
 
 	Dial        func(ctx context.Context, address string) (net.Conn, error)
 	Credentials credentials.TransportCredentials // The relay fetches the members' certificates with these.
+	MemberTLS   func() (*tls.Config, error)      // For requests in HTTP. It is nil for plain text.
 }
 
 // Relay holds the connections to members. It needs [Relay.Run] and [Relay.SetView].
 type Relay struct {
 	config     Config
+	httpSlots  *semaphore.Weighted
 	inspection chan struct{} // It asks for the members' certificates to be inspected.
 	review     chan struct{} // It asks for the spared connections to be looked at again soon.
 	changed    chan struct{} // See [Relay.WarningsChanged].
@@ -45,7 +49,6 @@ type Relay struct {
 	view        View
 	order       order
 	connections map[*connection]struct{}
-	lastEnded   time.Time     // When the latest connection ended.
 	briefHosts  []dialledHost // Newest first.
 }
 
@@ -54,7 +57,7 @@ func New(c Config) *Relay {
 	c.DialTimeout = cmp.Or(c.DialTimeout, defaultDialTimeout)
 	return &Relay{
 		config: c, inspection: make(chan struct{}, 1), review: make(chan struct{}, 1), changed: make(chan struct{}, 1),
-		connections: make(map[*connection]struct{}),
+		httpSlots: semaphore.NewWeighted(int64(c.MaxConnections)), connections: make(map[*connection]struct{}),
 		order: order{
 			prefer: c.Prefer, retry: c.RetryDelay, random: rand.Float64,
 			load: make(map[string]int), failed: make(map[string]time.Time), lastTurn: make(map[string]int),
@@ -107,26 +110,23 @@ func (r *Relay) eject() {
 	}
 }
 
-// Serve relays one client until either side ends the connection, ctx ends, or its member is ejected. Unless
-// config is nil, the relay is the member's TLS client.
-func (r *Relay) Serve(ctx context.Context, client net.Conn, config *tls.Config) {
+// Serve relays one client until either side ends the connection, ctx ends, or its member is ejected.
+func (r *Relay) Serve(ctx context.Context, client net.Conn) {
 	c, err := r.connect(ctx, client)
 	if err != nil {
 		client.Close()
 		return
 	}
 	defer context.AfterFunc(ctx, c.close)()
-	member := c.member
-	if config != nil {
-		config = config.Clone()
-		config.ServerName = r.serverName(c.endpoint)
-		member = tls.Client(member, config)
-	}
-	began := time.Now()
-	turnedAway := c.run(member)
+	turnedAway := c.run()
+	r.finish(c, c.dialledHost() != "", turnedAway)
+}
+
+// finish learns from a connection that has ended. See [connection.run] for turnedAway.
+func (r *Relay) finish(c *connection, usedTLS, turnedAway bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if usedTLS := c.dialledHost() != "" || config != nil; usedTLS && time.Since(began) < briefConnection {
+	if usedTLS && time.Since(c.began) < briefConnection {
 		r.order.retries++
 		r.requestInspection(c.dialledHost())
 	}
@@ -142,24 +142,29 @@ func (r *Relay) Serve(ctx context.Context, client net.Conn, config *tls.Config) 
 func (r *Relay) unregister(c *connection) {
 	if _, ok := r.connections[c]; ok {
 		delete(r.connections, c)
-		r.lastEnded = time.Now()
 		r.order.release(c.endpoint)
 		openConnections.WithLabelValues(c.endpoint).Dec()
 	}
 }
 
+// IsInUse reports whether any connection is open.
+func (r *Relay) IsInUse() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.connections) > 0
+}
+
 // Usage says what the relay carries.
 type Usage struct {
-	Endpoints []string  // That of each open connection, in no order.
-	Dialling  int       // Connections that count at a member, but are not open yet.
-	LastEnded time.Time // When the latest connection ended.
+	Endpoints []string // That of each open connection, in no order.
+	Dialling  int      // Connections that count at a member, but are not open yet.
 }
 
 // Usage returns what the relay carries now.
 func (r *Relay) Usage() Usage {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	u := Usage{Dialling: -len(r.connections), LastEnded: r.lastEnded}
+	u := Usage{Dialling: -len(r.connections)}
 	for c := range r.connections {
 		u.Endpoints = append(u.Endpoints, c.endpoint)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 )
 
-// These tests run in real time, because bufconn can crash the race detector in a bubble.
+// These tests are about HTTP/2 connections with several kinds of request. Their GET requests are all passed to the member.
 
 // slowPath is answered late enough for concurrent requests to overlap.
 const slowPath = "/slow"
@@ -29,7 +29,7 @@ type mixedGateway struct {
 
 func startMixedGateway(t *testing.T, maxConnections int) mixedGateway {
 	member := listenOnLoopback(t)
-	etcd := &http.Server{Protocols: onlyHTTP2(), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	etcd := &http.Server{Protocols: new(http.Protocols), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
 		if r.URL.Path == slowPath {
 			time.Sleep(100 * time.Millisecond)
@@ -43,6 +43,7 @@ func startMixedGateway(t *testing.T, maxConnections int) mixedGateway {
 		<-r.Context().Done()
 	})}
 	etcd.Protocols.SetHTTP1(true)
+	etcd.Protocols.SetUnencryptedHTTP2(true)
 	go etcd.Serve(member)
 	t.Cleanup(func() { etcd.Close() })
 
@@ -146,8 +147,8 @@ func TestMixedConnectionKeepsTheHeaderLimit(t *testing.T) {
 func TestMixedConnectionEndsAStreamThatTheClientKeepsOpen(t *testing.T) {
 	g := startMixedGateway(t, 10)
 	response := g.openStream("/some.Service/Refused")
-	if _, err := io.ReadAll(response.Body); err != nil || response.Header.Get("Grpc-Status") != "3" {
-		t.Errorf("got %v, %v; want the member's error", response.Header, err)
+	if _, err := io.ReadAll(response.Body); err != nil || response.Trailer.Get("Grpc-Status") != "3" {
+		t.Errorf("got %v, %v; want the member's error", response.Trailer, err)
 	}
 }
 

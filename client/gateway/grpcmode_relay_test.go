@@ -10,11 +10,11 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
 )
 
-// connectsWithoutGRPC adds a client that is relayed in either mode. It sends too little for a member to refuse it.
+// connectsWithoutGRPC adds a client that is relayed in either mode. It sends too little of a TLS handshake for a member to refuse it.
 func (s *story) connectsWithoutGRPC() net.Conn {
 	s.Cleanup(func() { time.Sleep(time.Second) }) // The picker releases its connections within a second.
 	client := s.connects()
-	if _, err := io.WriteString(client, "GET"); err != nil {
+	if _, err := io.WriteString(client, "\x16\x03\x01"); err != nil {
 		s.Fatal(err)
 	}
 	return client
@@ -48,18 +48,51 @@ func TestGRPCModeWarnsOnceRelayedClientsAreUnprotected(t *testing.T) {
 		if page := s.healthPage(); strings.Contains(page, "warning") {
 			s.Errorf("while nothing is relayed: %s", page)
 		}
-		client := s.connectsWithoutGRPC()
+		s.connectsWithoutGRPC()
 		time.Sleep(time.Minute)
 		if page := s.healthPage(); !strings.Contains(page, "warning members_unreachable: for relayed connections") {
 			s.Errorf("with a relayed client: %s", page)
 		}
-		client.Close()
-		time.Sleep(relayMemory + time.Second)
-		if page := s.healthPage(); strings.Contains(page, "warning") {
-			s.Errorf("long after that client: %s", page)
-		}
+		s.Set(func() { s.Members[1].CutOff = true })
+		s.after(time.Minute, "closing the connection would not take it to another member", "i")
 	})
 	if n := strings.Count(logged.String(), "members_unreachable"); n != 1 {
 		t.Errorf("logged %d times:\n%s", n, logged)
 	}
+}
+
+func TestGRPCModeClosesRelayedConnectionsOnThePickersView(t *testing.T) {
+	play(t, Config{Endpoints: []string{three[1], three[0]}, GRPC: &GRPCConfig{}}, "", func(s *story) {
+		s.connectsWithoutGRPC()
+		s.after(time.Minute, "all are healthy", "b")
+		s.Set(func() { s.Members[1].Lost = true })
+		s.after(time.Second, "b has lost its quorum", "")
+		s.connectsWithoutGRPC()
+		s.after(0, "the client comes back", "a")
+	})
+}
+
+func TestGRPCModeSparesRelayedConnectionsToASlowLeader(t *testing.T) {
+	play(t, Config{Endpoints: three[:2], GRPC: &GRPCConfig{}}, "", func(s *story) {
+		s.connectsWithoutGRPC()
+		time.Sleep(time.Second)
+		s.Set(func() { s.Members[0].Away = 700 * time.Millisecond })
+		s.after(20*time.Second, "the leader is slow", "a")
+	})
+}
+
+func TestRelayedClientOfGRPCModeCausesNoFurtherChecks(t *testing.T) {
+	play(t, Config{Endpoints: three, GRPC: &GRPCConfig{}}, "", func(s *story) {
+		checksInAMinute := func() int {
+			before := s.Members[1].Requests("Range")
+			time.Sleep(time.Minute)
+			return s.Members[1].Requests("Range") - before
+		}
+		time.Sleep(time.Minute)
+		without := checksInAMinute()
+		s.connectsWithoutGRPC()
+		if with := checksInAMinute(); without == 0 || with > without*11/10 {
+			s.Errorf("a member gets %d checks a minute, and %d with a relayed client", without, with)
+		}
+	})
 }

@@ -149,6 +149,10 @@ func TestGRPCMemberListNamesTheGatewayOnRequest(t *testing.T) {
 			if err != nil || len(list.Members) != 3 || !slices.Equal(list.Members[1].ClientURLs, []string{want}) {
 				s.Errorf("got %v (%v), want the second member at %s", list, err, want)
 			}
+			time.Sleep(time.Hour)
+			if page := s.healthPage(); strings.Contains(page, "warning member_list: ") != (advertised == "") {
+				s.Errorf("with the URL %q, /health says:\n%s", advertised, page)
+			}
 		})
 	}
 }
@@ -183,7 +187,7 @@ func TestGRPCRefusesAtOnceBeyondItsLimits(t *testing.T) {
 	})
 }
 
-func TestGRPCModeRelaysOtherConnectionsAndWarnsOfTLS(t *testing.T) {
+func TestGRPCModeRelaysOnlyTLSAndWarnsOfIt(t *testing.T) {
 	playGRPC(t, Config{}, func(s *story, _ *grpc.ClientConn) {
 		for _, start := range []string{"GET", "\x16\x03\x01"} {
 			if _, err := s.connects().Write([]byte(start)); err != nil {
@@ -194,7 +198,7 @@ func TestGRPCModeRelaysOtherConnectionsAndWarnsOfTLS(t *testing.T) {
 		health := httptest.NewRecorder()
 		s.health(health, nil)
 		relayed := len(s.relay.Usage().Endpoints)
-		if page := health.Body.String(); relayed != 2 || strings.Count(page, " healthy") != 3 || !strings.Contains(page, "warning tls_relayed") {
+		if page := health.Body.String(); relayed != 1 || strings.Count(page, " healthy") != 3 || !strings.Contains(page, "warning tls_relayed") {
 			s.Errorf("%d connections are relayed, and /health says:\n%s", relayed, page)
 		}
 	})

@@ -1,0 +1,181 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/mux"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
+	"github.com/quorumwise/quorumwise/picker"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+const (
+	// defaultMaxRequestBytes is above the 10 MiB that etcd recommends at most, so the refusal is usually etcd's own.
+	defaultMaxRequestBytes = 16 << 20
+	// viewInterval is how often the picker's view is read for /health and the metrics. While the failover of a relayed
+	// connection depends on it, that is relayViewInterval.
+	viewInterval, relayViewInterval = 250 * time.Millisecond, 25 * time.Millisecond
+	// stopGrace lets the calls in flight finish at shutdown. Streams never do.
+	stopGrace = time.Second
+)
+
+// grpcMode forwards each call of gRPC or JSON over a channel with the picker. Its view of the cluster is the picker's.
+type grpcMode struct {
+	config Config
+	parts  parts
+
+	endpoints *manual.Resolver
+	channel   *grpc.ClientConn
+	calls     *forward.Server
+	beginStop context.CancelFunc // It has watch streams tell their clients where to resume.
+	handoff   *mux.Handoff       // For the connections that carry only gRPC.
+	http      *httpServer
+
+	warnings   lastingWarnings
+	needsRelay atomic.Bool // Some client has depended on the relay's failover.
+	refusals   rate.Sometimes
+}
+
+func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMode, error) {
+	m := &grpcMode{
+		config: c, parts: p, endpoints: manual.NewBuilderWithScheme("gateway"), handoff: mux.NewHandoff(address),
+		warnings: lastingWarnings{log: p.log}, refusals: rate.Sometimes{Interval: logInterval},
+	}
+	m.endpoints.InitialState(resolverState(given))
+	var err error
+	if m.channel, err = m.newChannel(); err != nil {
+		return nil, fmt.Errorf("--grpc: %w", err)
+	}
+	stopping, beginStop := context.WithCancel(context.Background())
+	m.beginStop = beginStop
+	maxRequestBytes := cmp.Or(c.GRPC.MaxRequestBytes, defaultMaxRequestBytes)
+	m.calls = forward.NewServer(forward.Config{
+		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Stopping: stopping,
+		AdvertiseURL: c.GRPC.AdvertiseClientURL, OnPlainMemberList: func() { m.warnings.raise(plainMemberList) },
+	})
+	m.http = newHTTPServer(address, m.calls, p.relay, maxRequestBytes, func(r *http.Request) {
+		if dependsOnRelay(r) {
+			m.needsRelay.Store(true)
+		}
+		p.views.awaitSettled(r.Context())
+	})
+	return m, nil
+}
+
+func resolverState(given seeds.List) (state resolver.State) {
+	for _, e := range given.Endpoints() {
+		state.Addresses = append(state.Addresses, resolver.Address{Addr: e.Address, ServerName: e.ServerName})
+	}
+	return state
+}
+
+// newChannel has no credentials per call, so a forwarded call can carry no token but its caller's.
+func (m *grpcMode) newChannel() (*grpc.ClientConn, error) {
+	policy := picker.Config{Discovery: m.config.discoveryMode(), StallTolerance: m.config.StallTolerance}
+	options := policy.BindProxy(m.parts.log, m.config.User, m.config.Password)
+	serviceConfig, err := json.Marshal(map[string][]map[string]picker.Config{"loadBalancingConfig": {{picker.Name: policy}}})
+	if err != nil {
+		return nil, err
+	}
+	return grpc.NewClient("gateway:///etcd", append(options,
+		grpc.WithDefaultServiceConfig(string(serviceConfig)),
+		grpc.WithChainUnaryInterceptor(picker.Unary), grpc.WithChainStreamInterceptor(picker.Stream()),
+		grpc.WithDefaultCallOptions(forward.CallOptions()...),
+		grpc.WithResolvers(m.endpoints), grpc.WithContextDialer(m.parts.dial), grpc.WithTransportCredentials(m.config.Credentials),
+		grpc.WithConnectParams(prober.Reconnect), grpc.WithIdleTimeout(0),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 2 * time.Minute}), // As in package client.
+		grpc.WithStaticStreamWindowSize(forward.StreamWindow), grpc.WithStaticConnWindowSize(forward.ConnWindow),
+	)...)
+}
+
+// run follows the seeds and publishes the picker's view until ctx ends, and then stops serving.
+func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan seeds.List) {
+	var running sync.WaitGroup
+	defer m.channel.Close()
+	defer m.calls.Stop()
+	defer running.Wait()
+	m.channel.Connect()
+	running.Go(func() { _ = m.calls.Serve(m.handoff) }) // It fails only when it is stopped.
+	running.Go(func() { m.http.run(ctx) })
+	for {
+		if s := picker.Snapshot(ctx, m.channel); s != nil {
+			m.parts.views.publish(m.viewOf(s, given))
+		}
+		interval := viewInterval
+		if m.parts.relay.IsInUse() || !m.parts.views.isSettled() {
+			interval = relayViewInterval
+		}
+		select {
+		case <-ctx.Done():
+			m.drain()
+			return
+		case given = <-newSeeds:
+			m.endpoints.UpdateState(resolverState(given))
+		case <-time.After(interval):
+		}
+	}
+}
+
+func (m *grpcMode) viewOf(s *prober.Snapshot, given seeds.List) view {
+	v := view{members: s.Members, quorum: s.Lost.IsZero(), given: given, shared: given.Addresses()}
+	if len(s.Members) == 1 {
+		only := judgeOnlyMember(time.Now(), s, m.channel.GetState() == connectivity.Ready)
+		v.members, v.quorum = []prober.Member{only}, only.State == prober.Healthy
+	}
+	if m.needsRelay.Load() && len(byEndpoint(v.members)) < len(v.members) {
+		m.warnings.raise(relayedToBalancer)
+	}
+	return v.withWarnings(s.Warnings).withWarnings(m.warnings.all())
+}
+
+// drain returns when the clients of gRPC have left, or after stopGrace.
+func (m *grpcMode) drain() {
+	force := time.AfterFunc(stopGrace, m.calls.Stop)
+	defer force.Stop()
+	m.beginStop()
+	m.calls.Drain()
+}
+
+// serve returns when the connection has ended.
+func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
+	client, spoken, err := mux.Sniff(ctx, raw, m.config.GRPC.ServerTLS)
+	if err != nil {
+		raw.Close()
+		if !errors.Is(err, io.EOF) && ctx.Err() == nil { // TCP health checks connect and leave.
+			m.refusals.Do(func() { m.parts.log.Warn("a client was refused", "client", raw.RemoteAddr().String(), "error", err) })
+		}
+		return
+	}
+	if spoken == mux.TLS {
+		m.warnings.raise(tlsRelayed)
+		m.needsRelay.Store(true)
+		m.parts.views.awaitSettled(ctx)
+		m.parts.relay.Serve(ctx, client)
+		return
+	}
+	grpcConnections.Inc()
+	defer grpcConnections.Dec()
+	if spoken == mux.GRPC {
+		m.handoff.Serve(forward.Count(client))
+	} else {
+		m.http.serve(client)
+	}
+}

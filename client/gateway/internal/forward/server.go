@@ -1,0 +1,58 @@
+package forward
+
+import (
+	"net"
+	"net/http"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
+)
+
+// Server takes calls in three ways: on connections of gRPC's own transport, as requests of an HTTP/2 server, and
+// from within the process ([Server.Local]). All connections must have been wrapped by [Count].
+type Server struct {
+	config Config
+	native *grpc.Server
+	// overHTTP is a second server because a graceful stop would end its calls at once. The HTTP server drains them.
+	overHTTP *grpc.Server
+	tokens   tokenIndex
+}
+
+// NewServer returns a server that has to be stopped.
+func NewServer(c Config) *Server {
+	s := &Server{config: c}
+	common := []grpc.ServerOption{
+		grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+			name, _ := grpc.MethodFromServerStream(stream)
+			return s.config.handle(stream, name)
+		}),
+		grpc.ForceServerCodecV2(newCodec()),
+		grpc.MaxRecvMsgSize(c.MaxRequestBytes),
+	}
+	s.overHTTP = grpc.NewServer(common...)
+	s.native = grpc.NewServer(append(common,
+		grpc.MaxHeaderListSize(MaxHeaderBytes),
+		grpc.MaxConcurrentStreams(MaxStreams),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
+		grpc.StaticStreamWindowSize(StreamWindow), grpc.StaticConnWindowSize(ConnWindow),
+		grpc.ReadBufferSize(readBuffer), grpc.WriteBufferSize(writeBuffer),
+		grpc.NumStreamWorkers(workers),
+	)...)
+	return s
+}
+
+// Serve speaks gRPC on the connections of a listener, until the server is stopped.
+func (s *Server) Serve(lis net.Listener) error { return s.native.Serve(lis) }
+
+// ServeHTTP forwards a gRPC call that an HTTP/2 server has received.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.overHTTP.ServeHTTP(w, r) }
+
+// Drain tells the clients of [Server.Serve] to leave, and waits for their calls to end.
+func (s *Server) Drain() { s.native.GracefulStop() }
+
+// Stop ends all calls from the network.
+func (s *Server) Stop() {
+	s.native.Stop()
+	s.overHTTP.Stop()
+}

@@ -1,0 +1,129 @@
+package jsonapi
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
+)
+
+const (
+	// nextMemberAfter is how long a member has for its answer before the next one is asked too.
+	nextMemberAfter = 100 * time.Millisecond
+	// maxAnswerBytes is far more than the headers and the error that etcd sends.
+	maxAnswerBytes = 64 << 10
+)
+
+// memberAsker finds out whether etcd admits JSON for a site. It sends a request whose body is not JSON, which passes
+// all of etcd's checks and fails in the generated handler. That needs no quorum and no login, and etcd logs nothing.
+// The form of the error also tells the dialect.
+type memberAsker struct {
+	members func() []string
+	dial    func(ctx context.Context, endpoint string) (net.Conn, error)
+}
+
+type answer struct {
+	access *access
+	err    error
+}
+
+// ask returns the first answer of any member, or the errors of all.
+func (a memberAsker) ask(ctx context.Context, s site) (*access, error) {
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	members := a.members()
+	answers := make(chan answer, len(members))
+	var failures []error
+	for asked := 0; len(failures) < len(members); {
+		var impatience <-chan time.Time
+		if asked < len(members) {
+			endpoint := members[asked]
+			asking.Go(func() {
+				access, err := a.askMember(ctx, endpoint, s)
+				answers <- answer{access, err}
+			})
+			asked, impatience = asked+1, time.After(nextMemberAfter)
+		}
+		select {
+		case <-impatience:
+		case first := <-answers:
+			if first.err == nil {
+				return first.access, nil
+			}
+			failures = append(failures, first.err)
+		}
+	}
+	return nil, cmp.Or(errors.Join(failures...), errors.New("no member is known yet"))
+}
+
+func (a memberAsker) askMember(ctx context.Context, endpoint string, s site) (*access, error) {
+	conn, err := a.dial(ctx, endpoint)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", endpoint, err)
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	response, body, err := roundTrip(conn, newQuestion(s))
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return nil, fmt.Errorf("%s: %w", endpoint, ctx.Err())
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w: %w", endpoint, errNoHTTP, err)
+	case response.StatusCode >= http.StatusInternalServerError: // A proxy cannot reach the member.
+		return nil, fmt.Errorf("%s: %s", endpoint, response.Status)
+	}
+	_, hasTLS := conn.(*tls.Conn)
+	return accessOf(response, body, hasTLS), nil
+}
+
+func newQuestion(s site) *http.Request {
+	const notJSON = "?"
+	question := &http.Request{
+		Method: http.MethodPost, URL: &url.URL{Path: "/v3/kv/range"}, Host: cmp.Or(s.host, relay.NoHost), Header: http.Header{}, Close: true,
+		Body: io.NopCloser(strings.NewReader(notJSON)), ContentLength: int64(len(notJSON)),
+	}
+	if s.origin != "" {
+		question.Header.Set("Origin", s.origin)
+	}
+	return question
+}
+
+func roundTrip(conn net.Conn, request *http.Request) (_ *http.Response, body []byte, err error) {
+	if err := request.Write(conn); err != nil {
+		return nil, nil, err
+	}
+	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxAnswerBytes)), request)
+	if err != nil {
+		return nil, nil, err
+	}
+	body, err = io.ReadAll(response.Body)
+	return response, body, err
+}
+
+// accessOf takes anything but the expected error for a refusal.
+func accessOf(response *http.Response, body []byte, hasTLS bool) *access {
+	d, isEtcds := dialectOf(body)
+	if !isEtcds || response.StatusCode != http.StatusBadRequest {
+		return &access{}
+	}
+	cors := http.Header{}
+	for name, values := range response.Header {
+		if strings.HasPrefix(name, "Access-Control-") {
+			cors[name] = values
+		}
+	}
+	return &access{isAdmitted: true, hasTLS: hasTLS, dialect: d, cors: cors}
+}

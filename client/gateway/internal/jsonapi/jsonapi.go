@@ -1,0 +1,173 @@
+// Package jsonapi serves etcd's JSON API by translating it into gRPC calls, with the generated handlers that etcd uses
+// itself. It has no failover rule: the calls go to package forward, like those of a gRPC client.
+//
+// A client must not be able to tell the gateway from a member, so a member answers wherever we might differ: a request
+// that etcd does not admit (access.go), one that cannot be decoded, and a path that we do not know.
+package jsonapi
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net"
+	"net/http"
+	"strings"
+
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	etcdgw "go.etcd.io/etcd/api/v3/etcdserverpb/gw"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
+	electiongw "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb/gw"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
+	lockgw "go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb/gw"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// Config says where requests go.
+type Config struct {
+	Channel         grpc.ClientConnInterface
+	MaxRequestBytes int          // The limit of Channel, for a request in the protobuf encoding.
+	ToMember        http.Handler // It passes a request to a member as it is.
+
+	// Members returns the endpoints of the members, the healthiest first. Dial connects to one for HTTP/1.1.
+	Members func() []string
+	Dial    func(ctx context.Context, endpoint string) (net.Conn, error)
+}
+
+// Handler serves every HTTP request that is not a gRPC call.
+type Handler struct {
+	toMember        http.Handler
+	maxMessageBytes int
+	access          *accessCache
+	routes          map[dialect]*runtime.ServeMux
+}
+
+// New returns a handler that has to be closed.
+func New(c Config) *Handler {
+	h := &Handler{
+		toMember: c.ToMember, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
+		access: newAccessCache(memberAsker{c.Members, c.Dial}.ask), routes: make(map[dialect]*runtime.ServeMux),
+	}
+	for _, d := range dialects {
+		h.routes[d] = newRoutes(d, observedChannel{c.Channel})
+	}
+	return h
+}
+
+// Close ends the handler's own requests to members.
+func (h *Handler) Close() { h.access.close() }
+
+// newRoutes returns etcd's generated handlers. They do not write errors, but leave them in the request's [exchange].
+func newRoutes(d dialect, channel grpc.ClientConnInterface) *runtime.ServeMux {
+	routes := runtime.NewServeMux(
+		runtime.WithMarshalerOption(runtime.MIMEWildcard, newMarshaler(d)),
+		runtime.WithDisableHTTPMethodOverride(),
+		runtime.WithErrorHandler(func(ctx context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, _ http.ResponseWriter, _ *http.Request, err error) {
+			exchangeOf(ctx).err = err
+		}),
+	)
+	// These functions only add routes. They neither use the context nor fail.
+	unused := context.Background()
+	_ = etcdgw.RegisterKVHandlerClient(unused, routes, pb.NewKVClient(channel))
+	_ = etcdgw.RegisterWatchHandlerClient(unused, routes, pb.NewWatchClient(channel))
+	_ = etcdgw.RegisterLeaseHandlerClient(unused, routes, pb.NewLeaseClient(channel))
+	_ = etcdgw.RegisterClusterHandlerClient(unused, routes, pb.NewClusterClient(channel))
+	_ = etcdgw.RegisterMaintenanceHandlerClient(unused, routes, pb.NewMaintenanceClient(channel))
+	_ = etcdgw.RegisterAuthHandlerClient(unused, routes, pb.NewAuthClient(channel))
+	_ = lockgw.RegisterLockHandlerClient(unused, routes, v3lockpb.NewLockClient(channel))
+	_ = electiongw.RegisterElectionHandlerClient(unused, routes, v3electionpb.NewElectionClient(channel))
+	return routes
+}
+
+// routeOf returns the path of the generated handler for a request, unless only a member can serve it.
+func routeOf(r *http.Request) (path string, isTranslated bool) {
+	path = r.URL.Path
+	if rest, isAlias := strings.CutPrefix(path, "/v3beta/"); isAlias {
+		path = "/v3/" + rest
+	}
+	// Older releases have one route for Hash and HashKV. Neither fails over, because a hash is that of one member.
+	isHash := strings.HasPrefix(path, "/v3/maintenance/hash")
+	return path, r.Method == http.MethodPost && strings.HasPrefix(path, "/v3/") && !isHash
+}
+
+// ServeHTTP implements http.Handler.
+func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	path, isTranslated := routeOf(r)
+	if !isTranslated {
+		h.toMember.ServeHTTP(w, r)
+		return
+	}
+	switch access, err := h.access.of(r); {
+	case err != nil:
+		etcd35.writeError(w, status.Convert(err)) // Its errors have the fields of every release.
+	case !access.isAdmitted:
+		h.toMember.ServeHTTP(w, r)
+	default:
+		maps.Copy(w.Header(), access.cors)
+		h.translate(w, r, path, access)
+	}
+}
+
+// translate serves a request that etcd would admit.
+func (h *Handler) translate(w http.ResponseWriter, r *http.Request, path string, a *access) {
+	d := a.dialect
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	body := newRequestBody(w, r, path, h.maxMessageBytes, cancel)
+	if err := body.load(); err != nil {
+		body.refuse(d, err)
+		return
+	}
+	if d != etcd36 {
+		w.Header().Set("Content-Type", contentType) // Also for a stream without a message.
+	}
+	x := &exchange{}
+	h.routes[d].ServeHTTP(w, forRoutes(withExchange(ctx, x), r, path, body))
+
+	failure := status.Convert(x.err)
+	if x.err != nil && (!x.hasCalled || !x.isStream && dependsOnMember(r, a, failure)) {
+		clear(w.Header())
+		h.toMember.ServeHTTP(w, body.replay())
+		return
+	}
+	switch fault := body.finish(); {
+	case fault != nil && !x.hasResponded:
+		d.writeError(w, d.statusOf(fault))
+	case fault != nil:
+		d.writeStreamError(w, d.statusOf(fault), x.hasResponded)
+	case x.err == nil:
+	case x.isStream:
+		d.writeStreamError(w, failure, x.hasResponded)
+	default:
+		d.writeError(w, failure)
+	}
+}
+
+// dependsOnMember reports whether the response to a failed call is one that only a member knows. These errors show that
+// the call had no effect, so the member can be given the request.
+func dependsOnMember(r *http.Request, a *access, failure *status.Status) bool {
+	switch {
+	case failure.Code() == codes.Unimplemented: // A release that lacks the method has no route for it.
+		return true
+	case failure.Code() == codes.FailedPrecondition: // Its status is 412 in Debian's 3.4, and 400 in that of etcd's makers.
+		return a.dialect == etcd34
+	}
+	// Without a token and this header, a member makes the call under the name in its own certificate.
+	return a.hasTLS && r.Header["Accept"] == nil && errors.Is(failure.Err(), rpctypes.ErrGRPCUserEmpty)
+}
+
+// forRoutes returns the request as the generated handlers get it.
+func forRoutes(ctx context.Context, r *http.Request, path string, body *requestBody) *http.Request {
+	r, url := r.WithContext(ctx), *r.URL
+	url.Path, r.URL, r.Body = path, &url, body
+	// The handlers forward this header, and etcd recognizes a JSON call by it. It then never takes the certificate of
+	// the connection, which is the gateway's, for the caller's.
+	if accept := r.Header["Accept"]; len(accept) != 1 || accept[0] != "*/*" {
+		r.Header = maps.Clone(r.Header)
+		r.Header["Accept"] = []string{"*/*"}
+	}
+	return r
+}

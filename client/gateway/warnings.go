@@ -1,0 +1,56 @@
+package gateway
+
+import (
+	"log/slog"
+	"slices"
+	"sync"
+
+	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/discovery"
+)
+
+// These warnings of the gRPC mode are about what a client has done.
+var (
+	tlsRelayed = prober.Warning{
+		Cause:  "tls_relayed",
+		Detail: "a client has spoken TLS, so its connection was only relayed, and is closed in a failover",
+		Remedy: "give the gateway --cert-file and --key-file",
+	}
+	plainMemberList = prober.Warning{
+		Cause:  "member_list",
+		Detail: "a client has listed the members, and bypasses the gateway if it follows their URLs",
+		Remedy: "give --advertise-client-url",
+	}
+	relayedToBalancer = prober.Warning{
+		Cause:  discovery.CauseMembersUnreachable,
+		Detail: "for relayed connections, such as WebSocket and v2: they cannot choose a member behind the load balancer, and do not fail over",
+		Remedy: "give --cluster, or list every member",
+	}
+)
+
+// lastingWarnings stay until the gateway restarts. It cannot tell whether the client that caused one is still
+// unprotected: one that has followed the member list never comes back.
+type lastingWarnings struct {
+	log    *slog.Logger
+	mu     sync.Mutex
+	raised []prober.Warning
+}
+
+// raise logs a warning the first time.
+func (l *lastingWarnings) raise(w prober.Warning) {
+	l.mu.Lock()
+	isNew := !slices.Contains(l.raised, w)
+	if isNew {
+		l.raised = append(l.raised, w)
+	}
+	l.mu.Unlock()
+	if isNew {
+		l.log.Warn(w.Detail, "cause", w.Cause, "remedy", w.Remedy)
+	}
+}
+
+func (l *lastingWarnings) all() []prober.Warning {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.raised)
+}
