@@ -149,7 +149,7 @@ func TestGRPCMemberListNamesTheGatewayOnRequest(t *testing.T) {
 			if err != nil || len(list.Members) != 3 || !slices.Equal(list.Members[1].ClientURLs, []string{want}) {
 				s.Errorf("got %v (%v), want the second member at %s", list, err, want)
 			}
-			time.Sleep(time.Hour)
+			time.Sleep(time.Second)
 			if page := s.healthPage(); strings.Contains(page, "warning member_list: ") != (advertised == "") {
 				s.Errorf("with the URL %q, /health says:\n%s", advertised, page)
 			}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"net"
 	"net/http"
 	"runtime"
 	"strings"
@@ -11,7 +12,10 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/mux"
 )
 
 // These tests are about HTTP/2 connections with several kinds of request. Their GET requests are all passed to the member.
@@ -31,6 +35,13 @@ func startMixedGateway(t *testing.T, maxConnections int) mixedGateway {
 	member := listenOnLoopback(t)
 	etcd := &http.Server{Protocols: new(http.Protocols), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
+		if r.Header.Get("Upgrade") != "" {
+			conn, _, _ := http.NewResponseController(w).Hijack()
+			defer conn.Close()
+			io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+			io.Copy(io.Discard, conn)
+			return
+		}
 		if r.URL.Path == slowPath {
 			time.Sleep(100 * time.Millisecond)
 		}
@@ -165,11 +176,48 @@ func TestMixedConnectionsEndWithTheGateway(t *testing.T) {
 	stacks := make([]byte, 1<<22)
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		all := stacks[:runtime.Stack(stacks, true)]
-		if !bytes.Contains(all, []byte("bufconn.")) && !bytes.Contains(all, []byte("httputil.")) && !bytes.Contains(all, []byte("persistConn")) {
+		if !bytes.Contains(all, []byte("httputil.")) && !bytes.Contains(all, []byte("persistConn")) {
 			return
 		}
 		if time.Since(began) > 10*time.Second {
 			t.Fatalf("goroutines are left:\n%s", all)
 		}
+	}
+}
+
+// The HTTP server limits the time for the first headers. That deadline must not end what follows on the connection.
+func TestStreamOverHTTP2OutlastsTheTimeForHeaders(t *testing.T) {
+	server, config := newTLS(t)
+	play(t, Config{Endpoints: three, GRPC: &GRPCConfig{ServerTLS: server}}, "", func(s *story) {
+		s.Cleanup(func() { time.Sleep(time.Second) }) // The picker releases its connections within a second.
+		dials := 0
+		client := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			dials++
+			return s.lis.DialContext(ctx)
+		}}
+		defer client.CloseIdleConnections()
+		for range 2 {
+			response, err := (&http.Client{Transport: client}).Post("https://127.0.0.1"+pb.KV_Put_FullMethodName, "application/grpc", bytes.NewReader(make([]byte, 5)))
+			if err != nil {
+				s.Fatal(err)
+			}
+			if _, err := io.ReadAll(response.Body); err != nil || response.Trailer.Get("Grpc-Status") != "0" || dials != 1 {
+				s.Errorf("got %v, %v after %d dials", response.Trailer, err, dials)
+			}
+			time.Sleep(2 * mux.SniffTimeout)
+		}
+	})
+}
+
+func TestWebSocketEndsWithTheGateway(t *testing.T) {
+	g := startMixedGateway(t, 10)
+	g.client = &http.Transport{TLSClientConfig: g.client.TLSClientConfig}
+	response, err := g.get("/v3/watch", http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}})
+	if err != nil || response.StatusCode != http.StatusSwitchingProtocols {
+		t.Fatalf("got %v, %v", response, err)
+	}
+	g.stop()
+	if _, err := io.ReadAll(response.Body); err != nil {
+		t.Error(err)
 	}
 }

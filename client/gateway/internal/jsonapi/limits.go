@@ -73,9 +73,6 @@ func (l *limitedReader) interrupt() {
 
 // Read implements io.Reader.
 func (l *limitedReader) Read(p []byte) (int, error) {
-	if l.size > l.limit {
-		return 0, l.errTooLarge()
-	}
 	if l.isPaced && l.size >= l.nextPace {
 		l.nextPace = l.size + paceBytes
 		l.setDeadline(time.Now().Add(paceTimeout))
@@ -83,6 +80,8 @@ func (l *limitedReader) Read(p []byte) (int, error) {
 	n, err := l.body.Read(p)
 	l.size += n
 	switch {
+	case l.size > l.limit:
+		return 0, l.errTooLarge()
 	case !errors.Is(err, os.ErrDeadlineExceeded):
 		return n, err
 	case l.isPaced && !time.Now().Before(l.deadline):
