@@ -45,6 +45,7 @@ var figures = []figure{
 	{"speed", "calls and memory", both(bench.Speed, bench.Memory)},
 	{"gateway-clients", "failover of clients in other languages behind the gateway", bench.GatewayClients},
 	{"gateway-cost", "latency and call rate through the gateway", bench.GatewayCost},
+	{"gateway-json", "the same for a client of the JSON API", bench.GatewayJSON},
 	{"gateway", "gateway-clients and gateway-cost", both(bench.GatewayClients, bench.GatewayCost)},
 }
 
@@ -63,7 +64,7 @@ func main() {
 	flag.IntVar(&c.Parallel, "parallel", 1, "fault runs at the same time; they share the CPUs")
 	flag.IntVar(&c.StartRate, "start-rate", 200, "clients that start in a second, for fleet, idle and watchers")
 	flag.IntVar(&c.Clients, "clients", 1000, "number of clients for idle and watchers")
-	flag.StringVar(&c.Baseline, "baseline", "", "`directory` of another checkout, whose client watchers measures too, and calls in place of the official one")
+	flag.StringVar(&c.Baseline, "baseline", "", "`directory` of another checkout, whose client watchers measures too, and calls in place of the official one; gateway-json compares with its gateway")
 	flag.Func("only", "measure only the rows that match this `regexp`, such as leader-cut or '^0 ms'", func(text string) (err error) {
 		c.Only, err = regexp.Compile(text)
 		return err

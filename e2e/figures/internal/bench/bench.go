@@ -26,7 +26,7 @@ type Config struct {
 	Clients   int            // the largest number of idle clients
 	StartRate int            // clients of a fleet that start in a second
 	Only      *regexp.Regexp // selects rows by name; nil selects all
-	Baseline  string         // another checkout whose client Watchers and Speed compare with
+	Baseline  string         // another checkout with which Watchers, Speed and GatewayJSON compare
 	Dir       string         // for data and logs
 	Out       io.Writer
 }

@@ -24,8 +24,7 @@ func GatewayClients(ctx context.Context, c Config) error {
 	var rows []failoverRow
 	for _, sc := range scenario.List {
 		for _, client := range clients {
-			onlyRelayed := sc.GRPC && client == "JSON over HTTP" // The relay's scenarios measure it.
-			if sc.Gateway != nil && sc.Writers == 0 && !sc.LockRPCs && !onlyRelayed {
+			if sc.Gateway != nil && sc.Writers == 0 && !sc.LockRPCs {
 				rows = append(rows, failoverRow{scenario: sc.Name, client: client})
 			}
 		}
