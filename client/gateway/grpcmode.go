@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/resolver/manual"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/jsonapi"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/mux"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/picker"
@@ -49,9 +50,11 @@ type grpcMode struct {
 	handoff   *mux.Handoff       // For the connections that carry only gRPC.
 	http      *httpServer
 
-	warnings   lastingWarnings
-	needsRelay atomic.Bool // Some client has depended on the relay's failover.
-	refusals   rate.Sometimes
+	warnings     lastingWarnings
+	wasConnected atomic.Bool // The channel has reached a member at some time.
+	firstAnswer  sync.Once   // See hasGRPC.
+	needsRelay   atomic.Bool // Some client has depended on the relay's failover.
+	refusals     rate.Sometimes
 }
 
 func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMode, error) {
@@ -71,7 +74,8 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Stopping: stopping,
 		AdvertiseURL: c.GRPC.AdvertiseClientURL, OnPlainMemberList: func() { m.warnings.raise(plainMemberList) },
 	})
-	m.http = newHTTPServer(address, m.calls, p.relay, maxRequestBytes, func(r *http.Request) {
+	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC}
+	m.http = newHTTPServer(address, m.calls, p.relay, api, func(r *http.Request) {
 		if dependsOnRelay(r) {
 			m.needsRelay.Store(true)
 		}
@@ -116,6 +120,7 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 	running.Go(func() { _ = m.calls.Serve(m.handoff) }) // It fails only when it is stopped.
 	running.Go(func() { m.http.run(ctx) })
 	for {
+		m.noteConnection()
 		if s := picker.Snapshot(ctx, m.channel); s != nil {
 			m.parts.views.publish(m.viewOf(s, given))
 		}
@@ -144,6 +149,28 @@ func (m *grpcMode) viewOf(s *prober.Snapshot, given seeds.List) view {
 		m.warnings.raise(relayedToBalancer)
 	}
 	return v.withWarnings(s.Warnings).withWarnings(m.warnings.all())
+}
+
+// noteConnection reports whether the channel has ever reached a member.
+func (m *grpcMode) noteConnection() bool {
+	if m.channel.GetState() == connectivity.Ready {
+		m.wasConnected.Store(true)
+	}
+	return m.wasConnected.Load()
+}
+
+// hasGRPC is false for endpoints that serve only HTTP, such as etcd's --listen-client-http-urls or a web proxy. Their JSON
+// can only be relayed, and the picker warns that its checks fail. After the first answer in HTTP, the channel gets time
+// to connect, because etcd may just have started.
+func (m *grpcMode) hasGRPC(ctx context.Context) bool {
+	m.firstAnswer.Do(func() {
+		ctx, cancel := context.WithTimeout(ctx, startupWait)
+		defer cancel()
+		for state := m.channel.GetState(); !m.noteConnection() && m.channel.WaitForStateChange(ctx, state); {
+			state = m.channel.GetState()
+		}
+	})
+	return m.noteConnection()
 }
 
 // drain returns when the clients of gRPC have left, or after stopGrace.

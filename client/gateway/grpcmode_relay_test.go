@@ -96,3 +96,18 @@ func TestRelayedClientOfGRPCModeCausesNoFurtherChecks(t *testing.T) {
 		}
 	})
 }
+
+func TestRelayedClientsOfGRPCModeFailOverBehindALoadBalancerWithCluster(t *testing.T) {
+	const balancer = "10.0.0.9:2379"
+	play(t, Config{Endpoints: []string{balancer}, Cluster: true, Prefer: Leader, GRPC: &GRPCConfig{}}, "", func(s *story) {
+		s.Set(func() {
+			s.Routes = map[string][]*fakemember.Member{balancer: s.Members, three[0]: s.Members[:1], three[1]: s.Members[1:2], three[2]: s.Members[2:]}
+		})
+		time.Sleep(time.Minute)
+		s.connectsWithoutGRPC()
+		s.after(time.Second, "it goes to the address that the leader advertises", "a")
+		if page := s.healthPage(); strings.Contains(page, "members_unreachable") {
+			s.Error(page)
+		}
+	})
+}

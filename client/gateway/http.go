@@ -37,12 +37,11 @@ type httpClient struct {
 
 type httpClientKey struct{}
 
-func newHTTPServer(address net.Addr, calls *forward.Server, toMembers *relay.Relay, maxRequestBytes int, beforeRelay func(*http.Request)) *httpServer {
+// newHTTPServer takes of the JSON API's configuration only what the gRPC mode knows: the limit, and HasGRPC.
+func newHTTPServer(address net.Addr, calls *forward.Server, toMembers *relay.Relay, api jsonapi.Config, beforeRelay func(*http.Request)) *httpServer {
 	s := &httpServer{handoff: mux.NewHandoff(address), calls: calls, relay: toMembers, beforeRelay: beforeRelay}
-	s.json = jsonapi.New(jsonapi.Config{
-		Channel: calls.Local(), MaxRequestBytes: maxRequestBytes, ToMember: http.HandlerFunc(s.passToMember),
-		Members: toMembers.Endpoints, Dial: toMembers.DialEndpoint,
-	})
+	api.Channel, api.ToMember, api.Members, api.Dial = calls.Local(), http.HandlerFunc(s.passToMember), toMembers.Endpoints, toMembers.DialEndpoint
+	s.json = jsonapi.New(api)
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true) // Package mux has taken the TLS off.

@@ -9,15 +9,20 @@ import (
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
+const (
+	causeTLSRelayed prober.Cause = "tls_relayed"
+	causeMemberList prober.Cause = "member_list"
+)
+
 // These warnings of the gRPC mode are about what a client has done.
 var (
 	tlsRelayed = prober.Warning{
-		Cause:  "tls_relayed",
+		Cause:  causeTLSRelayed,
 		Detail: "a client has spoken TLS, so its connection was only relayed, and is closed in a failover",
 		Remedy: "give the gateway --cert-file and --key-file",
 	}
 	plainMemberList = prober.Warning{
-		Cause:  "member_list",
+		Cause:  causeMemberList,
 		Detail: "a client has listed the members, and bypasses the gateway if it follows their URLs",
 		Remedy: "give --advertise-client-url",
 	}

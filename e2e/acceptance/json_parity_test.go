@@ -361,7 +361,7 @@ func TestJSONParityOfAccess(t *testing.T) {
 	}
 	for flags, want := range map[string][]string{
 		"--host-whitelist=localhost,127.0.0.1 --cors=http://allowed.test:8080": {" 421 ", "Origin: [http://allowed.test:8080]", `"revision":"7"`},
-		"--enable-grpc-gateway=false":                                     {"404 page not found"},
+		"--enable-grpc-gateway=false":                                          {"404 page not found"},
 	} {
 		t.Run(flags, func(t *testing.T) { requireSaid(t, compareJSON(t, strings.Fields(flags), script), want...) })
 	}

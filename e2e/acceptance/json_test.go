@@ -9,6 +9,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"strings"
 	"sync"
 	"testing"
@@ -304,4 +307,16 @@ func TestJSONReachesMembersBehindANameOrALoadBalancer(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestJSONIsStillRelayedToEndpointsWithoutGRPC(t *testing.T) {
+	t.Parallel()
+	c := start(t, cluster.Config{Members: 1})
+	member, err := url.Parse(c.Members()[0].Endpoint())
+	must(t, err)
+	webProxy := httptest.NewServer(httputil.NewSingleHostReverseProxy(member))
+	defer webProxy.Close()
+	g := gatewayStart(t, c, []string{webProxy.URL}, "--grpc")
+	newJSONClient(t, g.address, nil, false).mustCall("/v3/kv/put", jsonKey, "revision")
+	g.await("/health", "warning checks_fail", 1)
 }

@@ -30,14 +30,14 @@ type site struct{ host, origin string }
 
 // access is a member's answer for one site.
 type access struct {
-	isAdmitted bool
+	isAdmitted bool // etcd serves JSON for the site, and we can translate it.
 	hasTLS     bool
 	dialect    dialect
 	cors       http.Header // etcd adds these headers to each response.
 }
 
 // errNoHTTP means that a member has accepted a connection, but has given no answer in HTTP.
-var errNoHTTP = errors.New("it does not serve HTTP there, or has rejected the gateway's certificate")
+var errNoHTTP = errors.New("it does not serve HTTP there, as with --listen-client-http-urls, or has rejected the gateway's certificate")
 
 // accessCache keeps the members' answers.
 type accessCache struct {
@@ -86,7 +86,9 @@ func (c *accessCache) of(r *http.Request) (*access, error) {
 		}
 		select {
 		case <-next:
-			known, next, reason = c.lookUp(s)
+			if known, next, reason = c.lookUp(s); known == nil && errors.Is(reason, errNoHTTP) {
+				return nil, errNoAnswer(reason) // Waiting would not help.
+			}
 		case <-ctx.Done():
 			return nil, errNoAnswer(reason)
 		}
@@ -98,7 +100,7 @@ func errNoAnswer(reason error) error {
 	if reason == nil {
 		reason = context.DeadlineExceeded
 	}
-	return status.Errorf(codes.Unavailable, "quorumwise: the request was not executed, because no member answers (%v): see the gateway's /health", reason)
+	return status.Errorf(codes.Unavailable, "quorumwise: the request was not executed, because no member answers; check the gateway's --endpoints and /health: %.300v", reason)
 }
 
 // lookUp starts a question if one is due. Without a usable answer, it returns a channel that announces the end of that

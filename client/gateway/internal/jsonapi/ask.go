@@ -31,6 +31,7 @@ const (
 type memberAsker struct {
 	members func() []string
 	dial    func(ctx context.Context, endpoint string) (net.Conn, error)
+	hasGRPC func(context.Context) bool
 }
 
 type answer struct {
@@ -61,6 +62,7 @@ func (a memberAsker) ask(ctx context.Context, s site) (*access, error) {
 		case <-impatience:
 		case first := <-answers:
 			if first.err == nil {
+				first.access.isAdmitted = first.access.isAdmitted && a.hasGRPC(ctx)
 				return first.access, nil
 			}
 			failures = append(failures, first.err)

@@ -35,6 +35,8 @@ type Config struct {
 	// Members returns the endpoints of the members, the healthiest first. Dial connects to one for HTTP/1.1.
 	Members func() []string
 	Dial    func(ctx context.Context, endpoint string) (net.Conn, error)
+	// HasGRPC is called after a member has answered in HTTP, and may wait. It reports whether Channel can reach one too.
+	HasGRPC func(context.Context) bool
 }
 
 // Handler serves every HTTP request that is not a gRPC call.
@@ -49,7 +51,7 @@ type Handler struct {
 func New(c Config) *Handler {
 	h := &Handler{
 		toMember: c.ToMember, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
-		access: newAccessCache(memberAsker{c.Members, c.Dial}.ask), routes: make(map[dialect]*runtime.ServeMux),
+		access: newAccessCache(memberAsker{c.Members, c.Dial, c.HasGRPC}.ask), routes: make(map[dialect]*runtime.ServeMux),
 	}
 	for _, d := range dialects {
 		h.routes[d] = newRoutes(d, observedChannel{c.Channel})

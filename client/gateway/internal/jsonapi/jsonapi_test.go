@@ -55,6 +55,7 @@ func onStage(t *testing.T, test func(*stage)) {
 		s := &stage{T: t, listener: fakemember.Listen()}
 		handler := New(Config{
 			Channel: s, MaxRequestBytes: testMaxRequestBytes, Members: func() []string { return []string{"a", "b"} }, Dial: s.dial,
+			HasGRPC:  func(context.Context) bool { return true },
 			ToMember: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(passedOn) }),
 		})
 		defer handler.Close()
@@ -271,7 +272,7 @@ func TestAccessFollowsTheMembers(t *testing.T) {
 		s.expectPut("an old answer is not used", http.StatusOK, 0)
 		s.set(hangsUp, hangsUp)
 		time.Sleep(maxAge + time.Second)
-		s.expect("the members no longer serve HTTP", 1, "/v3/kv/put", nil, http.StatusServiceUnavailable, "does not serve HTTP", answerWait)
+		s.expect("the members no longer serve HTTP", 1, "/v3/kv/put", nil, http.StatusServiceUnavailable, "does not serve HTTP", 0)
 	})
 }
 

@@ -36,9 +36,9 @@ func newGatewayCommand() *cobra.Command {
 		Short: "Give clients in any language failover",
 		Long: `Give clients in any language failover.
 
-With --grpc, the gateway serves etcd's gRPC API and forwards each call as the Go client would. The
-client's connection, watches and leases survive a failover. Passwords pass through. The gateway ends the
-client's TLS, and lends its own client certificate only with --lend-certificate.
+With --grpc, the gateway serves etcd's gRPC and JSON APIs, and forwards each call as the Go client would.
+The client's connection, watches and leases survive a failover. Passwords pass through. The gateway ends
+the client's TLS, and lends its own client certificate only with --lend-certificate.
 
 Without --grpc it replaces 'etcd gateway start', with the same flags and defaults. It relays TCP, so TLS
 runs from the client to the member, and it fails over by closing the connection. Behind a load balancer

@@ -20,7 +20,7 @@ type grpcFlags struct {
 }
 
 func (g *grpcFlags) register(f *pflag.FlagSet) {
-	f.BoolVar(&g.enabled, "grpc", false, "forward each gRPC call, so that connections, watches and leases survive a failover")
+	f.BoolVar(&g.enabled, "grpc", false, "forward each call of gRPC or JSON, so that connections, watches and leases survive a failover")
 	f.StringVar(&g.server.Cert, "cert-file", "", "with --grpc, serve TLS with this certificate `file` (default: plain text)")
 	f.StringVar(&g.server.Key, "key-file", "", "private key `file` for --cert-file")
 	f.StringVar(&g.server.CA, "trusted-ca-file", "", "with --grpc, require client certificates signed by a CA in this `file`; otherwise the name that 'etcd gateway' has for --cacert")
