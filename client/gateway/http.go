@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/http"
@@ -16,6 +17,10 @@ import (
 
 // httpStopGrace ends before the gRPC server's. Clients then see a lost connection, and not a reset of each stream.
 const httpStopGrace = stopGrace - 100*time.Millisecond
+
+// noHost stands in for the Host header that HTTP/1.0 may lack, and that a request to a member needs. etcd's whitelist
+// reads it as an empty name too.
+const noHost = ":0"
 
 // httpServer serves the connections of the gRPC mode that are not only gRPC. It divides their requests as etcd does on
 // a TLS port: into gRPC calls, the JSON API, and the rest, which a member gets.
@@ -86,6 +91,7 @@ func (s *httpServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.calls.ServeHTTP(w, r)
 		return
 	}
+	r.Host = cmp.Or(r.Host, noHost)
 	s.json.ServeHTTP(w, r)
 }
 

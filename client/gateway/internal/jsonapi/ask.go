@@ -14,8 +14,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 )
 
 const (
@@ -94,7 +92,7 @@ func (a memberAsker) askMember(ctx context.Context, endpoint string, s site) (*a
 func newQuestion(s site) *http.Request {
 	const notJSON = "?"
 	question := &http.Request{
-		Method: http.MethodPost, URL: &url.URL{Path: "/v3/kv/range"}, Host: cmp.Or(s.host, relay.NoHost), Header: http.Header{}, Close: true,
+		Method: http.MethodPost, URL: &url.URL{Path: "/v3/kv/range"}, Host: s.host, Header: http.Header{}, Close: true,
 		Body: io.NopCloser(strings.NewReader(notJSON)), ContentLength: int64(len(notJSON)),
 	}
 	if s.origin != "" {

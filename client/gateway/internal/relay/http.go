@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -13,8 +12,6 @@ import (
 )
 
 const (
-	// NoHost stands in for the Host header that HTTP/1.0 may lack. etcd reads it as an empty name too.
-	NoHost = ":0"
 	// slotWait lets a burst of requests beyond the connection limit take turns.
 	slotWait = time.Second
 	// idleTimeout ends the connection to a member of a client that passes it nothing more, as after asking for /version.
@@ -52,7 +49,6 @@ func (c *HTTPClient) Close() { c.transport.CloseIdleConnections() }
 // keepRequest undoes what ReverseProxy changes by default. The host in the URL only names the transport's pool.
 func keepRequest(r *httputil.ProxyRequest) {
 	r.Out.URL.Scheme, r.Out.URL.Host, r.Out.URL.RawQuery = "http", "member", r.In.URL.RawQuery
-	r.Out.Host = cmp.Or(r.In.Host, NoHost)
 }
 
 // reportFailure closes a connection of HTTP/1, as a member that fails does. Clients then try their next endpoint.
