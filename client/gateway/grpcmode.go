@@ -74,7 +74,7 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Stopping: stopping,
 		AdvertiseURL: c.GRPC.AdvertiseClientURL, OnPlainMemberList: func() { m.warnings.raise(plainMemberList) },
 	})
-	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC}
+	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC, PrefersMember: c.Prefer == First || c.Prefer == Leader}
 	m.http = newHTTPServer(address, m.calls, p.relay, api, func(r *http.Request) {
 		if dependsOnRelay(r) {
 			m.needsRelay.Store(true)

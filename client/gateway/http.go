@@ -42,7 +42,7 @@ type httpClient struct {
 
 type httpClientKey struct{}
 
-// newHTTPServer takes of the JSON API's configuration only what the gRPC mode knows: the limit, and HasGRPC.
+// newHTTPServer completes the configuration of the JSON API with the ways to the channel and to the members.
 func newHTTPServer(address net.Addr, calls *forward.Server, toMembers *relay.Relay, api jsonapi.Config, beforeRelay func(*http.Request)) *httpServer {
 	s := &httpServer{handoff: mux.NewHandoff(address), calls: calls, relay: toMembers, beforeRelay: beforeRelay}
 	api.Channel, api.ToMember, api.Members, api.Dial = calls.Local(), http.HandlerFunc(s.passToMember), toMembers.Endpoints, toMembers.DialEndpoint

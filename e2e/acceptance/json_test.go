@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -319,4 +320,27 @@ func TestJSONIsStillRelayedToEndpointsWithoutGRPC(t *testing.T) {
 	g := gatewayStart(t, c, []string{webProxy.URL}, "--grpc")
 	newJSONClient(t, g.address, nil, false).mustCall("/v3/kv/put", jsonKey, "revision")
 	g.await("/health", "warning checks_fail", 1)
+}
+
+// The built-in etcd is compiled with our grpc-gateway, which ignores these headers. The releases of etcd take them.
+func TestJSONTakesMetadataFromItsHeaders(t *testing.T) {
+	t.Parallel()
+	c := startWatchCluster(t, cluster.Config{Members: 1, Auth: true})
+	address := grpcGatewayStart(t, c).address
+	app := newJSONClient(t, address, nil, false)
+	app.logIn()
+	raw := jsonTranscript{T: t, address: address, host: "localhost"}
+	if got := raw.post("/v3/kv/put", jsonKey, "Grpc-Metadata-Token: "+app.token); !strings.Contains(got, "revision") {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestJSONStatusIsThatOfThePreferredMember(t *testing.T) {
+	t.Parallel()
+	c := start(t, cluster.Config{})
+	endpoints := c.Endpoints()
+	slices.Reverse(endpoints)
+	g := gatewayStart(t, c, endpoints, "--grpc", "--prefer=first")
+	g.awaitHealthy()
+	newJSONClient(t, g.address, nil, false).mustCall("/v3/maintenance/status", "", fmt.Sprintf(`"member_id":"%d"`, c.Members()[2].ID()))
 }

@@ -57,7 +57,7 @@ type localCall struct {
 	localChannel
 	ctx                 context.Context // As the server's handler sees it.
 	cancel              context.CancelCauseFunc
-	requests, responses chan []byte
+	requests, responses chan mem.BufferSlice
 	err                 error // The result of the handler. It is set before responses is closed.
 }
 
@@ -67,7 +67,7 @@ func (l localChannel) newCall(ctx context.Context) *localCall {
 	if issuer := l.tokens.find(tokenOf(md)); issuer != nil {
 		connectionOf(ctx).logins.Store(issuer)
 	}
-	call := &localCall{localChannel: l, requests: make(chan []byte, 1), responses: make(chan []byte, 1)}
+	call := &localCall{localChannel: l, requests: make(chan mem.BufferSlice, 1), responses: make(chan mem.BufferSlice, 1)}
 	call.ctx, call.cancel = context.WithCancelCause(ctx)
 	return call
 }
@@ -82,22 +82,23 @@ func (c *localCall) run(name string) {
 	}
 }
 
-func (c *localCall) send(to chan<- []byte, m message) error {
+func (c *localCall) send(to chan<- mem.BufferSlice, m message) error {
 	encoded, err := c.codec.Marshal(m)
 	if err != nil {
 		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
 	}
-	defer encoded.Free()
 	select {
-	case to <- encoded.Materialize():
+	case to <- encoded:
 		return nil
 	case <-c.ctx.Done():
+		encoded.Free()
 		return status.FromContextError(c.ctx.Err()).Err()
 	}
 }
 
-func (c *localCall) decode(encoded []byte, m message) error {
-	if err := c.codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(encoded)}, m); err != nil {
+func (c *localCall) decode(encoded mem.BufferSlice, m message) error {
+	defer encoded.Free()
+	if err := c.codec.Unmarshal(encoded, m); err != nil {
 		return status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
 	}
 	return nil
@@ -152,8 +153,8 @@ func (s localServerStream) RecvMsg(m message) error {
 		if !open {
 			return io.EOF
 		}
-		if limit := s.call.config.MaxRequestBytes; len(encoded) > limit {
-			err := status.Errorf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d)", len(encoded), limit)
+		if limit := s.call.config.MaxRequestBytes; encoded.Len() > limit {
+			err := status.Errorf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d)", encoded.Len(), limit)
 			s.call.cancel(err)
 			return err
 		}

@@ -116,6 +116,9 @@ func (b *requestBody) next() (text json.RawMessage, err error) {
 	if b.messages == nil {
 		return nil, io.EOF
 	}
+	if !b.isStream && json.Valid(b.loaded) {
+		return b.loaded, nil // The decoder would copy it twice.
+	}
 	if b.isOpen {
 		b.messages.More() // It waits for the first byte of the next message.
 		b.source.beginMessage()

@@ -140,14 +140,16 @@ func newMarshaler(d dialect) marshaler {
 	}}
 }
 
-// Marshal implements runtime.Marshaler. protojson puts spaces into its output at random, which the older library does
-// not. The messages of a stream come in a map, and have none in any release.
+// Marshal implements runtime.Marshaler. protojson puts spaces into a unary response, which the older library does not.
+// The messages of a stream come in a map, and are the same in every release.
 func (m marshaler) Marshal(v message) ([]byte, error) {
-	encoded, err := m.JSONPb.Marshal(v)
-	if _, isUnary := v.(proto.Message); !isUnary || m.dialect == etcd36 || err != nil {
-		return encoded, err
+	response, isUnary := v.(proto.Message)
+	if !isUnary || m.dialect == etcd36 {
+		return m.JSONPb.Marshal(v)
 	}
-	return json.Marshal(json.RawMessage(encoded))
+	var encoded bytes.Buffer
+	err := (&jsonpb.Marshaler{OrigName: true}).Marshal(&encoded, protoadapt.MessageV1Of(response))
+	return encoded.Bytes(), err
 }
 
 // NewDecoder implements runtime.Marshaler. The generated handlers pass it the request's body.

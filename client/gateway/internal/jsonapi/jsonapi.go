@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -31,6 +32,7 @@ type Config struct {
 	Channel         grpc.ClientConnInterface
 	MaxRequestBytes int          // The limit of Channel, for a request in the protobuf encoding.
 	ToMember        http.Handler // It passes a request to a member as it is.
+	PrefersMember   bool         // The user has chosen which member ToMember takes, so that one gets Status, Defragment and the like.
 
 	// Members returns the endpoints of the members, the healthiest first. Dial connects to one for HTTP/1.1.
 	Members func() []string
@@ -42,6 +44,7 @@ type Config struct {
 // Handler serves every HTTP request that is not a gRPC call.
 type Handler struct {
 	toMember        http.Handler
+	prefersMember   bool
 	maxMessageBytes int
 	access          *accessCache
 	routes          map[dialect]*runtime.ServeMux
@@ -50,7 +53,7 @@ type Handler struct {
 // New returns a handler that has to be closed.
 func New(c Config) *Handler {
 	h := &Handler{
-		toMember: c.ToMember, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
+		toMember: c.ToMember, prefersMember: c.PrefersMember, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
 		access: newAccessCache(memberAsker{c.Members, c.Dial, c.HasGRPC}.ask), routes: make(map[dialect]*runtime.ServeMux),
 	}
 	for _, d := range dialects {
@@ -66,7 +69,7 @@ func (h *Handler) Close() { h.access.close() }
 func newRoutes(d dialect, channel grpc.ClientConnInterface) *runtime.ServeMux {
 	routes := runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, newMarshaler(d)),
-		runtime.WithDisableHTTPMethodOverride(),
+		runtime.WithIncomingHeaderMatcher(runtime.LegacyHeaderMatcher), // etcd takes headers such as Grpc-Metadata-Hasleader.
 		runtime.WithErrorHandler(func(ctx context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, _ http.ResponseWriter, _ *http.Request, err error) {
 			exchangeOf(ctx).err = err
 		}),
@@ -85,19 +88,19 @@ func newRoutes(d dialect, channel grpc.ClientConnInterface) *runtime.ServeMux {
 }
 
 // routeOf returns the path of the generated handler for a request, unless only a member can serve it.
-func routeOf(r *http.Request) (path string, isTranslated bool) {
+func (h *Handler) routeOf(r *http.Request) (path string, isTranslated bool) {
 	path = r.URL.Path
 	if rest, isAlias := strings.CutPrefix(path, "/v3beta/"); isAlias {
 		path = "/v3/" + rest
 	}
-	// Older releases have one route for Hash and HashKV. Neither fails over, because a hash is that of one member.
-	isHash := strings.HasPrefix(path, "/v3/maintenance/hash")
-	return path, r.Method == http.MethodPost && strings.HasPrefix(path, "/v3/") && !isHash
+	// These calls are about one member. Older releases also have a single route for Hash and HashKV.
+	isForOneMember := strings.HasPrefix(path, "/v3/maintenance/hash") || h.prefersMember && strings.HasPrefix(path, "/v3/maintenance/")
+	return path, r.Method == http.MethodPost && strings.HasPrefix(path, "/v3/") && !isForOneMember
 }
 
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	path, isTranslated := routeOf(r)
+	path, isTranslated := h.routeOf(r)
 	if !isTranslated {
 		h.toMember.ServeHTTP(w, r)
 		return
@@ -161,15 +164,16 @@ func dependsOnMember(r *http.Request, a *access, failure *status.Status) bool {
 	return a.hasTLS && r.Header["Accept"] == nil && errors.Is(failure.Err(), rpctypes.ErrGRPCUserEmpty)
 }
 
-// forRoutes returns the request as the generated handlers get it.
+// forRoutes returns the request as the generated handlers get it. It has only the headers that mean something to etcd,
+// because the handlers would forward others too, and log those that they cannot parse.
 func forRoutes(ctx context.Context, r *http.Request, path string, body *requestBody) *http.Request {
-	r, url := r.WithContext(ctx), *r.URL
-	url.Path, r.URL, r.Body = path, &url, body
-	// The handlers forward this header, and etcd recognizes a JSON call by it. It then never takes the certificate of
-	// the connection, which is the gateway's, for the caller's.
-	if accept := r.Header["Accept"]; len(accept) != 1 || accept[0] != "*/*" {
-		r.Header = maps.Clone(r.Header)
-		r.Header["Accept"] = []string{"*/*"}
+	// etcd recognizes a JSON call by this header. It then never takes the certificate of the connection, which is the
+	// gateway's, for the caller's.
+	header := http.Header{"Accept": {"*/*"}}
+	for name, values := range r.Header {
+		if name == "Authorization" || strings.HasPrefix(name, "Grpc-") {
+			header[name] = values
+		}
 	}
-	return r
+	return (&http.Request{Method: r.Method, URL: &url.URL{Path: path}, Header: header, Body: body}).WithContext(ctx)
 }

@@ -25,7 +25,7 @@ var errTooSlow = status.Errorf(codes.DeadlineExceeded,
 
 // maxMessageBytes returns the limit for a request in JSON, whose values are in base64 and whose fields have names.
 func maxMessageBytes(maxRequestBytes int) int {
-	return int(min(2*int64(maxRequestBytes)+64<<10, math.MaxInt32))
+	return int(min(int64(maxRequestBytes)*3/2+64<<10, math.MaxInt32))
 }
 
 // limitedReader applies the limits of size and pace to each message in the body of an HTTP request.
