@@ -17,8 +17,11 @@ const (
 	// An answer that is older than refreshAfter is still used, but starts a new question. No request of a busy client
 	// therefore waits for one. After maxAge, a request does wait.
 	refreshAfter, maxAge = 10 * time.Second, time.Minute
-	// answerWait is how long a request waits for a first answer. A gRPC call waits as long for a connection.
-	answerWait = 7 * time.Second
+	// answerWait is how long a request waits for a first answer, as when the gateway has started before etcd. The relay
+	// holds a client as long.
+	answerWait = 20 * time.Second
+	// questionTimeout outlasts a name lookup whose first DNS server is down.
+	questionTimeout = 7 * time.Second
 	// askPause separates the questions while no member answers.
 	askPause = 100 * time.Millisecond
 	// Clients choose their host and origin, so these limit the memory and the connections that they can cause.
@@ -150,7 +153,7 @@ func (c *accessCache) refresh(s site, e *accessEntry, pause time.Duration) {
 }
 
 func (c *accessCache) askInTurn(s site, pause time.Duration) (*access, error) {
-	ctx, cancel := context.WithTimeout(c.ctx, answerWait)
+	ctx, cancel := context.WithTimeout(c.ctx, questionTimeout)
 	defer cancel()
 	select {
 	case <-time.After(pause):

@@ -2,7 +2,6 @@ package jsonapi
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -17,8 +16,11 @@ import (
 )
 
 const (
-	// nextMemberAfter is how long a member has for its answer before the next one is asked too.
-	nextMemberAfter = 100 * time.Millisecond
+	// firstPatience is how long a member has for its answer before the next one is asked too. It doubles each time.
+	firstPatience = 100 * time.Millisecond
+	// extraAttempts follow when all endpoints have been tried and some are silent. Through a load balancer, another
+	// connection leads to another member.
+	extraAttempts = 4
 	// maxAnswerBytes is far more than the headers and the error that etcd sends.
 	maxAnswerBytes = 64 << 10
 )
@@ -44,29 +46,33 @@ func (a memberAsker) ask(ctx context.Context, s site) (*access, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	members := a.members()
-	answers := make(chan answer, len(members))
+	if len(members) == 0 {
+		return nil, errors.New("no member is known yet")
+	}
+	answers := make(chan answer, len(members)+extraAttempts)
 	var failures []error
-	for asked := 0; len(failures) < len(members); {
-		var impatience <-chan time.Time
-		if asked < len(members) {
-			endpoint := members[asked]
+	for asked, isLate := 0, false; ; {
+		if asked < len(members) || isLate && asked < cap(answers) {
+			endpoint := members[asked%len(members)]
 			asking.Go(func() {
 				access, err := a.askMember(ctx, endpoint, s)
 				answers <- answer{access, err}
 			})
-			asked, impatience = asked+1, time.After(nextMemberAfter)
+			asked++
+		} else if len(failures) == asked {
+			return nil, errors.Join(failures...)
 		}
 		select {
-		case <-impatience:
-		case first := <-answers:
-			if first.err == nil {
-				first.access.isAdmitted = first.access.isAdmitted && a.hasGRPC(ctx)
-				return first.access, nil
+		case <-time.After(firstPatience << min(asked-1, extraAttempts)):
+			isLate = true
+		case next := <-answers:
+			if next.err == nil {
+				next.access.isAdmitted = next.access.isAdmitted && a.hasGRPC(ctx)
+				return next.access, nil
 			}
-			failures = append(failures, first.err)
+			failures, isLate = append(failures, next.err), false
 		}
 	}
-	return nil, cmp.Or(errors.Join(failures...), errors.New("no member is known yet"))
 }
 
 func (a memberAsker) askMember(ctx context.Context, endpoint string, s site) (*access, error) {

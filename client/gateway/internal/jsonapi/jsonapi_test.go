@@ -251,7 +251,7 @@ func TestBusyClientNeverWaitsForAMembersAnswer(t *testing.T) {
 				time.Sleep(time.Second)
 				s.expectPut(fmt.Sprint("with conduct ", c), http.StatusOK, 0)
 			}
-			if n := s.asked.Load() - before; n < 30 || n > 120 {
+			if n := s.asked.Load() - before; n < 30 || n > 240 {
 				s.Errorf("the members were asked %d times in ten minutes", n)
 			}
 		}
@@ -261,7 +261,7 @@ func TestBusyClientNeverWaitsForAMembersAnswer(t *testing.T) {
 func TestAccessFollowsTheMembers(t *testing.T) {
 	onStage(t, func(s *stage) {
 		s.set(freezes, admits)
-		s.expectPut("the first member is frozen", http.StatusOK, nextMemberAfter)
+		s.expectPut("the first member is frozen", http.StatusOK, firstPatience)
 		s.set(refuses, refuses)
 		time.Sleep(refreshAfter + time.Second)
 		s.expectPut("the request that causes the next question", http.StatusOK, 0)
@@ -273,6 +273,17 @@ func TestAccessFollowsTheMembers(t *testing.T) {
 		s.set(hangsUp, hangsUp)
 		time.Sleep(maxAge + time.Second)
 		s.expect("the members no longer serve HTTP", 1, "/v3/kv/put", nil, http.StatusServiceUnavailable, "does not serve HTTP", 0)
+	})
+}
+
+func TestSilentEndpointIsAskedAgain(t *testing.T) {
+	onStage(t, func(s *stage) {
+		s.set(freezes, freezes)
+		time.AfterFunc(2*firstPatience, func() { s.set(admits, freezes) }) // A load balancer comes to a working member.
+		s.expectPut("the third connection is answered", http.StatusOK, 3*firstPatience)
+		s.set(freezes, freezes)
+		time.Sleep(maxAge + time.Second)
+		s.expectPut("the old answer is used if there is no other", http.StatusOK, questionTimeout)
 	})
 }
 
