@@ -130,10 +130,10 @@ func (c Config) discoveryMode() discovery.Mode {
 	return discovery.Auto
 }
 
-func (c Config) forRelay(dial func(context.Context, string) (net.Conn, error)) relay.Config {
+func (c Config) forRelay(dial func(context.Context, string) (net.Conn, error), onLimit func()) relay.Config {
 	r := relay.Config{
 		Prefer: relay.Prefer(c.Prefer), RetryDelay: c.RetryDelay, DialTimeout: c.DialTimeout, StallTolerance: c.StallTolerance,
-		MaxConnections: c.MaxConnections, Dial: dial, Credentials: c.Credentials,
+		MaxConnections: c.MaxConnections, OnLimit: onLimit, Dial: dial, Credentials: c.Credentials,
 	}
 	if c.GRPC != nil {
 		r.MemberTLS = c.GRPC.MemberTLS

@@ -121,7 +121,7 @@ func newGateway(c Config, lis net.Listener) *gateway {
 		slots: semaphore.NewWeighted(int64(c.MaxConnections)), overLimit: rate.Sometimes{Interval: logInterval},
 	}
 	g.dial, g.log = g.dialMember, slog.Default()
-	g.relay = relay.New(c.forRelay(g.dial))
+	g.relay = relay.New(c.forRelay(g.dial, g.noteRefusal))
 	g.views = newPublisher(g.relay, c.Prefer, g.log)
 	return g
 }

@@ -37,8 +37,12 @@ type httpServer struct {
 // httpClient is the connection of one client.
 type httpClient struct {
 	net.Conn
+	sniffed  net.Conn // What package forward has wrapped.
 	toMember func() *relay.HTTPClient
 }
+
+// CloseWrite passes a half-close on.
+func (c httpClient) CloseWrite() error { return mux.CloseWrite(c.sniffed) }
 
 type httpClientKey struct{}
 
@@ -80,7 +84,7 @@ func (s *httpServer) run(ctx context.Context) {
 
 // serve returns when the connection has ended.
 func (s *httpServer) serve(conn net.Conn) {
-	client := httpClient{forward.Count(conn), sync.OnceValue(s.relay.NewHTTPClient)}
+	client := httpClient{forward.Count(conn), conn, sync.OnceValue(s.relay.NewHTTPClient)}
 	s.handoff.Serve(client)
 	client.toMember().Close()
 }

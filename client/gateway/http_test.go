@@ -112,11 +112,15 @@ func (g mixedGateway) openStream(method string) *http.Response {
 }
 
 func TestMixedConnectionKeepsTheConnectionLimit(t *testing.T) {
+	logged := captureLog(t)
 	g := startMixedGateway(t, 2)
 	g.expect("/v3/watch", http.StatusOK)
 	g.expect("/v3/watch", http.StatusOK)
 	if text, _ := io.ReadAll(g.expect("/v3/watch", http.StatusServiceUnavailable).Body); !bytes.Contains(text, []byte("--max-connections")) {
 		t.Errorf("the refusal says %q", text)
+	}
+	if g.stop(); !strings.Contains(logged.String(), "connection limit reached") {
+		t.Errorf("the log says:\n%s", logged)
 	}
 }
 
@@ -152,6 +156,19 @@ func TestMixedConnectionKeepsTheHeaderLimit(t *testing.T) {
 	g.expect("/health", http.StatusOK)
 	if response, err := g.get("/health", http.Header{"Large": {strings.Repeat("x", 2*forward.MaxHeaderBytes)}}); err == nil && response.StatusCode == http.StatusOK {
 		t.Error("a large header was accepted")
+	}
+}
+
+// A client that reads to the end must not get a reset for the bytes that the server has not read.
+func TestLargeHeaderOfHTTP1GetsItsStatus(t *testing.T) {
+	g := startMixedGateway(t, 10)
+	g.client = &http.Transport{TLSClientConfig: g.client.TLSClientConfig}
+	response, err := g.get("/health", http.Header{"Large": {strings.Repeat("x", 4*forward.MaxHeaderBytes)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadAll(response.Body); err != nil || response.StatusCode != http.StatusRequestHeaderFieldsTooLarge {
+		t.Errorf("got %s, %v", response.Status, err)
 	}
 }
 

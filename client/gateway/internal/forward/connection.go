@@ -45,7 +45,8 @@ func connectionOf(ctx context.Context) *connection {
 
 type login struct{ user, token string }
 
-// logins are the latest of one caller. No token ever passes to another caller, or to another user.
+// logins are the latest of one caller. Clients that share a connection, as behind a proxy, count as one.
+// No token ever passes to another caller, or to another user.
 type logins struct {
 	mu      sync.Mutex
 	recent  []login // Newest first.

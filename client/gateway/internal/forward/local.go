@@ -154,7 +154,7 @@ func (s localServerStream) RecvMsg(m message) error {
 			return io.EOF
 		}
 		if limit := s.call.config.MaxRequestBytes; encoded.Len() > limit {
-			err := status.Errorf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d)", encoded.Len(), limit)
+			err := status.Errorf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d): send less, or raise the gateway's --max-request-bytes", encoded.Len(), limit)
 			s.call.cancel(err)
 			return err
 		}

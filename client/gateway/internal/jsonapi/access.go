@@ -12,7 +12,8 @@ import (
 )
 
 // etcd refuses JSON that it would serve as gRPC: for a host outside --host-whitelist, with --enable-grpc-gateway=false,
-// and for a client certificate with a common name. None of that shows in gRPC, so we ask a member, and keep its answer.
+// and for a client certificate with a common name. None of that shows in gRPC, so we send a member a harmless request,
+// the question (ask.go), and keep its answer.
 const (
 	// An answer that is older than refreshAfter is still used, but starts a new question. No request of a busy client
 	// therefore waits for one. After maxAge, a request does wait.

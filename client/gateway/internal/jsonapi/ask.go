@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -39,7 +40,7 @@ type answer struct {
 	err    error
 }
 
-// ask returns the first answer of any member, or the errors of all.
+// ask returns the first answer of any member, or why there is none.
 func (a memberAsker) ask(ctx context.Context, s site) (*access, error) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -60,7 +61,7 @@ func (a memberAsker) ask(ctx context.Context, s site) (*access, error) {
 			})
 			asked++
 		} else if len(failures) == asked {
-			return nil, errors.Join(failures...)
+			return nil, mostHopeful(failures)
 		}
 		select {
 		case <-time.After(firstPatience << min(asked-1, extraAttempts)):
@@ -73,6 +74,11 @@ func (a memberAsker) ask(ctx context.Context, s site) (*access, error) {
 			failures, isLate = append(failures, next.err), false
 		}
 	}
+}
+
+// mostHopeful returns [errNoHTTP] only if that is the failure of every member.
+func mostHopeful(failures []error) error {
+	return failures[max(slices.IndexFunc(failures, func(err error) bool { return !errors.Is(err, errNoHTTP) }), 0)]
 }
 
 func (a memberAsker) askMember(ctx context.Context, endpoint string, s site) (*access, error) {

@@ -23,7 +23,7 @@ type requestBody struct {
 	r        *http.Request
 	source   limitedReader
 	isStream bool // The method takes any number of messages.
-	isOpen   bool
+	isOpen   bool // Messages are read as they arrive, instead of beforehand.
 	endCall  context.CancelFunc
 	loaded   []byte
 
@@ -80,7 +80,10 @@ func (b *requestBody) closeAfterResponse() {
 // refuse responds to a body that could not be loaded. It then discards the rest of a large one for a while, because
 // many clients read nothing before they have sent everything, and would see only a broken connection.
 func (b *requestBody) refuse(d dialect, err error) {
-	refusal := d.statusOf(err)
+	refusal, isBeyondLimit := status.FromError(err)
+	if !isBeyondLimit {
+		refusal = status.New(codes.InvalidArgument, err.Error())
+	}
 	b.closeAfterResponse()
 	d.writeError(b.w, refusal)
 	if refusal.Code() == codes.ResourceExhausted && b.r.ProtoMajor == 1 && b.source.control.Flush() == nil {

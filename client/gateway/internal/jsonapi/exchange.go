@@ -20,7 +20,7 @@ type message = any
 
 // exchange records how far a generated handler has got with one request. The handler's goroutine writes it.
 type exchange struct {
-	hasCalled    bool // The request has become a gRPC call.
+	hasCalled    bool // The request has become a gRPC call. Until then, a member can safely be given it.
 	isStream     bool
 	hasResponded bool  // The stream has delivered a message, so the HTTP status has been sent.
 	err          error // It has not been written yet, because its form depends on the release.

@@ -107,7 +107,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch access, err := h.access.of(r); {
 	case err != nil:
-		etcd35.writeError(w, status.Convert(err)) // Its errors have the fields of every release.
+		etcd35.writeError(w, status.Convert(err)) // The dialect is not known. The errors of 3.5 have the fields of all.
 	case !access.isAdmitted:
 		h.toMember.ServeHTTP(w, r)
 	default:

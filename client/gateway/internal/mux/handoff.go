@@ -64,3 +64,6 @@ func (c *notifyingConn) Close() error {
 	defer c.onClose()
 	return c.Conn.Close()
 }
+
+// CloseWrite passes a half-close on.
+func (c *notifyingConn) CloseWrite() error { return CloseWrite(c.Conn) }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"slices"
@@ -99,4 +100,16 @@ func (c *sniffedConn) Read(p []byte) (int, error) {
 		c.unread = nil // The connection may last, and an empty slice would keep the buffer.
 	}
 	return n, nil
+}
+
+// CloseWrite passes a half-close on.
+func (c *sniffedConn) CloseWrite() error { return CloseWrite(c.Conn) }
+
+// CloseWrite ends the sending half of a connection, if that is possible. An HTTP server does so after it has refused a
+// request that it has not read, so that the client gets the whole response before the reset.
+func CloseWrite(conn net.Conn) error {
+	if halves, ok := conn.(interface{ CloseWrite() error }); ok {
+		return halves.CloseWrite()
+	}
+	return errors.ErrUnsupported
 }

@@ -66,6 +66,9 @@ func (r *Relay) dialForHTTP(ctx context.Context) (net.Conn, error) {
 	waiting, cancel := context.WithTimeout(ctx, slotWait)
 	defer cancel()
 	if r.httpSlots.Acquire(waiting, 1) != nil {
+		if ctx.Err() == nil {
+			r.config.OnLimit()
+		}
 		return nil, errConnectionLimit
 	}
 	c, err := r.connect(ctx, nil)

@@ -31,6 +31,7 @@ type Config struct {
 	DialTimeout    time.Duration // For one member, without the name lookup. Zero means one second.
 	StallTolerance time.Duration // That of the prober whose view the relay gets.
 	MaxConnections int           // To members, for all that [HTTPClient] passes on.
+	OnLimit        func()        // It is called for each request that is refused at that limit.
 
 	Dial        func(ctx context.Context, address string) (net.Conn, error)
 	Credentials credentials.TransportCredentials // The relay fetches the members' certificates with these.
