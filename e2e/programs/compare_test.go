@@ -1,0 +1,282 @@
+//go:build acceptance && linux
+
+package programs
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+)
+
+const (
+	stallLength = time.Second
+
+	// aftermath is how long the record continues after a fault, so that it shows what the repair costs.
+	aftermath = 2 * time.Second
+
+	// These bound a wait through the gateway while a follower is faulty, with room for a busy machine. Watches and
+	// calls for one key fail over in about 0.3 s. Reading a range takes about 0.6 s, and a reload adds its own time.
+	fastFailover = time.Second
+	slowFailover = 2 * time.Second
+
+	// reloadInterval is the pause between the changes for a program that reloads its configuration after each.
+	reloadInterval = 200 * time.Millisecond
+
+	// electionTime is what a change of leader can add: etcd's longest election timeout, and its retry of pending reads.
+	electionTime = 3 * time.Second
+
+	// maxAttempts is how often a fault is played while only the timing is wrong. A loss or a failure counts at once.
+	maxAttempts = 3
+
+	// waitTolerance is how much longer than the direct run the gateway may wait, as in the seeded search.
+	waitTolerance = time.Second
+)
+
+// program says how to run one of the page's programs.
+type program struct {
+	// start returns when the instance does its work.
+	start func(*instance)
+
+	// stream is the method of the stream that the program keeps open. Without one, its calls go to all members in turn.
+	stream string
+
+	// cutLength is long enough for the program's own timeouts to fire.
+	cutLength time.Duration
+
+	// failoverLimit is fastFailover or slowFailover.
+	failoverLimit time.Duration
+
+	// short names the faults that also run with -short.
+	short []string
+}
+
+// fault is done to the target, which is the member that both instances use.
+type fault struct {
+	name   string
+	inject func(*pair)
+
+	hitsLeader bool // The target leads. Otherwise it is a follower.
+	cuts       bool // The target stays without a quorum for so long that the direct instance must notice.
+	elects     bool // The cluster changes its leader, which delays any client and can fail a write in flight.
+}
+
+var faults = []fault{
+	{name: "stall", inject: func(p *pair) { p.stall(p.target) }},
+	{name: "follower-cut", inject: (*pair).cut, cuts: true},
+	{name: "leader-cut", inject: (*pair).cut, hitsLeader: true, cuts: true, elects: true},
+	{name: "rolling-restart", inject: (*pair).restartAll, elects: true},
+}
+
+// pair is a program that runs through the gateway and direct, with both streams at one member.
+type pair struct {
+	*stage
+	program        program
+	target         *cluster.Member
+	behind, direct *instance
+	elections      uint64 // So many terms have begun during the cut.
+}
+
+// compare runs a program through each fault, on a new cluster each.
+func compare(t *testing.T, prog program) {
+	t.Parallel()
+	for _, f := range faults {
+		if testing.Short() && !slices.Contains(prog.short, f.name) {
+			continue
+		}
+		t.Run(f.name, func(t *testing.T) {
+			t.Parallel()
+			for attempt, again := 1, true; again; attempt++ {
+				again = false
+				t.Run(strconv.Itoa(attempt), func(t *testing.T) {
+					p := startPair(t, prog, cluster.Config{})
+					p.aim(f.hitsLeader)
+					direct, behind := p.play(f.inject)
+					if doubt := p.judge(f, direct, behind); doubt != nil {
+						t.Log(doubt)
+						again = !t.Failed() && attempt < maxAttempts
+						if !again {
+							t.Fail()
+						}
+					}
+				})
+			}
+		})
+	}
+}
+
+// startPair lets the gateway choose the target, and then steers the direct instance to it.
+func startPair(t *testing.T, prog program, cfg cluster.Config) *pair {
+	p := &pair{stage: newStage(t, cfg), program: prog}
+	p.startGateway()
+	p.behind = p.newInstance("behind", p.address)
+	prog.start(p.behind)
+	p.await("a member has the stream of the gateway", func() bool {
+		members := p.cluster.Members()
+		i := slices.IndexFunc(members, func(m *cluster.Member) bool { return p.hasStreams(m, 1) })
+		p.target = members[max(i, 0)]
+		return i >= 0
+	})
+
+	// Clients in Python take the first endpoint. clientv3 takes any that it can reach.
+	p.direct = p.newInstance("direct", hostPorts(append([]*cluster.Member{p.target}, p.others(p.target)...))...)
+	p.setFaultAtOthers(cluster.ClientHost, cluster.Fault{Drop: true})
+	prog.start(p.direct)
+	holdsWithin(t.Context(), patience, func() bool { return p.hasStreams(p.target, 2) }) // Otherwise aim mends it.
+	p.setFaultAtOthers(cluster.ClientHost, cluster.Fault{})
+	return p
+}
+
+func hostPorts(members []*cluster.Member) (addresses []string) {
+	for _, m := range members {
+		addresses = append(addresses, strings.TrimPrefix(m.Endpoint(), "http://"))
+	}
+	return addresses
+}
+
+func (p *pair) hasStreams(m *cluster.Member, n int) bool {
+	return p.program.stream == "" || p.streams(m, p.program.stream) == n
+}
+
+// setFaultAtOthers applies a fault to what a host sends to the members that are not the target.
+func (p *pair) setFaultAtOthers(host string, f cluster.Fault) {
+	for _, m := range p.others(p.target) {
+		must(p, p.cluster.Network().Set(host, m.Name, f))
+	}
+}
+
+// aim returns when the target has its role and both streams, and both instances work.
+func (p *pair) aim(leads bool) {
+	p.await("one member has both streams and its role", func() bool {
+		if !p.hasStreams(p.target, 2) && !p.reunite() {
+			return false
+		}
+		p.setRole(leads)
+		// A write that the change of roles has dropped takes up to 7 s to fail, which must not count against the fault.
+		settled := time.Now()
+		p.await("both instances work", func() bool { return p.direct.worksSince(settled) && p.behind.worksSince(settled) })
+		p.awaitHealthy()
+		return (p.leader() == p.target) == leads && p.hasStreams(p.target, 2)
+	})
+}
+
+// reunite finds a new target after a stream has moved, which a busy machine can cause. It lets the gateway reach
+// one member at a time, until that member has both streams.
+func (p *pair) reunite() bool {
+	for _, m := range p.cluster.Members() {
+		if p.hasStreams(m, 0) {
+			continue
+		}
+		p.target = m
+		p.setFaultAtOthers(gatewayHost, cluster.Fault{Drop: true})
+		united := holdsWithin(p.Context(), slowFailover, func() bool { return p.hasStreams(m, 2) })
+		p.setFaultAtOthers(gatewayHost, cluster.Fault{})
+		p.awaitHealthy()
+		if united {
+			return true
+		}
+	}
+	return false
+}
+
+// setRole makes the target the leader or a follower.
+func (p *pair) setRole(leads bool) {
+	switch {
+	case leads:
+		must(p, p.cluster.Transfer(p.setupContext(), p.target))
+	case p.leader() == p.target:
+		must(p, p.cluster.Transfer(p.setupContext(), p.others(p.target)[0]))
+	}
+	time.Sleep(time.Second) // No member is ejected just after an election.
+}
+
+// play injects a fault, and returns and prints what it has cost both instances.
+func (p *pair) play(inject func(*pair)) (direct, behind figures) {
+	began := time.Now()
+	inject(p)
+	time.Sleep(aftermath)
+	ended := time.Now()
+	p.behind.stopFeed()
+	p.direct.stopFeed()
+	behind, direct = p.behind.measure(began, ended), p.direct.measure(began, ended)
+	p.Logf("direct:  %v", direct)
+	p.Logf("gateway: %v", behind)
+	return direct, behind
+}
+
+func (s *stage) stall(m *cluster.Member) {
+	must(s, m.Etcd().Freeze())
+	time.Sleep(stallLength)
+	must(s, m.Etcd().Thaw())
+}
+
+func (p *pair) cut() {
+	term := p.majorityTerm()
+	must(p, p.cluster.SetPeerFault(p.target, cluster.Fault{Drop: true}))
+	time.Sleep(p.program.cutLength)
+	p.elections = p.majorityTerm() - term
+	if healthy := strings.Count(p.gatewayPage("/health"), " healthy"); healthy > 2 {
+		p.Errorf("the gateway finds %d members healthy while %s is cut off", healthy, p.target.Name)
+	}
+	must(p, p.cluster.SetPeerFault(p.target, cluster.Fault{}))
+}
+
+// majorityTerm returns the raft term of the members that a cut leaves together.
+func (p *pair) majorityTerm() uint64 {
+	resp, err := p.others(p.target)[0].Client().Get(p.setupContext(), "term")
+	must(p, err)
+	return resp.Header.RaftTerm
+}
+
+// restartAll stops and starts each member, without a drain. The target is first, and the leader last.
+func (p *pair) restartAll() {
+	leader := p.leader()
+	follower := slices.DeleteFunc(p.others(leader), func(m *cluster.Member) bool { return m == p.target })[0]
+	for _, m := range []*cluster.Member{p.target, follower, leader} {
+		m.Etcd().Stop(setupTimeout)
+		must(p, m.Start())
+		must(p, m.Ready(p.setupContext()))
+		p.awaitHealthy()
+		time.Sleep(aftermath) // Direct clients reconnect with a backoff.
+	}
+}
+
+// lostOneWrite reports whether a write is all that has failed. A program has one in flight, and chance
+// decides whose a change of leader drops.
+func (f figures) lostOneWrite() bool { return len(f.failures) == 1 && f.failures[0].activity == writes }
+
+// judge fails the test if the program has done worse through the gateway. A direct instance can do very badly,
+// so the gateway must also keep within fixed limits. It returns what chance or a busy machine can explain.
+func (p *pair) judge(f fault, direct, behind figures) error {
+	for _, loss := range behind.losses {
+		p.Errorf("through the gateway, %s", loss)
+	}
+	if p.elections > 1 {
+		return errors.New("a split vote has prolonged the election, so timeouts and waits say nothing about the gateway")
+	}
+
+	maxFailures, maxWait := 0, p.program.failoverLimit
+	if f.elects {
+		maxFailures, maxWait = min(len(direct.failures), 1), maxWait+electionTime
+	}
+	if f.elects && maxFailures == 0 && behind.lostOneWrite() {
+		p.Log("the handover has dropped a write through the gateway, which is an exception in docs/guarantees.md")
+		maxFailures = 1
+		delete(behind.waits, writes)
+	}
+	if len(behind.failures) > maxFailures {
+		p.Errorf("%d failures through the gateway, want at most %d", len(behind.failures), maxFailures)
+	}
+	if maxWait = min(maxWait, direct.longestWait()+waitTolerance); behind.longestWait() >= maxWait {
+		return fmt.Errorf("a wait of %v through the gateway, want under %v", behind.longestWait(), maxWait)
+	}
+	if f.cuts && direct.longestWait() < p.program.failoverLimit {
+		return fmt.Errorf("the direct instance has waited only %v, so the cut has missed it", direct.longestWait())
+	}
+	return nil
+}

@@ -1,0 +1,18 @@
+//go:build acceptance
+
+// Package programs tests unchanged programs behind "quorumshim gateway --grpc", with the configurations of
+// docs/programs.md. Each program runs twice on one cluster, direct and through the gateway, and both meet the same fault.
+//
+//	.ci/run programs
+//
+// That step installs the programs and sets these variables. A test whose variable is not set is skipped.
+//
+//	QUORUMWISE_PYTHON    a Python that has the module etcd3gw
+//	QUORUMWISE_PATRONI   a directory into which Debian's Patroni and PostgreSQL are unpacked
+//	QUORUMWISE_VAULT     the program vault
+//	QUORUMWISE_COREDNS   the program coredns
+//	QUORUMWISE_TRAEFIK   the program traefik
+//
+// QUORUMWISE_QUORUMSHIM and QUORUMWISE_WATCH_ETCD name programs to run instead of the built-in quorumshim and etcd.
+// With -short, only the short cases of the JSON API run. With -v, the tests print their figures.
+package programs
