@@ -153,24 +153,26 @@ func TestWatchSurvivesCompactionDuringAStall(t *testing.T) {
 	w.mustDeliver(w.events, "quiet")
 }
 
-// Only a read of the key can show what happened between the crash and the compaction.
+// Only a read of the key can show what happened between the crash and the compaction. The watch gets the events
+// instead if it leaves the frozen member first, as it can on a slow machine, so the test needs virtual time.
 func TestWatchOfOneKeySurvivesCompactionDuringACrash(t *testing.T) {
-	t.Parallel()
-	w := startWatchTest(t, cluster.Config{})
-	changed := w.app.Watch(t.Context(), "other")
-	must(t, w.follower.Etcd().Freeze())
-	w.compact(0)
-	for _, m := range slices.DeleteFunc(w.cluster.Members(), func(m *cluster.Member) bool { return m == w.follower }) {
-		eventually(t, setupTimeout, m.Name+" has applied the compaction", func() bool {
-			_, err := m.Client().Get(t.Context(), "other", clientv3.WithRev(1), clientv3.WithSerializable())
-			return errors.Is(err, rpctypes.ErrCompacted)
-		})
-	}
-	w.follower.Etcd().Kill()
-	if r := w.next(changed); !errors.Is(r.Err(), rpctypes.ErrCompacted) {
-		t.Errorf("the watch that missed events got %v (%v), want ErrCompacted", r.Events, r.Err())
-	}
-	w.mustDeliver(w.events, "quiet")
+	simulate(t, func(t *testing.T) {
+		w := startWatchTest(t, cluster.Config{})
+		changed := w.app.Watch(t.Context(), "other")
+		must(t, w.follower.Etcd().Freeze())
+		w.compact(0)
+		for _, m := range slices.DeleteFunc(w.cluster.Members(), func(m *cluster.Member) bool { return m == w.follower }) {
+			eventually(t, setupTimeout, m.Name+" has applied the compaction", func() bool {
+				_, err := m.Client().Get(t.Context(), "other", clientv3.WithRev(1), clientv3.WithSerializable())
+				return errors.Is(err, rpctypes.ErrCompacted)
+			})
+		}
+		w.follower.Etcd().Kill()
+		if r := w.next(changed); !errors.Is(r.Err(), rpctypes.ErrCompacted) {
+			t.Errorf("the watch that missed events got %v (%v), want ErrCompacted", r.Events, r.Err())
+		}
+		w.mustDeliver(w.events, "quiet")
+	})
 }
 
 func TestWatchSurvivesAnExpiredToken(t *testing.T) {
