@@ -62,6 +62,11 @@ type accessEntry struct {
 	inFlight chan struct{} // It is closed when the current question ends, and nil without one.
 }
 
+// needsQuestion reports whether the answer is missing or old, and no member is being asked for a new one.
+func (e *accessEntry) needsQuestion(age time.Duration) bool {
+	return e.inFlight == nil && (e.access == nil || age > refreshAfter)
+}
+
 func newAccessCache(ask func(context.Context, site) (*access, error)) *accessCache {
 	c := &accessCache{ask: ask, questions: make(chan struct{}, maxQuestions), entries: make(map[site]*accessEntry)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -119,7 +124,7 @@ func (c *accessCache) lookUp(s site) (_ *access, next <-chan struct{}, reason er
 		c.entries[s] = e
 	}
 	age := time.Since(e.asked)
-	if (e.access == nil || age > refreshAfter) && e.inFlight == nil && c.ctx.Err() == nil {
+	if e.needsQuestion(age) && c.ctx.Err() == nil {
 		e.inFlight = make(chan struct{})
 		c.asking.Go(func() { c.refresh(s, e, askPause-min(age, askPause)) })
 	}

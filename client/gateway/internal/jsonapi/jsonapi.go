@@ -132,8 +132,7 @@ func (h *Handler) translate(w http.ResponseWriter, r *http.Request, path string,
 	x := &exchange{}
 	h.routes[d].ServeHTTP(w, forRoutes(withExchange(ctx, x), r, path, body))
 
-	failure := status.Convert(x.err)
-	if x.err != nil && (!x.hasCalled || !x.isStream && dependsOnMember(r, a, failure)) {
+	if isLeftToMember(r, a, x) {
 		clear(w.Header())
 		h.toMember.ServeHTTP(w, body.replay())
 		return
@@ -145,10 +144,21 @@ func (h *Handler) translate(w http.ResponseWriter, r *http.Request, path string,
 		d.writeStreamError(w, d.statusOf(fault), x.hasResponded)
 	case x.err == nil:
 	case x.isStream:
-		d.writeStreamError(w, failure, x.hasResponded)
+		d.writeStreamError(w, status.Convert(x.err), x.hasResponded)
 	default:
-		d.writeError(w, failure)
+		d.writeError(w, status.Convert(x.err))
 	}
+}
+
+// isLeftToMember reports whether a member has to answer a request that the generated handlers have failed.
+func isLeftToMember(r *http.Request, a *access, x *exchange) bool {
+	switch {
+	case x.err == nil:
+		return false
+	case !x.hasCalled: // The route is unknown, or the request could not be decoded.
+		return true
+	}
+	return !x.isStream && dependsOnMember(r, a, status.Convert(x.err))
 }
 
 // dependsOnMember reports whether the response to a failed call is one that only a member knows. These errors show that
