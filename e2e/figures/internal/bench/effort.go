@@ -25,6 +25,7 @@ type effort struct {
 	requests         float64 // gRPC calls and streams that were started
 	messages         float64 // gRPC messages received, including those on open streams
 	ejections        int     // of a member by a client
+	machine          machineUse
 }
 
 func (e effort) perSecond(n float64) string { return fmt.Sprintf("%.0f", n/e.elapsed.Seconds()) }
@@ -38,16 +39,17 @@ func (b *testbed) effortDuring(ctx context.Context, clients *runningFleet, do fu
 	if err != nil {
 		return effort{}, err
 	}
+	ticks := readMachineTicks()
 	if err := do(); err != nil {
 		return effort{}, err
 	}
-	elapsed := time.Since(start)
+	elapsed, machine := time.Since(start), readMachineTicks().useSince(ticks)
 	after, err := b.totalEffort(ctx, clients)
 	return effort{
 		elapsed: elapsed, etcdCPU: after.etcdCPU - before.etcdCPU, shimCPU: after.shimCPU - before.shimCPU,
 		clientCPU: after.clientCPU - before.clientCPU,
 		requests:  after.requests - before.requests, messages: after.messages - before.messages,
-		ejections: after.ejections - before.ejections,
+		ejections: after.ejections - before.ejections, machine: machine,
 	}, err
 }
 

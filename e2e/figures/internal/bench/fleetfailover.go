@@ -30,12 +30,14 @@ func (r fleetRow) String() string {
 	return fmt.Sprintf("%d, %v", r.clients, r.shims)
 }
 
-// The calls of the rows with shims include the shims' own.
+// The calls of the rows with shims include the shims' own. Their sizes ascend, to show where a machine saturates.
 var fleetRows = []fleetRow{
 	{clients: 100, maxCalls: 0.5},
 	{100, 0, true, 3, time.Second},
 	{300, 0, true, 3, 1500 * time.Millisecond},
 	{300, 3, true, 0.5, 700 * time.Millisecond},
+	{500, 3, true, 0.5, 1500 * time.Millisecond},
+	{700, 3, true, 0.5, 1500 * time.Millisecond},
 	{1000, 3, true, 0.5, 1500 * time.Millisecond},
 }
 
@@ -45,26 +47,39 @@ type fleetRun struct {
 	steady         effort
 	stranded       float64 // watches on the partitioned follower
 	delivery       time.Duration
-	wrongEjections int // of healthy members, since the start
+	wrongEjections int        // of healthy members, since the start
+	failoverUse    machineUse // from the partition until the last watch has delivered
 }
 
+// peakUse is the use of the machine in the busier of the run's two measurements.
+func (run fleetRun) peakUse() machineUse { return max(run.steady.machine, run.failoverUse) }
+
 // Fleet measures what many clients cost at rest, and how long it takes until all of their watches have left
-// a partitioned follower. It returns an error if a median exceeds its limit, or a healthy member is ejected.
+// a partitioned follower. It returns an error if a median exceeds its limit, or a healthy member is ejected,
+// unless the machine was saturated.
 func Fleet(ctx context.Context, c Config) error {
 	rows, err := selectRows(c.Only, fleetRows)
 	if err != nil || c.Runs == 0 {
 		return err
 	}
-	fmt.Fprintf(c.Out, "Medians of %d runs; the ejections are their sum.\n\n", c.Runs)
+	fmt.Fprintf(c.Out, "Medians of %d runs; the ejections are their sum.\n", c.Runs)
+	explainSaturation(c.Out)
 	printHeader(c.Out, 1, "Clients", "All started after", "Calls a second per client", "CPU of members", "of shims", "of clients",
-		"Watches on the follower", "The last delivers after", "Healthy members ejected")
+		"Machine at rest", "in the failover", "Watches on the follower", "The last delivers after", "Healthy members ejected")
 	var violations []error
+	largest := 0
 	for _, row := range rows {
 		runs, err := repeat(ctx, c, func(ctx context.Context, dir string) (fleetRun, error) { return row.run(ctx, dir, c.startEvery()) })
 		if err != nil {
 			return fmt.Errorf("%s: %w", row, err)
 		}
 		violations = append(violations, row.print(c.Out, runs))
+		if use := median(runs, fleetRun.peakUse); row.shims > 0 && use > 0 && !use.saturated() {
+			largest = max(largest, row.clients)
+		}
+	}
+	if largest > 0 {
+		fmt.Fprintf(c.Out, "\nThe largest of these fleets with shims that does not saturate the machine has %d clients.\n", largest)
 	}
 	return errors.Join(violations...)
 }
@@ -77,23 +92,28 @@ func (r fleetRow) print(out io.Writer, runs []fleetRun) error {
 	}
 	calls := median(runs, func(run fleetRun) float64 { return run.steady.requests / run.steady.elapsed.Seconds() }) / float64(r.clients)
 	delivery := median(runs, func(run fleetRun) time.Duration { return run.delivery })
+	atRest := median(runs, func(run fleetRun) machineUse { return run.steady.machine })
+	use := median(runs, fleetRun.peakUse)
 	stranded, delivered := "-", "-"
 	if r.watch {
 		stranded = fmt.Sprint(median(runs, func(run fleetRun) float64 { return run.stranded }))
-		delivered = fmt.Sprintf("%.2f s", delivery.Seconds())
+		delivered = use.mark(fmt.Sprintf("%.2f s", delivery.Seconds()))
 	}
-	ejections := 0
+	var ejections tally
 	for _, run := range runs {
-		ejections += run.wrongEjections
+		ejections.add(run.wrongEjections, run.peakUse())
 	}
 	printRow(out, r.String(),
-		fmt.Sprintf("%.1f s", median(runs, func(run fleetRun) time.Duration { return run.startUp }).Seconds()),
-		fmt.Sprintf("%.2f", calls),
+		use.mark(fmt.Sprintf("%.1f s", median(runs, func(run fleetRun) time.Duration { return run.startUp }).Seconds())),
+		atRest.mark(fmt.Sprintf("%.2f", calls)),
 		cpu(func(e effort) time.Duration { return e.etcdCPU }),
 		cpu(func(e effort) time.Duration { return e.shimCPU }),
 		cpu(func(e effort) time.Duration { return e.clientCPU }),
-		stranded, delivered, fmt.Sprint(ejections))
-	if calls > r.maxCalls || delivery > r.maxDelivery || ejections > 0 {
+		atRest.String(), median(runs, func(run fleetRun) machineUse { return run.failoverUse }).String(),
+		stranded, delivered, ejections.String())
+	tooManyCalls := calls > r.maxCalls && !atRest.saturated()
+	tooSlow := delivery > r.maxDelivery && !use.saturated()
+	if tooManyCalls || tooSlow || ejections.unsaturated > 0 {
 		return fmt.Errorf("%s: want at most %v calls, delivery within %v and no healthy member ejected", r, r.maxCalls, r.maxDelivery)
 	}
 	return nil
@@ -141,7 +161,7 @@ func (run *fleetRun) partition(ctx context.Context, b *testbed, p *runningFleet)
 	if err != nil {
 		return err
 	}
-	began := time.Now()
+	began, ticks := time.Now(), readMachineTicks()
 	if err := isolate(b, victim); err != nil {
 		return err
 	}
@@ -151,7 +171,7 @@ func (run *fleetRun) partition(ctx context.Context, b *testbed, p *runningFleet)
 	if err := p.awaitLines(ctx, time.Minute); err != nil {
 		return fmt.Errorf("not every watch has delivered: %w", err)
 	}
-	run.delivery = time.Since(began)
+	run.delivery, run.failoverUse = time.Since(began), readMachineTicks().useSince(ticks)
 	clock.Sleep(ctx, aftermath)
 	p.kill() // The two counts must see the same logs.
 	all, errAll := p.ejections("")
