@@ -55,8 +55,12 @@ func (b *testbed) effortDuring(ctx context.Context, clients *runningFleet, do fu
 
 // effortInWindow measures the effort over costWindow.
 func (b *testbed) effortInWindow(ctx context.Context, clients *runningFleet) (effort, error) {
+	return b.effortFor(ctx, clients, costWindow)
+}
+
+func (b *testbed) effortFor(ctx context.Context, clients *runningFleet, window time.Duration) (effort, error) {
 	return b.effortDuring(ctx, clients, func() error {
-		clock.Sleep(ctx, costWindow)
+		clock.Sleep(ctx, window)
 		return ctx.Err()
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -32,18 +33,28 @@ type runningFleet struct {
 
 type fleetProcess struct {
 	*cluster.Process
+	input io.Writer
 	lines *bufio.Reader
 }
 
 // startFleet starts the clients and lets them settle. An empty program is this one.
 func (b *testbed) startFleet(ctx context.Context, program string, f fleet) (*runningFleet, error) {
 	f.Endpoints, f.Shims = b.endpoints, b.shims
+	running, err := b.launchFleet(ctx, "fleet", program, f)
+	if err == nil {
+		clock.Sleep(ctx, settleTime)
+	}
+	return running, err
+}
+
+// launchFleet returns when all clients are ready. They run in the given program, or else in a role of this one.
+func (b *testbed) launchFleet(ctx context.Context, role, program string, f fleet) (*runningFleet, error) {
 	running, began := &runningFleet{}, time.Now()
 	count := (f.Clients + clientsPerProcess - 1) / clientsPerProcess
 	for i := range count {
 		share := f
 		share.Clients, share.StartEvery = (f.Clients+i)/count, f.StartEvery*time.Duration(count)
-		p, err := b.spawnFleet(program, share, fmt.Sprintf("fleet-%d.log", i))
+		p, err := b.spawnFleet(role, program, share, fmt.Sprintf("%s-%d.log", role, i))
 		if err != nil {
 			running.kill()
 			return nil, err
@@ -54,16 +65,15 @@ func (b *testbed) startFleet(ctx context.Context, program string, f fleet) (*run
 		return nil, fmt.Errorf("%d clients did not become ready; use an idle machine or a lower --start-rate: %w", f.Clients, err)
 	}
 	running.startUp = time.Since(began)
-	clock.Sleep(ctx, settleTime)
 	return running, nil
 }
 
-func (b *testbed) spawnFleet(program string, f fleet, log string) (p fleetProcess, err error) {
+func (b *testbed) spawnFleet(role, program string, f fleet, log string) (p fleetProcess, err error) {
 	arg, err := json.Marshal(f)
 	if err != nil {
 		return p, err
 	}
-	cmd, err := cluster.Role(b.network, "application", "fleet", string(arg))
+	cmd, err := cluster.Role(b.network, "application", role, string(arg))
 	if program != "" {
 		cmd, err = b.network.Command("application", program, string(arg))
 	}
@@ -72,7 +82,7 @@ func (b *testbed) spawnFleet(program string, f fleet, log string) (p fleetProces
 	}
 	lowerPriority(cmd)
 	cmd.Env = append(cmd.Environ(), "GOMAXPROCS=1") // Idle threads of so many processes would spin for work.
-	if _, err := cmd.StdinPipe(); err != nil {
+	if p.input, err = cmd.StdinPipe(); err != nil {
 		return p, err
 	}
 	stdout, err := cmd.StdoutPipe()
