@@ -24,6 +24,9 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/figures/internal/kubernetes"
 )
 
+// defaultServices is the number of services for which the limit on the members' CPU is stated.
+const defaultServices = 100
+
 type figure struct {
 	name, about string
 	measure     func(context.Context, bench.Config) error
@@ -33,6 +36,7 @@ var figures = []figure{
 	{"failover", "how long applications wait after a fault", bench.Failover},
 	{"alternatives", "the same for a tuned official client and for HAProxy", bench.Alternatives},
 	{"fleet", "cost and failover of hundreds of client processes", bench.Fleet},
+	{"service", "cost and failover of services with a session, a watch, Ready and Gets", bench.Service},
 	{"one-call", "time and connections of a client that lives for one call", bench.OneCall},
 	{"idle", "what idle clients cost the members, with and without shims", bench.Idle},
 	{"watchers", "what idle clients with a watch cost the members", bench.Watchers},
@@ -62,8 +66,8 @@ func main() {
 	c := bench.Config{Out: os.Stdout}
 	flag.IntVar(&c.Runs, "runs", 5, "runs per row, of which the median is shown; 0 skips the faults")
 	flag.IntVar(&c.Parallel, "parallel", 1, "fault runs at the same time; they share the CPUs")
-	flag.IntVar(&c.StartRate, "start-rate", 200, "clients that start in a second, for fleet, idle and watchers")
-	flag.IntVar(&c.Clients, "clients", 1000, "number of clients for idle and watchers")
+	flag.IntVar(&c.StartRate, "start-rate", 200, "clients that start in a second, for fleet, service, idle and watchers")
+	flag.IntVar(&c.Clients, "clients", 1000, "number of clients for idle and watchers; if it is set, also for the CPU rows of service, which otherwise have 100")
 	flag.StringVar(&c.Baseline, "baseline", "", "`directory` of another checkout, whose client watchers measures too, and calls in place of the official one; gateway-json compares with its gateway")
 	flag.Func("only", "measure only the rows that match this `regexp`, such as leader-cut or '^0 ms'", func(text string) (err error) {
 		c.Only, err = regexp.Compile(text)
@@ -71,6 +75,10 @@ func main() {
 	})
 	flag.Usage = usage
 	names := parseFlags()
+	c.Services = defaultServices
+	if isSet("clients") {
+		c.Services = c.Clients
+	}
 	slog.SetLogLoggerLevel(slog.LevelError) // The clients' log would end up between the rows.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -88,6 +96,11 @@ func parseFlags() (names []string) {
 		flag.CommandLine.Parse(flag.Args()[1:])
 	}
 	return names
+}
+
+func isSet(name string) (set bool) {
+	flag.Visit(func(f *flag.Flag) { set = set || f.Name == name })
+	return set
 }
 
 func usage() {

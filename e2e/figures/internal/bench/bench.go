@@ -24,6 +24,7 @@ type Config struct {
 	Runs      int            // runs per row, of which the median is shown
 	Parallel  int            // fault runs at the same time
 	Clients   int            // the largest number of idle clients
+	Services  int            // the number of services whose cost in CPU is measured
 	StartRate int            // clients of a fleet that start in a second
 	Only      *regexp.Regexp // selects rows by name; nil selects all
 	Baseline  string         // another checkout with which Watchers, Speed and GatewayJSON compare
@@ -35,6 +36,7 @@ type Config struct {
 func Roles() map[string]func() {
 	roles := maps.Clone(load.Role)
 	roles["fleet"] = fleetMain
+	roles["service"] = serviceMain
 	roles["speed"] = speedMain
 	return roles
 }

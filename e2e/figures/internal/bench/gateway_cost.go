@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,7 +18,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
-	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 // route is a way from the official client to a member.
@@ -130,13 +128,8 @@ func (b *testbed) openRoute(ctx context.Context, r route) (address string, proxy
 	if proxy, err = cluster.Spawn(cmd, filepath.Join(dir, "log")); err != nil {
 		return "", nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	for clock.Sleep(ctx, 20*time.Millisecond) {
-		if conn, err := net.Dial("tcp", address); err == nil {
-			conn.Close()
-			return address, proxy, nil
-		}
+	if awaitListener(ctx, address) {
+		return address, proxy, nil
 	}
 	proxy.Kill()
 	return "", nil, fmt.Errorf("%s does not listen: %s", r.name, proxy.Output())

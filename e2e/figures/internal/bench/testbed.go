@@ -2,12 +2,15 @@ package bench
 
 import (
 	"context"
+	"net"
 	"os"
+	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
-// testbed is a cluster on loopback that clients reach directly, without a relay.
+// testbed is a cluster on loopback that clients reach directly, unless [testbed.relayClients] is called.
 type testbed struct {
 	*cluster.Cluster
 	network   cluster.Network
@@ -36,6 +39,19 @@ func startTestbed(ctx context.Context, parent string, cfg cluster.Config) (*test
 		}
 	}
 	return b, nil
+}
+
+// awaitListener reports whether the address accepts a connection within a minute.
+func awaitListener(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for clock.Sleep(ctx, 20*time.Millisecond) {
+		if conn, err := net.Dial("tcp", address); err == nil {
+			conn.Close()
+			return true
+		}
+	}
+	return false
 }
 
 func (b *testbed) close() {
