@@ -70,6 +70,17 @@ func (l *Login) Pending() bool {
 	return l.user == "" && !l.adopted
 }
 
+// Renew starts a login through conn if etcd has refused a call of [Login.TokenConn] for lack of a valid token. It does
+// not wait for the result. The login ends at the latest when conn is closed.
+func (l *Login) Renew(conn grpc.ClientConnInterface) {
+	if l == nil || !l.wantsToken() {
+		return
+	}
+	if request, done := l.beginAttempt(time.Now()); request != nil {
+		go l.attempt(context.Background(), conn, request, done)
+	}
+}
+
 // String keeps the password and the token out of logs.
 func (l *Login) String() string { return "etcd login" }
 

@@ -14,7 +14,9 @@ import (
 // the certificate of no user. It is never that of a client of the gateway, who could make it hang for all others.
 func (e *endpointSet) checkQuorum(ctx context.Context, ready balancer.Picker) (err error) {
 	withConn(ctx, ready, func(conn grpc.ClientConnInterface) {
-		_, err = pb.NewKVClient(e.checkLogin.Load().TokenConn(conn)).Range(ctx, rpc.QuorumRead())
+		login := e.checkLogin.Load()
+		_, err = pb.NewKVClient(login.TokenConn(conn)).Range(ctx, rpc.QuorumRead())
+		login.Renew(conn) // With shims, the prober makes no call that would log in again.
 	})
 	if rpc.PassedQuorumRead(err) {
 		return nil
