@@ -30,6 +30,7 @@ type Call struct {
 	Stream   *StreamInfo             // Nil for a unary call.
 	Required *Conn                   // Nil unless only this connection will do.
 	Refusers Refusers                // Of the earlier attempts.
+	Caller   CallerKey
 
 	// An interceptor after ours can send a call several times, even concurrently. The usual single
 	// send uses this one, so that Pick does not allocate.
@@ -41,6 +42,9 @@ type Call struct {
 	placed  Placement
 	arrival Arrival
 }
+
+// CallerKey is equal for the calls of one client of the gateway, and nil for those of the library. It is only compared.
+type CallerKey any
 
 // Arrival is when a send was first offered to the policy, which may pick it several times.
 type Arrival struct {
@@ -186,6 +190,9 @@ func (s *send) init(c *Call) *send {
 	s.done = func(info balancer.DoneInfo) {
 		if c.Kind == rpc.Write && info.Err != nil && c.Err() != nil {
 			s.conn.AbandonWrite()
+		}
+		if c.Kind == rpc.Write && rpc.EndsLikeAContext(info.Err) && !s.placed.spansElection() {
+			s.conn.Quorum.OnUnansweredWrite(time.Since(s.placed.Started))
 		}
 		s.conn.remove(s)
 		if s == &c.spare {

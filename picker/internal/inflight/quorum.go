@@ -10,7 +10,7 @@ import (
 // Evidence is what the answers on one connection say about the quorum of its member.
 type Evidence struct {
 	Shown   time.Time     // When it last answered a write or a linearizable read.
-	Latency time.Duration // Of its last write, or of a slower check since. Zero before the first.
+	Latency time.Duration // Of its last write, or of a slower check or unanswered write since. Zero before the first.
 }
 
 // Refusal is an answer to a check that shows no quorum.
@@ -59,6 +59,14 @@ func (q *Quorum) OnWrite(now time.Time, took time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.evidence = Evidence{Shown: now, Latency: took}
+}
+
+// OnUnansweredWrite records a write that was given up after the given time. Its latency was at least that, and the
+// check before it may be what has used up its deadline.
+func (q *Quorum) OnUnansweredWrite(waited time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.evidence.Latency = max(q.evidence.Latency, waited)
 }
 
 // Refusal returns the latest one.

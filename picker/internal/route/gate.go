@@ -24,6 +24,8 @@ const (
 	cheapCheck = 20 * time.Millisecond
 	// tripsToWait is how many round trips a write needs in order to wait: the check, its own, and one to spare.
 	tripsToWait = 3
+	// slowCommit is what a slow disk adds to the round trip of a write.
+	slowCommit = 30 * time.Millisecond
 	// leaderWait is how long a leader that is in doubt stays the only member for writes. It is etcd's default
 	// election timeout.
 	leaderWait = time.Second
@@ -152,7 +154,7 @@ func (g *gate) isRecent(e inflight.Evidence, w pendingWrite) bool {
 }
 
 // reliesOnProber reports whether the prober's word has to do, because a check would cost too much. It has none to give
-// while it doubts, and only an old one while it rests.
+// while it doubts or has not judged the member, and only an old one while it rests.
 func (g *gate) reliesOnProber(m *candidate, e inflight.Evidence, w pendingWrite) bool {
 	if !g.doubted.IsZero() {
 		return false
@@ -160,8 +162,19 @@ func (g *gate) reliesOnProber(m *candidate, e inflight.Evidence, w pendingWrite)
 	// A check takes no longer than a write. That corrects a round trip which was measured in an overload.
 	trip := g.roundTrip(m)
 	isCheap := min(trip, cmp.Or(e.Latency, trip)) <= cheapCheck && e.Latency < inflight.SlowWrite
-	isWorthwhile := isCheap || g.resting
-	return g.unprobed || !isWorthwhile || !w.canAfford(max(trip, e.Latency))
+	isWorthwhile := isCheap || g.resting || !m.hasQuorum()
+	return g.unprobed || !isWorthwhile || !w.canAfford(g.writeTime(m, e))
+}
+
+// writeTime is how long a write is expected to take. Until one has been answered, that allows for a slow disk.
+func (g *gate) writeTime(m *candidate, e inflight.Evidence) time.Duration {
+	trip := g.roundTrip(m)
+	return max(trip, cmp.Or(e.Latency, trip+slowCommit))
+}
+
+// isHurried reports whether a write has no time left to wait for its turn.
+func (g *gate) isHurried(now time.Time, m *candidate, w pendingWrite) bool {
+	return w.timeout > 0 && w.timeout-now.Sub(w.At) < (tripsToWait-1)*g.writeTime(m, m.conn.Quorum.Evidence())
 }
 
 // roundTrip is how long a check takes. A handshake can take half of that, because the member speaks first.

@@ -40,13 +40,15 @@ type Loop struct {
 
 // NewLoop returns a loop that publishes its routes through gRPC's UpdateState.
 func NewLoop(publish func(balancer.State), check Check) *Loop {
-	return &Loop{
+	l := &Loop{
 		publish:   publish,
 		checker:   newChecker(check),
 		conns:     make(map[*inflight.Conn]*connRecord),
 		spreading: spreading{jitter: rand.N(spreadJitter)},
 		shared:    newShared(),
 	}
+	l.shared.order.wake = l.checker.announce
+	return l
 }
 
 // Step returns when the next step is due. It publishes the new routes before it ends any call, so
@@ -54,6 +56,7 @@ func NewLoop(publish func(balancer.State), check Check) *Loop {
 func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	all := l.updateLinks(now, t)
 	retired := l.noteRetired(now, all)
+	l.shared.order.forgetIdle(now)
 	l.leadership = l.leadership.observe(now, t.Snapshot)
 	l.spreading = l.spreading.observe(now, all)
 	r, next := planRoutes(now, t.Snapshot, all, t.Nearest)
@@ -72,7 +75,7 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	return wake.Next
 }
 
-// Checked announces that a check has ended, which calls for [Loop.WakeWrites].
+// Checked announces that a check has ended or that a waiting write is due, which calls for [Loop.WakeWrites].
 func (l *Loop) Checked() <-chan struct{} { return l.checker.ended }
 
 // WakeWrites has gRPC pick the waiting calls again. Unlike a step, it costs nothing for each open stream.

@@ -79,8 +79,9 @@ var scriptRequests = map[string]rpc.Request{
 	"timed-write": {Kind: rpc.Write, Timeout: time.Minute}, "hurried-write": {Kind: rpc.Write, Timeout: time.Second},
 	"strict-write": {Kind: rpc.Write, Timeout: time.Minute}, "tight-write": {Kind: rpc.Write, Timeout: 100 * ms},
 	"get": rpc.Classify(pb.KV_Range_FullMethodName, &pb.RangeRequest{}), "members": rpc.OfMethod(pb.Cluster_MemberList_FullMethodName),
-	"compaction": {Kind: rpc.Blocking},
-	"defragment": {Kind: rpc.Job}, "watch": {Kind: rpc.Watch}, "raw-watch": {Kind: rpc.Watch}, "keepalive": {Kind: rpc.Keepalive}, "observe": {Kind: rpc.Other},
+	"serializable-get": rpc.Classify(pb.KV_Range_FullMethodName, &pb.RangeRequest{Serializable: true}),
+	"compaction":       {Kind: rpc.Blocking},
+	"defragment":       {Kind: rpc.Job}, "watch": {Kind: rpc.Watch}, "raw-watch": {Kind: rpc.Watch}, "keepalive": {Kind: rpc.Keepalive}, "observe": {Kind: rpc.Other},
 }
 
 type scriptCall struct {
@@ -168,8 +169,10 @@ func (s *simulation) change(words []string) {
 	case "start":
 		s.step()
 		s.start(words[1], words[2], words[3:])
-	case "finish", "cancel":
-		why := map[string]error{"finish": errors.New("finished"), "cancel": status.Error(codes.Canceled, "by its caller")}[words[0]]
+	case "finish", "cancel", "expire":
+		why := map[string]error{
+			"finish": errors.New("finished"), "cancel": status.Error(codes.Canceled, "by its caller"), "expire": status.Error(codes.DeadlineExceeded, "too late"),
+		}[words[0]]
 		s.calls[slices.IndexFunc(s.calls, func(c *scriptCall) bool { return c.name == words[1] })].End(why)
 	case "answer":
 		s.answer(words[1])

@@ -18,6 +18,7 @@ type turns struct {
 // shared is what outlasts the routes of a policy. It implements [inflight.Policy].
 type shared struct {
 	turns  turns
+	order  writeOrder
 	newest inflight.Newest
 	latest atomic.Pointer[routes]
 

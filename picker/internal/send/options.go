@@ -26,7 +26,7 @@ type Options struct {
 func OptionsOf(opts []grpc.CallOption) Options { return lastOption[Options](opts) }
 
 // Caller is a call option with what the gateway knows about its client. The gateway keeps no
-// passwords, but it sees the logins on the client's connection.
+// passwords, but it sees the logins on the client's connection. The values for one client are equal.
 type Caller interface {
 	// UserOf returns the user whose login has returned the token, or "".
 	UserOf(token string) string

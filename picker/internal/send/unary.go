@@ -67,6 +67,7 @@ func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool,
 	for attempt := 0; ; attempt++ {
 		c := inflight.NewCall(ctx, r)
 		c.Attempt, c.Required, c.Refusers = attempt-len(refusers), RequiredConn(u.opts), refusers
+		c.Caller = CallerOf(u.opts)
 		err := u.sendOnce(c)
 		if err == nil {
 			return true, nil
