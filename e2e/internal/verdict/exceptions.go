@@ -222,15 +222,17 @@ func (t trial) wasResetBefore(l loss.Loss, outage habit.Period) bool {
 }
 
 // metRTTJump covers a write whose deadline has no room for a check. A seed adds its RTT when the clients are running,
-// and a prober that relies on shims does not measure it again. So one write per member has to find that out.
+// so the first write after that has to find it out. A prober that relies on shims does not measure the RTT again, and
+// then it takes one write per member.
 func (t trial) metRTTJump(l loss.Loss) bool {
 	isHurried := func(w loss.Loss) bool {
 		hadNoRoomForCheck := timedOut(w) && w.End.Sub(w.Begin) < 2*t.Plan.RTT
 		return w.Is(loss.Writes) && w.Worker == l.Worker && hadNoRoomForCheck
 	}
 	earlier := slices.DeleteFunc(loss.All(t.ours(), t.play), func(w loss.Loss) bool { return !isHurried(w) || !w.Begin.Before(l.Begin) })
-	isFirstAtAMember := isHurried(l) && len(earlier) < t.Plan.Members
-	return t.Plan.Shims && isOf(l, habit.Rare) && isFirstAtAMember
+	isFirst := len(earlier) == 0 && l.Begin.Before(t.play.Fault)
+	isFirstAtAMember := t.Plan.Shims && len(earlier) < t.Plan.Members
+	return isOf(l, habit.Rare) && isHurried(l) && (isFirst || isFirstAtAMember)
 }
 
 // tripsOfMutex are those of a contended mutex, and of one resumed watch or login.

@@ -117,6 +117,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			given(seed(gateway, draw.Stall, compacted)), given(seed(gateway, draw.Stall, simulated)), beside(), saying(io.EOF)}},
 		{"the RTT has jumped", situationOf(seed(library, draw.Stall, distant, shims), loss.Writes, of(habit.Rare, givenUp), earlierRare, earlierRare), []change{
 			between(1, 3), byWorker(habit.Put), saying(io.EOF), beside(earlierRare, earlierRare, earlierRare), given(seed(library, draw.Stall, distant)), given(seed(library, draw.Stall, shims))}},
+		{"the RTT has jumped", situationOf(seed(library, draw.Stall, distant), loss.Writes, of(habit.Rare, failure(load.Put, -3, -2, context.DeadlineExceeded))), []change{
+			between(1, 2), between(-3, -1), byWorker(habit.Put), beside(of(habit.Rare, failure(load.Put, -5, -4, context.DeadlineExceeded))), given(seed(library, draw.Stall))}},
 		{"a distant member restarts", situationOf(seed(library, draw.RestartAndLead, distant), loss.Time, wait(habit.Mutex)), []change{
 			between(1, 9), byWorker(habit.Get), given(seed(library, draw.RestartAndLead))}},
 		{"the deadline has no room for a login", situationOf(seed(library, draw.Restart, passwords, distant), loss.Writes, givenUp), []change{
