@@ -11,12 +11,11 @@ import (
 func (m *machine) advance(now time.Time) output {
 	m.admitFirstMajority(now)
 	cluster := m.cluster(now)
-	if m.evidence.Advance(now, cluster) {
-		m.stale = true
-	}
+	m.evidence.NoteLag(now, cluster)
 	if checks, started := m.evidence.StartRound(now, cluster); started {
 		m.startRound(now, checks)
 	}
+	m.sendChecks(now, m.evidence.CallWitnesses(now, cluster))
 	if round, isOver := m.evidence.EndRound(now, cluster); isOver {
 		m.finishRound(now, round)
 		cluster = m.cluster(now)
@@ -33,7 +32,7 @@ func (m *machine) advance(now time.Time) output {
 // admitFirstMajority lets a new client's writes begin before a host that is down has missed the first round.
 // Users that place whole connections wait for the round, or those would stay away from a preferred member that is slower.
 func (m *machine) admitFirstMajority(now time.Time) {
-	if m.health.HasQuorum() || !m.evidence.FollowsUse() {
+	if m.health.HasQuorum() || !m.evidence.FollowsIntervals() {
 		return
 	}
 	for _, i := range m.identity.AgreeingMajority(m.evidence.HasPassed) {
@@ -44,9 +43,13 @@ func (m *machine) admitFirstMajority(now time.Time) {
 }
 
 func (m *machine) startRound(now time.Time, checks []evidence.Check) {
-	if m.evidence.FollowsUse() {
+	if m.evidence.FollowsIntervals() {
 		m.health.SkipRest(now)
 	}
+	m.sendChecks(now, checks)
+}
+
+func (m *machine) sendChecks(now time.Time, checks []evidence.Check) {
 	for _, check := range checks {
 		m.send(now, check.Member, request{rpc: rpcCheck, timeout: check.Timeout, cause: check.Cause})
 	}

@@ -3,12 +3,12 @@ package prober
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"sync"
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober/internal/share"
+	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
 type shareKey = share.Key[settings]
@@ -27,20 +27,22 @@ var probers share.Registry[shareKey, *Prober]
 type Handle struct {
 	path share.Path
 
-	mu     sync.Mutex // Guards the following.
-	config Config
-	shared *share.Entry[shareKey, *Prober]
-	report report
-	closed bool
+	mu       sync.Mutex // Guards the following.
+	config   Config
+	shared   *share.Entry[shareKey, *Prober]
+	wanted   report      // What the user has set.
+	interest *time.Timer // It runs while [Handle.NoteInterest] has its effect, and is nil otherwise.
+	report   report      // What the prober has been told.
+	closed   bool
 }
 
 // Open returns a handle on the shared prober for c, and starts that prober if necessary.
 func Open(c Config) *Handle {
 	c.Endpoints = sortedEndpoints(c.Endpoints)
 	c.StallTolerance = cmp.Or(c.StallTolerance, DefaultStallTolerance)
-	h := &Handle{config: c, path: share.PathOf(c.Identity, c.Credentials), report: report{silent: true}}
+	h := &Handle{config: c, path: share.PathOf(c.Identity, c.Credentials), wanted: report{silent: true}, report: report{silent: true}}
 	h.shared = probers.Join(h.key(), func() *Prober { return start(c, newMachine(time.Now(), c)) })
-	h.shared.Value.changeUse(report{}, h.report)
+	h.shared.Value.changeReport(noReport, h.report)
 	return h
 }
 
@@ -69,26 +71,34 @@ func (h *Handle) Retarget(endpoints []Endpoint, login *membership.Login) {
 	}
 }
 
-// SetUse says how much this user depends on each member. Only the Address and Member of the keys count, and a
-// member that is missing is [Unused]. Until every user of a prober has called it, all members are checked in every round.
-func (h *Handle) SetUse(uses map[Endpoint]Usage) {
-	merged := make(map[Endpoint]Usage) // It stays on the stack, and most calls change nothing.
-	for e, use := range uses {
-		merged[useKey(e)] = min(max(use, merged[useKey(e)]), Busy)
-	}
+// SetIntervals says how often this user needs the members checked: every member at the interval all, and those in the map
+// at their own if that is shorter. Only the Address and Member of the keys count.
+//
+// Checks cost etcd CPU. A member is checked at the shortest interval that a user of the prober wants, but at most every
+// 250 ms and at least every 20 s. All are checked as soon as a check is late or fails. Until a user has set its intervals,
+// it wants 250 ms.
+func (h *Handle) SetIntervals(all time.Duration, members map[Endpoint]time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.closed && (h.report.silent || !maps.Equal(merged, h.report.uses)) {
-		next := report{uses: make(map[Endpoint]Usage, len(merged))}
-		maps.Copy(next.uses, merged)
-		h.shared.Value.changeUse(h.report, next)
+	h.wanted = report{intervals: newIntervals(all, members)}
+	h.reportLocked()
+}
+
+// CheckNow has every member checked once, within 80 ms or after the round that is under way. A good heartbeat of a shim
+// stands for a check. It is for signs of a change, such as a connection that has closed.
+func (h *Handle) CheckNow() { h.prober().checkNow() }
+
+// reportLocked tells the prober about a change in what this user wants.
+func (h *Handle) reportLocked() {
+	next := h.wanted
+	if h.interest != nil {
+		next.all = min(next.all, timing.Current)
+	}
+	if !h.closed && !next.equal(h.report) {
+		h.shared.Value.changeReport(h.report, next)
 		h.report = next
 	}
 }
-
-// NoteInterest says that the snapshots are shown to someone, as in a health report. All members are then checked at
-// least twice a second for the next three minutes, whatever their use.
-func (h *Handle) NoteInterest() { h.prober().noteInterest() }
 
 // Close releases the prober. The last user stops it and waits for its goroutines, but not for frozen members.
 func (h *Handle) Close() {
@@ -117,7 +127,7 @@ func (h *Handle) switchTo(endpoints []Endpoint, login *membership.Login) (unused
 		return nil
 	}
 	h.shared = probers.Join(h.key(), func() *Prober { return start(h.config, old.Value.forkMachine()) })
-	h.shared.Value.changeUse(report{}, h.report)
+	h.shared.Value.changeReport(noReport, h.report)
 	return h.leave(old)
 }
 
@@ -128,11 +138,12 @@ func (h *Handle) release() (unused *Prober) {
 		return nil
 	}
 	h.closed = true
+	h.stopInterestLocked()
 	return h.leave(h.shared)
 }
 
 func (h *Handle) leave(e *share.Entry[shareKey, *Prober]) (unused *Prober) {
-	e.Value.changeUse(h.report, report{})
+	e.Value.changeReport(h.report, noReport)
 	if probers.Leave(e) {
 		return e.Value
 	}

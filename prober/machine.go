@@ -10,7 +10,7 @@ import (
 	"github.com/quorumwise/quorumwise/prober/internal/identity"
 )
 
-// machine makes all of the prober's decisions. Call setEndpoints, setUse, noteInterest or handle, and then advance.
+// machine makes all of the prober's decisions. Call setEndpoints, setIntervals, checkAll or handle, and then advance.
 //
 // The rules are in its three parts. The machine only gives them the events, and passes their findings between them.
 type machine struct {
@@ -37,7 +37,7 @@ type member struct {
 
 func newMachine(now time.Time, c Config) *machine {
 	return &machine{
-		evidence: evidence.New(now, c.StallTolerance),
+		evidence: evidence.New(now),
 		health:   health.New(now, c.StallTolerance, c.SlowChecks),
 		emitted:  &Snapshot{},
 	}
@@ -80,18 +80,14 @@ func (m *machine) fork() *machine {
 	return &forked
 }
 
-// setUse takes the highest use of each member among the prober's users. Checks follow it only if all have reported theirs.
-func (m *machine) setUse(now time.Time, followed bool, reported func(Endpoint) Usage) {
-	m.evidence.SetUse(now, followed, func(i int) evidence.Usage { return evidence.Usage(reported(m.members[i].endpoint)) })
+// setIntervals takes how often to check each member. followed says whether all users have set their intervals.
+func (m *machine) setIntervals(now time.Time, followed bool, wanted func(Endpoint) time.Duration) {
+	m.evidence.SetIntervals(now, followed, func(i int) time.Duration { return wanted(m.members[i].endpoint) })
 	m.stale = true
 }
 
-// noteInterest takes in that someone reads the states.
-func (m *machine) noteInterest(now time.Time) {
-	if m.evidence.NoteInterest(now) {
-		m.stale = true
-	}
-}
+// checkAll has every member checked once.
+func (m *machine) checkAll() { m.evidence.CheckAll() }
 
 // handle takes in an event.
 func (m *machine) handle(now time.Time, from serial, e event) {

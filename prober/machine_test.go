@@ -23,14 +23,14 @@ func TestPartsDoNotImportEachOther(t *testing.T) {
 	}
 }
 
-func TestOnlyAProberWithoutCallsYields(t *testing.T) {
-	for use, want := range map[Usage]bool{Unused: true, Quiet: true, Busy: false} {
+func TestProberYieldsUnlessEveryRoundIsWanted(t *testing.T) {
+	for interval, want := range map[time.Duration]bool{20 * time.Second: true, 500 * time.Millisecond: true, 250 * time.Millisecond: false} {
 		now := time.Now()
 		m := newMachine(now, Config{})
 		m.setEndpoints([]Endpoint{{Address: "a"}, {Address: "b"}})
-		m.setUse(now, true, func(Endpoint) Usage { return use })
+		m.setIntervals(now, true, func(Endpoint) time.Duration { return interval })
 		if got := m.advance(now).yields; got != want {
-			t.Errorf("with use %d: %t, want %t", use, got, want)
+			t.Errorf("with checks every %v: %t, want %t", interval, got, want)
 		}
 	}
 }

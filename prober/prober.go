@@ -20,7 +20,7 @@ type Prober struct {
 
 	mu       sync.Mutex // Guards the following. The machine never blocks or calls out.
 	machine  *machine
-	uses     useCounts
+	reports  reportCounts
 	snapshot *Snapshot
 	changed  chan struct{} // Closed when snapshot is replaced.
 }
@@ -51,30 +51,32 @@ func (p *Prober) Snapshot() (*Snapshot, <-chan struct{}) {
 func (p *Prober) setEndpoints(endpoints []Endpoint) {
 	p.mu.Lock()
 	p.machine.setEndpoints(endpoints)
-	p.applyUseLocked()
+	p.applyIntervalsLocked()
 	p.publishLocked(p.machine.snapshot(time.Now()))
 	p.mu.Unlock()
 	p.wakeLoop()
 }
 
-// changeUse replaces what one user has reported.
-func (p *Prober) changeUse(before, after report) {
+// changeReport replaces what one user has reported.
+func (p *Prober) changeReport(before, after report) {
 	p.mu.Lock()
-	p.uses.add(before, -1)
-	p.uses.add(after, +1)
-	p.applyUseLocked()
+	p.reports.add(before, -1)
+	p.reports.add(after, +1)
+	p.applyIntervalsLocked()
 	p.mu.Unlock()
 	p.wakeLoop()
 }
 
-func (p *Prober) noteInterest() {
+func (p *Prober) checkNow() {
 	p.mu.Lock()
-	p.machine.noteInterest(time.Now())
+	p.machine.checkAll()
 	p.mu.Unlock()
 	p.wakeLoop()
 }
 
-func (p *Prober) applyUseLocked() { p.machine.setUse(time.Now(), p.uses.silent == 0, p.uses.highest) }
+func (p *Prober) applyIntervalsLocked() {
+	p.machine.setIntervals(time.Now(), p.reports.silent == 0, p.reports.shortest)
+}
 
 func (p *Prober) forkMachine() *machine {
 	p.mu.Lock()

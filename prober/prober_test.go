@@ -374,6 +374,12 @@ func TestChecksFollowTheUseOfAllUsers(t *testing.T) {
 		expectChecks("while one has a stream", 119, 121)
 		second.Close()
 		expectChecks("at rest", 2, 4)
+		first.NoteInterest()
+		expectChecks("for a reader", 119, 121)
+		time.Sleep(2 * time.Minute)
+		expectChecks("three minutes later", 2, 4)
+		first.SetIntervals(time.Hour, map[Endpoint]time.Duration{config.Endpoints[1]: 2 * time.Second})
+		expectChecks("every 2 s", 29, 31)
 	})
 }
 

@@ -2,8 +2,10 @@ package prober
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -47,12 +49,22 @@ func (p *peer) call(req request) event {
 		_, err := membership.CheckQuorum(ctx, p.login.TokenConn(p.conn))
 		return slowCheckResult{passed: err == nil}
 	default:
-		report, err := membership.CheckQuorum(ctx, p.login.TokenConn(p.conn))
-		if err == nil {
-			p.denied.Store(report.Member == 0)
-		}
+		report, err := p.check(ctx)
 		return checkResult{sent: req.sent, report: report, err: err}
 	}
+}
+
+// check repeats a read that a leader change has failed. A handover takes only milliseconds, and writes wait until we know
+// the new term.
+func (p *peer) check(ctx context.Context) (membership.Report, error) {
+	report, err := membership.CheckQuorum(ctx, p.login.TokenConn(p.conn))
+	if errors.Is(err, rpctypes.ErrGRPCLeaderChanged) {
+		report, err = membership.CheckQuorum(ctx, p.login.TokenConn(p.conn))
+	}
+	if err == nil {
+		p.denied.Store(report.Member == 0)
+	}
+	return report, err
 }
 
 func (p *peer) status(ctx context.Context) statusResult {

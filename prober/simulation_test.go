@@ -78,6 +78,7 @@ type simulation struct {
 	wakeAt    time.Time
 	lag       time.Duration // By which the loop is late for each wake-up time.
 	snapshot  *Snapshot
+	tolerance time.Duration
 	hasReader bool // The output shows which members are outdated.
 }
 
@@ -95,7 +96,15 @@ func newSimulation(t *testing.T, tolerance time.Duration) *simulation {
 	return s
 }
 
+func (s *simulation) setIntervals(wanted intervals) {
+	var counts reportCounts
+	counts.add(report{intervals: wanted}, 1)
+	s.machine.setIntervals(s.now, true, counts.shortest)
+	s.wakeAt = s.now
+}
+
 func (s *simulation) start(c Config) {
+	s.tolerance = c.StallTolerance
 	s.machine, s.snapshot = newMachine(s.now, c), &Snapshot{Lost: s.now.Add(-time.Nanosecond)}
 	s.change([]string{"endpoints", "a", "b", "c"})
 }
@@ -111,13 +120,25 @@ func (s *simulation) change(words []string) {
 		s.machine.setEndpoints(endpoints)
 		s.wakeAt = s.now
 	case "use": // For example: use a=busy b=quiet
-		s.machine.setUse(s.now, true, func(e Endpoint) Usage {
-			return map[bool]Usage{true: Quiet}[slices.Contains(words, e.Address+"=quiet")] + map[bool]Usage{true: Busy}[slices.Contains(words, e.Address+"=busy")]
-		})
-		s.wakeAt = s.now
+		uses := make(map[Endpoint]Usage)
+		for _, word := range words[1:] {
+			name, use, _ := strings.Cut(word, "=")
+			uses[Endpoint{Address: name}] = map[string]Usage{"quiet": Quiet, "busy": Busy}[use]
+		}
+		s.setIntervals(newIntervals(intervalsOf(uses, s.tolerance)))
+	case "every": // For example: every 5s b=333ms
+		members := make(map[Endpoint]time.Duration)
+		for _, word := range words[2:] {
+			name, interval, _ := strings.Cut(word, "=")
+			members[Endpoint{Address: name}] = parseDuration(s.t, interval)
+		}
+		s.setIntervals(newIntervals(parseDuration(s.t, words[1]), members))
 	case "read":
-		s.machine.noteInterest(s.now)
-		s.wakeAt, s.hasReader = s.now, true
+		s.setIntervals(intervals{all: 500 * time.Millisecond})
+		s.hasReader = true
+	case "check-now":
+		s.machine.checkAll()
+		s.wakeAt = s.now
 	case "lag":
 		s.lag = parseDuration(s.t, words[1])
 	case "slow-checks": // This replaces the machine, so it has to come first.

@@ -16,8 +16,8 @@ type Snapshot struct {
 	Leader   Leader
 	Lost     time.Time // Since when no member has shown a quorum. Zero while one does.
 	Warnings []Warning
-	// Resting is set while the member that would get a write has been spared, see
-	// [Handle.SetUse]. It ends one check or heartbeat after there are calls.
+	// Resting is set while the member that would get a write is checked less than twice a second, see
+	// [Handle.SetIntervals]. It ends one check or heartbeat after that has changed.
 	Resting bool
 	// CheckTime is about how long the leader takes to answer a check, or else the fastest member. Zero if it is not known.
 	CheckTime time.Duration
@@ -49,7 +49,7 @@ type Member struct {
 	Unreachable bool
 	// SlowPass is when an unhealthy member last completed a check, however slowly. It needs [Config.SlowChecks].
 	SlowPass time.Time
-	// Outdated is set while State rests on a check that can be seconds old, see [Handle.NoteInterest].
+	// Outdated is set while State rests on a check that can be seconds old, see [Handle.SetIntervals].
 	Outdated bool
 }
 
@@ -115,7 +115,7 @@ func (m *machine) snapshot(now time.Time) *Snapshot {
 			NotInCluster: described.Exclusion.Cause == identity.Removed || described.Exclusion.Cause == identity.Foreign,
 			Unreachable:  found.Leads && ejected && m.health.IgnoresPings(i),
 			SlowPass:     m.health.SlowPass(i),
-			Outdated:     m.isOutdated(now, i, found),
+			Outdated:     m.isOutdated(now, cluster, i),
 		}
 		if found.Excluded {
 			shown.State, shown.Since = Excluded, described.Exclusion.Since
@@ -155,10 +155,11 @@ func (m *machine) reason(now time.Time, i int, found finding.Member) string {
 
 // isOutdated reports whether a member's state rests on a check that can be seconds old. A new check ends that only when
 // it has taken effect: a member is readmitted when the round ends, and a new leader is named by Status.
-func (m *machine) isOutdated(now time.Time, i int, found finding.Member) bool {
+func (m *machine) isOutdated(now time.Time, cluster finding.Cluster, i int) bool {
+	found := cluster.Members[i]
 	if found.State == finding.Unknown || !found.Votes {
 		return false
 	}
 	beingJudged := m.identity.IsAskedForLeader(i) || m.evidence.InRound() && found.State != finding.Healthy
-	return m.members[i].emitted.Outdated && beingJudged || m.evidence.IsOutdated(now, i)
+	return m.members[i].emitted.Outdated && beingJudged || m.evidence.IsOutdated(now, cluster, i)
 }

@@ -3,8 +3,8 @@
 //	round.go     what a round waits for, and who passes it
 //	schedule.go  when rounds start
 //	plan.go      which members get a quorum check in a round
-//	use.go       which are spared, because little depends on them
-//	interest.go  how a reader of the states counts as use
+//	interval.go  which are spared, because no user needs them checked yet
+//	witness.go   when those join a round after all
 //	lag.go       when rounds wait for a process that is short of CPU
 //	deadline.go  how long a check may take
 //	rtt.go       which answers are RTT samples
@@ -26,8 +26,9 @@ type Collector struct {
 	members  []member
 	round    *round // Nil between rounds.
 	schedule schedule
-	use      useState
 	lag      lagState
+	// followsIntervals is set if every user of the prober has said how often it wants the members checked.
+	followsIntervals bool
 	// doubtsHeartbeats is set if most members have missed the latest round while heartbeats are rare. One is then no
 	// witness: it can be the last of a leader whose host is lost, and with it the quorum of the others.
 	doubtsHeartbeats bool
@@ -35,18 +36,16 @@ type Collector struct {
 
 // member holds no references, so assignment copies it.
 type member struct {
-	checks      checkState
-	shim        shimState
-	rtt         rttEstimator
-	demand      demand
-	missedAlone bool // It missed the latest round, in which the others were spared.
+	checks checkState
+	shim   shimState
+	rtt    rttEstimator
+	demand demand
 }
 
 // New returns a collector without members.
-func New(now time.Time, stallTolerance time.Duration) Collector {
+func New(now time.Time) Collector {
 	return Collector{
 		schedule: schedule{lastCounted: now},
-		use:      useState{stallTolerance: stallTolerance},
 		lag:      lagState{began: now, due: now},
 	}
 }
@@ -72,13 +71,6 @@ func (c Collector) Fork() Collector {
 		c.OnShimClosed(i)
 	}
 	return c
-}
-
-// Advance lets time pass before rounds are started or ended. It reports whether that has changed what is outdated.
-func (c *Collector) Advance(now time.Time, cluster finding.Cluster) (changed bool) {
-	changed = c.expireInterest(now)
-	c.noteLag(now, cluster)
-	return changed
 }
 
 // anyVoter reports whether the evidence about a member that takes part in rounds matches.

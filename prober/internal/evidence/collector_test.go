@@ -49,7 +49,7 @@ func TestCheckDeadline(t *testing.T) {
 // The search at the second member begins later, so its first heartbeat cannot show that.
 func TestShimWithoutAnIDSpeaksForNeitherOfTwoMembersOnItsHost(t *testing.T) {
 	now, shims := time.Unix(1000, 0), []string{"host:2378", "host:2378", "other:2378"}
-	c := New(now, timing.StallTolerance)
+	c := New(now)
 	for _, shim := range shims {
 		c.Add(shim)
 	}

@@ -28,9 +28,10 @@ func (c *Collector) checkDeadline(now time.Time, cluster finding.Cluster, mem *m
 }
 
 // checkTimeout lets a check outlive its deadline, since a late answer is still evidence. It grows while nobody
-// passes a round, as the cause may be no more than a very slow network. Without calls, it is long from the start.
+// passes a round, as the cause may be no more than a very slow network. It is long from the start for a member that is not
+// checked in every round.
 func (c *Collector) checkTimeout(now time.Time, mem *member, deadline time.Duration) time.Duration {
-	if c.use.interval(mem.demand.use) > 0 {
+	if mem.demand.interval > 0 {
 		return max(deadline, maxCheckTimeout) // See reusesCheck.
 	}
 	return max(deadline, minCheckTimeout, min(now.Sub(c.schedule.lastCounted), maxCheckTimeout))

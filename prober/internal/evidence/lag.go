@@ -23,12 +23,13 @@ type lagState struct {
 	catchUpUntil time.Time
 }
 
-// mayCatchUp reports whether rounds can wait for the process. Calls cannot, and a shim's report needs no patience.
+// mayCatchUp reports whether rounds can wait for the process. They cannot for a user who wants every round, and a
+// shim's report needs no patience.
 func (c *Collector) mayCatchUp(now time.Time, cluster finding.Cluster) bool {
 	reported := func(mem *member, found finding.Member) bool {
-		return mem.demand.use > Unused && found.State != finding.Unhealthy && mem.shim.reportsNoQuorum(now)
+		return !mem.demand.isIdle() && found.State != finding.Unhealthy && mem.shim.reportsNoQuorum(now)
 	}
-	return c.use.interval(c.use.highest) > 0 && !c.anyVoter(cluster, reported)
+	return c.shortestInterval() > 0 && !c.anyVoter(cluster, reported)
 }
 
 // mayBeginCatchUp reports whether a wait begins if the collector is late for its wake-up time. Lateness after a
@@ -41,7 +42,8 @@ func (c *Collector) mayBeginCatchUp(now time.Time, cluster finding.Cluster) bool
 	return l.due.Sub(l.catchUpUntil) > spacing && c.mayCatchUp(now, cluster)
 }
 
-func (c *Collector) noteLag(now time.Time, cluster finding.Cluster) {
+// NoteLag takes in how punctually the collector is run. It is called before rounds are started or ended.
+func (c *Collector) NoteLag(now time.Time, cluster finding.Cluster) {
 	if lag := now.Sub(c.lag.due); lag > minLag && c.mayBeginCatchUp(now, cluster) {
 		c.lag.catchUpUntil = now.Add(min(catchUpFactor*lag, maxCatchUp))
 	}

@@ -65,11 +65,11 @@ func isStarting(cluster finding.Cluster, mem *member) bool {
 
 // remeasures reports whether the RTT of a member in use is to be corrected. That can wait while streams are moving.
 func (c *Collector) remeasures(now time.Time, cluster finding.Cluster, mem *member) bool {
-	return !c.use.isUnused(mem.demand) && !cluster.AnyVoter(isSuspect) && mem.rtt.needsRemeasuring(now.Sub(mem.checks.lastSent))
+	return !mem.demand.isIdle() && !cluster.AnyVoter(isSuspect) && mem.rtt.needsRemeasuring(now.Sub(mem.checks.lastSent))
 }
 
-// reusesCheck reports whether a round waits for the check in flight instead of sending another. Without calls, or with
-// a shim, a member that answers late is good enough, and more checks from a whole fleet would only make it slower.
+// reusesCheck reports whether a round waits for the check in flight instead of sending another. Unless a user wants every
+// round and there is no shim, a member that answers late is good enough, and more checks from a whole fleet would only make it slower.
 func (c *Collector) reusesCheck(now time.Time, mem *member) bool {
-	return (c.use.interval(mem.demand.use) > 0 || mem.shim.present(now)) && mem.checks.inFlight()
+	return (mem.demand.interval > 0 || mem.shim.present(now)) && mem.checks.inFlight()
 }

@@ -11,11 +11,14 @@ import (
 type round struct {
 	started time.Time
 	turns   []turn
+	// ownEnd is when it would have ended without witnesses. It is zero until they are called, see [Collector.CallWitnesses].
+	ownEnd time.Time
 }
 
 // turn is one member's part in a round.
 type turn struct {
 	deadline time.Time // Until when the round waits for its answer. Zero if it does not.
+	lateAt   time.Time // When that answer counts as late.
 	passed   bool      // With a timely check.
 	vouched  bool      // With a heartbeat from before the round.
 	covered  bool      // It passes with an earlier round's check, which speaks against no other member.
@@ -46,9 +49,7 @@ func (c *Collector) HasPassed(i int) bool {
 
 // StartRound starts a round if one is due, and returns the checks to send.
 func (c *Collector) StartRound(now time.Time, cluster finding.Cluster) (checks []Check, started bool) {
-	due := c.roundIsDue(now, cluster)
-	c.use.woke = false
-	if !due {
+	if !c.roundIsDue(now, cluster) {
 		return nil, false
 	}
 	c.round = &round{started: now, turns: make([]turn, len(c.members))}
@@ -59,6 +60,7 @@ func (c *Collector) StartRound(now time.Time, cluster finding.Cluster) (checks [
 			checks = append(checks, check)
 		}
 	}
+	c.schedule.urgent, c.schedule.sparesNone = false, false
 	return checks, true
 }
 
@@ -72,7 +74,7 @@ func (c *Collector) startTurn(now time.Time, cluster finding.Cluster, i int) Che
 	}
 	cause, deadline := c.planCheck(now, cluster, i, *t), c.checkDeadline(now, cluster, mem)
 	if cause == Routine {
-		t.deadline = now.Add(deadline)
+		t.deadline, t.lateAt = now.Add(deadline), now.Add(lateAfter(mem, deadline))
 		if c.reusesCheck(now, mem) {
 			return Check{}
 		}
@@ -102,7 +104,10 @@ func (c *Collector) recordInRound(now time.Time, cluster finding.Cluster, i int,
 		t.covered = true
 		return false
 	}
-	t.passed = true
+	if t.spared && now.Before(t.lateAt) {
+		c.round.onTimelyWitness(now, sent)
+	}
+	t.passed, t.spared = true, false
 	return true
 }
 
@@ -129,7 +134,7 @@ func (c *Collector) EndRound(now time.Time, cluster finding.Cluster) (ended find
 			Witness:       (t.passed || t.vouched && !c.doubtsHeartbeats) && !takenBack,
 			Spared:        t.spared,
 			EarlierMisses: earlierMisses(mem, t),
-			CheckInterval: c.use.interval(mem.demand.use),
+			CheckInterval: mem.demand.interval,
 		})
 	}
 	return ended, true
@@ -140,7 +145,7 @@ func earlierMisses(mem *member, t turn) int {
 	switch {
 	case t.lapsed && !mem.shim.quorum:
 		return 2 // A shim reports no quorum only after two of its own checks have missed their deadline.
-	case t.lapsed, mem.missedAlone:
+	case t.lapsed:
 		return 1
 	}
 	return 0
@@ -148,10 +153,8 @@ func earlierMisses(mem *member, t turn) int {
 
 // PlanNextRound takes in the conclusions from the round that has ended.
 func (c *Collector) PlanNextRound(now time.Time, cluster finding.Cluster, ended finding.Round, counted bool) {
-	anySpared := slices.ContainsFunc(ended.Results, func(r finding.Result) bool { return r.Spared })
-	for i, result := range ended.Results {
+	for i := range c.members {
 		mem := &c.members[i]
-		mem.missedAlone = !counted && anySpared && !result.Passed
 		mem.demand.outdated = mem.demand.outdated && cluster.Members[i].State == finding.Healthy
 	}
 	if counted {
@@ -160,7 +163,9 @@ func (c *Collector) PlanNextRound(now time.Time, cluster finding.Cluster, ended 
 		c.schedule.lastUncounted = ended.Started
 	}
 	c.schedule.interval = c.nextInterval(now, cluster)
-	if !cluster.Quorum && anySpared {
+	c.schedule.allIsWell = allIsWell(cluster)
+	c.schedule.anySpared = slices.ContainsFunc(ended.Results, func(r finding.Result) bool { return r.Spared })
+	if !cluster.Quorum && c.schedule.anySpared {
 		c.Hurry() // The members that were spared have to show whether it is an outage.
 	}
 }

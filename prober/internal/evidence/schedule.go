@@ -18,20 +18,24 @@ const (
 // schedule says when rounds start.
 type schedule struct {
 	lastStart     time.Time
-	interval      time.Duration
-	lastCounted   time.Time // The start of the latest round that had a witness.
-	lastUncounted time.Time // The start of the latest round that had none.
+	interval      time.Duration // The least time until the next, unless that is urgent.
+	allIsWell     bool          // As of the latest round. The next then waits until a member's interval is over.
+	anySpared     bool          // Likewise.
+	urgent        bool          // A user needs the next round now.
+	sparesNone    bool          // It needs every member in it.
+	lastCounted   time.Time     // The start of the latest round that had a witness.
+	lastUncounted time.Time     // The start of the latest round that had none.
 }
 
 // Hurry starts the next round as early as possible.
-func (c *Collector) Hurry() { c.schedule.interval = 0 }
+func (c *Collector) Hurry() { c.schedule.interval, c.schedule.allIsWell = 0, false }
 
 func (c *Collector) roundIsDue(now time.Time, cluster finding.Cluster) bool {
 	switch {
 	case c.round != nil:
 		return false
-	case c.use.woke && allIsWell(cluster) && c.IsResting(now, cluster):
-		return true // A write may be waiting, and only misses need a distance between rounds.
+	case c.schedule.urgent && c.schedule.anySpared && allIsWell(cluster):
+		return true // Only misses need a distance between rounds, and a round that spares some members costs little.
 	}
 	return !now.Before(c.nextRoundAt()) && !c.awaitsCatchUp(now, cluster)
 }
@@ -40,6 +44,11 @@ func (c *Collector) roundIsDue(now time.Time, cluster finding.Cluster) bool {
 // minimum distance, because the number of misses stands for a duration.
 func (c *Collector) nextRoundAt() time.Time {
 	wait := c.schedule.interval
+	if c.schedule.urgent {
+		wait = 0
+	} else if c.schedule.allIsWell {
+		wait = max(wait, c.shortestInterval())
+	}
 	for i := range c.members {
 		if lapse := c.members[i].shim.vouchesUntil.Sub(c.schedule.lastStart); lapse > 0 {
 			wait = min(wait, lapse)
@@ -57,11 +66,7 @@ func (c *Collector) nextInterval(now time.Time, cluster finding.Cluster) time.Du
 	if !cluster.Quorum {
 		interval = cluster.Outage / outageBackoffDivisor
 	}
-	interval = min(max(interval, timing.Round), timing.MaxRound)
-	if allIsWell(cluster) {
-		return max(interval, c.use.interval(c.use.highest))
-	}
-	return interval
+	return min(max(interval, timing.Round), timing.MaxRound)
 }
 
 // Sleep returns when the collector has to be advanced again, unless an event comes first. If yield is set, the caller
@@ -72,6 +77,9 @@ func (c *Collector) Sleep(now time.Time, cluster finding.Cluster) (until time.Ti
 		until = c.lag.catchUpUntil
 	case c.round != nil:
 		until = c.round.end()
+		if at, needed := c.witnessesDue(cluster); needed {
+			until = at
+		}
 	default:
 		until = c.nextRoundAt()
 	}

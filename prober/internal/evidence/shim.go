@@ -59,6 +59,9 @@ func (c *Collector) OnHeartbeat(now time.Time, i int, id membership.ID, beat Hea
 	mem := &c.members[i]
 	mem.shim.address = beat.Shim
 	if !c.awaitsRTT(now, mem) && c.speaksFor(now, i, id, beat) {
+		if !beat.Report.Quorum && !mem.shim.present(now) {
+			c.CheckAll() // A shim that has never vouched cannot lapse, which would start a round.
+		}
 		mem.shim.record(now, beat)
 		mem.demand.outdated = mem.demand.outdated && !beat.Report.Quorum
 		return true
@@ -70,9 +73,10 @@ func (c *Collector) OnHeartbeat(now time.Time, i int, id membership.ID, beat Hea
 func (c *Collector) OnShimClosed(i int) { c.members[i].shim.vouchesUntil = time.Time{} }
 
 // awaitsRTT reports whether heartbeats must not replace checks yet, because the check after a lapse will need a
-// deadline that suits this member. An unused member gets no second check, so a timely first answer is enough there.
+// deadline that suits this member. One that is checked rarely gets no second check for seconds, so a timely first answer
+// is enough there.
 func (c *Collector) awaitsRTT(now time.Time, mem *member) bool {
-	firstAnswerSuffices := c.use.isUnused(mem.demand) && mem.rtt.isTimelyWithoutSamples()
+	firstAnswerSuffices := mem.demand.isRare() && mem.rtt.isTimelyWithoutSamples()
 	return !mem.rtt.known() && !mem.shim.present(now) && !firstAnswerSuffices
 }
 

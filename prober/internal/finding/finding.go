@@ -24,8 +24,8 @@ type Result struct {
 	Passed bool // A check or heartbeat speaks for it.
 	// Witness is set if it passed at the very moment of the round, which speaks against those that did not.
 	Witness bool
-	Spared  bool // It got no check, because little depends on it.
-	// EarlierMisses is how many misses its shim, or a round that could not count, has seen just before this one.
+	Spared  bool // Its interval is not over, so it got no check, or only one as a witness that it has not passed.
+	// EarlierMisses is how many misses its shim has seen just before this one.
 	EarlierMisses int
 	// CheckInterval is the time between its checks, or zero if it gets one in every round.
 	CheckInterval time.Duration

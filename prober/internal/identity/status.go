@@ -116,7 +116,7 @@ func (t *Tracker) leaderIsStale(now time.Time, mem *member, term uint64) bool {
 	switch {
 	case !t.speaksForCluster(mem), t.followsInOldTerm(mem):
 		return false
-	case now.Sub(t.leader.lastLookup) < timing.MinRound:
+	case now.Sub(t.leader.lastLookup) < timing.MinRound/2:
 		return false // One member per round is enough.
 	case term != 0:
 		return !t.leader.isCurrent(mem.facts.cluster, term)

@@ -18,12 +18,20 @@ const (
 	// StallTolerance is the default: four deadlines. With three, clients leave a healthy follower when a frozen leader resumes.
 	StallTolerance = 4 * Deadline
 
-	// Round is the time between the starts of two rounds while all is well and there are calls.
+	// Late is the least time after which an answer counts as late, which has more members checked.
+	Late = 20 * time.Millisecond
+
+	// Round is the shortest time between the starts of two rounds while all is well.
 	Round = 250 * time.Millisecond
 	// MinRound is the same while a member is suspect.
 	MinRound = 80 * time.Millisecond
 	// MaxRound is the same where checks are expensive or futile.
 	MaxRound = ElectionTimeout
+
+	// Current is how old a check may be for its result to count as current.
+	Current = 2 * Round
+	// Idle is the longest time between two checks of a member.
+	Idle = 20 * time.Second
 
 	// Ping is the timeout of a call that needs neither disk nor quorum, and the time between two of them.
 	Ping = time.Second
