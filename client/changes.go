@@ -22,7 +22,7 @@ type Status struct {
 // the leader or the warnings. The channel is closed when ctx ends or the client is closed.
 //
 // A receiver may be as slow as it likes. It blocks nothing, and gets the latest status instead of those that it has
-// missed. Like [Health], Changes keeps all members checked.
+// missed. Changes keeps all members checked twice a second.
 func Changes(ctx context.Context, cli *clientv3.Client) <-chan Status {
 	changes := make(chan Status)
 	go func() {

@@ -120,6 +120,7 @@ func TestNewEndpointsWhileAMemberIsLost(t *testing.T) {
 		for i := range 20 {
 			if i == 10 {
 				c.Elect(c.Members[3])
+				expectGet(t, cli, 0) // Its response has the new term.
 				time.Sleep(time.Second)
 			}
 			began := time.Now()
@@ -356,7 +357,7 @@ func TestConnectionThatDoesNotCloseHoldsNobodyUp(t *testing.T) {
 		}
 		defer cli.Close()
 		defer close(free)
-		client.Health(cli) // An idle client would hardly check.
+		client.Changes(t.Context(), cli) // An idle client would hardly check.
 		time.Sleep(time.Second)
 		for _, lost := range c.Members[1:] {
 			c.Set(func() { lost.Lost = true })

@@ -96,7 +96,8 @@ func (s idleSetup) expect(t *testing.T, cli *clientv3.Client, want string, withi
 	}
 }
 
-func TestClientThatIsAskedRegularlyAnswersAtOnceAndIsCurrent(t *testing.T) {
+func TestClientThatIsAskedRegularlyIsCurrent(t *testing.T) {
+	const oneRound = 180 * time.Millisecond // It may have to keep its distance from the previous one.
 	for _, every := range []time.Duration{10 * time.Second, time.Minute} {
 		t.Run(fmt.Sprint(every), func(t *testing.T) {
 			withEachIdleClient(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client, s idleSetup) {
@@ -107,10 +108,14 @@ func TestClientThatIsAskedRegularlyAnswersAtOnceAndIsCurrent(t *testing.T) {
 					time.Sleep(by)
 				}
 				changeBeforeTheNextQuestion(time.Second+s.tolerance, true, c.Members[1])
-				s.expect(t, cli, "healthy unhealthy healthy", 0)
+				s.expect(t, cli, "healthy (suspect|unhealthy) healthy", oneRound)
+				time.Sleep(every)
+				s.expect(t, cli, "healthy unhealthy healthy", oneRound)
 				changeBeforeTheNextQuestion(3*time.Second, false, c.Members[1])
-				s.expect(t, cli, "healthy healthy healthy", 0)
+				s.expect(t, cli, "healthy healthy healthy", oneRound)
 				changeBeforeTheNextQuestion(6*time.Second, true, c.Members...)
+				s.expect(t, cli, "unknown unknown unknown", 750*time.Millisecond)
+				time.Sleep(every)
 				s.expect(t, cli, "unknown unknown unknown", 0)
 				if !slices.ContainsFunc(client.Warnings(cli), func(w client.Warning) bool { return w.Cause == "checks_fail" }) {
 					t.Errorf("the warnings are %v, want checks_fail", client.Warnings(cli))
@@ -118,6 +123,24 @@ func TestClientThatIsAskedRegularlyAnswersAtOnceAndIsCurrent(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestClientThatIsPolledAnswersAtOnce(t *testing.T) {
+	withEachIdleClient(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client, s idleSetup) {
+		pollFor := func(duration time.Duration, want string) {
+			for began := time.Now(); time.Since(began) < duration; time.Sleep(250 * time.Millisecond) {
+				s.expect(t, cli, ".*", 0)
+			}
+			s.expect(t, cli, want, 0)
+		}
+		s.ask(t, cli)
+		setLost(c, true, c.Members[1])
+		pollFor(time.Second+s.tolerance, "healthy unhealthy healthy")
+		setLost(c, false, c.Members[1])
+		pollFor(3*time.Second, "healthy healthy healthy")
+		setLost(c, true, c.Members...)
+		pollFor(6*time.Second, "unknown unknown unknown")
+	})
 }
 
 func TestFirstQuestionAfterARestWaitsForOneRound(t *testing.T) {

@@ -34,14 +34,14 @@ type Warning = prober.Warning
 // several members share is replaced by those members. It is empty for a client that is closed, or was made
 // without [New] or [DialOptions].
 //
-// It makes no call through the client. The answer is current, because calling it keeps all members
-// checked for three minutes. On an idle client, the first call after that waits for new checks:
-// usually a round trip, and at most 750 ms.
+// It makes no call through the client. The answer is current: it has the members checked unless
+// that has just happened or shims speak for them, and waits for the result. That usually takes a
+// round trip, and at most 750 ms.
 func Health(cli *clientv3.Client) []Member { return slices.Clone(snapshot(cli.Ctx(), cli).Members) }
 
 // Warnings returns the reasons why the client is not fully protected, at most one per cause. They
-// are found in the background, so a new client may have none yet. Like [Health], it can wait briefly
-// after a rest, and is empty for a client that is closed or was made without this package.
+// are found in the background, so a new client may have none yet. Like [Health], it can wait briefly,
+// and is empty for a client that is closed or was made without this package.
 func Warnings(cli *clientv3.Client) []Warning { return slices.Clone(snapshot(cli.Ctx(), cli).Warnings) }
 
 // noPolicy is the snapshot of a client that is closed, or was made without this package.
@@ -63,5 +63,5 @@ func snapshot(ctx context.Context, cli *clientv3.Client) *prober.Snapshot {
 //
 //	prometheus.MustRegister(client.Metrics()...)
 //
-// A scrape keeps the members checked, as a call of [Health] does.
+// A scrape has the members checked, as a call of [Health] does.
 func Metrics() []prometheus.Collector { return picker.Metrics() }

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -42,7 +43,7 @@ func Ready(ctx context.Context, cli *clientv3.Client) error {
 		return errClosed
 	}
 	conn := cli.ActiveConnection()
-	if s := picker.Snapshot(ctx, conn); showsQuorum(s) && conn.GetState() == connectivity.Ready {
+	if hasQuorum(ctx, conn) && conn.GetState() == connectivity.Ready {
 		return nil
 	}
 	err := readThroughQuorum(ctx, pb.NewKVClient(conn))
@@ -54,9 +55,15 @@ func Ready(ctx context.Context, cli *clientv3.Client) error {
 	return fmt.Errorf("quorumwise: no etcd member with a quorum can be reached%s: %w", reasons(picker.Snapshot(over, conn)), err)
 }
 
+// hasQuorum has the members checked only if none that is checked anyway, as for a watch, shows a quorum.
+func hasQuorum(ctx context.Context, conn *grpc.ClientConn) bool {
+	s := picker.LastSnapshot(ctx, conn)
+	return s != nil && (showsQuorum(s) || showsQuorum(picker.Snapshot(ctx, conn)))
+}
+
 func showsQuorum(s *prober.Snapshot) bool {
-	hasQuorum := func(m Member) bool { return m.State == Healthy || m.Draining }
-	return s != nil && s.Lost.IsZero() && slices.ContainsFunc(s.Members, hasQuorum)
+	passes := func(m Member) bool { return !m.Outdated && (m.State == Healthy || m.Draining) }
+	return s != nil && s.Lost.IsZero() && slices.ContainsFunc(s.Members, passes)
 }
 
 // readThroughQuorum does not require a leader. A member that is cut off would then refuse the read before it can move.

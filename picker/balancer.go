@@ -23,7 +23,7 @@ func (builder) Name() string { return Name }
 // Build implements balancer.Builder.
 func (builder) Build(cc balancer.ClientConn, opts balancer.BuildOptions) balancer.Balancer {
 	p := &policy{channel: cc, target: opts.Target.String(), report: &clientReport{}, wake: make(chan struct{}, 1), done: make(chan struct{})}
-	p.report.onFirstAsk = p.changed
+	p.report.onAsk = p.changed
 	p.endpoints = newEndpointSet(opts, newConnector(cc, opts, p.changed), p.changed)
 	p.running.Go(p.run)
 	return p
@@ -96,10 +96,14 @@ func (p *policy) run() {
 		case <-t.discovered:
 		case <-timer.C:
 		}
-		t = p.endpoints.current(time.Now(), report.isAsked.Load())
-		t.Report = report.current
-		timer.Reset(min(time.Until(loop.Step(time.Now(), t.Topology)), time.Until(t.expires)))
-		report.publish(t.reported, t.probes) // The routes come first, so that calls do what the report says.
+		wake := new(schedule.New(time.Now()))
+		t = p.endpoints.current(report.isAsked(wake), wake)
+		t.Report = report
+		next := schedule.Earlier(loop.Step(time.Now(), t.Topology), wake.Next)
+		if report.publish(t.reported, t.probed) { // The routes come first, so that calls do what the report says.
+			next = schedule.Earlier(next, time.Now().Add(questionLasts))
+		}
+		timer.Reset(time.Until(next))
 		if !isCounted && !t.targeted {
 			protection.add(report)
 			isCounted = true

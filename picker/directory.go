@@ -26,17 +26,27 @@ func listReport(target string, report *clientReport) {
 func unlistReport(target string, report *clientReport) { reports.CompareAndDelete(target, report) }
 
 // Snapshot returns what the policy of conn knows about the members, or nil if conn has another policy.
-// It counts as [prober.Handle.NoteInterest], and after a rest waits up to 750 ms for a round of checks.
+// It has the members checked unless they just have been, and waits up to 750 ms for that.
 // For a client of clientv3 that has this policy, it makes no call.
 func Snapshot(ctx context.Context, conn grpc.ClientConnInterface) *prober.Snapshot {
+	return readReport(ctx, conn, func(r route.Report) *prober.Snapshot { return r.Current(ctx) })
+}
+
+// LastSnapshot is like [Snapshot], but has no member checked and does not wait. Members that are [prober.Member.Outdated]
+// may have failed up to 20 s ago.
+func LastSnapshot(ctx context.Context, conn grpc.ClientConnInterface) *prober.Snapshot {
+	return readReport(ctx, conn, route.Report.Last)
+}
+
+func readReport(ctx context.Context, conn grpc.ClientConnInterface, read func(route.Report) *prober.Snapshot) *prober.Snapshot {
 	if channel, ok := conn.(*grpc.ClientConn); ok {
 		channel.Connect() // An idle channel has no policy.
 		if channel.GetState() == connectivity.Shutdown {
 			return nil
 		}
 		if report, listed := reports.Load(channel.CanonicalTarget()); listed {
-			return report.(*clientReport).current(ctx)
+			return read(report.(*clientReport))
 		}
 	}
-	return route.Snapshot(ctx, conn)
+	return route.Snapshot(ctx, conn, read)
 }

@@ -16,6 +16,7 @@
 //	pin.go           how it reaches its member through a load balancer
 //	adoption.go      whether the discovered members belong to this client's cluster
 //	liveness.go      when it is pinged and replaced
+//	demand.go        how often the prober is to check the members
 //	check.go         how it is checked before a write
 //	closingwrites.go what is sent on it when the client is closed
 //	reachability.go  what Health says while it cannot be made
@@ -44,6 +45,6 @@
 //
 // The policy's goroutine owns the route.Loop. It shares the endpointSet with gRPC's resolver updates,
 // under one lock. Callers run the interceptors and Pick, which reads immutable routes and locks only the
-// records of one connection. The checks that writes wait for run in goroutines of the loop. Each watch or keepalive stream has one lock, which the loop takes to
+// records of one connection, and the queues of writes while some wait. The checks that writes wait for run in goroutines of the loop. Each watch or keepalive stream has one lock, which the loop takes to
 // advise it, and its own goroutines for everything that blocks.
 package picker

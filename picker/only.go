@@ -22,8 +22,6 @@ type onlyEndpoint struct {
 func (o *onlyEndpoint) open(config prober.Config) {
 	config.Logger = unlogged
 	o.probes = prober.Open(config)
-	o.probes.SetUse(nil)
-	o.probes.NoteInterest()
 }
 
 func (o *onlyEndpoint) close() {

@@ -59,7 +59,7 @@ func (p *protectionCollector) snapshots() []*prober.Snapshot {
 	}
 	var all []*prober.Snapshot
 	for _, report := range reports {
-		all = append(all, report.current(context.Background()))
+		all = append(all, report.Current(context.Background()))
 	}
 	return all
 }

@@ -3,7 +3,6 @@ package picker
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/connectivity"
@@ -17,11 +16,10 @@ import (
 type view struct {
 	route.Topology
 	reported *prober.Snapshot // What the application is told.
-	probes   *prober.Handle   // Nil if there is no prober.
+	probed   bool             // There is a prober.
 	targeted bool             // See channelConfig.
-	// The view has to be read again when one of these channels is closed, or at expires.
+	// The view has to be read again when one of these channels is closed.
 	outdated, discovered <-chan struct{}
-	expires              time.Time
 }
 
 func newTopology(slots []*slot, cluster membership.ID, snapshot *prober.Snapshot, unresolved error) route.Topology {

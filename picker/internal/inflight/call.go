@@ -145,10 +145,15 @@ func (c *Call) Succeeded() {
 	}
 }
 
-// Observe takes note of the revision in a response, before its caller gets it.
+// Observe takes note of the revision and the term in a response, before its caller gets it.
 func (c *Call) Observe(header *pb.ResponseHeader) {
-	if m, placed := c.LatestSend(); placed.Policy != nil {
-		placed.Policy.Newest().Observe(m, header, c.Mutates() || c.Kind == rpc.Login)
+	m, placed := c.LatestSend()
+	if placed.Policy == nil {
+		return
+	}
+	placed.Policy.Newest().Observe(m, header, c.Mutates() || c.Kind == rpc.Login)
+	if m.Changes.onTerm(header.GetRaftTerm()) && m.OnUse != nil {
+		m.OnUse()
 	}
 }
 
@@ -191,15 +196,24 @@ func (s *send) init(c *Call) *send {
 		if c.Kind == rpc.Write && info.Err != nil && c.Err() != nil {
 			s.conn.AbandonWrite()
 		}
-		if c.Kind == rpc.Write && rpc.EndsLikeAContext(info.Err) && !s.placed.spansElection() {
+		if c.Kind == rpc.Write && rpc.EndsLikeAContext(info.Err) && s.wasDelayed() {
 			s.conn.Quorum.OnUnansweredWrite(time.Since(s.placed.Started))
 		}
-		s.conn.remove(s)
+		s.conn.remove(s, info.Err)
 		if s == &c.spare {
 			c.spareBusy.Store(false)
 		}
 	}
 	return s
+}
+
+// wasDelayed reports whether the wait before a send has taken a noticeable part of its timeout, and so may be why the call
+// has failed. Otherwise that was a stall or an election, which says nothing about the calls that follow.
+func (s *send) wasDelayed() bool {
+	const noticeablePart = 20
+	deadline, hasDeadline := s.call.Deadline()
+	waited := s.call.Timeout - deadline.Sub(s.placed.Started)
+	return hasDeadline && waited >= s.call.Timeout/noticeablePart && !s.placed.spansElection()
 }
 
 // CallState is a copy of what the pure rules need to know about a call.

@@ -9,17 +9,16 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/dial"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
-	"github.com/quorumwise/quorumwise/picker/internal/schedule"
-	"github.com/quorumwise/quorumwise/prober"
 )
 
 // Conn is a connection of a policy, across reconnects, with the calls in flight on it. Several can
 // lead to one etcd member.
 type Conn struct {
 	Address string
-	OnUse   func() // It is called when [Conn.Use] has risen or the last stream is taken, and must not block. It may be nil.
+	OnUse   func() // It is called for a new [Use], a new term or the last stream, and must not block. It may be nil.
 
 	Quorum    Quorum
+	Changes   Changes
 	Writes    WriteLatency
 	Streams   StreamLimit
 	IsEjected atomic.Bool              // As of the latest step.
@@ -28,9 +27,10 @@ type Conn struct {
 	inFlight [rpc.Kinds]atomic.Int32
 	socket   atomic.Pointer[dial.Socket] // The newest.
 
-	mu     sync.Mutex // Guards the following.
-	usage  usage
-	newest *send // The head of the list of calls in flight.
+	mu       sync.Mutex // Guards the following.
+	usage    usage
+	lateness lateness
+	newest   *send // The head of the list of calls in flight.
 }
 
 // Progress is the reply to a progress request.
@@ -70,10 +70,13 @@ func (m *Conn) add(s *send) {
 		s.older.newer = s
 	}
 	m.newest = s
-	m.usage.note(s.placed.Started, useOf(c.Request, c.Required != nil), m.OnUse)
+	m.announceLocked(m.usage.noteStart(s.placed.Started, c))
+	if c.isAwaited() {
+		m.awaitLocked(s)
+	}
 }
 
-func (m *Conn) remove(s *send) {
+func (m *Conn) remove(s *send, err error) {
 	m.inFlight[s.call.Kind].Add(-1)
 	if s.call.Stream != nil {
 		m.Streams.release()
@@ -89,6 +92,7 @@ func (m *Conn) remove(s *send) {
 		m.newest = s.older
 	}
 	s.older, s.newer = nil, nil
+	m.noteEndLocked(s, err)
 }
 
 // calls lists the calls in flight that have not been ended.
@@ -141,29 +145,6 @@ func (m *Conn) Traffic() Traffic {
 		t.LastReceived = m.LastReceived()
 	}
 	return t
-}
-
-// NoteWaitingWrite wakes the prober for a write that has no member to go to.
-func (m *Conn) NoteWaitingWrite(now time.Time) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.usage.note(now, prober.Busy, m.OnUse)
-}
-
-// NoteInterest keeps the health of the member current for a while, because streams may be about to move there.
-func (m *Conn) NoteInterest(now time.Time) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.usage.lastInterest = now
-	m.usage.note(now, prober.Quiet, m.OnUse)
-}
-
-// Use returns how much the client depends on the connection, and schedules a step for when that falls.
-func (m *Conn) Use(wake *schedule.Schedule) prober.Usage {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	hasBusyCalls := m.Count(rpc.Read, rpc.Login, rpc.Write, rpc.Check) > 0
-	return m.usage.report(hasBusyCalls, m.newest != nil, wake)
 }
 
 // isNeeded reports whether a reset would fail a call that somebody waits for, and that cannot be repeated.

@@ -113,6 +113,7 @@ type situation struct {
 	leadership   leadership
 	lastReceived time.Time
 	writeLatency time.Duration // zero if unknown
+	ranges       int           // how many reads of ranges are in flight
 	downloading  bool          // a download accounts for the bytes that arrive
 	allowance    time.Duration // extra time for writes that are large or have been slow
 }
@@ -121,6 +122,9 @@ func newSituation(v verdict, health prober.Member, t inflight.Traffic, l leaders
 	s := situation{verdict: v, health: health, leadership: l, lastReceived: t.LastReceived, writeLatency: t.WriteLatency, allowance: slowLeaderAllowance(t, l)}
 	for _, c := range t.Calls {
 		s.downloading = s.downloading || c.Downloading
+		if c.Ranged {
+			s.ranges++
+		}
 		s.allowance += time.Duration(c.Size) * uploadPerByte
 	}
 	return s
@@ -159,7 +163,7 @@ func (s situation) repeatAt(c inflight.CallState) (time.Time, bool) {
 		return silentSince.Add(abandonAfter), true
 	case c.Attempt > 0:
 		return silentSince.Add(time.Duration(c.Attempt) * repeatSilence), s.verdict == eject
-	case s.verdict == moveReads && (c.Kind != rpc.Read || c.Ranged):
+	case s.verdict == moveReads && (c.Kind != rpc.Read || c.Ranged && s.ranges > 1):
 		// A burst of costly requests makes members suspect. Repeating it would overload the others.
 		return time.Time{}, false
 	case s.downloading:

@@ -68,7 +68,7 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 		{"repeated read, suspect member", third, moveReads, follower, time.Hour, notEnded},
 		{"repeated read, failed member", third, eject, follower, time.Hour, 1600 * ms},
 		{"repeated read that is receiving", third, eject, follower, 0, 2000 * ms},
-		{"range read, suspect member", list, moveReads, follower, time.Hour, notEnded},
+		{"lone range read, suspect member", list, moveReads, follower, time.Hour, 0},
 		{"range read, failed member", list, eject, follower, time.Hour, 0},
 		{"read, removed endpoint", flying(rpc.Read), retire, follower, time.Hour, 1600 * ms},
 		{"write, removed endpoint", flying(rpc.Write), retire, follower, time.Hour, 1600 * ms},

@@ -159,11 +159,22 @@ func (g *gate) reliesOnProber(m *candidate, e inflight.Evidence, w pendingWrite)
 	if !g.doubted.IsZero() {
 		return false
 	}
-	// A check takes no longer than a write. That corrects a round trip which was measured in an overload.
-	trip := g.roundTrip(m)
-	isCheap := min(trip, cmp.Or(e.Latency, trip)) <= cheapCheck && e.Latency < inflight.SlowWrite
-	isWorthwhile := isCheap || g.resting || !m.hasQuorum()
+	isWorthwhile := g.isCheap(m, e) || g.resting || !m.hasQuorum()
 	return g.unprobed || !isWorthwhile || !w.canAfford(g.writeTime(m, e))
+}
+
+// isCheap reports whether a check is worth its time while the prober has no doubt. It takes no longer than a write, which
+// corrects a round trip that was measured in an overload.
+func (g *gate) isCheap(m *candidate, e inflight.Evidence) bool {
+	trip := g.roundTrip(m)
+	return min(trip, cmp.Or(e.Latency, trip)) <= cheapCheck && e.Latency < inflight.SlowWrite
+}
+
+// savesCheck reports whether a write like this one would go without a check after a pause. The prober then has to keep
+// checking its member.
+func (g *gate) savesCheck(m *candidate, w pendingWrite) bool {
+	e := m.conn.Quorum.Evidence()
+	return !g.isCheap(m, e) || !w.canAfford(g.writeTime(m, e))
 }
 
 // writeTime is how long a write is expected to take. Until one has been answered, that allows for a slow disk.

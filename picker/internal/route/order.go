@@ -19,12 +19,15 @@ import (
 const (
 	// Writes that arrive within simultaneous of each other have no order on one connection either, and leave together.
 	simultaneous = 50 * time.Microsecond
-	// maxSpacing is the longest pause between two writes that are released. It is enough for etcd to propose the first.
-	maxSpacing = 2 * time.Millisecond
+	// maxSpacing is the longest pause between two writes that are released. It is enough for a busy member to propose the
+	// first. While a queue catches up, it is catchUpSpacing.
+	maxSpacing, catchUpSpacing = 5 * time.Millisecond, time.Millisecond
 	// For catchUpAfter, writes leave with the pauses with which they arrived. The pauses are then halved, so that the queue
 	// catches up with a caller that keeps writing. That takes as long as the writes were held. If it has failed after
 	// another catchUpAfter, because the caller writes faster than timers fire, the rest leaves at once.
 	catchUpAfter = 100 * time.Millisecond
+	// maxTimerLag is how far a queue may fall behind because timers fire late, which is by up to a millisecond each.
+	maxTimerLag = 5 * time.Millisecond
 	// maxQueued is the length at which a queue is released at once. gRPC picks every waiting write again for each that
 	// leaves, so the work grows with its square.
 	maxQueued = 256
@@ -32,11 +35,12 @@ const (
 
 // queuedWrite is a write that has been held, or that has arrived behind one.
 type queuedWrite struct {
-	call    *inflight.Call
-	arrived time.Time
-	batch   time.Time     // The arrival of the first in a series of simultaneous writes.
-	spacing time.Duration // The pause between the previous batch and this one.
-	held    bool          // The gate has not admitted it yet.
+	call     *inflight.Call
+	arrived  time.Time
+	batch    time.Time     // The arrival of the first in a series of simultaneous writes.
+	spacing  time.Duration // The pause between the previous batch and this one.
+	admitted time.Time     // When the gate first admitted it, or zero.
+	held     bool          // The gate has not admitted it yet.
 }
 
 // writeQueue holds the waiting writes of one caller, in their order of arrival.
@@ -44,6 +48,7 @@ type writeQueue struct {
 	writes     []queuedWrite
 	last       queuedWrite // The one that was released last. Its call is nil before the first.
 	releasedAt time.Time   // When the first of its batch was.
+	plannedAt  time.Time   // When that would have been with punctual timers.
 	catchUpAt  time.Time   // When the pauses are halved. Zero before the gate has admitted a write.
 	emptyBy    time.Time   // When the order is given up.
 }
@@ -78,7 +83,11 @@ func (q *writeQueue) place(c *inflight.Call, arrived time.Time) int {
 
 // admit takes in that the gate admits the write at index i.
 func (q *writeQueue) admit(now time.Time, i int) {
-	if w := &q.writes[i]; w.held {
+	w := &q.writes[i]
+	if w.held || w.admitted.IsZero() {
+		w.admitted = now
+	}
+	if w.held {
 		w.held, q.catchUpAt = false, cmp.Or(q.catchUpAt, now.Add(catchUpAfter))
 		q.emptyBy = schedule.Later(q.emptyBy, now.Add(now.Sub(w.arrived)+2*catchUpAfter))
 	}
@@ -91,16 +100,21 @@ func (q *writeQueue) dueAt(now time.Time, i int) time.Time {
 		return schedule.Earlier(now.Add(maxSpacing), q.emptyBy)
 	case w.batch.Equal(q.last.batch):
 		return now
-	case q.releasedAt.Before(q.catchUpAt):
-		return q.releasedAt.Add(w.spacing)
 	default:
-		return schedule.Earlier(q.releasedAt.Add(w.spacing/2), q.emptyBy)
+		return schedule.Earlier(schedule.Earlier(q.releasedAt, q.plannedAt.Add(maxTimerLag)).Add(q.pauseBefore(w)), q.emptyBy)
 	}
 }
 
+func (q *writeQueue) pauseBefore(w queuedWrite) time.Duration {
+	if q.releasedAt.Before(q.catchUpAt) {
+		return w.spacing
+	}
+	return min(w.spacing/2, catchUpSpacing)
+}
+
 func (q *writeQueue) release(now time.Time, i int) {
-	if !q.writes[i].batch.Equal(q.last.batch) {
-		q.releasedAt = now
+	if w := q.writes[i]; !w.batch.Equal(q.last.batch) {
+		q.plannedAt, q.releasedAt = schedule.Later(q.plannedAt.Add(q.pauseBefore(w)), w.admitted), now
 	}
 	q.last = q.writes[i]
 	q.writes = slices.Delete(q.writes, i, i+1)

@@ -17,8 +17,13 @@ import (
 // errAnswered ends a query in Pick, so that gRPC sends nothing.
 var errAnswered = status.Error(codes.Unavailable, "quorumwise: answered by the policy")
 
-// Report returns the snapshot to show to the application. It may wait for a current one.
-type Report func(context.Context) *prober.Snapshot
+// Report has the snapshot to show to the application.
+type Report interface {
+	// Current has the members checked if necessary, and waits for that.
+	Current(context.Context) *prober.Snapshot
+	// Last does neither.
+	Last() *prober.Snapshot
+}
 
 // answer is what a policy tells a query.
 type answer struct {
@@ -56,13 +61,13 @@ func answerQuery(ctx context.Context, a answer) bool {
 	return isQuery
 }
 
-// Snapshot returns what the policy of conn knows about the members, or nil if conn has another policy.
-func Snapshot(ctx context.Context, conn grpc.ClientConnInterface) *prober.Snapshot {
+// Snapshot returns what read gets from the report of the policy of conn, or nil if conn has another policy.
+func Snapshot(ctx context.Context, conn grpc.ClientConnInterface, read func(Report) *prober.Snapshot) *prober.Snapshot {
 	a := ask(ctx, conn)
 	if a.report == nil {
 		return a.routes.snapshot
 	}
-	return a.report(ctx)
+	return read(a.report)
 }
 
 // AnswerSnapshot reports whether ctx belongs to a call of [Snapshot], and then makes s its result.

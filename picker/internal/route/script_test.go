@@ -84,6 +84,14 @@ var scriptRequests = map[string]rpc.Request{
 	"defragment":       {Kind: rpc.Job}, "watch": {Kind: rpc.Watch}, "raw-watch": {Kind: rpc.Watch}, "keepalive": {Kind: rpc.Keepalive}, "observe": {Kind: rpc.Other},
 }
 
+// withDeadline has a deadline that does not end it. A script does that with "expire".
+type withDeadline struct {
+	context.Context
+	deadline time.Time
+}
+
+func (c withDeadline) Deadline() (time.Time, bool) { return c.deadline, true }
+
 type scriptCall struct {
 	*inflight.Call
 	sim    *simulation
@@ -245,6 +253,9 @@ func (s *simulation) start(name, what string, at []string) {
 	ctx := s.t.Context()
 	if what == "strict-write" {
 		ctx = rpc.RequireLeader.ApplyTo(ctx)
+	}
+	if what == "tight-write" {
+		ctx = withDeadline{ctx, time.Now().Add(scriptRequests[what].Timeout)}
 	}
 	c := &scriptCall{Call: callOf(ctx, scriptRequests[what]), sim: s, name: name}
 	if what == "watch" || what == "keepalive" || what == "observe" {

@@ -156,6 +156,9 @@ func (r Request) IsPointRead() bool { return r.Kind == Read && !r.Serializable &
 // MemberList and LeaseLeases without one, and a range can take long after that.
 func (r Request) ShowsQuorum() bool { return r.OfKeys && r.IsPointRead() }
 
+// NeedsNoQuorum reports whether a member that is cut off may answer a read, with stale data.
+func (r Request) NeedsNoQuorum() bool { return r.Kind == Read && (r.Serializable || !r.OfKeys) }
+
 // Mutates reports whether the request changes state, and so must not be sent twice.
 func (r Request) Mutates() bool { return r.Kind == Write || r.Kind == Blocking }
 
