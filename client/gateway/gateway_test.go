@@ -196,7 +196,7 @@ func captureLog(t *testing.T) *bytes.Buffer {
 
 func (s *story) healthPage() string {
 	page := httptest.NewRecorder()
-	s.health(page, nil)
+	s.health(page, httptest.NewRequest("GET", "/health", nil))
 	return page.Result().Status + "\n" + page.Body.String()
 }
 

@@ -31,8 +31,8 @@ import (
 const (
 	// defaultMaxRequestBytes is above the 10 MiB that etcd recommends at most, so the refusal is usually etcd's own.
 	defaultMaxRequestBytes = 16 << 20
-	// viewInterval is how often the picker's view is read for /health and the metrics. While the failover of a relayed
-	// connection depends on it, that is relayViewInterval.
+	// viewInterval is how often the picker's view is read, which has no member checked. While the failover of a relayed
+	// connection depends on the view, a current one is read every relayViewInterval.
 	viewInterval, relayViewInterval = 250 * time.Millisecond, 25 * time.Millisecond
 	// stopGrace lets the calls in flight finish at shutdown. Streams never do.
 	stopGrace = time.Second
@@ -79,7 +79,7 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 		if dependsOnRelay(r) {
 			m.needsRelay.Store(true)
 		}
-		p.views.awaitSettled(r.Context())
+		m.prepareRelay(r.Context())
 	})
 	return m, nil
 }
@@ -119,14 +119,20 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 	m.channel.Connect()
 	running.Go(func() { _ = m.calls.Serve(m.handoff) }) // It fails only when it is stopped.
 	running.Go(func() { m.http.run(ctx) })
+	m.parts.views.acceptRefreshes(ctx)
+	var refreshed chan<- view // Nil unless somebody waits for a current view.
 	for {
 		m.noteConnection()
-		if s := picker.Snapshot(ctx, m.channel); s != nil {
+		read, interval := picker.LastSnapshot, viewInterval
+		if refreshed != nil || m.parts.relay.IsInUse() || !m.parts.views.isSettled() {
+			read, interval = picker.Snapshot, relayViewInterval
+		}
+		if s := read(ctx, m.channel); s != nil {
 			m.parts.views.publish(m.viewOf(s, given))
 		}
-		interval := viewInterval
-		if m.parts.relay.IsInUse() || !m.parts.views.isSettled() {
-			interval = relayViewInterval
+		if refreshed != nil {
+			refreshed <- *m.parts.views.latest.Load()
+			refreshed = nil
 		}
 		select {
 		case <-ctx.Done():
@@ -134,8 +140,16 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 			return
 		case given = <-newSeeds:
 			m.endpoints.UpdateState(resolverState(given))
+		case refreshed = <-m.parts.views.refreshes:
 		case <-time.After(interval):
 		}
+	}
+}
+
+// prepareRelay returns when the relay can choose a member for a client.
+func (m *grpcMode) prepareRelay(ctx context.Context) {
+	if m.parts.views.awaitSettled(ctx); !m.parts.relay.IsInUse() {
+		m.parts.views.current(ctx)
 	}
 }
 
@@ -194,7 +208,7 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 	if spoken == mux.TLS {
 		m.warnings.raise(tlsRelayed)
 		m.needsRelay.Store(true)
-		m.parts.views.awaitSettled(ctx)
+		m.prepareRelay(ctx)
 		m.parts.relay.Serve(ctx, client)
 		return
 	}

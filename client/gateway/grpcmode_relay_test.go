@@ -81,7 +81,8 @@ func TestGRPCModeSparesRelayedConnectionsToASlowLeader(t *testing.T) {
 	})
 }
 
-func TestRelayedClientOfGRPCModeCausesNoFurtherChecks(t *testing.T) {
+// A prober of the relay's own would check four times a second, on top of the picker's.
+func TestRelayedClientOfGRPCModeSharesTheChecksOfThePicker(t *testing.T) {
 	play(t, Config{Endpoints: three, GRPC: &GRPCConfig{}}, "", func(s *story) {
 		checksInAMinute := func() int {
 			before := s.Members[1].Requests("Range")
@@ -91,8 +92,8 @@ func TestRelayedClientOfGRPCModeCausesNoFurtherChecks(t *testing.T) {
 		time.Sleep(time.Minute)
 		without := checksInAMinute()
 		s.connectsWithoutGRPC()
-		if with := checksInAMinute(); without == 0 || with > without*11/10 {
-			s.Errorf("a member gets %d checks a minute, and %d with a relayed client", without, with)
+		if with := checksInAMinute(); without > 4 || with < 115 || with > 125 {
+			s.Errorf("a member gets %d checks a minute, and %d with a relayed client, want 3 and 120", without, with)
 		}
 	})
 }

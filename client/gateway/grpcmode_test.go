@@ -196,7 +196,7 @@ func TestGRPCModeRelaysOnlyTLSAndWarnsOfIt(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		health := httptest.NewRecorder()
-		s.health(health, nil)
+		s.health(health, httptest.NewRequest("GET", "/health", nil))
 		relayed := len(s.relay.Usage().Endpoints)
 		if page := health.Body.String(); relayed != 1 || strings.Count(page, " healthy") != 3 || !strings.Contains(page, "warning tls_relayed") {
 			s.Errorf("%d connections are relayed, and /health says:\n%s", relayed, page)

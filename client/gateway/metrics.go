@@ -1,9 +1,11 @@
 package gateway
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,10 +18,10 @@ import (
 )
 
 var (
-	states = promauto.NewGaugeVec(prometheus.GaugeOpts{
+	states = prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "quorumwise_gateway_members", Help: "1 for the state that a member is in.",
 	}, []string{"endpoint", "state"})
-	unprotected = promauto.NewGaugeVec(prometheus.GaugeOpts{
+	unprotected = prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "quorumwise_gateway_unprotected", Help: "1 while failover or --prefer leader cannot work, by cause. /health names the remedy.",
 	}, []string{"cause"})
 	refused = promauto.NewCounter(prometheus.CounterOpts{
@@ -32,6 +34,30 @@ var (
 		Name: "quorumwise_gateway_connection_limit", Help: "The most client connections that the gateway accepts.",
 	})
 )
+
+// scraped holds each *publisher whose view has to be refreshed for a scrape.
+var scraped sync.Map
+
+// viewCollector has the gauges that describe the view. It is in the default registry, which a program that embeds the
+// gateway may serve itself.
+type viewCollector struct{}
+
+func init() { prometheus.MustRegister(viewCollector{}) }
+
+// Describe implements prometheus.Collector.
+func (viewCollector) Describe(descs chan<- *prometheus.Desc) {
+	states.Describe(descs)
+	unprotected.Describe(descs)
+}
+
+// Collect implements prometheus.Collector.
+func (viewCollector) Collect(metrics chan<- prometheus.Metric) {
+	for p := range scraped.Range {
+		p.(*publisher).current(context.Background())
+	}
+	states.Collect(metrics)
+	unprotected.Collect(metrics)
+}
 
 // export changes only the series that differ between two views, so that a scrape never misses one.
 func export(earlier, current view) {
@@ -92,8 +118,8 @@ func (g *gateway) serveMetrics() (*http.Server, error) {
 
 // health is 200 while a member has a quorum, and 503 otherwise. Warnings do not change the status,
 // because an unprotected gateway still serves its clients.
-func (g *gateway) health(w http.ResponseWriter, _ *http.Request) {
-	v := g.views.latest.Load()
+func (g *gateway) health(w http.ResponseWriter, r *http.Request) {
+	v := g.views.current(r.Context())
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	if !v.servesReads() {
 		w.WriteHeader(http.StatusServiceUnavailable)

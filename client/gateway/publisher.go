@@ -24,11 +24,15 @@ type publisher struct {
 	settled context.Context // It ends when the view has settled, or after startupWait.
 	settle  context.CancelFunc
 	latest  atomic.Pointer[view]
-	logged  []prober.Warning // Those of the relay. Only publish uses it.
+
+	refreshes  chan chan<- view                // It takes the requests for a current view, and where to send it without blocking.
+	refreshing atomic.Pointer[<-chan struct{}] // It is closed when the mode stops taking them. Nil if it takes none.
+
+	logged []prober.Warning // Those of the relay. Only publish uses it.
 }
 
 func newPublisher(r *relay.Relay, prefer Prefer, log *slog.Logger) *publisher {
-	p := &publisher{relay: r, prefer: prefer, log: log}
+	p := &publisher{relay: r, prefer: prefer, log: log, refreshes: make(chan chan<- view)}
 	p.settled, p.settle = context.WithTimeout(context.Background(), startupWait)
 	p.latest.Store(&view{})
 	return p
@@ -50,9 +54,30 @@ func (p *publisher) publish(v view) {
 	}
 }
 
+// acceptRefreshes is for a mode that has the members checked only on request. It reads refreshes until ctx ends.
+func (p *publisher) acceptRefreshes(ctx context.Context) {
+	p.refreshing.Store(new(ctx.Done()))
+	scraped.Store(p, true)
+}
+
+// current returns a view that rests on recent checks, or the latest one if ctx ends first.
+func (p *publisher) current(ctx context.Context) view {
+	if stopped := p.refreshing.Load(); stopped != nil {
+		refreshed := make(chan view, 1)
+		select {
+		case p.refreshes <- refreshed:
+			return <-refreshed
+		case <-*stopped:
+		case <-ctx.Done():
+		}
+	}
+	return *p.latest.Load()
+}
+
 // close withdraws the view, because the metrics outlive the gateway.
 func (p *publisher) close() {
 	p.settle()
+	scraped.Delete(p)
 	export(*p.latest.Swap(&view{}), view{})
 }
 

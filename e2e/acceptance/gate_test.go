@@ -6,7 +6,10 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -14,6 +17,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 // The tests in this file show that the check before a write has no side effects.
@@ -136,6 +140,54 @@ func TestCheckLeavesALoneWriteTheTimeForASlowDisk(t *testing.T) {
 			t.Errorf("%d of %d Puts have failed", failed, puts)
 		}
 	})
+}
+
+// A write that the old leader has accepted when it closes its connections fails with any client.
+func TestWritesDoNotWaitForALeaderThatHasStopped(t *testing.T) {
+	const leaders, maxFailed = 12, 2
+	for _, shims := range []int{0, 3} {
+		t.Run(fmt.Sprint(shims, " shims"), func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := start(t, cluster.Config{Shims: shims})
+				setClientRTT(t, c, 2*time.Millisecond)
+				cli := newComparedClient(t, c.ClientConfig())
+				var writes writeCounts
+				for range leaders {
+					time.Sleep(5 * time.Second)
+					leader := leaderOf(t, c)
+					time.AfterFunc(time.Second+rand.N(250*time.Millisecond), func() { _ = leader.Etcd().Signal(syscall.SIGTERM) }) // The end is awaited below.
+					writes.putSteadily(t, cli, 1600*time.Millisecond)
+					<-leader.Etcd().Done
+					must(t, leader.Start())
+					must(t, leader.Ready(harnessContext(t, setupTimeout)))
+				}
+				t.Logf("%d of %d Puts have failed, and the slowest other one took %v", writes.failed.Load(), writes.all.Load(), time.Duration(writes.slowest.Load()))
+				if writes.failed.Load() > maxFailed {
+					t.Errorf("want at most %d failures", maxFailed)
+				}
+			})
+		})
+	}
+}
+
+type writeCounts struct{ all, failed, slowest atomic.Int64 }
+
+// putSteadily starts a Put with a deadline of 200 ms every 7 ms.
+func (w *writeCounts) putSteadily(t *testing.T, cli *clientv3.Client, duration time.Duration) {
+	var putting sync.WaitGroup
+	defer putting.Wait()
+	for ctx := harnessContext(t, duration); clock.Sleep(ctx, 7*time.Millisecond); {
+		putting.Go(func() {
+			began := time.Now()
+			w.all.Add(1)
+			if err := putWithTimeout(t, cli, 200*time.Millisecond); err != nil {
+				t.Log(err)
+				w.failed.Add(1)
+			} else if took := int64(time.Since(began)); took > w.slowest.Load() {
+				w.slowest.Store(took)
+			}
+		})
+	}
 }
 
 // etcd logs an error for each request without a token whose certificate names no user.
