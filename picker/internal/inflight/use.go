@@ -56,7 +56,8 @@ var waitingKinds = []rpc.Kind{rpc.Watch, rpc.Download, rpc.Job, rpc.Blocking, rp
 // isAwaited reports whether a call is answered soon if its member works. Our own reads on behalf of a stream are left
 // out, because the member of that stream is checked anyway.
 func (c *Call) isAwaited() bool {
-	return (c.Repeatable() || c.Kind == rpc.Write || c.Kind == rpc.Check) && c.Required == nil
+	isBrief := c.Repeatable() || c.Kind == rpc.Write || c.Kind == rpc.Check
+	return isBrief && c.Required == nil
 }
 
 // noteStart takes in a call that has begun, and returns its use.

@@ -163,13 +163,18 @@ func (s situation) repeatAt(c inflight.CallState) (time.Time, bool) {
 		return silentSince.Add(abandonAfter), true
 	case c.Attempt > 0:
 		return silentSince.Add(time.Duration(c.Attempt) * repeatSilence), s.verdict == eject
-	case s.verdict == moveReads && (c.Kind != rpc.Read || c.Ranged && s.ranges > 1):
+	case s.verdict == moveReads && s.isCostlyToRepeat(c):
 		// A burst of costly requests makes members suspect. Repeating it would overload the others.
 		return time.Time{}, false
 	case s.downloading:
 		return time.Time{}, true
 	}
 	return s.lastReceived.Add(firstSilence), true
+}
+
+// isCostlyToRepeat is false for a read of one key, and for a range read that is alone at its member.
+func (s situation) isCostlyToRepeat(c inflight.CallState) bool {
+	return c.Kind != rpc.Read || c.Ranged && s.ranges > 1
 }
 
 func (s situation) abandonWriteAt(c inflight.CallState) time.Time {
