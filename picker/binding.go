@@ -11,9 +11,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/quorumwise/quorumwise/picker/internal/login"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/tokenrefresh"
+	"github.com/quorumwise/quorumwise/picker/internal/weakmap"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -28,9 +30,9 @@ var policyReplaced = &prober.Snapshot{Warnings: []prober.Warning{{
 
 // binding holds what cannot travel in the JSON of a service config. Its interceptors keep it alive.
 type binding struct {
-	logger  *slog.Logger
-	login   loginKey // only the credentials are set
-	isProxy bool
+	logger      *slog.Logger
+	credentials login.Credentials
+	isProxy     bool
 
 	parsed   atomic.Bool // gRPC has parsed the service config, so the policy is in use
 	replaced sync.Map    // the targets of the open clients that have been reported without the policy
@@ -38,7 +40,7 @@ type binding struct {
 }
 
 var (
-	bindings    weakMap[uint64, binding]
+	bindings    weakmap.Map[uint64, binding]
 	lastBinding atomic.Uint64
 )
 
@@ -46,7 +48,7 @@ var (
 // login that clientv3.New makes. Logger and token may be empty. Call Bind before c is marshaled, and
 // pass its options to gRPC before the interceptors [Unary] and [Stream].
 func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
-	return c.bind(&binding{logger: logger, login: loginKey{token: token}})
+	return c.bind(&binding{logger: logger, credentials: login.Credentials{Token: token}})
 }
 
 // BindProxy is like [Config.Bind], for a channel that forwards the calls of other clients. The user, who
@@ -55,7 +57,7 @@ func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
 // keepalive streams. They also keep the tokens that are in use alive at every member, and try another member if one
 // has forgotten a token.
 func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.DialOption {
-	options := c.bind(&binding{logger: logger, login: loginKey{user: user, password: password}, isProxy: true})
+	options := c.bind(&binding{logger: logger, credentials: login.Credentials{User: user, Password: password}, isProxy: true})
 	forwarding := send.Options{MonotonicReads: true, RetryUnavailable: true, FailWithoutMembers: true, TryOtherMembers: true}
 	tokens := &tokenrefresh.Refresher{}
 	return append(options, grpc.WithDefaultCallOptions(forwarding, send.UnknownCaller{}),
@@ -64,7 +66,7 @@ func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.Di
 
 func (c *Config) bind(b *binding) []grpc.DialOption {
 	c.Binding = lastBinding.Add(1)
-	bindings.loadOrStore(c.Binding, b)
+	bindings.LoadOrStore(c.Binding, b)
 	return []grpc.DialOption{
 		grpc.WithDefaultCallOptions(bindingOption{binding: b}),
 		grpc.WithChainUnaryInterceptor(b.unary), grpc.WithChainStreamInterceptor(b.stream),
@@ -94,7 +96,8 @@ func (b *binding) unary(ctx context.Context, method string, req, reply any, cc *
 		}
 	}
 	if request, ok := req.(*pb.AuthenticateRequest); ok {
-		return interceptLogin(ctx, cc, request, reply, func() error { return invoke(ctx, method, req, reply, cc, opts...) })
+		response, _ := reply.(*pb.AuthenticateResponse)
+		return login.Intercept(ctx, cc, request, response, func() error { return invoke(ctx, method, req, reply, cc, opts...) })
 	}
 	return invoke(ctx, method, req, reply, cc, opts...)
 }

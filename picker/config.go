@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/serviceconfig"
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/login"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
@@ -32,7 +33,7 @@ type Config struct {
 type channelConfig struct {
 	Config
 	logger      *slog.Logger
-	credentials loginKey // of the binding
+	credentials login.Credentials // of the binding
 	// targeted is set for the channels of clientv3's Dial, Status, Defragment and HashKV. They stay
 	// on their endpoint, and are not reported as clients.
 	targeted       bool
@@ -41,8 +42,8 @@ type channelConfig struct {
 
 	wasIdle  atomic.Bool // gRPC has closed a policy of this channel
 	firstUse sync.Once
-	path     pathID       // set by firstUse
-	login    channelLogin // set by firstUse, and replaced with the endpoints
+	path     login.Path  // set by firstUse
+	login    login.Login // set by firstUse, and replaced with the endpoints
 }
 
 // ParseConfig implements balancer.ConfigParser.
@@ -56,10 +57,10 @@ func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfi
 	if c.StallTolerance < 0 {
 		return nil, fmt.Errorf("%s: the stall tolerance %v is negative: use 0 for the default of %v", Name, c.StallTolerance, prober.DefaultStallTolerance)
 	}
-	b := bindings.load(c.Binding)
+	b := bindings.Load(c.Binding)
 	if b != nil {
 		b.parsed.Store(true)
-		c.logger, c.credentials, c.hasManyCallers = b.logger, b.login, b.isProxy
+		c.logger, c.credentials, c.hasManyCallers = b.logger, b.credentials, b.isProxy
 	}
 	if b == nil || !b.isProxy {
 		c.broken = compat.Check()
