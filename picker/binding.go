@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -12,31 +11,25 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/picker/internal/login"
+	"github.com/quorumwise/quorumwise/picker/internal/report"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/tokenrefresh"
 	"github.com/quorumwise/quorumwise/picker/internal/weakmap"
-	"github.com/quorumwise/quorumwise/prober"
 )
 
-// CausePolicyReplaced means that a later dial option has replaced the service config with this policy.
-const CausePolicyReplaced prober.Cause = "policy_replaced"
-
-var policyReplaced = &prober.Snapshot{Warnings: []prober.Warning{{
-	Cause:  CausePolicyReplaced,
-	Detail: "a later dial option replaced the load-balancing policy, so there is no failover",
-	Remedy: "put client.DialOptions() after grpc.WithDefaultServiceConfig, or use client.New",
-}}}
-
-// binding holds what cannot travel in the JSON of a service config. Its interceptors keep it alive.
+// binding carries to the policy what the JSON of a service config cannot: a logger and credentials. The JSON has only its
+// number in [Config.Binding], by which ParseConfig looks it up. Its interceptors keep it alive for as long as the dial
+// options or a channel exist.
 type binding struct {
 	logger      *slog.Logger
 	credentials login.Credentials
-	isProxy     bool
+	isGateway   bool // It was made by [Config.BindProxy].
 
-	parsed   atomic.Bool // gRPC has parsed the service config, so the policy is in use
-	replaced sync.Map    // the targets of the open clients that have been reported without the policy
-	logOnce  sync.Once
+	// parsed is set when gRPC has parsed the service config. If a call finds it unset, a later dial option has replaced
+	// that service config, and the channel has another policy.
+	parsed   atomic.Bool
+	replaced report.ReplacedChannels
 }
 
 var (
@@ -57,7 +50,7 @@ func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
 // keepalive streams. They also keep the tokens that are in use alive at every member, and try another member if one
 // has forgotten a token.
 func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.DialOption {
-	options := c.bind(&binding{logger: logger, credentials: login.Credentials{User: user, Password: password}, isProxy: true})
+	options := c.bind(&binding{logger: logger, credentials: login.Credentials{User: user, Password: password}, isGateway: true})
 	forwarding := send.Options{MonotonicReads: true, RetryUnavailable: true, FailWithoutMembers: true, TryOtherMembers: true}
 	tokens := &tokenrefresh.Refresher{}
 	return append(options, grpc.WithDefaultCallOptions(forwarding, send.UnknownCaller{}),
@@ -88,10 +81,11 @@ func (b *binding) hasPolicy(opts []grpc.CallOption) bool {
 	})
 }
 
+// unary is the interceptor that reports a replaced policy, and shows Authenticate calls to package login.
 func (b *binding) unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	if !b.hasPolicy(opts) && cc.GetState() != connectivity.Shutdown {
-		b.reportReplaced(cc)
-		if route.AnswerSnapshot(ctx, policyReplaced) {
+		b.replaced.Add(cc, b.logger)
+		if route.AnswerSnapshot(ctx, report.PolicyReplaced) {
 			return nil
 		}
 	}
@@ -102,28 +96,10 @@ func (b *binding) unary(ctx context.Context, method string, req, reply any, cc *
 	return invoke(ctx, method, req, reply, cc, opts...)
 }
 
+// stream is the interceptor that reports a replaced policy for a client that only opens streams.
 func (b *binding) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	if !b.hasPolicy(opts) {
-		b.reportReplaced(cc)
+		b.replaced.Add(cc, b.logger)
 	}
 	return open(ctx, desc, cc, method, opts...)
-}
-
-// reportReplaced counts a client as unprotected until its channel is closed.
-func (b *binding) reportReplaced(cc *grpc.ClientConn) {
-	if _, reported := b.replaced.LoadOrStore(cc.Target(), true); reported {
-		return
-	}
-	b.logOnce.Do(func() { logWarning(b.logger, policyReplaced.Warnings[0]) })
-	report := &clientReport{snapshot: policyReplaced}
-	protection.add(report)
-	listReport(cc.CanonicalTarget(), report)
-	go func() {
-		for state := cc.GetState(); state != connectivity.Shutdown; state = cc.GetState() {
-			cc.WaitForStateChange(context.Background(), state)
-		}
-		protection.remove(report)
-		unlistReport(cc.CanonicalTarget(), report)
-		b.replaced.Delete(cc.Target())
-	}()
 }

@@ -28,22 +28,25 @@ type Config struct {
 	Binding        uint64            `json:"binding,omitempty"`        // set by [Config.Bind]
 }
 
-// channelConfig is a parsed Config. gRPC parses one for each channel and keeps it while the channel
-// is idle, so it also holds what has to outlast a policy.
+// channelConfig is a parsed Config, together with its binding. gRPC parses one for each channel. When the channel is idle,
+// gRPC closes the policy but keeps the config, so this also holds the state that has to outlast a policy.
 type channelConfig struct {
 	Config
+	// These come from the binding, and are zero if there is none.
 	logger      *slog.Logger
-	credentials login.Credentials // of the binding
-	// targeted is set for the channels of clientv3's Dial, Status, Defragment and HashKV. They stay
-	// on their endpoint, and are not reported as clients.
-	targeted       bool
-	hasManyCallers bool          // as in the gateway
-	broken         compat.Broken // none for a proxy, which does not use clientv3
+	credentials login.Credentials
+	isGateway   bool
 
-	wasIdle  atomic.Bool // gRPC has closed a policy of this channel
-	firstUse sync.Once
-	path     login.Path  // set by firstUse
-	login    login.Login // set by firstUse, and replaced with the endpoints
+	// targeted is set for the extra channels that clientv3 opens for Dial, Status, Defragment and HashKV. Their calls are
+	// meant for one endpoint and must stay there. They are not reported as clients.
+	targeted bool
+	// broken lists the assumptions about clientv3 that do not hold. It is empty for the gateway, which does not use clientv3.
+	broken compat.Broken
+
+	wasIdle  atomic.Bool // gRPC has closed an earlier policy of this channel.
+	firstUse sync.Once   // It sets the following fields when the channel's first policy gets its first endpoints.
+	path     login.Path
+	login    login.Login // It is replaced whenever the endpoints change.
 }
 
 // ParseConfig implements balancer.ConfigParser.
@@ -60,9 +63,9 @@ func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfi
 	b := bindings.Load(c.Binding)
 	if b != nil {
 		b.parsed.Store(true)
-		c.logger, c.credentials, c.hasManyCallers = b.logger, b.credentials, b.isProxy
+		c.logger, c.credentials, c.isGateway = b.logger, b.credentials, b.isGateway
 	}
-	if b == nil || !b.isProxy {
+	if b == nil || !b.isGateway {
 		c.broken = compat.Check()
 	}
 	if !c.broken.AllowsDiscovery() {

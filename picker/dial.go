@@ -19,7 +19,16 @@ func Dialer(connect func(context.Context, string) (net.Conn, error)) func(contex
 	return dial.Func(connect).Redialing
 }
 
-// probeDialer returns the dialer for a policy's checks, given that of its gRPC connection.
+// dialerOrDefault returns the dialer of a channel, or [Dial] if it has none.
+func dialerOrDefault(configured dial.Func) dial.Func {
+	if configured == nil {
+		return Dial
+	}
+	return configured
+}
+
+// probeDialer returns the dialer for discovery and the prober, given that of the channel. It is the same dialer, but
+// always makes parallel attempts.
 func probeDialer(configured dial.Func) dial.Func {
 	switch {
 	case configured == nil:
@@ -30,6 +39,7 @@ func probeDialer(configured dial.Func) dial.Func {
 	return configured.Redialing
 }
 
+// sameCode reports whether two functions have the same code. Closures of one function literal do, whatever they have captured.
 func sameCode(a, b dial.Func) bool {
 	return reflect.ValueOf(a).Pointer() == reflect.ValueOf(b).Pointer()
 }

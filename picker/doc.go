@@ -8,43 +8,64 @@
 //
 // # Structure
 //
-// This package keeps one verified connection per member:
+// The picker has two halves. The policy knows the members: it keeps the connections, and chooses one for each call.
+// The interceptors know the calls: they classify each one, and repeat or move it when the policy says so. The two
+// halves meet in package inflight, whose record of a call travels in the call's context.
 //
-//	balancer.go      gRPC's interface, and the policy's goroutine
-//	endpoints.go     which connections there are, from the endpoints and discovery
-//	slot.go          one of them; subconn.go connects it, and identify.go asks who answers
-//	pin.go           how it reaches its member through a load balancer
-//	adoption.go      whether the discovered members belong to this client's cluster
-//	liveness.go      when it is pinged and replaced
-//	demand.go        how often the prober is to check the members
-//	check.go         how it is checked before a write
-//	closingwrites.go what is sent on it when the client is closed
-//	reachability.go  what Health says while it cannot be made
-//	report.go        how Health and the metrics stay current; directory.go finds the report of a channel
-//	only.go          what they say about an only endpoint
-//	assumptions.go   the warning about a clientv3 that has changed
-//	locks.go         which of our interceptors answers the lock RPCs
-//	binding.go       what dial options pass to the policy; login.go adds the client's login
+// This package has only the interface to gRPC:
 //
-// The internal packages do the rest:
+//	balancer.go     the policy as a balancer.Balancer
+//	loop.go         the policy's goroutine, which joins the packages below
+//	config.go       the service config
+//	binding.go      what dial options pass to the policy besides that
+//	interceptor.go  which package handles which RPC
+//	locks.go        which of our interceptors handles the lock RPCs
+//	dial.go         the dialers
+//	health.go       the snapshot and the metrics
 //
-//	rpc       says what a request is
+// The rest is under internal. A package imports only packages that are listed after it.
+//
+// The policy:
+//
+//	monitor  runs discovery and the prober for the client
+//	report   tells the application about the members, and warns
+//	conns    keeps one verified connection to each member
+//	login    gives the client's credentials to discovery and the prober
+//
+// The interceptors:
+//
+//	stream/watch     moves watch streams to another member
+//	stream/resume    is the pure core of stream/watch: it knows from which revision each watch continues
+//	stream/lease     moves keepalive streams
+//	stream/election  moves Observe streams
+//	stream/download  repeats a stream that cannot move, such as Snapshot, until its first response
+//	stream/handover  is what the streams that move have in common; read it first
+//	lock             runs the Lock, Unlock, Campaign and Resign RPCs as transactions and a watch
+//	recipe           is the pure core of lock
+//	chain            hides the calls of lock from the application's interceptors
+//	tokenrefresh     keeps the tokens of the gateway's clients from expiring
+//	send             makes the attempts of one call, and decides which calls are retried
+//
+// Both:
+//
+//	route     is the pure core of the policy: it places each call, and says when a call has to end or move
 //	inflight  records the calls on each connection
-//	route     places and ends calls
-//	send      makes their attempts; download does that for streams that cannot move
-//	watch     moves watch streams, with resume as its pure core
-//	lease     moves keepalive streams
-//	election  moves Observe streams
-//	lock      answers the lock and election RPCs, with recipe as its pure core; chain hides its calls from interceptors
-//	token     finds the token of a call; tokenrefresh keeps those of the gateway's clients alive
-//	schedule  says when a rule is due again
+//	rpc       says what kind of request a call is
+//	token     finds the token of a call, and recognizes errors about it
+//	compat    holds the assumptions about clientv3's internals
 //	dial      opens and observes sockets
-//	compat    holds the assumptions about clientv3
+//	schedule  collects when a rule has to be applied again
+//	weakmap   holds state that gRPC never releases
 //
 // # Goroutines
 //
-// The policy's goroutine owns the route.Loop. It shares the endpointSet with gRPC's resolver updates,
-// under one lock. Callers run the interceptors and Pick, which reads immutable routes and locks only the
-// records of one connection, and the queues of writes while some wait. The checks that writes wait for run in goroutines of the loop. Each watch or keepalive stream has one lock, which the loop takes to
-// advise it, and its own goroutines for everything that blocks.
+// Each channel has one policy with one goroutine, which works in steps. It owns the route.Loop, and shares the
+// connections and the monitor with gRPC's resolver updates, under one lock. The checks that writes wait for, the pings
+// and the identification of connections run in goroutines that the policy waits for when it is closed.
+//
+// The interceptors and Pick run in the caller's goroutine. Pick reads immutable routes. It locks only the record of one
+// connection, and the queue of writes while some are waiting.
+//
+// Each watch or keepalive stream has one lock, which the policy takes to advise it, and its own goroutines for
+// everything that blocks.
 package picker

@@ -1,4 +1,4 @@
-package picker
+package conns
 
 import (
 	"context"
@@ -38,19 +38,19 @@ func withLiveness(t *testing.T, test func(*livenessTest)) {
 }
 
 // stepAfter lets the time pass, does what the policy does, and reports whether a ping is due.
-func (l *livenessTest) stepAfter(wait time.Duration, d doubts) bool {
+func (l *livenessTest) stepAfter(wait time.Duration, d pingReasons) bool {
 	time.Sleep(wait)
 	wake := new(schedule.New(time.Now()))
 	l.observe(time.Now(), &l.conn, wake)
 	return l.advance(time.Now(), &l.conn, d, wake)
 }
 
-func (l *livenessTest) answerPing() { l.cancel() }
+func (l *livenessTest) answerPing() { l.cancelPing() }
 
-func TestEachNewDoubtCausesOnePing(t *testing.T) {
-	for _, d := range []doubts{{ejected: true}, {outage: true}, {someDead: true}} {
+func TestEachNewReasonCausesOnePing(t *testing.T) {
+	for _, d := range []pingReasons{{ejected: true}, {outage: true}, {someDead: true}} {
 		withLiveness(t, func(l *livenessTest) {
-			if l.stepAfter(time.Second, doubts{}) || !l.stepAfter(time.Second, d) {
+			if l.stepAfter(time.Second, pingReasons{}) || !l.stepAfter(time.Second, d) {
 				l.Fatalf("%+v: want no ping before it, and one with it", d)
 			}
 			if l.answerPing(); l.stepAfter(time.Second, d) {
@@ -62,10 +62,10 @@ func TestEachNewDoubtCausesOnePing(t *testing.T) {
 
 func TestConnectionIsNotDeadAfterAShortOutage(t *testing.T) {
 	withLiveness(t, func(l *livenessTest) {
-		outage := doubts{outage: true}
+		outage := pingReasons{outage: true}
 		l.stepAfter(0, outage)
-		if l.stepAfter(pingTimeout, outage); !l.unanswered || l.dead {
-			l.Errorf("after the timeout, unanswered is %t and dead %t, want only the first", l.unanswered, l.dead)
+		if l.stepAfter(pingTimeout, outage); !l.timedOut || l.dead {
+			l.Errorf("after the timeout, timedOut is %t and dead %t, want only the first", l.timedOut, l.dead)
 		}
 		if l.stepAfter(pingAfter, outage); !l.dead {
 			l.Error("it is not dead after a long silence")
@@ -76,25 +76,25 @@ func TestConnectionIsNotDeadAfterAShortOutage(t *testing.T) {
 // TCP's backoff keeps it silent, and a new connection would work at once.
 func TestSilentConnectionIsDeadThoughItsEjectedMemberHasReturned(t *testing.T) {
 	withLiveness(t, func(l *livenessTest) {
-		l.stepAfter(0, doubts{ejected: true})
-		l.stepAfter(pingTimeout/2, doubts{})
-		if l.stepAfter(pingTimeout/2, doubts{}); !l.dead {
+		l.stepAfter(0, pingReasons{ejected: true})
+		l.stepAfter(pingTimeout/2, pingReasons{})
+		if l.stepAfter(pingTimeout/2, pingReasons{}); !l.dead {
 			l.Error("it is not dead")
 		}
 	})
 }
 
 func TestAnswerSpeaksAgainstTheOthersOnlyIfTheyHaveHadAPingAndTheTime(t *testing.T) {
-	for d, allArePinged := range map[doubts]bool{{outage: true}: true, {someDead: true}: true, {ejected: true}: false} {
+	for d, allArePinged := range map[pingReasons]bool{{outage: true}: true, {someDead: true}: true, {ejected: true}: false} {
 		withLiveness(t, func(l *livenessTest) {
 			l.stepAfter(0, d)
 			l.answerPing()
 			l.stepAfter(0, d)
-			if l.stepAfter(pingTimeout/2, d); !l.witnessSince.IsZero() {
+			if l.stepAfter(pingTimeout/2, d); !l.reachableSince.IsZero() {
 				l.Errorf("%+v: the answer counts too early", d)
 			}
-			if l.stepAfter(pingTimeout/2, d); l.witnessSince.IsZero() == allArePinged {
-				l.Errorf("%+v: the answer counts since %v, want it to count: %t", d, l.witnessSince, allArePinged)
+			if l.stepAfter(pingTimeout/2, d); l.reachableSince.IsZero() == allArePinged {
+				l.Errorf("%+v: the answer counts since %v, want it to count: %t", d, l.reachableSince, allArePinged)
 			}
 		})
 	}
@@ -118,15 +118,15 @@ func (*answeringConn) Invoke(context.Context, string, any, any, ...grpc.CallOpti
 
 var readyState = balancer.State{ConnectivityState: connectivity.Ready, Picker: &answeringConn{}}
 
-func checkNow(e *endpointSet, lost time.Time) {
-	e.checkConnections(time.Now(), &prober.Snapshot{Lost: lost}, new(schedule.New(time.Now())))
-	e.calling.Wait()
+func checkNow(e *Set, lost time.Time) {
+	e.checkLiveness(time.Now(), &prober.Snapshot{Lost: lost}, new(schedule.New(time.Now())))
+	e.background.Wait()
 }
 
 func TestOrdinaryElectionCausesNoPing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &slot{conn: &inflight.Conn{}, state: readyState}
-		e, lost := &endpointSet{slots: []*slot{s}, changed: func() {}}, time.Now()
+		e, lost := &Set{slots: []*slot{s}, onChange: func() {}}, time.Now()
 		time.Sleep(pingInOutageAfter - time.Millisecond)
 		if checkNow(e, lost); s.liveness.ping != nil {
 			t.Error("there is a ping in the election")
@@ -145,23 +145,23 @@ func TestBriefSilenceCountsOnlyInAnOutageInWhichAnotherConnectionAnswers(t *test
 			if tt.outage {
 				lost = time.Now().Add(-pingInOutageAfter)
 			}
-			l.stepAfter(0, doubts{outage: true})
+			l.stepAfter(0, pingReasons{outage: true})
 			silent, other := &slot{conn: &l.conn, liveness: l.liveness}, &slot{conn: &inflight.Conn{}}
 			if tt.otherAnswers {
-				other.liveness = liveness{doubts: l.doubts, answered: time.Now()}
+				other.liveness = liveness{reasons: l.reasons, respondedAt: time.Now()}
 			}
 			time.Sleep(pingTimeout)
-			if checkNow(&endpointSet{slots: []*slot{silent, other}}, lost); silent.liveness.unresponsive != tt.unresponsive {
+			if checkNow(&Set{slots: []*slot{silent, other}}, lost); silent.liveness.unresponsive != tt.unresponsive {
 				l.Errorf("%+v: unresponsive is %t", tt, silent.liveness.unresponsive)
 			}
 		})
 	}
 }
 
-// When a member resumes, it may accept the spare a moment before it answers on the old connection.
-func TestSpareDoesNotReplaceAConnectionAtOnce(t *testing.T) {
-	e, old, now := &endpointSet{}, &slot{spare: &slot{state: readyState}}, time.Now()
-	for _, at := range []time.Time{now, now.Add(spareWait - time.Millisecond)} {
+// When a member resumes, it may accept the new connection a moment before it answers on the old connection.
+func TestNewConnectionDoesNotReplaceADeadOneAtOnce(t *testing.T) {
+	e, old, now := &Set{}, &slot{replacement: &slot{state: readyState}}, time.Now()
+	for _, at := range []time.Time{now, now.Add(replacementWait - time.Millisecond)} {
 		if e.replace(at, old, new(schedule.New(at))) != old {
 			t.Fatalf("it is replaced after %v", at.Sub(now))
 		}

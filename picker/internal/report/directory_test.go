@@ -1,4 +1,4 @@
-package picker
+package report
 
 import (
 	"context"
@@ -10,35 +10,36 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
 const targetOfClient = compat.TargetPrefix + "0x1/a:2379"
 
 func isListed(target string) bool {
-	_, listed := reports.Load(target)
+	_, listed := directory.Load(target)
 	return listed
 }
 
 // Other channels can share a target, and would get each other's reports.
 func TestOnlyTheChannelsOfClientv3AreListed(t *testing.T) {
 	for target, want := range map[string]bool{targetOfClient: true, "dns:///a:2379": false} {
-		report := &clientReport{}
-		if listReport(target, report); isListed(target) != want {
+		report := &Report{}
+		if report.List(target); isListed(target) != want {
 			t.Errorf("%s is listed: %t, want %t", target, !want, want)
 		}
-		unlistReport(target, report)
+		report.Unlist(target)
 	}
 }
 
 // The channel of a Dial has the target of its client, and its policy closes first.
 func TestOnlyItsOwnPolicyUnlistsAReport(t *testing.T) {
-	own := &clientReport{}
-	listReport(targetOfClient, own)
-	if unlistReport(targetOfClient, &clientReport{}); !isListed(targetOfClient) {
+	own := &Report{}
+	own.List(targetOfClient)
+	if new(Report).Unlist(targetOfClient); !isListed(targetOfClient) {
 		t.Error("another policy has removed the report")
 	}
-	if unlistReport(targetOfClient, own); isListed(targetOfClient) {
+	if own.Unlist(targetOfClient); isListed(targetOfClient) {
 		t.Error("the report outlasts its policy")
 	}
 }
@@ -52,9 +53,9 @@ func TestClosedChannelHasNoSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		conn.Close()
-		reports.Store(conn.CanonicalTarget(), &clientReport{snapshot: &prober.Snapshot{}})
-		defer reports.Delete(conn.CanonicalTarget())
-		if s := Snapshot(t.Context(), conn); s != nil {
+		directory.Store(conn.CanonicalTarget(), &Report{snapshot: &prober.Snapshot{}})
+		defer directory.Delete(conn.CanonicalTarget())
+		if s := Read(t.Context(), conn, route.Report.Last); s != nil {
 			t.Errorf("got %+v, want none", s)
 		}
 	})

@@ -1,11 +1,10 @@
-package picker
+package conns
 
 import (
 	"context"
 	"net"
 	"sync/atomic"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/balancer/base"
 	"google.golang.org/grpc/connectivity"
@@ -15,47 +14,54 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 )
 
-var stillConnecting = balancer.State{ConnectivityState: connectivity.Connecting, Picker: base.NewErrPicker(balancer.ErrNoSubConnAvailable)}
+// connectingState makes calls wait for a connection.
+var connectingState = balancer.State{ConnectivityState: connectivity.Connecting, Picker: base.NewErrPicker(balancer.ErrNoSubConnAvailable)}
 
+// failedState fails calls with err, unless they wait for ready.
 func failedState(err error) balancer.State {
 	return balancer.State{ConnectivityState: connectivity.TransientFailure, Picker: base.NewErrPicker(err)}
 }
 
-// subConn keeps one of gRPC's subchannels connected. Several can have the same address, which is how
-// a client reaches each member behind a load balancer.
+// subConn keeps one of gRPC's subchannels connected. Several can have the same address, which is how a client reaches
+// each member behind a load balancer.
 type subConn struct {
-	sub   balancer.SubConn               // nil if the channel was closing
-	state atomic.Pointer[balancer.State] // only gRPC's state listener writes it; each connection has its own picker
-	user  atomic.Pointer[inflight.Conn]  // gets the sockets; nil if it is only held open
+	sub balancer.SubConn // It is nil if the channel was already closing.
+	// state is written only by gRPC's state listener. It has a new picker for each new connection.
+	state atomic.Pointer[balancer.State]
+	// owner is the record that is given each socket of this subchannel. It is nil once the subchannel belongs to no slot,
+	// and is only held open by a pinSearch.
+	owner atomic.Pointer[inflight.Conn]
 }
 
-// subConnKey is the address attribute that holds the *subConn which a socket is for.
+// subConnKey is the key of the address attribute that tells the handshake which *subConn a new socket belongs to.
 type subConnKey struct{}
 
-// connector opens the subchannels of a policy.
+// connector opens the subchannels of one policy.
 type connector struct {
-	channel balancer.ClientConn
-	creds   credentials.Bundle
-	changed func()
+	channel  balancer.ClientConn
+	creds    credentials.Bundle
+	onChange func() // It is called after each change in the state of a subchannel.
 }
 
-// newConnector hooks into the handshake, which sees the socket of any dialer.
-func newConnector(channel balancer.ClientConn, opts balancer.BuildOptions, changed func()) connector {
+// newConnector returns a connector whose subchannels show us their sockets. The policy needs those to see when a byte last
+// arrived, and to reset a connection. It gets them by wrapping the credentials' handshake, which works with any dialer.
+func newConnector(channel balancer.ClientConn, opts balancer.BuildOptions, onChange func()) connector {
 	hooked := hookedBundle{transport: opts.DialCreds}
 	if opts.CredsBundle != nil {
 		hooked = hookedBundle{opts.CredsBundle.TransportCredentials(), opts.CredsBundle.PerRPCCredentials()}
 	}
-	return connector{channel: channel, creds: hooked, changed: changed}
+	return connector{channel: channel, creds: hooked, onChange: onChange}
 }
 
-func (c connector) open(address resolver.Address, user *inflight.Conn) *subConn {
+// open creates a subchannel and starts connecting it. If gRPC refuses, the result stays in a failed state.
+func (c connector) open(address resolver.Address, owner *inflight.Conn) *subConn {
 	s := &subConn{}
-	s.state.Store(&stillConnecting)
-	s.user.Store(user)
+	s.state.Store(&connectingState)
+	s.owner.Store(owner)
 	address.Attributes = address.Attributes.WithValue(subConnKey{}, s)
 	opts := balancer.NewSubConnOptions{StateListener: func(state balancer.SubConnState) {
 		s.onState(state)
-		c.changed()
+		c.onChange()
 	}}
 	//lint:ignore SA1019 The suggested attributes cannot wrap credentials that clientv3 has chosen.
 	opts.CredsBundle = c.creds
@@ -69,7 +75,9 @@ func (c connector) open(address resolver.Address, user *inflight.Conn) *subConn 
 	return s
 }
 
-// onState keeps reporting a failure until a connection is made. gRPC becomes idle after its backoff.
+// onState is the state listener. A subchannel becomes idle when it has lost its connection, and at the end of gRPC's
+// backoff, and is then reconnected at once. After a failed attempt the state stays TransientFailure until one succeeds,
+// as in gRPC's own policies.
 func (s *subConn) onState(state balancer.SubConnState) {
 	switch state.ConnectivityState {
 	case connectivity.Ready:
@@ -78,19 +86,20 @@ func (s *subConn) onState(state balancer.SubConnState) {
 		s.state.Store(new(failedState(state.ConnectionError)))
 	case connectivity.Idle:
 		if s.state.Load().ConnectivityState == connectivity.Ready {
-			s.state.Store(&stillConnecting)
+			s.state.Store(&connectingState)
 		}
 		s.sub.Connect()
 	}
 }
 
-// shutdown lets calls in flight continue. The receiver may be nil.
+// shutdown stops the subchannel from taking new calls, but lets those in flight continue. The receiver may be nil.
 func (s *subConn) shutdown() {
 	if s != nil && s.sub != nil {
 		s.sub.Shutdown()
 	}
 }
 
+// readyPicker always picks one subchannel. A new one is made for each connection, so it also identifies that connection.
 type readyPicker struct{ sub balancer.SubConn }
 
 // Pick implements balancer.Picker.
@@ -98,7 +107,7 @@ func (p *readyPicker) Pick(balancer.PickInfo) (balancer.PickResult, error) {
 	return balancer.PickResult{SubConn: p.sub}, nil
 }
 
-// hookedBundle is a credentials.Bundle with the connection's own credentials behind a handshakeHook.
+// hookedBundle is a credentials.Bundle with the channel's own credentials, whose handshake goes through a handshakeHook.
 type hookedBundle struct {
 	transport credentials.TransportCredentials
 	perRPC    credentials.PerRPCCredentials
@@ -112,42 +121,28 @@ func (b hookedBundle) PerRPCCredentials() credentials.PerRPCCredentials { return
 
 func (b hookedBundle) NewWithMode(string) (credentials.Bundle, error) { return b, nil }
 
-// handshakeHook hands a new socket to its user.
+// handshakeHook gives each new socket to the owner of its subchannel, and otherwise leaves the handshake to the wrapped credentials.
 type handshakeHook struct {
 	credentials.TransportCredentials
 }
 
 func (h handshakeHook) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	var user *inflight.Conn
+	var owner *inflight.Conn
 	s, ok := credentials.ClientHandshakeInfoFromContext(ctx).Attributes.Value(subConnKey{}).(*subConn)
 	if ok {
-		user = s.user.Load()
+		owner = s.owner.Load()
 	}
-	if user == nil {
+	if owner == nil {
 		return h.TransportCredentials.ClientHandshake(ctx, authority, conn)
 	}
-	conn, auth, err := h.TransportCredentials.ClientHandshake(ctx, authority, user.Dialed(conn))
+	conn, auth, err := h.TransportCredentials.ClientHandshake(ctx, authority, owner.Dialed(conn))
 	if err != nil {
 		return nil, nil, err
 	}
 	_, hasTLS := auth.(credentials.TLSInfo)
-	return user.Streams.Observe(conn, hasTLS), auth, nil
+	return owner.Streams.Observe(conn, hasTLS), auth, nil
 }
 
 func (h handshakeHook) Clone() credentials.TransportCredentials {
 	return handshakeHook{h.TransportCredentials.Clone()}
 }
-
-// withConn lets f make calls on one data connection, past all interceptors.
-func withConn(ctx context.Context, ready balancer.Picker, f func(grpc.ClientConnInterface)) {
-	picked, _ := ready.Pick(balancer.PickInfo{Ctx: ctx}) // A readyPicker never fails.
-	producer, release := picked.SubConn.GetOrBuildProducer(subConnCaller{})
-	defer release()
-	f(producer.(grpc.ClientConnInterface))
-}
-
-// subConnCaller is gRPC's way for a balancer to make calls on one particular connection.
-type subConnCaller struct{}
-
-// Build implements balancer.ProducerBuilder.
-func (subConnCaller) Build(conn any) (balancer.Producer, func()) { return conn, func() {} }

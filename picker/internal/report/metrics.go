@@ -1,9 +1,7 @@
-package picker
+package report
 
 import (
-	"cmp"
 	"context"
-	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -11,7 +9,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quorumwise/quorumwise/picker/internal/route"
-	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -24,38 +21,38 @@ var (
 	memberStates = []prober.State{prober.Healthy, prober.Suspect, prober.Unhealthy, prober.Excluded, prober.Unknown}
 )
 
-func logWarning(logger *slog.Logger, w prober.Warning) {
-	cmp.Or(logger, slog.Default()).Warn("quorumwise: "+w.Detail, "cause", w.Cause, "remedy", w.Remedy)
-}
+// Gauges is the collector for all open clients of the process.
+var Gauges = &Collector{reports: make(map[*Report]bool)}
 
-// protectionCollector derives the gauges from the open clients at each scrape, so that no series
-// outlives its client or member.
-type protectionCollector struct {
+// Collector exports the warnings and the member states in a set of reports. It computes its gauges anew at each scrape,
+// so no series outlives its client or its member.
+type Collector struct {
 	mu      sync.Mutex
-	reports map[*clientReport]bool
+	reports map[*Report]bool
 }
 
-var protection = &protectionCollector{reports: make(map[*clientReport]bool)}
-
-func (p *protectionCollector) add(report *clientReport) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.reports[report] = true
+// Add includes the report of a client in the gauges.
+func (c *Collector) Add(report *Report) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.reports[report] = true
 }
 
-func (p *protectionCollector) remove(report *clientReport) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.reports, report)
+// Remove takes a report out of the gauges. It does nothing for one that was never added.
+func (c *Collector) Remove(report *Report) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.reports, report)
 }
 
-// snapshots asks all clients before it waits for any, so that their waits overlap.
-func (p *protectionCollector) snapshots() []*prober.Snapshot {
-	p.mu.Lock()
-	reports := slices.Collect(maps.Keys(p.reports))
-	p.mu.Unlock()
+// currentSnapshots returns a current snapshot of each client. It requests all of them before it waits for any, so that a
+// scrape waits for one round of checks however many clients there are.
+func (c *Collector) currentSnapshots() []*prober.Snapshot {
+	c.mu.Lock()
+	reports := slices.Collect(maps.Keys(c.reports))
+	c.mu.Unlock()
 	for _, report := range reports {
-		report.ask()
+		report.request()
 	}
 	var all []*prober.Snapshot
 	for _, report := range reports {
@@ -65,17 +62,17 @@ func (p *protectionCollector) snapshots() []*prober.Snapshot {
 }
 
 // Describe implements prometheus.Collector.
-func (p *protectionCollector) Describe(descs chan<- *prometheus.Desc) {
+func (c *Collector) Describe(descs chan<- *prometheus.Desc) {
 	descs <- unprotectedDesc
 	descs <- memberStateDesc
 }
 
 // Collect implements prometheus.Collector.
-func (p *protectionCollector) Collect(metrics chan<- prometheus.Metric) {
+func (c *Collector) Collect(metrics chan<- prometheus.Metric) {
 	type memberLabels struct{ endpoint, id string }
 	causes := make(map[prober.Cause]float64)
 	members := make(map[memberLabels]map[prober.State]float64)
-	for _, s := range p.snapshots() {
+	for _, s := range c.currentSnapshots() {
 		for _, w := range s.Warnings {
 			causes[w.Cause]++
 		}
@@ -95,9 +92,4 @@ func (p *protectionCollector) Collect(metrics chan<- prometheus.Metric) {
 			metrics <- prometheus.MustNewConstMetric(memberStateDesc, prometheus.GaugeValue, seen[state], m.endpoint, m.id, string(state))
 		}
 	}
-}
-
-// Metrics are those of all policies in the process.
-func Metrics() []prometheus.Collector {
-	return []prometheus.Collector{route.Departures, send.RepeatedReads, protection}
 }

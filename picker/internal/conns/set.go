@@ -1,0 +1,191 @@
+package conns
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/attributes"
+	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/resolver"
+
+	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
+	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/discovery"
+)
+
+var errNoAddresses = errors.New("quorumwise: the client has no endpoint: give it at least one")
+
+// Options are the settings of a channel that concern its connections.
+type Options struct {
+	// RecheckDNS is set if discovered addresses come from the DNS records of an endpoint. Each new connection is then used
+	// only if the name still resolves to its address.
+	RecheckDNS bool
+	// ReadStreamLimitInPlainText is [inflight.StreamLimit.InPlainText].
+	ReadStreamLimitInPlainText bool
+}
+
+// Set holds the data connections of one policy: those to the client's endpoints, and those to the members that discovery
+// has found behind them. It is not safe for concurrent use.
+type Set struct {
+	connector connector
+	// onChange asks the policy for another step. It does not block, and any goroutine may call it.
+	onChange func()
+	// background counts the goroutines that identify or ping a connection. Close waits for them.
+	background sync.WaitGroup
+
+	options    Options
+	given      []prober.Endpoint                 // The client's endpoints, sorted by address.
+	attributes map[string]*attributes.Attributes // What the resolver has attached to each given address.
+	resolveErr error                             // The error that calls get while there is no endpoint.
+
+	adoption adoption
+	members  []prober.Endpoint // The result of the latest call of Connect.
+	slots    []*slot
+}
+
+// NewSet returns an empty set that opens its subchannels on channel. The set calls onChange whenever something has
+// happened that the next call of [Set.Observe] should take in. onChange must not block.
+func NewSet(channel balancer.ClientConn, opts balancer.BuildOptions, onChange func()) *Set {
+	return &Set{connector: newConnector(channel, opts, onChange), onChange: onChange, resolveErr: errNoAddresses}
+}
+
+// SetEndpoints records the client's endpoints, and returns them sorted and without duplicates. The connections follow
+// at the next call of [Set.Connect].
+func (set *Set) SetEndpoints(resolved []resolver.Endpoint, options Options) []prober.Endpoint {
+	set.options, set.given, set.attributes = options, nil, make(map[string]*attributes.Attributes)
+	for _, endpoint := range resolved {
+		for _, a := range endpoint.Addresses {
+			if _, duplicate := set.attributes[a.Addr]; !duplicate {
+				set.given = append(set.given, prober.Endpoint{Address: a.Addr, ServerName: a.ServerName})
+				set.attributes[a.Addr] = a.Attributes
+			}
+		}
+	}
+	slices.SortFunc(set.given, func(a, b prober.Endpoint) int { return cmp.Compare(a.Address, b.Address) })
+	return set.given
+}
+
+// SetResolverError sets the error that calls get while the client has no endpoint.
+func (set *Set) SetResolverError(err error) {
+	set.resolveErr = fmt.Errorf("name resolver error: %w", err)
+}
+
+// Observe takes in the current state of each subchannel, and decides whether the discovered members may be used.
+// discovered is the ID of their cluster, or zero if discovery has found none.
+//
+// It reports whether the client has just turned out to be connected to another cluster, see [Set.Warnings].
+func (set *Set) Observe(discovered membership.ID, wake *schedule.Schedule) (newMismatch bool) {
+	for _, s := range set.slotsAndReplacements() {
+		state := *s.sub.state.Load()
+		if s.isReady() && state.Picker != s.state.Picker {
+			s.conn.Changes.OnClose()
+		}
+		s.setState(state)
+		// Without discovered members, the given endpoints are used whoever answers there, so there is no need to ask.
+		if discovered != 0 && s.isReady() && s.identity == nil {
+			set.startIdentifying(s)
+		}
+	}
+	hadMismatch := set.adoption.hasMismatch()
+	set.adoption = set.adoption.next(wake.Now, discovered, set.slots, wake)
+	return set.adoption.hasMismatch() && !hadMismatch
+}
+
+// Connect opens and closes slots, so that there is one for each endpoint that discovery has found. While that result is
+// not adopted, there is one for each given endpoint instead.
+//
+// It returns the endpoints that the prober should check. Those leave out the fallbacks, which lead to no particular member.
+func (set *Set) Connect(found *discovery.Result) (members []prober.Endpoint) {
+	if !set.adoption.accepted || found.Cluster != set.adoption.cluster {
+		found = &discovery.Result{Endpoints: set.given}
+	}
+	var slots []*slot
+	for _, endpoint := range found.Endpoints {
+		if slices.Contains(set.given, endpoint) {
+			slots = append(slots, set.slotFor(endpoint, originGiven))
+		} else {
+			slots = append(slots, set.slotFor(endpoint, originDiscovered))
+		}
+	}
+	for _, endpoint := range found.Fallback {
+		slots = append(slots, set.slotFor(endpoint, originFallback))
+	}
+	for _, s := range set.slots {
+		if !slices.Contains(slots, s) {
+			closeRemoved(s, slots)
+		}
+	}
+	set.slots, set.members = slots, found.Endpoints
+	return set.members
+}
+
+// closeRemoved closes a slot whose endpoint is no longer used. Its streams stay for a moment before they move, and they
+// can be on any of the members. So the remaining slots are marked as in use, which has their members checked often.
+func closeRemoved(removed *slot, remaining []*slot) {
+	if removed.conn.Busy() {
+		for _, other := range remaining {
+			other.conn.NoteUse(time.Now(), inflight.Use{Unchecked: true})
+		}
+	}
+	removed.close()
+}
+
+// Repair replaces the connections that have reached the wrong member through a load balancer, and those that have
+// stopped responding.
+func (set *Set) Repair(snapshot *prober.Snapshot, wake *schedule.Schedule) {
+	set.redialPinned(wake.Now, snapshot, wake)
+	set.checkLiveness(wake.Now, snapshot, wake)
+}
+
+// Close shuts all subchannels down, and waits for the set's goroutines.
+func (set *Set) Close() {
+	for _, s := range set.slots {
+		s.close()
+	}
+	set.background.Wait()
+}
+
+// slotFor returns the slot for an endpoint with its origin set, and creates the slot if there is none.
+func (set *Set) slotFor(endpoint prober.Endpoint, o origin) *slot {
+	// Only discovery sets these fields. Ignoring them keeps the connection when clientv3's Sync turns a discovered
+	// address into a given one.
+	endpoint.Cluster, endpoint.Shim = 0, ""
+	for _, s := range set.slots {
+		if s.endpoint == endpoint {
+			s.origin = o
+			return s
+		}
+	}
+	return set.newSlot(endpoint, o)
+}
+
+func (set *Set) newSlot(endpoint prober.Endpoint, o origin) *slot {
+	s := &slot{conn: &inflight.Conn{Address: endpoint.Address, OnUse: set.onChange}, endpoint: endpoint, origin: o}
+	s.conn.Streams.InPlainText = set.options.ReadStreamLimitInPlainText
+	set.openSubConn(s)
+	return s
+}
+
+// openSubConn gives a slot a new subchannel. The caller has to dispose of any previous one.
+func (set *Set) openSubConn(s *slot) {
+	s.setState(connectingState)
+	address := resolver.Address{Addr: s.endpoint.Address, ServerName: s.endpoint.ServerName, Attributes: set.attributes[s.endpoint.Address]}
+	s.sub = set.connector.open(address, s.conn)
+}
+
+// slotsAndReplacements returns the slots, followed by those that are being connected to replace a dead one.
+func (set *Set) slotsAndReplacements() []*slot {
+	all := slices.Clone(set.slots)
+	for _, s := range set.slots {
+		if s.replacement != nil {
+			all = append(all, s.replacement)
+		}
+	}
+	return all
+}

@@ -1,0 +1,99 @@
+package monitor
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+
+	"github.com/quorumwise/quorumwise/picker/internal/report"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+const onlyEndpointReason = "it is the only endpoint, so there is none to compare it with"
+
+// discardLogger keeps the prober of an only endpoint from logging states and routes that the client does not use.
+var discardLogger = slog.New(slog.DiscardHandler)
+
+// onlyEndpoint checks the endpoint of a client that has no other. The calls of such a client have nowhere else to go, so
+// the checks serve only the health reports. They begin when the application first requests one.
+type onlyEndpoint struct {
+	prober *prober.Handle   // It is nil until that request.
+	logged []prober.Warning // The warnings of the previous snapshot, which are not logged again.
+	// hasPassed is true once any quorum check of this endpoint has succeeded.
+	hasPassed bool
+}
+
+// CheckOnlyEndpoint returns the snapshot that a client with one endpoint reports to the application, and a channel that is
+// closed when there is a newer one. connected says whether the client has a data connection.
+//
+// The snapshot is nil if the client has several endpoints or none, or if the application has never requested its health.
+func (m *Monitor) CheckOnlyEndpoint(healthRequested, connected bool) (*prober.Snapshot, <-chan struct{}) {
+	if healthRequested && len(m.members) == 1 && m.only.prober == nil {
+		config := m.proberConfig()
+		config.Logger = discardLogger
+		m.only.prober = prober.Open(config)
+	}
+	if m.only.prober == nil {
+		return nil, nil
+	}
+	m.only.prober.SetIntervals(m.demand(Usage{HealthRequested: healthRequested}, uncheckedSnapshot(m.members)).Intervals())
+	checked, outdated := m.only.prober.Snapshot()
+	return m.only.update(checked, connected, m.config.Logger), outdated
+}
+
+func (o *onlyEndpoint) close() {
+	if o.prober != nil {
+		o.prober.Close()
+	}
+	*o = onlyEndpoint{}
+}
+
+// update takes in the prober's snapshot, logs any new warning, and returns the snapshot to report. That has the quorum and
+// the leader. The member's state stays unknown, because the other states result from comparing several members.
+func (o *onlyEndpoint) update(checked *prober.Snapshot, connected bool, logger *slog.Logger) *prober.Snapshot {
+	found := checked.Members[0]
+	member := prober.Member{
+		Endpoint: found.Endpoint, ServerName: found.ServerName, ID: found.ID, State: prober.Unknown, Since: found.Since,
+		Reason: onlyEndpointReason, Leads: found.Leads, Outdated: found.Outdated,
+	}
+	if !checked.Lost.IsZero() {
+		member.Reason = cmp.Or(found.Reason, member.Reason)
+	}
+	warnings := slices.DeleteFunc(slices.Clone(checked.Warnings), concernsRouting)
+	if o.hasPassed = o.hasPassed || checked.Lost.IsZero(); connected && !o.hasPassed {
+		// The checks connect later than the client did, and may fail for that reason alone, for example because a
+		// certificate has expired in between. That is no outage, since the client's own connection still works.
+		warnings = nil
+	}
+	o.logChanges(logger, warnings)
+	return &prober.Snapshot{Members: []prober.Member{member}, Leader: checked.Leader, Lost: checked.Lost, Warnings: warnings}
+}
+
+// logChanges logs the warnings that are new, and the end of an outage.
+func (o *onlyEndpoint) logChanges(logger *slog.Logger, warnings []prober.Warning) {
+	for _, w := range warnings {
+		if !slices.Contains(o.logged, w) {
+			report.Log(logger, w)
+		}
+	}
+	if slices.ContainsFunc(o.logged, isOutage) && !slices.ContainsFunc(warnings, isOutage) {
+		cmp.Or(logger, slog.Default()).Info("quorumwise: etcd has a quorum again")
+	}
+	o.logged = warnings
+}
+
+func isOutage(w prober.Warning) bool { return w.Cause == prober.CauseChecksFail }
+
+// concernsRouting reports whether a warning is about the choice between members, which a client with one endpoint does not have.
+func concernsRouting(w prober.Warning) bool {
+	return !isOutage(w) && w.Cause != prober.CauseUnknownUser
+}
+
+// uncheckedSnapshot returns the snapshot by which a client without a prober routes its calls. Every member is unknown.
+func uncheckedSnapshot(endpoints []prober.Endpoint) *prober.Snapshot {
+	s := &prober.Snapshot{}
+	for _, e := range endpoints {
+		s.Members = append(s.Members, prober.Member{Endpoint: e.Address, ServerName: e.ServerName, State: prober.Unknown, Reason: onlyEndpointReason})
+	}
+	return s
+}

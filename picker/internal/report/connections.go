@@ -1,0 +1,41 @@
+package report
+
+import (
+	"log/slog"
+	"slices"
+
+	"github.com/quorumwise/quorumwise/picker/internal/conns"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
+	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/discovery"
+)
+
+// ConnProblems tracks the problems of one client's data connections. The prober cannot see those, because its checks use
+// other connections. The zero value is ready for use. It is not safe for concurrent use.
+type ConnProblems struct {
+	unreachable []unreachableMember
+	shortage    streamShortage
+}
+
+// Observe takes in the status of the client's connections and the prober's snapshot. It logs each problem when it begins.
+func (p *ConnProblems) Observe(statuses []conns.Status, snapshot *prober.Snapshot, logger *slog.Logger, wake *schedule.Schedule) {
+	p.unreachable = observeReachability(p.unreachable, statuses, snapshot, logger, wake)
+	p.shortage.observe(statuses, logger, wake)
+}
+
+// Apply returns a copy of the snapshot as it concerns this client. A member that the client cannot reach is unhealthy
+// there. The warnings are the given ones, the snapshot's and those about the connections, merged to one per cause.
+func (p *ConnProblems) Apply(snapshot *prober.Snapshot, warnings []prober.Warning) *prober.Snapshot {
+	view := *snapshot
+	view.Members = slices.Clone(view.Members)
+	warnings = slices.Concat(warnings, view.Warnings, p.shortage.warnings)
+	for _, u := range p.unreachable {
+		if i := conns.IndexOfMember(view.Members, u.endpoint); i >= 0 && u.reported {
+			warning, m := u.warning(), &view.Members[i]
+			m.State, m.Since, m.Reason = prober.Unhealthy, u.since, warning.Detail
+			warnings = append(warnings, warning)
+		}
+	}
+	view.Warnings = discovery.MergeWarnings(warnings)
+	return &view
+}
