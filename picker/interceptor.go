@@ -9,12 +9,12 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/chain"
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
-	"github.com/quorumwise/quorumwise/picker/internal/download"
-	"github.com/quorumwise/quorumwise/picker/internal/election"
-	"github.com/quorumwise/quorumwise/picker/internal/lease"
 	"github.com/quorumwise/quorumwise/picker/internal/lock"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
-	"github.com/quorumwise/quorumwise/picker/internal/watch"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/download"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/election"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/lease"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/watch"
 )
 
 // Unary is the interceptor for unary calls. It tells the policy what kind of request each call is.

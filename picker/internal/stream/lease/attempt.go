@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
 )
 
 // failurePause keeps a replacement that fails at once from being opened in a tight loop.
@@ -21,7 +22,7 @@ type attempt struct {
 	cancel context.CancelFunc
 
 	stream *send.Stream // Nil until it is open.
-	move   send.Move
+	move   handover.Move
 	advice inflight.Advice
 	broken bool
 	next   int // The number of the next renewal to send.
@@ -32,6 +33,9 @@ func (s *stream) newAttempt() *attempt {
 	a.ctx, a.cancel = context.WithCancel(s.ctx)
 	return a
 }
+
+// Close implements handover.Attempt.
+func (a *attempt) Close() { a.cancel() }
 
 // Advise implements inflight.Mover.
 func (a *attempt) Advise(advice inflight.Advice) {
@@ -44,7 +48,7 @@ func (a *attempt) Advise(advice inflight.Advice) {
 
 func (a *attempt) isInUse() bool {
 	s := a.owner
-	return s.err == nil && (a == s.current || a == s.replacement)
+	return s.err == nil && (a == s.Current || a == s.Replacement)
 }
 
 // update makes a change unless the attempt has been dropped, and reports whether it has.

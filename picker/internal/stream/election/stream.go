@@ -21,6 +21,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
 )
 
 // ObserveMethod is described in the etcd server, which clients must not import.
@@ -75,13 +76,12 @@ type stream struct {
 
 	// Only RecvMsg uses the following.
 	responseType reflect.Type
-	current      *attempt
-	replacement  *attempt // May be nil.
-	newest       *attempt // The latest replacement, also after it has taken over.
-	move         send.Move
-	failures     int // Of replacements, since the current stream was last to stay.
-	delivered    proclamation
-	err          error
+	handover.Pair[*attempt]
+	newest    *attempt // The latest replacement, also after it has taken over.
+	move      handover.Move
+	failures  int // Of replacements, since the current stream was last to stay.
+	delivered proclamation
+	err       error
 }
 
 // Open opens an Observe stream, whose goroutines end with ctx or when RecvMsg fails. logIn renews the caller's token if it can.
@@ -94,7 +94,7 @@ func Open(ctx context.Context, config send.StreamConfig, logIn func(context.Cont
 		s.cancel()
 		return nil, err
 	}
-	s.current, s.ClientStream = s.first, opened
+	s.Current, s.ClientStream = s.first, opened
 	return s, nil
 }
 
@@ -128,16 +128,16 @@ func (s *stream) RecvMsg(m message) error {
 func (s *stream) awaitResult() (_ result, arrived bool) {
 	takeover := s.followAdvice()
 	var fromReplacement <-chan result
-	if s.replacement != nil {
-		fromReplacement = s.replacement.results
+	if s.Replacement != nil {
+		fromReplacement = s.Replacement.results
 	}
 	select {
-	case r := <-s.current.results:
+	case r := <-s.Current.results:
 		return r, true
 	case r := <-fromReplacement:
 		return r, true
 	case <-takeover:
-		s.promote()
+		s.Promote()
 	case <-s.advised:
 	case <-s.ctx.Done():
 		s.err = status.FromContextError(s.ctx.Err()).Err()
@@ -148,16 +148,16 @@ func (s *stream) awaitResult() (_ result, arrived bool) {
 // followAdvice keeps one replacement for as long as the stream should move. It returns when that takes over, or nil.
 // On an ejected member that needs no response, because there is none while nobody is elected.
 func (s *stream) followAdvice() <-chan time.Time {
-	advice, since := s.current.latestAdvice()
+	advice, since := s.Current.latestAdvice()
 	if advice < inflight.Leave {
-		s.dropReplacement()
+		s.DropReplacement()
 		s.failures = 0
 		return nil
 	}
-	if s.replacement == nil || s.replacement.mustMove() {
+	if s.Replacement == nil || s.Replacement.mustMove() {
 		s.openReplacement()
 	}
-	switch answered := s.replacement.answered; {
+	switch answered := s.Replacement.answered; {
 	case !answered.IsZero():
 		return time.After(time.Until(answered.Add(probation)))
 	case advice == inflight.Ejected:
@@ -183,8 +183,8 @@ func (s *stream) take(r result) bool {
 	if isRepeated || value.precedes(s.delivered) && !isCurrent {
 		return false
 	}
-	if next := s.replacement; next != nil && next.answered.IsZero() {
-		s.dropReplacement() // It may have read an older value than this one.
+	if next := s.Replacement; next != nil && next.answered.IsZero() {
+		s.DropReplacement() // It may have read an older value than this one.
 	}
 	s.delivered = value
 	return true
@@ -192,13 +192,13 @@ func (s *stream) take(r result) bool {
 
 func (s *stream) onEnd(a *attempt, err error) {
 	switch {
-	case rpc.IsNoLeader(err) && a == s.replacement && !s.move.AwaitsLeader(time.Now(), err):
+	case rpc.IsNoLeader(err) && a == s.Replacement && !s.move.AwaitsLeader(time.Now(), err):
 		s.err = err
-	case a == s.replacement:
-		s.dropReplacement()
+	case a == s.Replacement:
+		s.DropReplacement()
 		s.failures++
-	case s.replacement != nil:
-		s.promote()
+	case s.Replacement != nil:
+		s.Promote()
 	case a != s.first && err == io.EOF:
 		s.err = errCannotMove // etcd ends the stream without an error if it refuses the token.
 	default:
@@ -207,24 +207,12 @@ func (s *stream) onEnd(a *attempt, err error) {
 }
 
 func (s *stream) openReplacement() {
-	s.dropReplacement()
+	s.DropReplacement()
 	next, failures := s.newAttempt(), s.failures
-	if s.replacement, s.newest = next, next; failures == 0 {
+	if s.Replacement, s.newest = next, next; failures == 0 {
 		s.move = s.move.Next(time.Now())
 	}
 	s.running.Go(func() { next.run(failures) })
-}
-
-func (s *stream) dropReplacement() {
-	if s.replacement != nil {
-		s.replacement.cancel()
-		s.replacement = nil
-	}
-}
-
-func (s *stream) promote() {
-	s.current.cancel()
-	s.current, s.replacement = s.replacement, nil
 }
 
 // Context implements grpc.ClientStream.

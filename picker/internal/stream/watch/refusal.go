@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
-	"github.com/quorumwise/quorumwise/picker/internal/resume"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 

@@ -246,7 +246,7 @@ func TestBrokenStreamIsReopenedWhileNoMemberPassesItsChecks(t *testing.T) {
 // The policy lists the streams before it advises them, so one can break in between.
 func TestLateAdviceDoesNotKeepABrokenStream(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
-		broken := f.stream.(*stream).current
+		broken := f.stream.(*stream).Current
 		f.channel.refuse(errBroken)
 		f.first.fail(errBroken)
 		broken.Advise(inflight.Stay)

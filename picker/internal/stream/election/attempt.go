@@ -44,6 +44,9 @@ func (s *stream) newAttempt() *attempt {
 	return a
 }
 
+// Close implements handover.Attempt.
+func (a *attempt) Close() { a.cancel() }
+
 // Advise implements inflight.Mover.
 func (a *attempt) Advise(advice inflight.Advice) {
 	if a.setAdvice(advice) {

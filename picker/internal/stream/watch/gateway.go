@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
-	"github.com/quorumwise/quorumwise/picker/internal/resume"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
@@ -74,7 +74,7 @@ func (g *gatewayClient) beforeResponse(a *attempt, opened *send.Stream, r *pb.Wa
 
 // onStaleToken leaves the login to the client.
 func (g *gatewayClient) onStaleToken(a *attempt) {
-	if s := g.stream; a == s.current && token.Of(s.ctx) != "" {
+	if s := g.stream; a == s.Current && token.Of(s.ctx) != "" {
 		s.fail(errResumeInClient)
 	}
 }
@@ -135,7 +135,7 @@ type newerToken struct {
 // nextToken tries a token at each member once. After that, the watches that etcd has allowed before may move
 // with a newer token of the same user, from a login on the same connection.
 func (g *gatewayClient) nextToken(a *attempt, refusal *pb.WatchResponse, of resume.Creation) (_ tokenState, exists bool) {
-	isForNewWatch := of == resume.New || a.token.isForNewWatch && a != a.owner.current
+	isForNewWatch := of == resume.New || a.token.isForNewWatch && a != a.owner.Current
 	if tokenFault(refusal) == token.Unknown {
 		if refusers, tryAnother := a.stream.Refused(a.token.refusers); tryAnother {
 			return tokenState{loggedIn: a.token.loggedIn, newer: a.token.newer, refusers: refusers, isForNewWatch: isForNewWatch}, true
@@ -189,7 +189,7 @@ func (g *gatewayClient) handOverAtShutdown() {
 	var check *pb.RangeRequest
 	s.update(func() {
 		check = s.session.CompactionCheck()
-		s.current.state.RequestProgress(time.Now())
+		s.Current.state.RequestProgress(time.Now())
 	})
 	if check == nil {
 		return // The stream has ended.

@@ -157,7 +157,7 @@ func (f fixture) expectEvent(revision int64) {
 
 func (f fixture) advise(advice inflight.Advice) {
 	f.stream.mu.Lock()
-	current := f.stream.current
+	current := f.stream.Current
 	f.stream.mu.Unlock()
 	current.Advise(advice)
 }

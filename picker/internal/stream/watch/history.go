@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
-	"github.com/quorumwise/quorumwise/picker/internal/resume"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 

@@ -19,6 +19,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
@@ -39,12 +40,11 @@ type stream struct {
 	mu      sync.Mutex // Guards the following, and the fields of all attempts.
 	changed sync.Cond
 
-	current     *attempt // Open, or broken while its replacement opens.
-	replacement *attempt // May be nil.
-	latestMove  send.Move
-	hedge       *time.Timer
-	hedgeDelay  time.Duration
-	refusers    inflight.Refusers // Since the last response.
+	handover.Pair[*attempt]
+	latestMove handover.Move
+	hedge      *time.Timer
+	hedgeDelay time.Duration
+	refusers   inflight.Refusers // Since the last response.
 
 	unanswered []*pb.LeaseKeepAliveRequest // etcd answers them in order.
 	answered   int                         // How many came before those.
@@ -67,7 +67,7 @@ func Open(ctx context.Context, open send.Opener, options send.Options) (grpc.Cli
 	s.update(func() {
 		s.hedge = time.AfterFunc(maxHedgeDelay, func() { s.update(s.onHedgeTimer) })
 		s.hedge.Stop()
-		s.current, first.stream = first, opened
+		s.Current, first.stream = first, opened
 	})
 	go first.serve()
 	return s, nil
@@ -79,35 +79,27 @@ func (s *stream) update(change func()) {
 	defer s.mu.Unlock()
 	defer s.changed.Broadcast()
 	change()
-	switch next := s.replacement; {
-	case s.current == nil || s.err != nil:
+	switch next := s.Replacement; {
+	case s.Current == nil || s.err != nil:
 	case next != nil && next.advice >= inflight.Leave:
-		s.dropReplacement()
-	case s.current.advice < inflight.Leave:
+		s.DropReplacement()
+	case s.Current.advice < inflight.Leave:
 	case next == nil:
 		s.openReplacement()
 	case next.stream != nil:
-		s.promote() // An isolated leader still answers renewals, without effect, so it must not win a race.
+		s.promoteAndRestartTimer() // An isolated leader still answers renewals, without effect, so it must not win a race.
 	}
 }
 
 func (s *stream) openReplacement() {
-	s.dropReplacement()
-	s.replacement, s.latestMove = s.newAttempt(), s.latestMove.Next(time.Now())
-	s.replacement.move = s.latestMove
-	go s.replacement.run(s.current.broken, send.StreamConfig{Replaces: s.current.stream, Refusers: s.refusers, Elsewhere: s.current.advice < inflight.Leave})
+	s.DropReplacement()
+	s.Replacement, s.latestMove = s.newAttempt(), s.latestMove.Next(time.Now())
+	s.Replacement.move = s.latestMove
+	go s.Replacement.run(s.Current.broken, send.StreamConfig{Replaces: s.Current.stream, Refusers: s.refusers, Elsewhere: s.Current.advice < inflight.Leave})
 }
 
-func (s *stream) dropReplacement() {
-	if s.replacement != nil {
-		s.replacement.cancel()
-		s.replacement = nil
-	}
-}
-
-func (s *stream) promote() {
-	s.current.cancel()
-	s.current, s.replacement = s.replacement, nil
+func (s *stream) promoteAndRestartTimer() {
+	s.Promote()
 	s.restartHedgeTimer()
 }
 
@@ -121,7 +113,7 @@ func (s *stream) onHedgeTimer() {
 	if len(s.unanswered) == 0 || s.err != nil {
 		return
 	}
-	if s.replacement != nil && s.replacement.stream != nil {
+	if s.Replacement != nil && s.Replacement.stream != nil {
 		s.hedgeDelay = min(2*s.hedgeDelay, maxHedgeDelay)
 	}
 	s.openReplacement()
@@ -130,10 +122,10 @@ func (s *stream) onHedgeTimer() {
 
 // onResponse ends a race. Both streams were sent the same renewals, so either answers the oldest.
 func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
-	if from == s.replacement {
-		s.promote()
-	} else if s.current.advice < inflight.Leave {
-		s.dropReplacement()
+	if from == s.Replacement {
+		s.promoteAndRestartTimer()
+	} else if s.Current.advice < inflight.Leave {
+		s.DropReplacement()
 	}
 	if len(s.unanswered) > 0 {
 		s.unanswered, s.answered = s.unanswered[1:], s.answered+1
@@ -150,15 +142,15 @@ func (s *stream) onEnd(a *attempt, err error) {
 	}
 	// A replacement would have the same token, while clientv3 logs in for each of its own.
 	needsLogin := s.options.RetryUnavailable && fault != token.NotAtFault && !reopens
-	switch next := s.replacement; {
-	case s.ctx.Err() != nil, needsLogin && a == s.current:
+	switch next := s.Replacement; {
+	case s.ctx.Err() != nil, needsLogin && a == s.Current:
 		s.fail(err)
-	case a == next && (reopens || !s.current.broken):
-		s.dropReplacement()
+	case a == next && (reopens || !s.Current.broken):
+		s.DropReplacement()
 	case a != next && next != nil && next.stream != nil:
-		s.promote()
+		s.promoteAndRestartTimer()
 	case s.options.RetryUnavailable && reopens, awaitsLeader:
-		s.dropReplacement()
+		s.DropReplacement()
 		a.advice, a.broken = inflight.Ejected, true
 	default:
 		s.fail(err)
@@ -168,8 +160,8 @@ func (s *stream) onEnd(a *attempt, err error) {
 func (s *stream) fail(err error) {
 	s.err = err
 	s.hedge.Stop()
-	s.current.cancel()
-	s.dropReplacement()
+	s.Current.cancel()
+	s.DropReplacement()
 }
 
 // SendMsg implements grpc.ClientStream. RecvMsg reports a failure to send.
@@ -223,7 +215,7 @@ func (s *stream) CloseSend() error {
 func (s *stream) grpcStream() grpc.ClientStream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.current.stream
+	return s.Current.stream
 }
 
 // Header implements grpc.ClientStream.

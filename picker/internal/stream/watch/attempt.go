@@ -8,8 +8,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
-	"github.com/quorumwise/quorumwise/picker/internal/resume"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
@@ -21,7 +22,7 @@ type attempt struct {
 	state   *resume.Stream
 	began   time.Time
 	purpose purpose
-	move    send.Move
+	move    handover.Move
 
 	stream     *send.Stream // Nil until it is open.
 	opened     time.Time
@@ -84,8 +85,8 @@ func (a *attempt) stop() {
 	a.owner.drained.Broadcast()
 }
 
-// close also removes the attempt from the session.
-func (a *attempt) close() {
+// Close implements handover.Attempt. It also removes the attempt from the session.
+func (a *attempt) Close() {
 	a.stop()
 	a.state.Close()
 }

@@ -17,9 +17,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
-	"github.com/quorumwise/quorumwise/picker/internal/resume"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
 )
 
 const (
@@ -68,12 +69,11 @@ type stream struct {
 
 	halfClosed bool
 
-	current     *attempt
-	replacement *attempt     // May be nil.
-	latestOpen  *send.Stream // For the header and trailer.
-	optional    optionalMoves
-	latestMove  send.Move
-	pauses      backoff.BackOff
+	handover.Pair[*attempt]
+	latestOpen *send.Stream // For the header and trailer.
+	optional   optionalMoves
+	latestMove handover.Move
+	pauses     backoff.BackOff
 }
 
 // newStream returns a stream that still needs its client, and then has to be started.
@@ -90,7 +90,7 @@ func newStream(ctx context.Context, conn grpc.ClientConnInterface, reopen send.O
 // start opens the first gRPC stream.
 func (s *stream) start(config send.StreamConfig) error {
 	first := s.newAttempt(forAdvice, tokenState{loggedIn: s.began})
-	s.current = first
+	s.Current = first
 	opened, err := first.open(config)
 	if err != nil {
 		s.update(func() { s.fail(err) })
@@ -123,8 +123,8 @@ func (s *stream) update(change func()) {
 	for s.err == nil && s.move() {
 	}
 	if s.err == nil {
-		s.current.startIO()
-		s.replacement.startIO()
+		s.Current.startIO()
+		s.Replacement.startIO()
 	}
 	if s.err != nil || s.session.Undelivered() > 0 || s.isExhausted() {
 		s.readable.Signal()
@@ -133,13 +133,13 @@ func (s *stream) update(change func()) {
 
 // move carries out one decision, and reports whether there was one.
 func (s *stream) move() bool {
-	if s.replacement == nil && s.current.advice == inflight.Stay && !s.current.state.Stalled() {
+	if s.Replacement == nil && s.Current.advice == inflight.Stay && !s.Current.state.Stalled() {
 		return false // This is the path of nearly every event.
 	}
-	now, current := time.Now(), s.current.standing()
+	now, current := time.Now(), s.Current.standing()
 	decision := planWithout(now, current, s.optional)
-	if s.replacement != nil {
-		decision = planWith(now, current, s.replacement.standing())
+	if s.Replacement != nil {
+		decision = planWith(now, current, s.Replacement.standing())
 	}
 	switch decision {
 	case open:
@@ -150,9 +150,9 @@ func (s *stream) move() bool {
 			s.openReplacement(optionalPurpose(current), tokenState{})
 		}
 	case promote:
-		s.promote()
+		s.Promote()
 	case drop:
-		s.dropReplacement()
+		s.DropReplacement()
 	}
 	return decision != wait
 }
@@ -164,7 +164,7 @@ func optionalPurpose(current standing) purpose {
 	return forAdvice
 }
 
-func (s *stream) newest() *attempt { return cmp.Or(s.replacement, s.current) }
+func (s *stream) newest() *attempt { return cmp.Or(s.Replacement, s.Current) }
 
 // openReplacement adds the new stream to the session before it drops an earlier replacement, so that
 // no watch ends in between.
@@ -174,30 +174,18 @@ func (s *stream) openReplacement(why purpose, t tokenState) {
 		return
 	}
 	next := s.newAttempt(why, t)
-	next.knownSince = s.current.knownSince
-	s.dropReplacement()
-	s.replacement = next
+	next.knownSince = s.Current.knownSince
+	s.DropReplacement()
+	s.Replacement = next
 	options := s.client.prepareReplacement()
-	s.current.state.RequestProgress(next.began) // The reply may take the watches past a compaction.
+	s.Current.state.RequestProgress(next.began) // The reply may take the watches past a compaction.
 	s.latestMove = s.latestMove.Next(next.began)
 	if next.move = s.latestMove; next.move.IsFirstAttempt() {
 		s.pauses.Reset()
 	}
 	pause := s.pauses.NextBackOff()
-	config := send.StreamConfig{Open: s.reopen, Options: options, Replaces: s.current.stream, Refusers: t.refusers, Elsewhere: why == forStall}
+	config := send.StreamConfig{Open: s.reopen, Options: options, Replaces: s.Current.stream, Refusers: t.refusers, Elsewhere: why == forStall}
 	s.running.Go(func() { next.run(pause, config) })
-}
-
-func (s *stream) dropReplacement() {
-	if s.replacement != nil {
-		s.replacement.close()
-		s.replacement = nil
-	}
-}
-
-func (s *stream) promote() {
-	s.current.close()
-	s.current, s.replacement = s.replacement, nil
 }
 
 // onEnd handles the end of a gRPC stream that we have not closed.
@@ -207,20 +195,20 @@ func (s *stream) onEnd(a *attempt, err error) {
 	switch {
 	case s.ctx.Err() != nil:
 		s.fail(err)
-	case a == s.replacement && isForClient && s.current.standing().mustMove():
+	case a == s.Replacement && isForClient && s.Current.standing().mustMove():
 		s.fail(err)
-	case a == s.replacement && reopens && !s.current.standing().complete:
+	case a == s.Replacement && reopens && !s.Current.standing().complete:
 		s.openReplacement(forAdvice, tokenState{}) // It may be the only one that carries some watches.
-	case a == s.replacement:
-		s.dropReplacement()
-	case s.replacement != nil && s.replacement.stream != nil:
-		s.promote()
+	case a == s.Replacement:
+		s.DropReplacement()
+	case s.Replacement != nil && s.Replacement.stream != nil:
+		s.Promote()
 	case isForClient || !reopens:
 		s.fail(err)
 	default:
 		a.stream = nil // It no longer counts at its member.
 		if s.openReplacement(forAdvice, tokenState{}); s.err == nil {
-			s.promote()
+			s.Promote()
 		}
 	}
 }
@@ -229,9 +217,9 @@ func (s *stream) onEnd(a *attempt, err error) {
 func (s *stream) fail(err error) {
 	s.err = err
 	s.cancel()
-	s.current.stop()
-	if s.replacement != nil {
-		s.replacement.stop()
+	s.Current.stop()
+	if s.Replacement != nil {
+		s.Replacement.stop()
 	}
 }
 
