@@ -22,12 +22,12 @@ type attempt struct {
 	cancel context.CancelFunc
 
 	// results has room for the one receive that is under way. So no goroutine waits for a caller who has stopped reading.
-	results  chan result
-	answered time.Time // When it had its first response. Only RecvMsg uses it.
+	results       chan result
+	firstResponse time.Time // When it had its first response. Only RecvMsg uses it.
 
-	mu      sync.Mutex // Guards the following.
-	advice  inflight.Advice
-	advised time.Time
+	mu          sync.Mutex // Guards the following.
+	advice      inflight.Advice
+	adviceSince time.Time
 }
 
 // result is a response, or the end of an attempt.
@@ -51,7 +51,7 @@ func (a *attempt) Close() { a.cancel() }
 func (a *attempt) Advise(advice inflight.Advice) {
 	if a.setAdvice(advice) {
 		select {
-		case a.owner.advised <- struct{}{}:
+		case a.owner.adviceChanged <- struct{}{}:
 		default:
 		}
 	}
@@ -61,7 +61,7 @@ func (a *attempt) setAdvice(advice inflight.Advice) (changed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if changed = advice != a.advice; changed {
-		a.advice, a.advised = advice, time.Now()
+		a.advice, a.adviceSince = advice, time.Now()
 	}
 	return changed
 }
@@ -69,7 +69,7 @@ func (a *attempt) setAdvice(advice inflight.Advice) (changed bool) {
 func (a *attempt) latestAdvice() (_ inflight.Advice, since time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.advice, a.advised
+	return a.advice, a.adviceSince
 }
 
 func (a *attempt) mustMove() bool {
@@ -90,7 +90,7 @@ func (a *attempt) run(earlierFailures int) {
 	}
 	send.Sleep(a.ctx, min(time.Duration(earlierFailures)*failurePause, maxFailurePause))
 	select {
-	case <-a.owner.requested:
+	case <-a.owner.hasRequest:
 	case <-a.ctx.Done():
 		return
 	}

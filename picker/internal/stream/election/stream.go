@@ -69,10 +69,10 @@ type stream struct {
 	logIn   func(context.Context)
 	running sync.WaitGroup // RecvMsg waits for it before it fails.
 
-	setRequest sync.Once
-	request    message
-	requested  chan struct{} // Closed once there is a request.
-	advised    chan struct{} // The advice for some attempt has changed.
+	setRequest    sync.Once
+	request       message
+	hasRequest    chan struct{} // Closed once there is a request.
+	adviceChanged chan struct{} // The advice for some attempt has changed.
 
 	// Only RecvMsg uses the following.
 	responseType reflect.Type
@@ -86,7 +86,7 @@ type stream struct {
 
 // Open opens an Observe stream, whose goroutines end with ctx or when RecvMsg fails. logIn renews the caller's token if it can.
 func Open(ctx context.Context, config send.StreamConfig, logIn func(context.Context)) (grpc.ClientStream, error) {
-	s := &stream{config: config, logIn: logIn, requested: make(chan struct{}), advised: make(chan struct{}, 1)}
+	s := &stream{config: config, logIn: logIn, hasRequest: make(chan struct{}), adviceChanged: make(chan struct{}, 1)}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	s.first = s.newAttempt()
 	opened, err := s.first.open()
@@ -102,7 +102,7 @@ func Open(ctx context.Context, config send.StreamConfig, logIn func(context.Cont
 func (s *stream) SendMsg(m message) error {
 	s.setRequest.Do(func() {
 		s.request = m
-		close(s.requested)
+		close(s.hasRequest)
 	})
 	return s.ClientStream.SendMsg(m)
 }
@@ -138,7 +138,7 @@ func (s *stream) awaitResult() (_ result, arrived bool) {
 		return r, true
 	case <-takeover:
 		s.Promote()
-	case <-s.advised:
+	case <-s.adviceChanged:
 	case <-s.ctx.Done():
 		s.err = status.FromContextError(s.ctx.Err()).Err()
 	}
@@ -157,7 +157,7 @@ func (s *stream) followAdvice() <-chan time.Time {
 	if s.Replacement == nil || s.Replacement.mustMove() {
 		s.openReplacement()
 	}
-	switch answered := s.Replacement.answered; {
+	switch answered := s.Replacement.firstResponse; {
 	case !answered.IsZero():
 		return time.After(time.Until(answered.Add(probation)))
 	case advice == inflight.Ejected:
@@ -173,9 +173,9 @@ func (s *stream) take(r result) bool {
 		return false
 	}
 	s.running.Go(func() { r.from.receive(r.opened) })
-	value, isFirst := proclamationOf(r.response), r.from.answered.IsZero()
+	value, isFirst := proclamationOf(r.response), r.from.firstResponse.IsZero()
 	if isFirst {
-		r.from.answered = time.Now()
+		r.from.firstResponse = time.Now()
 	}
 	// A replacement begins with the current value. If that seems older, the endpoints lead to another cluster now.
 	isCurrent := isFirst && r.from == s.newest
@@ -183,7 +183,7 @@ func (s *stream) take(r result) bool {
 	if isRepeated || value.precedes(s.delivered) && !isCurrent {
 		return false
 	}
-	if next := s.Replacement; next != nil && next.answered.IsZero() {
+	if next := s.Replacement; next != nil && next.firstResponse.IsZero() {
 		s.DropReplacement() // It may have read an older value than this one.
 	}
 	s.delivered = value

@@ -21,11 +21,11 @@ type attempt struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	stream *send.Stream // Nil until it is open.
-	move   handover.Move
-	advice inflight.Advice
-	broken bool
-	next   int // The number of the next renewal to send.
+	stream     *send.Stream // Nil until it is open.
+	move       handover.Move
+	advice     inflight.Advice
+	broken     bool
+	nextToSend int // The number of the next renewal to send.
 }
 
 func (s *stream) newAttempt() *attempt {
@@ -76,7 +76,7 @@ func (a *attempt) run(afterFailure bool, config send.StreamConfig) {
 	if err != nil {
 		send.Sleep(a.ctx, failurePause)
 		a.update(func() { a.owner.onEnd(a, err) })
-	} else if a.update(func() { a.stream, a.next = opened, a.owner.answered }) {
+	} else if a.update(func() { a.stream, a.nextToSend = opened, a.owner.firstPending }) {
 		a.serve()
 	}
 }
@@ -110,9 +110,9 @@ func (a *attempt) nextRenewal() *pb.LeaseKeepAliveRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for ; a.isInUse(); s.changed.Wait() {
-		if i := max(0, a.next-s.answered); i < len(s.unanswered) {
-			a.next = s.answered + i + 1
-			return s.unanswered[i]
+		if i := max(0, a.nextToSend-s.firstPending); i < len(s.pending) {
+			a.nextToSend = s.firstPending + i + 1
+			return s.pending[i]
 		}
 		if s.halfClosed {
 			break

@@ -44,13 +44,13 @@ type stream struct {
 	latestMove handover.Move
 	hedge      *time.Timer
 	hedgeDelay time.Duration
-	refusers   inflight.Refusers // Since the last response.
+	rejectedBy inflight.Refusers // Since the last response.
 
-	unanswered []*pb.LeaseKeepAliveRequest // etcd answers them in order.
-	answered   int                         // How many came before those.
-	responses  []*pb.LeaseKeepAliveResponse
-	halfClosed bool
-	err        error
+	pending      []*pb.LeaseKeepAliveRequest // etcd answers them in order.
+	firstPending int                         // How many came before those.
+	responses    []*pb.LeaseKeepAliveResponse
+	halfClosed   bool
+	err          error
 }
 
 // Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails.
@@ -95,7 +95,7 @@ func (s *stream) openReplacement() {
 	s.DropReplacement()
 	s.Replacement, s.latestMove = s.newAttempt(), s.latestMove.Next(time.Now())
 	s.Replacement.move = s.latestMove
-	go s.Replacement.run(s.Current.broken, send.StreamConfig{Replaces: s.Current.stream, Refusers: s.refusers, Elsewhere: s.Current.advice < inflight.Leave})
+	go s.Replacement.run(s.Current.broken, send.StreamConfig{Replaces: s.Current.stream, Refusers: s.rejectedBy, Elsewhere: s.Current.advice < inflight.Leave})
 }
 
 func (s *stream) promoteAndRestartTimer() {
@@ -104,13 +104,13 @@ func (s *stream) promoteAndRestartTimer() {
 }
 
 func (s *stream) restartHedgeTimer() {
-	if s.hedge.Stop(); len(s.unanswered) > 0 && s.err == nil {
+	if s.hedge.Stop(); len(s.pending) > 0 && s.err == nil {
 		s.hedge.Reset(s.hedgeDelay)
 	}
 }
 
 func (s *stream) onHedgeTimer() {
-	if len(s.unanswered) == 0 || s.err != nil {
+	if len(s.pending) == 0 || s.err != nil {
 		return
 	}
 	if s.Replacement != nil && s.Replacement.stream != nil {
@@ -127,10 +127,10 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	} else if s.Current.advice < inflight.Leave {
 		s.DropReplacement()
 	}
-	if len(s.unanswered) > 0 {
-		s.unanswered, s.answered = s.unanswered[1:], s.answered+1
+	if len(s.pending) > 0 {
+		s.pending, s.firstPending = s.pending[1:], s.firstPending+1
 	}
-	s.responses, s.hedgeDelay, s.refusers = append(s.responses, r), minHedgeDelay, nil
+	s.responses, s.hedgeDelay, s.rejectedBy = append(s.responses, r), minHedgeDelay, nil
 	s.restartHedgeTimer()
 }
 
@@ -138,7 +138,7 @@ func (s *stream) onEnd(a *attempt, err error) {
 	awaitsLeader := a.move.AwaitsLeader(time.Now(), err)
 	reopens, fault := send.CanReopen(err) || awaitsLeader, token.FaultOf(err.Error())
 	if a.stream != nil && fault == token.Unknown {
-		s.refusers, reopens = a.stream.Refused(s.refusers)
+		s.rejectedBy, reopens = a.stream.Refused(s.rejectedBy)
 	}
 	// A replacement would have the same token, while clientv3 logs in for each of its own.
 	needsLogin := s.options.RetryUnavailable && fault != token.NotAtFault && !reopens
@@ -171,14 +171,14 @@ func (s *stream) SendMsg(m any) (err error) {
 		return fmt.Errorf("quorumwise: cannot send a %T on a keepalive stream", m)
 	}
 	s.update(func() {
-		for s.err == nil && len(s.unanswered)+len(s.responses) >= maxBacklog {
+		for s.err == nil && len(s.pending)+len(s.responses) >= maxBacklog {
 			s.changed.Wait()
 		}
 		if s.err != nil || s.halfClosed {
 			err = io.EOF
 			return
 		}
-		if s.unanswered = append(s.unanswered, proto.CloneOf(request)); len(s.unanswered) == 1 {
+		if s.pending = append(s.pending, proto.CloneOf(request)); len(s.pending) == 1 {
 			s.restartHedgeTimer()
 		}
 	})

@@ -86,7 +86,7 @@ func (c *client) take(r Response) {
 		c.receive(r.WatchResponse)
 	case w == nil:
 		c.cancel(r.WatchId)
-	case r.Kind == Refusal:
+	case r.Kind == Rejection:
 		w.refused = true
 		c.close(w)
 	}

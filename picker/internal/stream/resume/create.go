@@ -48,7 +48,7 @@ func (st *Stream) canCreate() bool {
 
 // RefuseNewWatches limits the stream to the watches that a member has allowed on another. The rest are refused for
 // the given reason, and never sent. It is for a stream with other credentials than the client's.
-func (st *Stream) RefuseNewWatches(reason string) { st.refusalOfNew = reason }
+func (st *Stream) RejectNewWatches(reason string) { st.rejectNewReason = reason }
 
 // takeCreations chooses the start revisions as late as possible.
 func (st *Stream) takeCreations() (requests []*pb.WatchRequest) {
@@ -60,9 +60,9 @@ func (st *Stream) takeCreations() (requests []*pb.WatchRequest) {
 		if !st.isCurrent(sub) {
 			continue
 		}
-		if st.refusalOfNew != "" && sub.watch.isNew() {
+		if st.rejectNewReason != "" && sub.watch.isNew() {
 			header := st.session.history.header(st.session.history.revision)
-			st.fail(sub, &pb.WatchResponse{Header: header, Created: true, Canceled: true, CancelReason: st.refusalOfNew})
+			st.fail(sub, &pb.WatchResponse{Header: header, Created: true, Canceled: true, CancelReason: st.rejectNewReason})
 			continue
 		}
 		request := sub.watch.createRequest(st.nextServerID())
@@ -121,9 +121,9 @@ func (st *Stream) onCreated(r *pb.WatchResponse) {
 		return
 	}
 	sub := dequeue(&st.sent)
-	w, refused := sub.watch, r.GetCanceled() || r.GetWatchId() == noWatch
+	w, rejected := sub.watch, r.GetCanceled() || r.GetWatchId() == noWatch
 	st.peer.isEtcd = st.peer.isEtcd || r.GetHeader().GetMemberId() != 0
-	if !refused {
+	if !rejected {
 		sub.serverID, sub.createdAt = r.GetWatchId(), r.GetHeader().GetRevision()
 		st.active[sub.serverID] = sub
 	}
@@ -133,12 +133,12 @@ func (st *Stream) onCreated(r *pb.WatchResponse) {
 		st.onProxyProbe(r)
 	case !st.isCurrent(sub):
 		st.deactivate(sub)
-	case refused:
+	case rejected:
 		st.fail(sub, r)
-	case !w.announced() && !st.session.isNext(w):
+	case !w.announced() && !st.session.isFirstPending(w):
 		// The refusal of an earlier watch is being held. This one shares its fate, which keeps the order.
 		st.fail(sub, proto.CloneOf(st.failed[st.session.pending[0]].failure))
-	case !w.announced() && st.session.isTaken(w.chosenID()):
+	case !w.announced() && st.session.isIDTaken(w.chosenID()):
 		r.Canceled, r.CancelReason = true, duplicateID
 		st.fail(sub, r)
 	case !w.announced():

@@ -119,7 +119,7 @@ func (st *Stream) OnKeyRead(read KeyRead, r *pb.RangeResponse, keptRunning bool)
 		if len(r.GetKvs()) == 1 && st.origin.LeadsTo(r.GetHeader(), keptRunning) {
 			sub.watch.advanceIfUnchanged(r.GetKvs()[0].GetModRevision(), r.GetHeader().GetRevision(), keptRunning)
 		}
-		st.session.settle(sub.watch)
+		st.session.reconcile(sub.watch)
 	}
 }
 

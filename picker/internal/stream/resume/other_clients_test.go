@@ -64,12 +64,12 @@ func TestClientChoosesWatchIDs(t *testing.T) {
 func TestAnswersKeepTheirOrderWhileARefusalIsHeld(t *testing.T) {
 	w := newWorld()
 	first := w.paths[0]
-	first.HoldRefusals(true)
+	first.HoldRejections(true)
 	w.revoked["a"] = true
 	early := w.exchange(createWithID("a", 1), createWithID("b", 2))
 	w.revoked["a"] = false
 	w.open(0)
-	first.HoldRefusals(false)
+	first.HoldRejections(false)
 	if got := w.exchange(); early != "" || got != "created 1, created 2" {
 		t.Errorf("got %q and then %q", early, got)
 	}

@@ -33,10 +33,10 @@ type progress struct {
 	caughtUp   bool // The recreated watches have had the events that they missed, or their compaction.
 	quietTicks int  // Since a watch was last recreated, or had such events.
 
-	unanswered bool // Nothing has arrived since the session's own latest request.
-	stalled    bool // That has lasted until the next tick.
+	awaitsReply bool // Nothing has arrived since the session's own latest request.
+	stalled     bool // That has lasted until the next tick.
 
-	clientsTurn   bool
+	isClientsTurn bool
 	clientWaits   bool      // The client has had no sufficient reply since its last request.
 	clientUnsent  int       // Its requests that wait until the stream is complete.
 	clientMissed  bool      // A reply for it was hidden or behind, so the next tick asks again.
@@ -49,7 +49,7 @@ type progress struct {
 // revision that the member has just shown another stream, or zero.
 func (st *Stream) Tick(now time.Time, memberRevision int64) time.Duration {
 	p := &st.progress
-	p.stalled = p.unanswered && p.caughtUp && st.session.Undelivered() == 0 && !st.startsInTheFuture()
+	p.stalled = p.awaitsReply && p.caughtUp && st.session.Undelivered() == 0 && !st.startsInTheFuture()
 	if p.clientMissed {
 		p.clientMissed, p.clientUnsent = false, max(p.clientUnsent, 1)
 	}
@@ -70,7 +70,7 @@ func (st *Stream) Tick(now time.Time, memberRevision int64) time.Duration {
 
 // isCompleteThrough reports whether no reply is due, and one with this revision would advance no watch.
 func (st *Stream) isCompleteThrough(revision int64) bool {
-	replyIsDue := st.progress.unanswered || st.progress.clientsTurn
+	replyIsDue := st.progress.awaitsReply || st.progress.isClientsTurn
 	if revision == 0 || replyIsDue || !st.Complete() {
 		return false
 	}
@@ -111,7 +111,7 @@ func (st *Stream) RequestProgress(now time.Time) {
 		return
 	}
 	if st.peer.isTrusted() && len(st.active) > 0 {
-		p.clientsTurn, p.unanswered = p.clientWaits, true
+		p.isClientsTurn, p.awaitsReply = p.clientWaits, true
 		st.sendProgressRequest()
 	}
 }
@@ -122,11 +122,11 @@ func (st *Stream) requestFirstProgress() {
 	}
 }
 
-func (p *progress) takesClientReplies() bool { return p.clientsTurn && p.clientUnsent == 0 }
+func (p *progress) takesClientReplies() bool { return p.isClientsTurn && p.clientUnsent == 0 }
 
 func (st *Stream) onClientProgressRequest(now time.Time) {
 	p := &st.progress
-	p.clientsTurn, p.clientActive, p.clientReplies = true, now, 0
+	p.isClientsTurn, p.clientActive, p.clientReplies = true, now, 0
 	p.clientWaits = len(st.session.watches)+len(st.session.pending) > 0 // etcd does not answer on a stream without watches.
 	p.clientUnsent++
 	if !p.caughtUp {
@@ -162,12 +162,12 @@ func (st *Stream) onProgressReply(r *pb.WatchResponse) {
 	}
 	switch {
 	case !p.takesClientReplies():
-	case !st.Complete() || revision < s.told:
+	case !st.Complete() || revision < s.deliveredRevision:
 		p.clientMissed = p.clientWaits
 	default:
-		behind := st.asksAgain(revision)
+		behind := st.needsLaterReply(revision)
 		p.clientReplies++
-		p.clientWaits, p.clientMissed, p.clientReplied, s.told = behind, behind, true, revision
+		p.clientWaits, p.clientMissed, p.clientReplied, s.deliveredRevision = behind, behind, true, revision
 		s.respond(Plain, r)
 	}
 }
@@ -179,7 +179,7 @@ func (st *Stream) advanceAll(revision int64) {
 		sub.completeThrough(revision)
 	}
 	st.progress.caughtUp = st.progress.caughtUp || st.repliedSinceRecreation(revision)
-	st.session.settleAll()
+	st.session.reconcileAll()
 }
 
 // repliedSinceRecreation reports whether the latest reply shows that no watch will turn out to be compacted.

@@ -209,7 +209,7 @@ func (w *world) randomAction(r *rand.Rand, asksForProgress bool) {
 	case n < 18:
 		w.revoked[randomKey(r)] = r.IntN(3) == 0
 	case n < 19:
-		p.HoldRefusals(r.IntN(2) == 0)
+		p.HoldRejections(r.IntN(2) == 0)
 	case n < 26:
 		w.changeStreams(r, p)
 	case n < 31 && !w.old:
@@ -269,7 +269,7 @@ func checkRandomHistory(t *testing.T, seed uint64) {
 		w.randomSteps(r)
 	}
 	for _, p := range w.paths {
-		p.HoldRefusals(false)
+		p.HoldRejections(false)
 	}
 	w.settle()
 	w.session.ConfirmWatches()

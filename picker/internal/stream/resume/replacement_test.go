@@ -97,13 +97,13 @@ func TestHeldRefusalWaitsForAStreamWithANewToken(t *testing.T) {
 	for _, renewed := range []bool{true, false} {
 		w, _ := quietWorld()
 		w.revoked["n"] = true
-		w.paths[0].HoldRefusals(true)
+		w.paths[0].HoldRejections(true)
 		watch := w.client.watch(prefixWatch('n'))
 		if w.settle(); renewed {
 			w.revoked["n"] = false
 			w.open(0)
 		}
-		w.paths[0].HoldRefusals(false)
+		w.paths[0].HoldRejections(false)
 		if w.settle(); watch.refused == renewed {
 			t.Errorf("renewed: %t, but refused: %t", renewed, watch.refused)
 		}

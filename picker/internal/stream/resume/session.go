@@ -11,18 +11,18 @@ import (
 // Session holds the watches of what a client takes for one stream. Neither it nor its streams are safe
 // for concurrent use.
 type Session struct {
-	watches map[int64]*watch // The announced watches by client ID.
-	pending []*watch         // The others, in the order of their requests.
-	held    int              // How many requests wait for one of those.
-	nextID  int64
-	streams []*Stream // Oldest first. Each has a subscription for every watch that has not ended.
+	watches   map[int64]*watch // The announced watches by client ID.
+	pending   []*watch         // The others, in the order of their requests.
+	heldCount int              // How many requests wait for one of those.
+	nextID    int64
+	streams   []*Stream // Oldest first. Each has a subscription for every watch that has not ended.
 
-	history      Position
-	told         int64 // The highest revision of an event or notification for the client.
-	seen         int64 // See NotBefore.
-	responses    []Response
-	eventBytes   int // In responses.
-	fragmentSize int // See SplitResponses.
+	history           Position
+	deliveredRevision int64 // The highest revision of an event or notification for the client.
+	notBefore         int64 // See NotBefore.
+	responses         []Response
+	eventBytes        int // In responses.
+	fragmentSize      int // See SplitResponses.
 }
 
 // Response is a message for the client.
@@ -40,7 +40,7 @@ const (
 	// Plain is passed on as it is.
 	Plain Kind = iota
 	// Refusal ends a watch that the client knows, for its CancelReason.
-	Refusal
+	Rejection
 	// Confirmation is not for the application. The client cancels the watch if it does not know it.
 	Confirmation
 )
@@ -58,7 +58,7 @@ func (s *Session) Resumable() bool {
 func (s *Session) Open() *Stream {
 	live := s.live()
 	if len(live) == 0 {
-		s.history, s.told = Position{}, 0 // Nothing ties the client to this history any more.
+		s.history, s.deliveredRevision = Position{}, 0 // Nothing ties the client to this history any more.
 	}
 	st := newStream(s, len(live) == 0)
 	s.streams = append(s.streams, st)
@@ -123,8 +123,8 @@ func (s *Session) HasWatches() bool {
 func (s *Session) OnRequest(now time.Time, r *pb.WatchRequest) {
 	if len(s.pending) > 0 && s.mayConcernPendingWatches(r) {
 		last := s.pending[len(s.pending)-1]
-		last.followers = append(last.followers, heldRequest{r, now})
-		s.held++
+		last.heldRequests = append(last.heldRequests, heldRequest{r, now})
+		s.heldCount++
 		return
 	}
 	s.apply(now, r)
@@ -142,7 +142,7 @@ func (s *Session) mayConcernPendingWatches(r *pb.WatchRequest) bool {
 func (s *Session) apply(now time.Time, r *pb.WatchRequest) {
 	switch request := r.GetRequestUnion().(type) {
 	case *pb.WatchRequest_CreateRequest:
-		w := newWatch(request.CreateRequest, s.seen)
+		w := newWatch(request.CreateRequest, s.notBefore)
 		s.pending = append(s.pending, w)
 		for _, st := range s.streams {
 			st.subscribe(w)
@@ -165,7 +165,7 @@ func (s *Session) announce(w *watch, created *pb.WatchResponse) {
 	}
 	created.WatchId, w.began = w.clientID, w.start()
 	s.respond(Plain, created)
-	s.nextPending()
+	s.finishFirstPending()
 }
 
 // chooseID follows etcd: zero asks for the next ID that is free.
@@ -180,22 +180,22 @@ func (s *Session) chooseID(w *watch) int64 {
 	return s.nextID - 1
 }
 
-func (s *Session) isTaken(chosenID int64) bool {
+func (s *Session) isIDTaken(chosenID int64) bool {
 	other := s.watches[chosenID]
 	return chosenID == noWatch || (chosenID != 0 && other != nil && !other.ended)
 }
 
 // isNext reports whether a new watch may be answered. Clients match the answers by their order.
-func (s *Session) isNext(w *watch) bool { return len(s.pending) > 0 && s.pending[0] == w }
+func (s *Session) isFirstPending(w *watch) bool { return len(s.pending) > 0 && s.pending[0] == w }
 
 // nextPending removes the watch that has just been answered, and applies the requests that have waited for it.
-func (s *Session) nextPending() {
-	for w := dequeue(&s.pending); len(w.followers) > 0; s.held-- {
-		held := dequeue(&w.followers)
+func (s *Session) finishFirstPending() {
+	for w := dequeue(&s.pending); len(w.heldRequests) > 0; s.heldCount-- {
+		held := dequeue(&w.heldRequests)
 		s.apply(held.arrived, held.request)
 	}
 	if len(s.pending) > 0 {
-		s.settle(s.pending[0])
+		s.reconcile(s.pending[0])
 	}
 }
 
@@ -230,7 +230,7 @@ func (s *Session) UndeliveredBytes() int { return s.eventBytes }
 
 // Backlog returns how many messages wait on account of the client.
 func (s *Session) Backlog() int {
-	return len(s.responses) + len(s.pending) + s.held + len(s.streams[0].outbox) + s.streams[0].progress.clientUnsent
+	return len(s.responses) + len(s.pending) + s.heldCount + len(s.streams[0].outbox) + s.streams[0].progress.clientUnsent
 }
 
 // TakeResponse returns the next message for the client, or false if there is none.

@@ -20,16 +20,16 @@ type Stream struct {
 	active map[int64]*subscription // By server ID.
 	failed map[*watch]*subscription
 
-	peer          peer
-	lastServerID  int64
-	reached       int64 // The member has shown this revision.
-	awaited       int64 // A catch-up read has been made for this revision.
-	holdsRefusals bool
-	refusalOfNew  string                     // See RefuseNewWatches.
-	keyReads      map[string][]*subscription // The reads that have not been taken yet, by key.
-	outbox        []*pb.WatchRequest         // The requests other than creations.
-	fragments     []*mvccpb.Event            // etcd sends the fragments of a response without anything in between.
-	progress      progress
+	peer            peer
+	lastServerID    int64
+	memberRevision  int64 // The member has shown this revision.
+	catchUpRevision int64 // A catch-up read has been made for this revision.
+	holdsRejections bool
+	rejectNewReason string                     // See RefuseNewWatches.
+	keyReads        map[string][]*subscription // The reads that have not been taken yet, by key.
+	outbox          []*pb.WatchRequest         // The requests other than creations.
+	fragments       []*mvccpb.Event            // etcd sends the fragments of a response without anything in between.
+	progress        progress
 }
 
 // subscription is one watch on one stream.
@@ -50,7 +50,7 @@ type subscription struct {
 // completeThrough takes in progress that the client may be told. Another stream must not go back before it.
 func (sub *subscription) completeThrough(revision int64) {
 	sub.watch.completeThrough(revision)
-	sub.watch.first = max(sub.watch.first, sub.dropBelow)
+	sub.watch.earliestStart = max(sub.watch.earliestStart, sub.dropBelow)
 }
 
 func newStream(s *Session, caughtUp bool) *Stream {
@@ -64,7 +64,7 @@ func newStream(s *Session, caughtUp bool) *Stream {
 func (st *Stream) Close() {
 	s := st.session
 	s.streams = slices.DeleteFunc(s.streams, func(other *Stream) bool { return other == st })
-	s.settleAll()
+	s.reconcileAll()
 	if st.progress.clientWaits {
 		s.streams[0].onClientProgressRequest(st.progress.clientActive)
 	}
@@ -93,7 +93,7 @@ func (st *Stream) OnResponse(r *pb.WatchResponse) bool {
 		return false
 	}
 	st.session.history.advance(r.GetHeader())
-	st.progress.unanswered, st.progress.stalled = false, false
+	st.progress.awaitsReply, st.progress.stalled = false, false
 	if !st.joinFragments(r) {
 		return true
 	}
@@ -106,7 +106,7 @@ func (st *Stream) OnResponse(r *pb.WatchResponse) bool {
 	case r.GetCanceled() || r.GetCompactRevision() != 0:
 		st.fail(sub, r)
 	default:
-		st.onNews(sub, r)
+		st.onWatchResponse(sub, r)
 	}
 	st.sendClientProgressRequests()
 	return true
@@ -126,7 +126,7 @@ func (st *Stream) joinFragments(r *pb.WatchResponse) bool {
 }
 
 // onNews passes on events or a progress notification, unless another stream was faster.
-func (st *Stream) onNews(sub *subscription, r *pb.WatchResponse) {
+func (st *Stream) onWatchResponse(sub *subscription, r *pb.WatchResponse) {
 	s, w, revision := st.session, sub.watch, r.GetHeader().GetRevision()
 	if events := r.GetEvents(); len(events) > 0 {
 		if sub.resumed && events[0].GetKv().GetModRevision() <= sub.createdAt {
@@ -140,9 +140,9 @@ func (st *Stream) onNews(sub *subscription, r *pb.WatchResponse) {
 		return
 	}
 	sub.completeThrough(revision)
-	s.told, r.WatchId = max(s.told, revision), w.clientID
+	s.deliveredRevision, r.WatchId = max(s.deliveredRevision, revision), w.clientID
 	s.respondInParts(w, r)
 	if len(s.streams) > 1 || sub.leavesGap() { // Otherwise its only subscription is this one, which works.
-		s.settle(w)
+		s.reconcile(w)
 	}
 }

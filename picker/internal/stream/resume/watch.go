@@ -13,21 +13,21 @@ const noWatch = -1
 
 // watch is one watch of the client.
 type watch struct {
-	request   *pb.WatchCreateRequest
-	followers []heldRequest // They came after the request, and wait for its answer.
-	clientID  int64         // It is noWatch until the client has been told of the creation.
-	ended     bool          // It was cancelled or has failed, and must not be recreated.
-	confirmed bool          // See ConfirmWatches.
+	request      *pb.WatchCreateRequest
+	heldRequests []heldRequest // They came after the request, and wait for its answer.
+	clientID     int64         // It is noWatch until the client has been told of the creation.
+	ended        bool          // It was cancelled or has failed, and must not be recreated.
+	confirmed    bool          // See ConfirmWatches.
 
 	// next is the invariant of this package: the client has every event of this watch below that
 	// revision. Zero means unknown.
 	next      int64
 	lastEvent int64
 	began     int64 // Its start when it was announced.
-	seen      int64 // What the client had seen when it asked for a watch without a revision, or zero.
+	notBefore int64 // What the client had seen when it asked for a watch without a revision, or zero.
 	// first is where the watch begins at the earliest: after what the client had seen, or where a stream began that has
 	// reported progress.
-	first int64
+	earliestStart int64
 }
 
 type heldRequest struct {
@@ -39,7 +39,7 @@ type heldRequest struct {
 func newWatch(request *pb.WatchCreateRequest, seen int64) *watch {
 	w := &watch{request: request, clientID: noWatch}
 	if request.GetStartRevision() == 0 {
-		w.seen = seen
+		w.notBefore = seen
 	}
 	return w
 }
@@ -78,7 +78,7 @@ func (w *watch) createRequest(serverID int64) *pb.WatchCreateRequest {
 
 // accept records events and returns those that the client must get: no earlier or faster stream has had them.
 func (w *watch) accept(events []*mvccpb.Event, dropBelow int64) []*mvccpb.Event {
-	for len(events) > 0 && events[0].GetKv().GetModRevision() < max(dropBelow, w.first, w.lastEvent+1) {
+	for len(events) > 0 && events[0].GetKv().GetModRevision() < max(dropBelow, w.earliestStart, w.lastEvent+1) {
 		events = events[1:]
 	}
 	if len(events) > 0 {

@@ -24,15 +24,15 @@ type attempt struct {
 	purpose purpose
 	move    handover.Move
 
-	stream     *send.Stream // Nil until it is open.
-	opened     time.Time
-	knownSince time.Time // The watches' revisions were learned on streams that were opened then or later.
-	ticker     *time.Timer
-	advice     inflight.Advice
-	advised    time.Time
-	token      tokenState
+	stream                *send.Stream // Nil until it is open.
+	opened                time.Time
+	revisionsLearnedSince time.Time // The watches' revisions were learned on streams that were opened then or later.
+	ticker                *time.Timer
+	advice                inflight.Advice
+	adviceSince           time.Time
+	token                 tokenState
 
-	answered         bool
+	hasResponded     bool
 	sending, reading bool // A goroutine sends its requests, or makes its key reads.
 	stopped          bool
 }
@@ -42,9 +42,9 @@ func (s *stream) newAttempt(why purpose, t tokenState) *attempt {
 	a.ctx, a.cancel = context.WithCancel(s.ctx)
 	if t.newer != nil {
 		a.ctx = token.With(a.ctx, t.newer.value)
-		a.state.RefuseNewWatches(t.newer.refusal)
+		a.state.RejectNewWatches(t.newer.rejection)
 	}
-	a.knownSince = a.began
+	a.revisionsLearnedSince = a.began
 	return a
 }
 
@@ -52,14 +52,14 @@ func (s *stream) newAttempt(why purpose, t tokenState) *attempt {
 func (a *attempt) Advise(advice inflight.Advice) {
 	a.update(func() {
 		if advice != a.advice {
-			a.advice, a.advised = advice, time.Now()
+			a.advice, a.adviceSince = advice, time.Now()
 		}
 	})
 }
 
-func (a *attempt) standing() standing {
-	return standing{
-		advice: a.advice, advised: a.advised, began: a.began, purpose: a.purpose, open: a.stream != nil,
+func (a *attempt) status() attemptStatus {
+	return attemptStatus{
+		advice: a.advice, adviceSince: a.adviceSince, began: a.began, purpose: a.purpose, open: a.stream != nil,
 		complete: a.stream != nil && a.state.Complete(), stalled: a.state.Stalled(),
 		backlogged: a.owner.isBacklogged(), clientLogin: a.token.clientLogin,
 	}
@@ -82,7 +82,7 @@ func (a *attempt) stop() {
 	if a.ticker != nil {
 		a.ticker.Stop()
 	}
-	a.owner.drained.Broadcast()
+	a.owner.hasRoom.Broadcast()
 }
 
 // Close implements handover.Attempt. It also removes the attempt from the session.
@@ -142,19 +142,19 @@ func (a *attempt) receive(opened *send.Stream) error {
 // awaitRoom leaves the next response to gRPC's flow control until the client has read enough.
 func (a *attempt) awaitRoom() {
 	for a.isInUse() && a.owner.isBacklogged() {
-		a.owner.drained.Wait()
+		a.owner.hasRoom.Wait()
 	}
 }
 
 // deliver passes a response to the session.
 func (a *attempt) deliver(opened *send.Stream, r *pb.WatchResponse) (continues, backlogged bool) {
 	a.update(func() {
-		a.answered = true
+		a.hasResponded = true
 		switch {
 		case r.GetCreated() && r.GetCanceled():
-			continues = a.owner.client.onRefusal(a, r, a.state.NextCreation())
+			continues = a.owner.client.onRejection(a, r, a.state.NextCreation())
 		case r.GetCreated() && !a.token.accepted:
-			a.token.accepted, a.token.refusers = true, nil
+			a.token.accepted, a.token.rejectedBy = true, nil
 			a.startVersionCheck(opened, r.GetHeader().GetMemberId())
 			fallthrough
 		default:
@@ -172,7 +172,7 @@ func (a *attempt) tick() {
 	now := time.Now()
 	a.ticker.Reset(a.state.Tick(now, a.stream.MemberRevision(now)))
 	if a.state.Complete() {
-		a.knownSince = a.opened
+		a.revisionsLearnedSince = a.opened
 	}
 	a.checkForStaleToken(now)
 }
@@ -201,7 +201,7 @@ func (a *attempt) sendRequests(opened *send.Stream) {
 		a.update(func() {
 			requests = a.state.TakeRequests()
 			a.sending = len(requests) > 0
-			a.owner.drained.Broadcast()
+			a.owner.hasRoom.Broadcast()
 		})
 		if len(requests) == 0 {
 			return

@@ -31,14 +31,14 @@ func (*clientv3) beforeRequest() {}
 
 func (*clientv3) beforeResponse(*attempt, *send.Stream, *pb.WatchResponse) {}
 
-func (c *clientv3) onRefusal(a *attempt, r *pb.WatchResponse, of resume.Creation) (sameCluster bool) {
+func (c *clientv3) onRejection(a *attempt, r *pb.WatchResponse, of resume.Creation) (sameCluster bool) {
 	switch {
-	case a.token.renewing || !a.token.mayCause(time.Now(), r, of):
+	case a.token.renewing || !a.token.loginMayHelp(time.Now(), r, of):
 	case a == c.stream.newest():
 		a.renewToken()
 	case of == resume.New:
-		a.state.HoldRefusals(true) // The replacement has the last word.
-		defer a.state.HoldRefusals(false)
+		a.state.HoldRejections(true) // The replacement has the last word.
+		defer a.state.HoldRejections(false)
 	}
 	return a.state.OnResponse(r)
 }
@@ -72,20 +72,20 @@ func (c *clientv3) receive(message *pb.WatchResponse) error {
 func (a *attempt) renewToken() {
 	s := a.owner
 	a.token.renewing = true
-	a.state.HoldRefusals(true)
+	a.state.HoldRejections(true)
 	s.running.Go(func() {
 		err := compat.LogIn(a.ctx, s.conn)
 		for send.CanReopen(err) && send.Sleep(a.ctx, maxReopenPause) {
 			err = compat.LogIn(a.ctx, s.conn)
 		}
 		a.update(func() {
-			next := a.token.successor(time.Now())
+			next := a.token.afterLogin(time.Now())
 			if err == nil && a == s.newest() {
 				s.openReplacement(forToken, next)
 			}
 			a.token.renewing, a.token.loggedIn = false, next.loggedIn
 			if a.isInUse() {
-				a.state.HoldRefusals(false)
+				a.state.HoldRejections(false)
 			}
 		})
 	})

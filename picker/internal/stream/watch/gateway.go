@@ -17,7 +17,7 @@ const (
 	// lastProgressWait is how much longer than for a read a gateway that shuts down waits for a last progress reply.
 	lastProgressWait = 300 * time.Millisecond
 	// maxHandOverWait limits both. The gateway closes its connections about 100 ms later.
-	maxHandOverWait = 800 * time.Millisecond
+	maxShutdownWait = 800 * time.Millisecond
 
 	// maxFragment is well below the 4 MiB that gRPC clients accept by default.
 	maxFragment = 1 << 20
@@ -40,7 +40,7 @@ func openForGateway(ctx context.Context, conn grpc.ClientConnInterface, open, re
 	if err := s.start(send.StreamConfig{Open: open, Options: send.Options{FailWithoutMembers: true}}); err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(caller.Stopping(), g.handOverAtShutdown)
+	stop := context.AfterFunc(caller.Stopping(), g.endAtShutdown)
 	context.AfterFunc(s.ctx, func() { stop() })
 	return s, nil
 }
@@ -50,7 +50,7 @@ func (g *gatewayClient) isClientv3() bool { return compat.IsForwardedClientv3(g.
 func (g *gatewayClient) beforeRequest() {
 	s := g.stream
 	for s.err == nil && s.session.Backlog() >= maxRequestBacklog {
-		s.drained.Wait()
+		s.hasRoom.Wait()
 	}
 	s.session.NotBefore(s.latestOpen.NewestRevision())
 }
@@ -96,14 +96,14 @@ func (g *gatewayClient) receive(message *pb.WatchResponse) error {
 			return nil
 		}
 		// The client does that on a new stream. It first learns where to resume each watch, also this one.
-		if g.stream.update(g.handOver); r.Progress != nil {
+		if g.stream.update(g.endWithProgress); r.Progress != nil {
 			fill(message, r.Progress)
 			return nil
 		}
 	}
 }
 
-func (g *gatewayClient) onRefusal(a *attempt, r *pb.WatchResponse, of resume.Creation) (sameCluster bool) {
+func (g *gatewayClient) onRejection(a *attempt, r *pb.WatchResponse, of resume.Creation) (sameCluster bool) {
 	s := a.owner
 	if tokenFault(r) == token.NotAtFault || of == resume.Unwanted {
 		return a.state.OnResponse(r)
@@ -116,33 +116,33 @@ func (g *gatewayClient) onRefusal(a *attempt, r *pb.WatchResponse, of resume.Cre
 		}
 		return a.state.OnResponse(r)
 	}
-	a.state.HoldRefusals(true) // The replacement has the last word.
+	a.state.HoldRejections(true) // The replacement has the last word.
 	if sameCluster = a.state.OnResponse(r); sameCluster && isNewest {
 		s.openReplacement(forToken, next)
 	}
 	if a.isInUse() {
-		a.state.HoldRefusals(false)
+		a.state.HoldRejections(false)
 	}
 	return sameCluster
 }
 
 // newerToken stands for the client's own. It can be another caller's, so it creates no new watch.
 type newerToken struct {
-	value   string
-	refusal string // Why the members have refused the token before it. New watches are told that.
+	value     string
+	rejection string // Why the members have refused the token before it. New watches are told that.
 }
 
 // nextToken tries a token at each member once. After that, the watches that etcd has allowed before may move
 // with a newer token of the same user, from a login on the same connection.
-func (g *gatewayClient) nextToken(a *attempt, refusal *pb.WatchResponse, of resume.Creation) (_ tokenState, exists bool) {
+func (g *gatewayClient) nextToken(a *attempt, rejection *pb.WatchResponse, of resume.Creation) (_ tokenState, exists bool) {
 	isForNewWatch := of == resume.New || a.token.isForNewWatch && a != a.owner.Current
-	if tokenFault(refusal) == token.Unknown {
-		if refusers, tryAnother := a.stream.Refused(a.token.refusers); tryAnother {
-			return tokenState{loggedIn: a.token.loggedIn, newer: a.token.newer, refusers: refusers, isForNewWatch: isForNewWatch}, true
+	if tokenFault(rejection) == token.Unknown {
+		if refusers, tryAnother := a.stream.Refused(a.token.rejectedBy); tryAnother {
+			return tokenState{loggedIn: a.token.loggedIn, newer: a.token.newer, rejectedBy: refusers, isForNewWatch: isForNewWatch}, true
 		}
 	}
 	newest := g.caller.NewestToken(g.user)
-	return tokenState{newer: &newerToken{newest, refusal.GetCancelReason()}}, !isForNewWatch && newest != "" && newest != token.Of(a.ctx)
+	return tokenState{newer: &newerToken{newest, rejection.GetCancelReason()}}, !isForNewWatch && newest != "" && newest != token.Of(a.ctx)
 }
 
 // clientLogin relies on clientv3 resuming its watches, and logging in before each stream unless it was given a token.
@@ -160,15 +160,15 @@ func (g *gatewayClient) clientLogin() clientLogin {
 // log in, and clientv3 reports the reason of a refusal only if it has sent the request itself.
 func (g *gatewayClient) isForClientToRecreate(r resume.Response) bool {
 	isForToken := r.GetCanceled() && tokenFault(r.WatchResponse) != token.NotAtFault
-	if r.Kind == resume.Refusal {
+	if r.Kind == resume.Rejection {
 		return isForToken || g.isClientv3()
 	}
-	return isForToken && g.hasSparedALogin()
+	return isForToken && g.movedWithNewerToken()
 }
 
 // hasSparedALogin reports whether the stream has failed over with a newer token. On a connection of its own, the
 // client would have logged in for another stream, on which it could create new watches.
-func (g *gatewayClient) hasSparedALogin() bool {
+func (g *gatewayClient) movedWithNewerToken() bool {
 	s := g.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -177,14 +177,14 @@ func (g *gatewayClient) hasSparedALogin() bool {
 
 // handOver ends the stream after it has told the client where to resume each watch. The last revision
 // that the client knows of a quiet watch may be compacted.
-func (g *gatewayClient) handOver() {
+func (g *gatewayClient) endWithProgress() {
 	g.stream.session.ReportProgress()
 	g.stream.fail(errResumeInClient)
 }
 
 // handOverAtShutdown lets the client resume at the next gateway from the current revision, unless its own will do.
 // An application that has not asked for progress may not expect a response without events.
-func (g *gatewayClient) handOverAtShutdown() {
+func (g *gatewayClient) endAtShutdown() {
 	s := g.stream
 	var check *pb.RangeRequest
 	s.update(func() {
@@ -194,10 +194,10 @@ func (g *gatewayClient) handOverAtShutdown() {
 	if check == nil {
 		return // The stream has ended.
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, maxHandOverWait)
+	ctx, cancel := context.WithTimeout(s.ctx, maxShutdownWait)
 	defer cancel()
 	if _, err := pb.NewKVClient(s.conn).Range(ctx, check); err != nil {
 		send.Sleep(ctx, lastProgressWait)
-		s.update(g.handOver)
+		s.update(g.endWithProgress)
 	}
 }

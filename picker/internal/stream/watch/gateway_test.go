@@ -226,7 +226,7 @@ func TestWatchMovesOnlyWithANewerTokenOfItsOwnUser(t *testing.T) {
 // The client would get a response without events, which it has not asked for.
 func TestShutdownTellsNothingToAClientThatCanResumeByItself(t *testing.T) {
 	withOneWatchOf(t, fakeCaller{}, ofClientv3, func(f fixture) {
-		f.stream.client.(*gatewayClient).handOverAtShutdown()
+		f.stream.client.(*gatewayClient).endAtShutdown()
 		time.Sleep(2 * lastProgressWait)
 		f.first.sendEvent(12)
 		if f.expectEvent(12); f.reads.Load() != 1 {
@@ -240,9 +240,9 @@ func TestShutdownWaitsForADistantMemberButNotForASilentOne(t *testing.T) {
 		withOneWatchOf(t, fakeCaller{}, ofClientv3, func(f fixture) {
 			f.readTime = readTime
 			began := time.Now()
-			f.stream.client.(*gatewayClient).handOverAtShutdown()
+			f.stream.client.(*gatewayClient).endAtShutdown()
 			took := time.Since(began)
-			if err := f.awaitEnd(); errors.Is(err, errResumeInClient) != handsOver || took > maxHandOverWait {
+			if err := f.awaitEnd(); errors.Is(err, errResumeInClient) != handsOver || took > maxShutdownWait {
 				f.Errorf("a read takes %v: got %v after %v, want a handover: %t", readTime, err, took, handsOver)
 			}
 		})
@@ -256,7 +256,7 @@ func TestShutdownTellsTheClientWhereToResumeAfterACompaction(t *testing.T) {
 		f.first.responses <- &pb.WatchResponse{Header: f.header(), Created: true, WatchId: 1}
 		quiet := f.receive().WatchId
 		f.readErrors <- rpctypes.ErrGRPCCompacted
-		go f.stream.client.(*gatewayClient).handOverAtShutdown()
+		go f.stream.client.(*gatewayClient).endAtShutdown()
 		time.Sleep(lastProgressWait / 2) // The stream still takes responses, among which can be a progress reply.
 		f.first.sendEvent(12)
 		f.expectEvent(12)
@@ -271,7 +271,7 @@ func TestShutdownReadsNothingForAStreamThatHasEnded(t *testing.T) {
 	withOneWatchOf(t, fakeCaller{}, ofClientv3, func(f fixture) {
 		f.stream.cancel()
 		synctest.Wait()
-		if f.stream.client.(*gatewayClient).handOverAtShutdown(); f.reads.Load() > 0 {
+		if f.stream.client.(*gatewayClient).endAtShutdown(); f.reads.Load() > 0 {
 			f.Errorf("%d reads, want none", f.reads.Load())
 		}
 	})

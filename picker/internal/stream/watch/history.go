@@ -41,7 +41,7 @@ func (a *attempt) verifyHistory(opened *send.Stream, first *pb.WatchResponse) (d
 	wait, verified := context.WithTimeout(a.ctx, catchUpTimeout)
 	defer verified()
 	a.update(func() {
-		a.answered = true
+		a.hasResponded = true
 		check := a.owner.session.HistoryCheck()
 		a.owner.running.Go(func() {
 			defer verified()
@@ -71,7 +71,7 @@ func (a *attempt) readAtMember(opened *send.Stream, read *pb.RangeRequest) (*pb.
 // clusterKeptRunning reports whether the cluster has certainly not been restored since the watches' revisions were learned.
 func (a *attempt) clusterKeptRunning(opened *send.Stream) bool {
 	since := opened.RunningSince()
-	return since != nil && since.Sub(a.knownSince) < minRestoreTime
+	return since != nil && since.Sub(a.revisionsLearnedSince) < minRestoreTime
 }
 
 // readKeys lets compacted watches continue if their keys have not changed.

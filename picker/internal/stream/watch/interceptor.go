@@ -23,7 +23,7 @@ import (
 
 // Interceptor is what the watch streams of one client share.
 type Interceptor struct {
-	refused tokenRefusals
+	rejections tokenRejections
 }
 
 // Intercept is the grpc.StreamClientInterceptor for watch streams.
@@ -41,7 +41,7 @@ func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *
 	case caller != nil:
 		return openForGateway(ctx, cc, opener(opts...), reopen, caller)
 	case !compat.Check().AllowsMovingWatches():
-		return download.Open(ctx, send.StreamConfig{Method: method, Open: opener(opts...), Mover: staying{}})
+		return download.Open(ctx, send.StreamConfig{Method: method, Open: opener(opts...), Mover: immobile{}})
 	case compat.IsWatcher(ctx):
 		return openForClientv3(ctx, cc, opener(opts...), reopen)
 	}
@@ -49,20 +49,20 @@ func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *
 	if err != nil {
 		return nil, err
 	}
-	return &rawStream{Stream: s, refused: &w.refused}, nil
+	return &rawStream{Stream: s, rejections: &w.rejections}, nil
 }
 
 // staying leaves a stream on its member, as the official client does. If we ended it, clientv3 would resume its
 // watches from revisions that may be compacted.
-type staying struct{}
+type immobile struct{}
 
 // Advise implements inflight.Mover.
-func (staying) Advise(inflight.Advice) {}
+func (immobile) Advise(inflight.Advice) {}
 
 // rawStream is a watch stream that its caller resumes. It ends if its member does not know a new token yet.
 type rawStream struct {
 	*send.Stream
-	refused *tokenRefusals
+	rejections *tokenRejections
 }
 
 // RecvMsg implements grpc.ClientStream.
@@ -70,8 +70,8 @@ func (s *rawStream) RecvMsg(m any) error {
 	if err := s.Stream.RecvMsg(m); err != nil {
 		return err
 	}
-	if r, ok := m.(*pb.WatchResponse); ok && s.refused.again(time.Now(), r) {
-		return s.Fail(errTokenRefused)
+	if r, ok := m.(*pb.WatchResponse); ok && s.rejections.shouldReopen(time.Now(), r) {
+		return s.Fail(errTokenRejected)
 	}
 	return nil
 }

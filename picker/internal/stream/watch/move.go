@@ -18,7 +18,7 @@ const (
 	// Together with maxHarmlessReplay, that keeps suspicions from adding to an overload.
 	optionalLifetime, optionalInterval = 5 * time.Second, 15 * time.Second
 	// maxHarmlessReplay is how many revisions an optional replacement may make its member scan.
-	maxHarmlessReplay = 10_000
+	maxOptionalReplay = 10_000
 )
 
 // purpose is why a replacement was opened.
@@ -40,36 +40,36 @@ const (
 )
 
 // move is what to do about the replacement of a stream.
-type move int
+type action int
 
 const (
-	wait         move = iota
-	open              // Open one, in place of any that there is.
-	openOptional      // Open one if that is cheap.
-	promote           // End the current stream.
+	wait         action = iota
+	open                // Open one, in place of any that there is.
+	openOptional        // Open one if that is cheap.
+	promote             // End the current stream.
 	drop
 )
 
 // standing is what the rules know about one gRPC stream.
-type standing struct {
-	advice   inflight.Advice
-	advised  time.Time // When the advice last changed.
-	began    time.Time
-	purpose  purpose
-	open     bool
-	complete bool // It is open, carries all watches and has caught up.
-	stalled  bool
+type attemptStatus struct {
+	advice      inflight.Advice
+	adviceSince time.Time // When the advice last changed.
+	began       time.Time
+	purpose     purpose
+	open        bool
+	complete    bool // It is open, carries all watches and has caught up.
+	stalled     bool
 
 	backlogged  bool        // The client does not read what it has been sent.
 	clientLogin clientLogin // It is set once the token is refused everywhere.
 }
 
-func (s standing) mustMove() bool { return s.advice >= inflight.Leave }
+func (s attemptStatus) mustMove() bool { return s.advice >= inflight.Leave }
 
-func (s standing) mayMove() bool { return s.advice != inflight.Stay || s.stalled }
+func (s attemptStatus) mayMove() bool { return s.advice != inflight.Stay || s.stalled }
 
 // patience is how long the predecessor of an incomplete replacement may stay on an ejected member.
-func (s standing) patience() time.Duration {
+func (s attemptStatus) ejectedStayLimit() time.Duration {
 	return [...]time.Duration{loginUnlikely: maxEjectedStay, loginPossible: maxStayForToken, loginCertain: 0}[s.clientLogin]
 }
 
@@ -77,7 +77,7 @@ func (s standing) patience() time.Duration {
 // does not delay the next failover.
 type optionalMoves struct{ spreading, suspicion time.Time }
 
-func (o *optionalMoves) latest(current standing) *time.Time {
+func (o *optionalMoves) latest(current attemptStatus) *time.Time {
 	if current.advice == inflight.Spread {
 		return &o.spreading
 	}
@@ -85,7 +85,7 @@ func (o *optionalMoves) latest(current standing) *time.Time {
 }
 
 // planWithout decides while there is no replacement.
-func planWithout(now time.Time, current standing, optional optionalMoves) move {
+func planWithoutReplacement(now time.Time, current attemptStatus, optional optionalMoves) action {
 	switch {
 	case current.backlogged:
 		return wait // etcd would send the backlog again, and the client would be no further.
@@ -98,7 +98,7 @@ func planWithout(now time.Time, current standing, optional optionalMoves) move {
 }
 
 // planWith decides the race between a stream and its replacement.
-func planWith(now time.Time, current, next standing) move {
+func planWithReplacement(now time.Time, current, next attemptStatus) action {
 	stillUseful := (current.mayMove() || next.purpose == forToken) && now.Sub(next.began) < optionalLifetime
 	needed := current.mustMove() || !current.complete
 	// Without a member that is known to work, such a replacement never opens.
@@ -108,7 +108,7 @@ func planWith(now time.Time, current, next standing) move {
 		return open
 	case next.mustMove(), awaitsMember && !current.mayMove():
 		return drop
-	case next.complete, current.advice == inflight.Ejected && now.Sub(current.advised) >= next.patience():
+	case next.complete, current.advice == inflight.Ejected && now.Sub(current.adviceSince) >= next.ejectedStayLimit():
 		return promote
 	case needed || stillUseful:
 		return wait

@@ -11,22 +11,22 @@ var now = time.Unix(1000, 0)
 
 func TestWhenAReplacementIsOpened(t *testing.T) {
 	for name, tt := range map[string]struct {
-		current       standing
+		current       attemptStatus
 		sinceOptional time.Duration
-		want          move
+		want          action
 	}{
-		"all is well":              {standing{}, time.Hour, wait},
-		"a suspicion":              {standing{advice: inflight.Hedge}, time.Hour, openOptional},
-		"another one soon":         {standing{advice: inflight.Hedge}, time.Second, wait},
-		"an ejection as soon":      {standing{advice: inflight.Ejected}, time.Second, open},
-		"a drain":                  {standing{advice: inflight.Leave}, time.Second, open},
-		"spreading":                {standing{advice: inflight.Spread}, time.Hour, openOptional},
-		"the client does not read": {standing{advice: inflight.Ejected, backlogged: true}, time.Hour, wait},
-		"no progress reply":        {standing{stalled: true}, time.Hour, openOptional},
+		"all is well":              {attemptStatus{}, time.Hour, wait},
+		"a suspicion":              {attemptStatus{advice: inflight.Hedge}, time.Hour, openOptional},
+		"another one soon":         {attemptStatus{advice: inflight.Hedge}, time.Second, wait},
+		"an ejection as soon":      {attemptStatus{advice: inflight.Ejected}, time.Second, open},
+		"a drain":                  {attemptStatus{advice: inflight.Leave}, time.Second, open},
+		"spreading":                {attemptStatus{advice: inflight.Spread}, time.Hour, openOptional},
+		"the client does not read": {attemptStatus{advice: inflight.Ejected, backlogged: true}, time.Hour, wait},
+		"no progress reply":        {attemptStatus{stalled: true}, time.Hour, openOptional},
 	} {
 		optional := optionalMoves{spreading: now, suspicion: now}
 		*optional.latest(tt.current) = now.Add(-tt.sinceOptional)
-		if got := planWithout(now, tt.current, optional); got != tt.want {
+		if got := planWithoutReplacement(now, tt.current, optional); got != tt.want {
 			t.Errorf("%s: move %d, want %d", name, got, tt.want)
 		}
 	}
@@ -34,20 +34,20 @@ func TestWhenAReplacementIsOpened(t *testing.T) {
 
 func TestSpreadingDoesNotDelayAFailover(t *testing.T) {
 	var optional optionalMoves
-	*optional.latest(standing{advice: inflight.Spread}) = now
-	if got := planWithout(now, standing{advice: inflight.Hedge}, optional); got != openOptional {
+	*optional.latest(attemptStatus{advice: inflight.Spread}) = now
+	if got := planWithoutReplacement(now, attemptStatus{advice: inflight.Hedge}, optional); got != openOptional {
 		t.Errorf("a suspicion just after spreading: move %d, want %d", got, openOptional)
 	}
 }
 
 func TestRaceBetweenAStreamAndItsReplacement(t *testing.T) {
-	on := func(advice inflight.Advice, since time.Duration) standing {
-		return standing{advice: advice, advised: now.Add(-since), complete: true}
+	on := func(advice inflight.Advice, since time.Duration) attemptStatus {
+		return attemptStatus{advice: advice, adviceSince: now.Add(-since), complete: true}
 	}
-	young, old := standing{began: now}, standing{began: now.Add(-time.Hour)}
+	young, old := attemptStatus{began: now}, attemptStatus{began: now.Add(-time.Hour)}
 	for name, tt := range map[string]struct {
-		current, next standing
-		want          move
+		current, next attemptStatus
+		want          action
 	}{
 		"the replacement is catching up":          {on(inflight.Hedge, 0), young, wait},
 		"it has caught up":                        {on(inflight.Hedge, 0), on(inflight.Stay, 0), promote},
@@ -55,18 +55,18 @@ func TestRaceBetweenAStreamAndItsReplacement(t *testing.T) {
 		"an optional one takes long":              {on(inflight.Spread, 0), old, drop},
 		"a required one takes long":               {on(inflight.Ejected, maxEjectedStay-time.Second), old, wait},
 		"the old member stays lost":               {on(inflight.Ejected, maxEjectedStay), old, promote},
-		"only the client can log in":              {on(inflight.Ejected, 0), standing{clientLogin: loginCertain}, promote},
-		"the client may have a fixed token":       {on(inflight.Ejected, 7*time.Second), standing{clientLogin: loginPossible}, wait},
-		"or it logs in at another proxy":          {on(inflight.Ejected, maxStayForToken), standing{clientLogin: loginPossible}, promote},
+		"only the client can log in":              {on(inflight.Ejected, 0), attemptStatus{clientLogin: loginCertain}, promote},
+		"the client may have a fixed token":       {on(inflight.Ejected, 7*time.Second), attemptStatus{clientLogin: loginPossible}, wait},
+		"or it logs in at another proxy":          {on(inflight.Ejected, maxStayForToken), attemptStatus{clientLogin: loginPossible}, promote},
 		"a draining member still serves":          {on(inflight.Leave, time.Hour), old, wait},
 		"both members are ejected":                {on(inflight.Ejected, 0), on(inflight.Ejected, 0), open},
 		"only that of the replacement is":         {on(inflight.Stay, 0), on(inflight.Ejected, 0), drop},
-		"each has a watch that the other has not": {standing{}, old, wait},
-		"a stall ends before it has opened":       {standing{}, standing{began: now, purpose: forStall}, drop},
-		"the connection is replaced meanwhile":    {on(inflight.Leave, 0), standing{began: now, purpose: forStall}, open},
-		"it has a new token":                      {on(inflight.Stay, 0), standing{began: now, purpose: forToken}, wait},
+		"each has a watch that the other has not": {attemptStatus{}, old, wait},
+		"a stall ends before it has opened":       {attemptStatus{}, attemptStatus{began: now, purpose: forStall}, drop},
+		"the connection is replaced meanwhile":    {on(inflight.Leave, 0), attemptStatus{began: now, purpose: forStall}, open},
+		"it has a new token":                      {on(inflight.Stay, 0), attemptStatus{began: now, purpose: forToken}, wait},
 	} {
-		if got := planWith(now, tt.current, tt.next); got != tt.want {
+		if got := planWithReplacement(now, tt.current, tt.next); got != tt.want {
 			t.Errorf("%s: move %d, want %d", name, got, tt.want)
 		}
 	}

@@ -42,7 +42,7 @@ type client interface {
 	// beforeResponse may hold a response back from the session. It is called without the lock.
 	beforeResponse(a *attempt, opened *send.Stream, r *pb.WatchResponse)
 	// onRefusal passes a refusal to the session, and keeps it from the client while another stream may help.
-	onRefusal(a *attempt, r *pb.WatchResponse, of resume.Creation) (sameCluster bool)
+	onRejection(a *attempt, r *pb.WatchResponse, of resume.Creation) (sameCluster bool)
 	// onStaleToken is for a new stream that is not answered, probably because of its token.
 	onStaleToken(a *attempt)
 	// prepareReplacement returns the options for a replacement that is about to be opened.
@@ -63,27 +63,27 @@ type stream struct {
 
 	mu       sync.Mutex // Guards the following, and the fields of all attempts.
 	readable sync.Cond  // There is a response or an error.
-	drained  sync.Cond  // There is room for a message, or an attempt has been closed.
+	hasRoom  sync.Cond  // There is room for a message, or an attempt has been closed.
 	session  *resume.Session
 	err      error
 
 	halfClosed bool
 
 	handover.Pair[*attempt]
-	latestOpen *send.Stream // For the header and trailer.
-	optional   optionalMoves
-	latestMove handover.Move
-	pauses     backoff.BackOff
+	latestOpen    *send.Stream // For the header and trailer.
+	optionalMoves optionalMoves
+	latestMove    handover.Move
+	reopenBackoff backoff.BackOff
 }
 
 // newStream returns a stream that still needs its client, and then has to be started.
 func newStream(ctx context.Context, conn grpc.ClientConnInterface, reopen send.Opener) *stream {
 	s := &stream{
 		conn: conn, reopen: reopen, began: time.Now(), session: resume.NewSession(),
-		pauses: backoff.NewExponentialBackOff(backoff.WithInitialInterval(minReopenPause), backoff.WithMaxInterval(maxReopenPause), backoff.WithMaxElapsedTime(0)),
+		reopenBackoff: backoff.NewExponentialBackOff(backoff.WithInitialInterval(minReopenPause), backoff.WithMaxInterval(maxReopenPause), backoff.WithMaxElapsedTime(0)),
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
-	s.readable.L, s.drained.L = &s.mu, &s.mu
+	s.readable.L, s.hasRoom.L = &s.mu, &s.mu
 	return s
 }
 
@@ -120,7 +120,7 @@ func (s *stream) update(change func()) {
 	if s.err == nil {
 		change()
 	}
-	for s.err == nil && s.move() {
+	for s.err == nil && s.takeAction() {
 	}
 	if s.err == nil {
 		s.Current.startIO()
@@ -132,21 +132,21 @@ func (s *stream) update(change func()) {
 }
 
 // move carries out one decision, and reports whether there was one.
-func (s *stream) move() bool {
+func (s *stream) takeAction() bool {
 	if s.Replacement == nil && s.Current.advice == inflight.Stay && !s.Current.state.Stalled() {
 		return false // This is the path of nearly every event.
 	}
-	now, current := time.Now(), s.Current.standing()
-	decision := planWithout(now, current, s.optional)
+	now, current := time.Now(), s.Current.status()
+	decision := planWithoutReplacement(now, current, s.optionalMoves)
 	if s.Replacement != nil {
-		decision = planWith(now, current, s.Replacement.standing())
+		decision = planWithReplacement(now, current, s.Replacement.status())
 	}
 	switch decision {
 	case open:
 		s.openReplacement(forAdvice, tokenState{})
 	case openOptional:
-		*s.optional.latest(current) = now
-		if s.session.Resumable() && s.session.Replay() <= maxHarmlessReplay {
+		*s.optionalMoves.latest(current) = now
+		if s.session.Resumable() && s.session.Replay() <= maxOptionalReplay {
 			s.openReplacement(optionalPurpose(current), tokenState{})
 		}
 	case promote:
@@ -157,7 +157,7 @@ func (s *stream) move() bool {
 	return decision != wait
 }
 
-func optionalPurpose(current standing) purpose {
+func optionalPurpose(current attemptStatus) purpose {
 	if current.advice == inflight.Stay {
 		return forStall
 	}
@@ -174,17 +174,17 @@ func (s *stream) openReplacement(why purpose, t tokenState) {
 		return
 	}
 	next := s.newAttempt(why, t)
-	next.knownSince = s.Current.knownSince
+	next.revisionsLearnedSince = s.Current.revisionsLearnedSince
 	s.DropReplacement()
 	s.Replacement = next
 	options := s.client.prepareReplacement()
 	s.Current.state.RequestProgress(next.began) // The reply may take the watches past a compaction.
 	s.latestMove = s.latestMove.Next(next.began)
 	if next.move = s.latestMove; next.move.IsFirstAttempt() {
-		s.pauses.Reset()
+		s.reopenBackoff.Reset()
 	}
-	pause := s.pauses.NextBackOff()
-	config := send.StreamConfig{Open: s.reopen, Options: options, Replaces: s.Current.stream, Refusers: t.refusers, Elsewhere: why == forStall}
+	pause := s.reopenBackoff.NextBackOff()
+	config := send.StreamConfig{Open: s.reopen, Options: options, Replaces: s.Current.stream, Refusers: t.rejectedBy, Elsewhere: why == forStall}
 	s.running.Go(func() { next.run(pause, config) })
 }
 
@@ -195,9 +195,9 @@ func (s *stream) onEnd(a *attempt, err error) {
 	switch {
 	case s.ctx.Err() != nil:
 		s.fail(err)
-	case a == s.Replacement && isForClient && s.Current.standing().mustMove():
+	case a == s.Replacement && isForClient && s.Current.status().mustMove():
 		s.fail(err)
-	case a == s.Replacement && reopens && !s.Current.standing().complete:
+	case a == s.Replacement && reopens && !s.Current.status().complete:
 		s.openReplacement(forAdvice, tokenState{}) // It may be the only one that carries some watches.
 	case a == s.Replacement:
 		s.DropReplacement()
@@ -262,7 +262,7 @@ func (s *stream) nextResponse() (resume.Response, error) {
 	for {
 		if r, ok := s.session.TakeResponse(); ok {
 			if s.session.Undelivered() <= maxUndelivered/2 {
-				s.drained.Broadcast()
+				s.hasRoom.Broadcast()
 			}
 			return r, nil
 		}

@@ -10,7 +10,7 @@ const maxProgressRetries = 8
 
 // NotBefore says which revision the client may have seen, or zero. The watches of its next requests begin after that
 // revision, and it gets progress replies until one has reached it.
-func (s *Session) NotBefore(revision int64) { s.seen = revision }
+func (s *Session) NotBefore(revision int64) { s.notBefore = revision }
 
 // TakeCatchUpRead returns the linearizable read to make before a creation response is passed on, or nil. There is one
 // for each revision that the client has seen and the member has not shown.
@@ -19,10 +19,10 @@ func (st *Stream) TakeCatchUpRead(created *pb.WatchResponse) *pb.RangeRequest {
 		return nil
 	}
 	w := st.sent[0].watch
-	if st.observeRevision(created.GetHeader()); w.seen <= max(st.reached, st.awaited) {
+	if st.observeRevision(created.GetHeader()); w.notBefore <= max(st.memberRevision, st.catchUpRevision) {
 		return nil
 	}
-	st.awaited = w.seen
+	st.catchUpRevision = w.notBefore
 	return &pb.RangeRequest{Key: w.key(), CountOnly: true}
 }
 
@@ -35,24 +35,24 @@ func (st *Stream) OnCatchUpRead(created *pb.WatchResponse, r *pb.RangeResponse) 
 
 func (st *Stream) observeRevision(h *pb.ResponseHeader) {
 	if h.GetMemberId() != 0 { // grpc-proxy makes up headers without one.
-		st.reached = max(st.reached, h.GetRevision())
+		st.memberRevision = max(st.memberRevision, h.GetRevision())
 	}
 }
 
 // skipSeenRevisions has a new watch begin as it would on a member that does not lag.
 func (st *Stream) skipSeenRevisions(w *watch, created *pb.ResponseHeader) {
 	st.observeRevision(created)
-	past := min(w.seen, st.reached)
+	past := min(w.notBefore, st.memberRevision)
 	if past == 0 || created == nil {
 		return
 	}
-	w.first = past + 1
+	w.earliestStart = past + 1
 	if created.Revision < past {
-		created.Revision, st.session.told = past, max(st.session.told, past)
+		created.Revision, st.session.deliveredRevision = past, max(st.session.deliveredRevision, past)
 	}
 }
 
 // asksAgain reports whether a progress reply leaves the client waiting for a later one.
-func (st *Stream) asksAgain(revision int64) bool {
-	return revision < st.session.seen && st.progress.clientReplies < maxProgressRetries
+func (st *Stream) needsLaterReply(revision int64) bool {
+	return revision < st.session.notBefore && st.progress.clientReplies < maxProgressRetries
 }

@@ -20,10 +20,10 @@ const tokenPropagationDelay = 2 * time.Second
 
 // tokenRefusals records when members began to reject the client's token, in nanoseconds of the epoch.
 // It is zero while they accept it.
-type tokenRefusals struct{ since atomic.Int64 }
+type tokenRejections struct{ since atomic.Int64 }
 
 // again reports whether a watch that was answered with r is to be opened again.
-func (f *tokenRefusals) again(now time.Time, r *pb.WatchResponse) bool {
+func (f *tokenRejections) shouldReopen(now time.Time, r *pb.WatchResponse) bool {
 	if tokenFault(r) != token.Unknown {
 		if r.GetCreated() {
 			f.since.Store(0)
@@ -36,7 +36,7 @@ func (f *tokenRefusals) again(now time.Time, r *pb.WatchResponse) bool {
 
 func tokenFault(r *pb.WatchResponse) token.Fault { return token.FaultOf(r.GetCancelReason()) }
 
-var errTokenRefused = status.Error(codes.Unavailable, rpctypes.ErrGRPCInvalidAuthToken.Error())
+var errTokenRejected = status.Error(codes.Unavailable, rpctypes.ErrGRPCInvalidAuthToken.Error())
 
 // staleTokenAfter is how long a new stream may go unanswered before its token is taken for the cause. A
 // restored member does not refuse an old token, but waits for the raft index in it.
@@ -51,15 +51,15 @@ type tokenState struct {
 
 	// These are for the client of the gateway, see gateway.go.
 	newer         *newerToken // Nil if the stream has the client's own token.
-	refusers      inflight.Refusers
+	rejectedBy    inflight.Refusers
 	clientLogin   clientLogin
 	isForNewWatch bool // The stream moves only because a new watch was refused, which no newer token may help.
 }
 
 // mayCause reports whether a new token could turn a refusal into a watch.
-func (t tokenState) mayCause(now time.Time, refusal *pb.WatchResponse, of resume.Creation) bool {
+func (t tokenState) loginMayHelp(now time.Time, rejection *pb.WatchResponse, of resume.Creation) bool {
 	mayHaveAged := t.loggedIn.IsZero() || t.accepted
-	switch fault := tokenFault(refusal); {
+	switch fault := tokenFault(rejection); {
 	case of == resume.Unwanted:
 		return false
 	case fault == token.Unknown:
@@ -72,7 +72,7 @@ func (t tokenState) mayCause(now time.Time, refusal *pb.WatchResponse, of resume
 }
 
 // successor describes a token that was fetched at the given time in place of this one.
-func (t tokenState) successor(fetched time.Time) tokenState {
+func (t tokenState) afterLogin(fetched time.Time) tokenState {
 	if t.loggedIn.IsZero() || t.accepted {
 		return tokenState{loggedIn: fetched}
 	}
@@ -82,7 +82,7 @@ func (t tokenState) successor(fetched time.Time) tokenState {
 // checkForStaleToken has the client log in if a new stream is not answered.
 func (a *attempt) checkForStaleToken(now time.Time) {
 	reused := a.token.loggedIn.IsZero() && !a.token.renewing
-	if a.answered || !reused || now.Sub(a.opened) < staleTokenAfter || !a.state.AwaitsCreation() {
+	if a.hasResponded || !reused || now.Sub(a.opened) < staleTokenAfter || !a.state.AwaitsCreation() {
 		return
 	}
 	a.owner.client.onStaleToken(a)

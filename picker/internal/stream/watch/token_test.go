@@ -9,11 +9,11 @@ import (
 )
 
 func TestWrongTokenWhileTheClockIsSetBack(t *testing.T) {
-	var f tokenRefusals
+	var f tokenRejections
 	refused := &pb.WatchResponse{CancelReason: rpctypes.ErrGRPCInvalidAuthToken.Error()}
 	now := time.Now()
-	f.again(now, refused)
-	if f.again(now.Add(-time.Hour), refused) {
+	f.shouldReopen(now, refused)
+	if f.shouldReopen(now.Add(-time.Hour), refused) {
 		t.Error("a watch is opened again, and will be for an hour")
 	}
 }
