@@ -1,5 +1,7 @@
-// Package download opens the streams that cannot continue on another member. One with a single request, such as
-// Snapshot, can still begin there.
+// Package download opens the streams that cannot continue on another member, such as Snapshot and RangeStream.
+//
+// Once their response has begun to arrive, they stay where they are. Before that, a stream with a single request is like a
+// read: if the policy ends it because its member has failed, it starts again on another member.
 package download
 
 import (
@@ -14,7 +16,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
-// Open opens a stream of any method that has no package of its own.
+// Open opens a stream of any method that none of the other stream packages handles.
 func Open(ctx context.Context, config send.StreamConfig) (grpc.ClientStream, error) {
 	first, err := send.OpenStream(ctx, config)
 	if err != nil {
@@ -28,12 +30,14 @@ func Open(ctx context.Context, config send.StreamConfig) (grpc.ClientStream, err
 	return s, nil
 }
 
-// singleRequestStream is repeated like a read until its first response.
+// singleRequestStream is a stream with one request. Until its first response, it is repeated on another member when its own
+// fails.
 type singleRequestStream struct {
 	caller  context.Context
 	current atomic.Pointer[send.Stream]
-	resend  atomic.Pointer[func(*send.Stream)] // Nil before the request, and after the first response.
-	config  send.StreamConfig                  // Only RecvMsg uses it.
+	// resend sends the caller's request on a new stream. It is nil before that request, and after the first response.
+	resend atomic.Pointer[func(*send.Stream)]
+	config send.StreamConfig // It says how to open the next stream. Only RecvMsg uses it.
 }
 
 // SendMsg implements grpc.ClientStream.
@@ -64,8 +68,10 @@ func (s *singleRequestStream) RecvMsg(m any) error {
 	}
 }
 
-// prepareRepetition takes the first result of a stream, and reports whether another member should get the request.
-// A stream that the policy has ended can still return a response, but not all of them.
+// prepareRepetition takes the result of the first RecvMsg on a stream. It reports whether the request should be sent to
+// another member, and if so updates s.config for that.
+//
+// A stream that the policy has ended is repeated even if err is nil, because the rest of its responses would not arrive.
 func (s *singleRequestStream) prepareRepetition(of *send.Stream, err error) (repeats bool) {
 	switch {
 	case s.caller.Err() != nil:
@@ -78,7 +84,7 @@ func (s *singleRequestStream) prepareRepetition(of *send.Stream, err error) (rep
 	return repeats
 }
 
-// CloseSend implements grpc.ClientStream. It may run beside a repetition, which closes its own stream.
+// CloseSend implements grpc.ClientStream. If it races with a repetition, that half-closes its own stream.
 func (s *singleRequestStream) CloseSend() error { return s.current.Load().CloseSend() }
 
 // Header implements grpc.ClientStream.

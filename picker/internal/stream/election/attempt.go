@@ -12,28 +12,30 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 )
 
-// The pause before a replacement grows with each one that has failed.
+// The pause before a replacement is opened grows by failurePause with each one that has failed, up to maxFailurePause.
 const failurePause, maxFailurePause = 100 * time.Millisecond, time.Second
 
-// attempt is one gRPC stream of an Observe stream. Its owner ends its goroutine with cancel.
+// attempt is one of the gRPC streams behind an Observe stream. It has at most one goroutine, which waits for one response
+// and which cancel ends.
 type attempt struct {
 	owner  *stream
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	// results has room for the one receive that is under way. So no goroutine waits for a caller who has stopped reading.
-	results       chan result
-	firstResponse time.Time // When it had its first response. Only RecvMsg uses it.
+	// results has room for the result of that one goroutine. So the goroutine ends even if the caller has stopped reading.
+	results chan result
+	// firstResponse is when the attempt had its first response, or zero. Only RecvMsg uses it.
+	firstResponse time.Time
 
-	mu          sync.Mutex // Guards the following.
-	advice      inflight.Advice
-	adviceSince time.Time
+	mu          sync.Mutex      // Guards the following fields.
+	advice      inflight.Advice // The policy's latest advice about its member.
+	adviceSince time.Time       // When that advice last changed.
 }
 
-// result is a response, or the end of an attempt.
+// result is a response that an attempt has received, or the error with which it has ended.
 type result struct {
 	from     *attempt
-	opened   grpc.ClientStream // The next response comes from it.
+	opened   grpc.ClientStream // The attempt's gRPC stream, on which to receive the next response.
 	response message
 	err      error
 }
@@ -72,6 +74,8 @@ func (a *attempt) latestAdvice() (_ inflight.Advice, since time.Time) {
 	return a.advice, a.adviceSince
 }
 
+// mustMove reports whether the attempt's member is draining, ejected or removed. A suspicion does not move an Observe
+// stream.
 func (a *attempt) mustMove() bool {
 	advice, _ := a.latestAdvice()
 	return advice >= inflight.Leave
@@ -83,7 +87,11 @@ func (a *attempt) open() (*send.Stream, error) {
 	return send.OpenStream(a.ctx, config)
 }
 
-// run opens a replacement, and receives its first response. etcd does not say that it has refused a token, so the first failure causes a login.
+// run is the goroutine of a replacement. It opens the gRPC stream, sends the caller's request and receives the first
+// response.
+//
+// If etcd rejects the token of an Observe stream, it ends the stream without an error. So the client logs in after the first
+// failure of a move, whatever its cause.
 func (a *attempt) run(earlierFailures int) {
 	if earlierFailures == 1 {
 		a.owner.logIn(a.ctx)
@@ -104,7 +112,7 @@ func (a *attempt) run(earlierFailures int) {
 	a.receive(opened)
 }
 
-// receive waits for one response, or for the end of the stream.
+// receive waits for one response or for the end of the gRPC stream, and puts the result into a.results.
 func (a *attempt) receive(opened grpc.ClientStream) {
 	response := reflect.New(a.owner.responseType).Interface()
 	err := opened.RecvMsg(response)

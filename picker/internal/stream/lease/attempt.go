@@ -12,20 +12,24 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
 )
 
-// failurePause keeps a replacement that fails at once from being opened in a tight loop.
+// failurePause is the pause before and after a replacement that has failed. It keeps replacements from being opened in a
+// tight loop.
 const failurePause = 100 * time.Millisecond
 
-// attempt is one gRPC stream of a keepalive stream. Its owner ends its goroutines with cancel.
+// attempt is one of the gRPC streams behind a keepalive stream. It has one goroutine that receives and one that sends, and
+// cancel ends both. The lock of its owner guards the fields after cancel.
 type attempt struct {
 	owner  *stream
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	stream     *send.Stream // Nil until it is open.
-	move       handover.Move
-	advice     inflight.Advice
-	broken     bool
-	nextToSend int // The number of the next renewal to send.
+	stream *send.Stream    // It is nil until the gRPC stream is open.
+	move   handover.Move   // The move that it belongs to, if it is a replacement.
+	advice inflight.Advice // The policy's latest advice about its member.
+	// broken is true if the gRPC stream has ended. The attempt then stays current until a replacement is open.
+	broken bool
+	// nextToSend is the number of the next renewal to send on this attempt. See [stream.firstPending].
+	nextToSend int
 }
 
 func (s *stream) newAttempt() *attempt {
@@ -46,12 +50,14 @@ func (a *attempt) Advise(advice inflight.Advice) {
 	})
 }
 
+// isInUse reports whether the attempt is the current one or the replacement of a stream that has not ended.
 func (a *attempt) isInUse() bool {
 	s := a.owner
 	return s.err == nil && (a == s.Current || a == s.Replacement)
 }
 
-// update makes a change unless the attempt has been dropped, and reports whether it has.
+// update calls change under the lock of the stream, unless the attempt is no longer in use. It reports whether it has called
+// it.
 func (a *attempt) update(change func()) (inUse bool) {
 	a.owner.update(func() {
 		if inUse = a.isInUse(); inUse {
@@ -67,7 +73,7 @@ func (a *attempt) open(config send.StreamConfig) (*send.Stream, error) {
 	return send.OpenStream(a.ctx, config)
 }
 
-// run opens and serves a replacement.
+// run is the goroutine of a replacement. It opens the gRPC stream, on which all pending renewals are then sent again.
 func (a *attempt) run(afterFailure bool, config send.StreamConfig) {
 	if afterFailure {
 		send.Sleep(a.ctx, failurePause)
@@ -81,6 +87,7 @@ func (a *attempt) run(afterFailure bool, config send.StreamConfig) {
 	}
 }
 
+// serve sends renewals and receives responses until the gRPC stream ends.
 func (a *attempt) serve() {
 	var sending sync.WaitGroup
 	defer sending.Wait()
@@ -104,7 +111,7 @@ func (a *attempt) sendRenewals() {
 	_ = a.stream.CloseSend()
 }
 
-// nextRenewal returns nil when there will be no more.
+// nextRenewal waits for a pending renewal that this attempt has not sent yet. It returns nil when there will be no more.
 func (a *attempt) nextRenewal() *pb.LeaseKeepAliveRequest {
 	s := a.owner
 	s.mu.Lock()

@@ -1,8 +1,10 @@
-// Package lease keeps a keepalive stream alive across members.
+// Package lease moves a lease keepalive stream to another member when its own member fails. Package handover explains
+// attempts and replacements.
 //
-// A renewal can go unanswered on a member that passes its checks: it is forwarded to the leader over
-// HTTP, apart from raft, and is lost with that leader. Renewals may be repeated, so the unanswered
-// ones are also sent on a second stream, and the stream that answers first stays.
+// A keepalive stream moves when the policy advises it to. It also *hedges*, because a renewal can be lost on a member that
+// passes its checks: a follower forwards it to the leader over HTTP, outside raft, and it is lost with that leader. A
+// renewal is safe to repeat. So if one gets no response for 500 ms, all pending renewals are also sent on a replacement, and
+// the attempt that responds first stays.
 package lease
 
 import (
@@ -24,37 +26,44 @@ import (
 )
 
 const (
-	// minHedgeDelay is how long a renewal may go unanswered before it is repeated elsewhere. clientv3
-	// renews after a third of the TTL. The delay doubles while replacements are just as slow.
+	// minHedgeDelay is how long a renewal may wait for its response before it is repeated on a replacement. That is early
+	// enough for short leases, because clientv3 renews after a third of the TTL. The delay doubles, up to maxHedgeDelay,
+	// while the replacements get no response either.
 	minHedgeDelay, maxHedgeDelay = 500 * time.Millisecond, 4 * time.Second
-	// maxBacklog is how many renewals may be unanswered or unread before the sender has to wait.
+	// maxBacklog limits the pending renewals and the unread responses together. At the limit, SendMsg blocks.
 	maxBacklog = 4096
 )
 
-// stream is what the caller takes for one keepalive stream.
+// stream is the grpc.ClientStream that the caller gets. It stays the same while the attempts behind it change.
 type stream struct {
 	ctx     context.Context
 	open    send.Opener
 	options send.Options
 
-	mu      sync.Mutex // Guards the following, and the fields of all attempts.
-	changed sync.Cond
+	mu      sync.Mutex // Guards the following fields, and those of all attempts.
+	changed sync.Cond  // It is signaled after every change.
 
+	// The current attempt is open, or else it is broken and its replacement is being opened.
 	handover.Pair[*attempt]
-	latestMove handover.Move
-	hedge      *time.Timer
-	hedgeDelay time.Duration
-	rejectedBy inflight.Refusers // Since the last response.
+	latestMove handover.Move     // That of the newest replacement.
+	hedge      *time.Timer       // It runs while renewals are pending, and opens a replacement when it fires.
+	hedgeDelay time.Duration     // The current duration of that timer.
+	rejectedBy inflight.Refusers // The members that have rejected the token since the last response.
 
-	pending      []*pb.LeaseKeepAliveRequest // etcd answers them in order.
-	firstPending int                         // How many came before those.
-	responses    []*pb.LeaseKeepAliveResponse
-	halfClosed   bool
-	err          error
+	// pending holds the renewals without a response, oldest first. etcd responds in that order.
+	pending []*pb.LeaseKeepAliveRequest
+	// firstPending is the number of pending[0]. Renewals are numbered from zero in the order in which the caller has sent
+	// them.
+	firstPending int
+	responses    []*pb.LeaseKeepAliveResponse // The responses that the caller has not read yet.
+	halfClosed   bool                         // The caller has called CloseSend.
+	err          error                        // Why the stream has ended, or nil.
 }
 
 // Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails.
-// A broken stream is left to the caller unless the options say to retry, because clientv3 logs in before the next.
+//
+// If the connection breaks, the caller gets the error unless options.RetryUnavailable is set. clientv3 then opens a new
+// stream by itself, and logs in for it, which we could not.
 func Open(ctx context.Context, open send.Opener, options send.Options) (grpc.ClientStream, error) {
 	s := &stream{ctx: ctx, open: open, options: options, hedgeDelay: minHedgeDelay}
 	s.changed.L = &s.mu
@@ -73,7 +82,8 @@ func Open(ctx context.Context, open send.Opener, options send.Options) (grpc.Cli
 	return s, nil
 }
 
-// update changes the state under the lock, and then moves the stream if it has to.
+// update calls change under the lock, and then acts on the policy's advice. It replaces a replacement whose own member has
+// to be left. If the current member has to be left, it opens a replacement, and promotes that as soon as it is open.
 func (s *stream) update(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,10 +97,14 @@ func (s *stream) update(change func()) {
 	case next == nil:
 		s.openReplacement()
 	case next.stream != nil:
-		s.promoteAndRestartTimer() // An isolated leader still answers renewals, without effect, so it must not win a race.
+		// The replacement does not have to respond first. A partitioned leader still responds to renewals, although they
+		// have no effect, and would win that race.
+		s.promoteAndRestartTimer()
 	}
 }
 
+// openReplacement opens a new replacement in place of any earlier one. For a hedge, the current member still counts as
+// healthy, so the policy is asked to choose another.
 func (s *stream) openReplacement() {
 	s.DropReplacement()
 	s.Replacement, s.latestMove = s.newAttempt(), s.latestMove.Next(time.Now())
@@ -103,12 +117,14 @@ func (s *stream) promoteAndRestartTimer() {
 	s.restartHedgeTimer()
 }
 
+// restartHedgeTimer gives the oldest pending renewal a full hedgeDelay. It stops the timer if none is pending.
 func (s *stream) restartHedgeTimer() {
 	if s.hedge.Stop(); len(s.pending) > 0 && s.err == nil {
 		s.hedge.Reset(s.hedgeDelay)
 	}
 }
 
+// onHedgeTimer opens a replacement because a renewal is overdue.
 func (s *stream) onHedgeTimer() {
 	if len(s.pending) == 0 || s.err != nil {
 		return
@@ -120,7 +136,8 @@ func (s *stream) onHedgeTimer() {
 	s.restartHedgeTimer()
 }
 
-// onResponse ends a race. Both streams were sent the same renewals, so either answers the oldest.
+// onResponse queues a response for the caller, and keeps the attempt that has delivered it. Both attempts have been sent the
+// same renewals, so a response from either belongs to the oldest pending one.
 func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	if from == s.Replacement {
 		s.promoteAndRestartTimer()
@@ -134,13 +151,16 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	s.restartHedgeTimer()
 }
 
+// onEnd handles an attempt that has failed with err. The stream continues on the other attempt if there is one. Otherwise it
+// opens a new one if that can help and the options allow it, or else ends with err.
 func (s *stream) onEnd(a *attempt, err error) {
 	awaitsLeader := a.move.AwaitsLeader(time.Now(), err)
 	reopens, fault := send.CanReopen(err) || awaitsLeader, token.FaultOf(err.Error())
 	if a.stream != nil && fault == token.Unknown {
 		s.rejectedBy, reopens = a.stream.Refused(s.rejectedBy)
 	}
-	// A replacement would have the same token, while clientv3 logs in for each of its own.
+	// A replacement would carry the same token. Only the gateway's client can get a new one, and clientv3 does so for each
+	// stream that it opens.
 	needsLogin := s.options.RetryUnavailable && fault != token.NotAtFault && !reopens
 	switch next := s.Replacement; {
 	case s.ctx.Err() != nil, needsLogin && a == s.Current:
@@ -157,6 +177,7 @@ func (s *stream) onEnd(a *attempt, err error) {
 	}
 }
 
+// fail ends the stream. The caller gets err after the responses that it has not read yet.
 func (s *stream) fail(err error) {
 	s.err = err
 	s.hedge.Stop()

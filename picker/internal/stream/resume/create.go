@@ -8,17 +8,18 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// duplicateID is etcd's reason for refusing a watch whose ID is in use.
+// duplicateID is the reason that etcd gives when it rejects a watch whose ID is in use.
 const duplicateID = "mvcc: duplicate watch ID provided on the WatchStream"
 
-// subscribe has a watch created on the stream, in place of any earlier subscription.
+// subscribe queues the creation of a watch on the stream. Any earlier subscription of that watch is removed.
 func (st *Stream) subscribe(w *watch) {
 	st.unsubscribe(w)
 	sub := &subscription{watch: w, serverID: noWatch}
 	st.subs[w], st.unsent = sub, append(st.unsent, sub)
 }
 
-// unsubscribe makes a subscription obsolete. One that is being created is cancelled when its ID is known.
+// unsubscribe removes the subscription of a watch. If its create request is in flight, it is canceled at the member when the
+// response arrives with its ID.
 func (st *Stream) unsubscribe(w *watch) {
 	if sub := st.subs[w]; sub != nil {
 		st.deactivate(sub)
@@ -27,9 +28,10 @@ func (st *Stream) unsubscribe(w *watch) {
 	}
 }
 
+// isCurrent reports whether a subscription has been neither removed nor replaced.
 func (st *Stream) isCurrent(sub *subscription) bool { return st.subs[sub.watch] == sub }
 
-// deactivate removes a subscription from the member.
+// deactivate cancels a subscription at the member, if the member has it.
 func (st *Stream) deactivate(sub *subscription) {
 	if sub.serverID == noWatch {
 		return
@@ -40,17 +42,18 @@ func (st *Stream) deactivate(sub *subscription) {
 	sub.serverID = noWatch
 }
 
-// canCreate allows only one request in flight unless the peer is a member, because grpc-proxy can
-// answer them out of order.
+// canCreate reports whether a create request can be sent now. grpc-proxy can respond to several out of order. So only one
+// may be in flight until the peer is known to be a member.
 func (st *Stream) canCreate() bool {
 	return len(st.unsent) > 0 && (len(st.sent) == 0 || st.peer.isMember)
 }
 
-// RefuseNewWatches limits the stream to the watches that a member has allowed on another. The rest are refused for
-// the given reason, and never sent. It is for a stream with other credentials than the client's.
+// RejectNewWatches limits the stream to the watches that a member has already allowed on another stream. Any other watch is
+// rejected with the given reason, and never sent. It is for a stream that carries another token than the client's own.
 func (st *Stream) RejectNewWatches(reason string) { st.rejectNewReason = reason }
 
-// takeCreations chooses the start revisions as late as possible.
+// takeCreations returns the create requests that can be sent now. They are built only here, so that each has the newest
+// start revision. If several are waiting, the probe goes first, because its result allows sending them together.
 func (st *Stream) takeCreations() (requests []*pb.WatchRequest) {
 	if len(st.unsent) > 1 && len(st.sent) == 0 {
 		st.probe()
@@ -74,9 +77,11 @@ func (st *Stream) takeCreations() (requests []*pb.WatchRequest) {
 	return requests
 }
 
-// nextServerID returns the ID to ask for, or zero to leave the choice to the peer. etcd up to 3.4.21 and 3.5.5
-// gives a refusal the ID of its request, and then holds back the events of the watch with that ID. So only the
-// first request leaves the choice, and all do if the peer is another server, which may not take IDs.
+// nextServerID returns the watch ID for the next create request, or zero to let the peer choose.
+//
+// etcd up to 3.4.21 and 3.5.5 rejects a request under the ID in that request, by default 0, and then holds back the events
+// of the existing watch with that ID. So we choose unique IDs once the peer is known to be etcd, which is after the first
+// response. Another server may not support chosen IDs.
 func (st *Stream) nextServerID() int64 {
 	if st.peer.isEtcd {
 		st.lastServerID++
@@ -84,7 +89,7 @@ func (st *Stream) nextServerID() int64 {
 	return st.lastServerID
 }
 
-// recreating reports whether watches that the client knows are still being created on the stream.
+// recreating reports whether some announced watch has yet to be created on the stream.
 func (st *Stream) recreating() bool {
 	known := func(sub *subscription) bool { return sub.watch.announced() && st.isCurrent(sub) }
 	return slices.ContainsFunc(st.sent, known) || slices.ContainsFunc(st.unsent, known)
@@ -93,19 +98,19 @@ func (st *Stream) recreating() bool {
 // AwaitsCreation reports whether a create request is in flight.
 func (st *Stream) AwaitsCreation() bool { return len(st.sent) > 0 }
 
-// Creation is what a create request is for.
+// Creation says what a create request was sent for.
 type Creation int
 
 const (
-	// Unwanted is the session's own probe, a watch that has ended since, or nothing.
+	// Unwanted means that nobody waits for the watch: it is the session's own probe, or it has ended meanwhile.
 	Unwanted Creation = iota
-	// New is a watch that the client waits for.
+	// New is a watch whose creation response the client is waiting for.
 	New
-	// Recreated is a watch that the client knows.
+	// Recreated is an announced watch that is moving to this stream.
 	Recreated
 )
 
-// NextCreation says what the next creation response will answer.
+// NextCreation says what the oldest create request in flight is for. The next creation response belongs to that request.
 func (st *Stream) NextCreation() Creation {
 	switch {
 	case len(st.sent) == 0 || st.sent[0].watch.request == proxyProbe || !st.isCurrent(st.sent[0]):
@@ -116,6 +121,7 @@ func (st *Stream) NextCreation() Creation {
 	return New
 }
 
+// onCreated handles the response to the oldest create request in flight, which either accepts or rejects the watch.
 func (st *Stream) onCreated(r *pb.WatchResponse) {
 	if len(st.sent) == 0 {
 		return
@@ -136,7 +142,8 @@ func (st *Stream) onCreated(r *pb.WatchResponse) {
 	case rejected:
 		st.fail(sub, r)
 	case !w.announced() && !st.session.isFirstPending(w):
-		// The refusal of an earlier watch is being held. This one shares its fate, which keeps the order.
+		// The rejection of an earlier watch is being held back. The client must get the responses in order, so this watch
+		// fails on this stream too, and is tried again together with that one.
 		st.fail(sub, proto.CloneOf(st.failed[st.session.pending[0]].failure))
 	case !w.announced() && st.session.isIDTaken(w.chosenID()):
 		r.Canceled, r.CancelReason = true, duplicateID
@@ -145,7 +152,7 @@ func (st *Stream) onCreated(r *pb.WatchResponse) {
 		st.skipSeenRevisions(w, r.GetHeader())
 		st.session.announce(w, r)
 	case sub.start == 0 && sub.createdAt >= w.next:
-		st.subscribe(w) // Another stream has announced the watch at an earlier revision.
+		st.subscribe(w) // Another stream has announced the watch at an earlier revision, so this one would miss events.
 	case sub.start == 0:
 		sub.dropBelow = w.next
 	case sub.resumed:

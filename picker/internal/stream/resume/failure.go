@@ -8,12 +8,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// fail records that the member has refused, cancelled or compacted a subscription.
+// fail records that the member has rejected, canceled or compacted a subscription. The client is told only if no other
+// stream can serve the watch.
 func (st *Stream) fail(sub *subscription, r *pb.WatchResponse) {
-	st.deactivate(sub) // The member keeps a compacted watch, and answers no progress request meanwhile.
+	st.deactivate(sub) // The member keeps a compacted watch, and replies to no progress request while it does.
 	sub.failure, st.failed[sub.watch] = r, sub
 	if st.session.isFirstPending(sub.watch) && !st.holdsRejections {
-		st.session.deliverFailure(sub) // A new watch does not wait for a member that stalls.
+		st.session.deliverFailure(sub) // A new watch does not wait for the other stream, whose member may be stalled.
 		return
 	}
 	if sub.resumed && r.GetCompactRevision() != 0 && !sub.hasPassedCompaction() {
@@ -22,30 +23,35 @@ func (st *Stream) fail(sub *subscription, r *pb.WatchResponse) {
 	st.session.reconcile(sub.watch)
 }
 
-// HoldRefusals keeps the member's refusals from the client while the caller gets a new token. It can
-// then open a stream with that token before it lets go of them.
+// HoldRejections says whether to keep the member's rejections from the client. The caller holds them while it gets a new
+// token, opens a stream with that token, and only then releases them. The watches thus never have failed on all streams.
 func (st *Stream) HoldRejections(hold bool) {
 	st.holdsRejections = hold
 	st.session.reconcileAll()
 }
 
-// isCured reports whether the watch has passed the compaction that its subscription ran into.
+// hasPassedCompaction reports whether the subscription has failed as compacted, but its watch has advanced to the compaction
+// revision since. It can then be created again.
 func (sub *subscription) hasPassedCompaction() bool {
 	compacted := sub.failure.GetCompactRevision()
 	return compacted != 0 && sub.watch.start() >= compacted
 }
 
-// isHopeless reports whether nothing that is under way can bring a failed subscription back.
+// isFailureFinal reports whether neither a login nor a key read is under way that could bring a failed subscription back.
 func (st *Stream) isFailureFinal(sub *subscription) bool {
 	held := st.holdsRejections && sub.failure.GetCreated()
 	return !held && !sub.reading
 }
 
-// leavesGap reports whether a subscription begins after the next event of its watch. That revision falls when
-// an event is older than the creation response, whose revision etcd reads last, or than an old member's progress reply.
+// leavesGap reports whether a subscription begins after the next event that its watch needs.
+//
+// That can happen because watch.next can decrease. etcd registers a watch before it reads the revision for the creation
+// response, so the response can say 12 and be followed by an event of revision 11. The progress reply of an old release can
+// overtake events in the same way.
 func (sub *subscription) leavesGap() bool { return sub.dropBelow > sub.watch.next }
 
-// settle creates a watch again where it has been cured or would leave a gap, and ends it if it has failed on all streams.
+// reconcile brings the subscriptions of a watch in line with its state. It creates the watch again on each stream where it
+// has passed a compaction or would leave a gap. It ends the watch if that has finally failed on all streams.
 func (s *Session) reconcile(w *watch) {
 	var newest *subscription
 	lost := 0
@@ -64,6 +70,7 @@ func (s *Session) reconcile(w *watch) {
 	}
 }
 
+// reconcileAll reconciles every watch that has failed on some stream, in a deterministic order.
 func (s *Session) reconcileAll() {
 	for _, st := range s.streams {
 		byID := func(a, b *watch) int { return cmp.Compare(a.clientID, b.clientID) }
@@ -73,8 +80,8 @@ func (s *Session) reconcileAll() {
 	}
 }
 
-// report ends one watch with the failure of its subscription. An announced watch keeps its ID until
-// the client cancels it.
+// deliverFailure ends a watch, and gives the client the response with which its subscription has failed. An announced watch
+// keeps its ID until the client cancels it.
 func (s *Session) deliverFailure(sub *subscription) {
 	w, r := sub.watch, sub.failure
 	s.end(w)

@@ -8,42 +8,45 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// maxKeyGap is the most revisions that reading a key may skip. A larger gap suggests a cluster that
-// was restored with --bump-revision, whose watches are meant to fail.
+// maxKeyGap is the most revisions that a watch may skip on the strength of a [KeyRead]. A larger gap suggests a cluster that
+// was restored with --bump-revision, which is meant to make watches fail.
 const maxKeyGap = 100_000
 
-// Position is a point in the history of a cluster. The zero value precedes all others.
+// Position is a point in the history of a cluster: its ID, a raft term and a revision. The zero value precedes all others.
 type Position struct {
 	cluster, term uint64
 	revision      int64
 }
 
+// isForeign reports whether a header comes from another cluster.
 func (p *Position) isForeign(h *pb.ResponseHeader) bool {
 	return p.cluster != 0 && h.GetClusterId() != 0 && h.GetClusterId() != p.cluster
 }
 
-// LeadsTo reports whether a header can stem from this point of the history or a later one. If that
-// of a linearizable read cannot, the cluster was restored or replaced. keptRunning says that it has
-// certainly not been restored since the session last heard from it. A lower term is then that of a member
-// which has caught up by snapshot.
+// LeadsTo reports whether a header can come from this point of the history or a later one. If the header of a linearizable
+// read cannot, the cluster has been restored or replaced.
+//
+// keptRunning says that the cluster has certainly not been restored since the session last heard from it. A lower term is
+// then accepted, because a member that has caught up by snapshot reports its old term until the next write.
 func (p *Position) LeadsTo(h *pb.ResponseHeader, keptRunning bool) bool {
 	termFits := keptRunning || h.GetRaftTerm() >= p.term
 	return !p.isForeign(h) && termFits && h.GetRevision() >= p.revision
 }
 
-// header is for the responses that the session makes itself.
+// header returns a header for a response that the session creates itself.
 func (p *Position) header(revision int64) *pb.ResponseHeader {
 	return &pb.ResponseHeader{ClusterId: p.cluster, RaftTerm: p.term, Revision: revision}
 }
 
+// advance moves the position forward to that of a header.
 func (p *Position) advance(h *pb.ResponseHeader) {
-	if h.GetClusterId() != 0 { // grpc-proxy makes up headers without one.
+	if h.GetClusterId() != 0 { // grpc-proxy creates some headers itself, without a cluster ID.
 		*p = Position{cluster: h.GetClusterId(), term: max(p.term, h.GetRaftTerm()), revision: max(p.revision, h.GetRevision())}
 	}
 }
 
-// Origin returns what the session had seen when the stream was opened. The caller must pass on the
-// member's responses only if it continues that history.
+// Origin returns the newest position that the session had seen when the stream was opened. The caller may pass the member's
+// responses on only if the origin [Position.LeadsTo] them.
 func (st *Stream) Origin() Position { return st.origin }
 
 // oldest returns the live watch that would resume from the lowest revision, or nil.
@@ -71,7 +74,8 @@ func (s *Session) HistoryCheck() *pb.RangeRequest {
 	return &pb.RangeRequest{Key: w.key(), CountOnly: true}
 }
 
-// CompactionCheck returns a read that fails if the client could not resume some watch by itself, from its last event.
+// CompactionCheck returns a read at the oldest revision from which the client would resume a watch by itself, which is that
+// of the watch's last event or of its start. The read fails if that revision is compacted.
 func (s *Session) CompactionCheck() *pb.RangeRequest {
 	check := &pb.RangeRequest{Key: (&watch{}).key(), Revision: s.history.revision, CountOnly: true, Serializable: true}
 	for _, w := range s.live() {
@@ -82,13 +86,15 @@ func (s *Session) CompactionCheck() *pb.RangeRequest {
 	return check
 }
 
-// KeyRead is a read that may show that a compaction has taken nothing from the watches of a key.
+// KeyRead is a read of one key whose watches the member has reported as compacted. If the key has not changed since their
+// resume revision, they have missed nothing, and can continue from the revision of the read.
 type KeyRead struct {
 	Request *pb.RangeRequest
 	subs    []*subscription
 }
 
-// planKeyRead does nothing for a range: a key that was created and deleted again leaves no trace.
+// planKeyRead queues a [KeyRead] for a compacted subscription. It does nothing for a watch of a range, because a read cannot
+// show that a key in the range was created and deleted again.
 func (st *Stream) planKeyRead(sub *subscription) {
 	if len(sub.watch.request.GetRangeEnd()) > 0 {
 		return
@@ -103,7 +109,7 @@ func (st *Stream) planKeyRead(sub *subscription) {
 // HasKeyReads reports whether [Stream.TakeKeyReads] would return any.
 func (st *Stream) HasKeyReads() bool { return len(st.keyReads) > 0 }
 
-// TakeKeyReads returns the reads to make at the stream's member. Each must be answered with [Stream.OnKeyRead].
+// TakeKeyReads returns the reads to make at the stream's member. The caller must call [Stream.OnKeyRead] for each.
 func (st *Stream) TakeKeyReads() (reads []KeyRead) {
 	for _, key := range slices.Sorted(maps.Keys(st.keyReads)) {
 		reads = append(reads, KeyRead{Request: &pb.RangeRequest{Key: []byte(key), KeysOnly: true, Serializable: true}, subs: st.keyReads[key]})
@@ -112,7 +118,7 @@ func (st *Stream) TakeKeyReads() (reads []KeyRead) {
 	return reads
 }
 
-// OnKeyRead takes the response, which is nil after an error. [Position.LeadsTo] explains keptRunning.
+// OnKeyRead takes the response to a key read, which is nil after an error. [Position.LeadsTo] explains keptRunning.
 func (st *Stream) OnKeyRead(read KeyRead, r *pb.RangeResponse, keptRunning bool) {
 	for _, sub := range read.subs {
 		sub.reading = false
@@ -123,9 +129,11 @@ func (st *Stream) OnKeyRead(read KeyRead, r *pb.RangeResponse, keptRunning bool)
 	}
 }
 
-// advanceIfUnchanged advances a watch whose key was last changed before its resume revision. A restore
-// can bring back an older value that meets this too. So the change must be the watch's own last
-// event, unless the cluster has kept running.
+// advanceIfUnchanged takes a key's mod revision and the revision at which that was read. It advances the watch to the latter
+// if the key has not changed since the watch's resume revision.
+//
+// After a restore, a key can have an older value and so look unchanged too. So unless the cluster has kept running, the mod
+// revision must be exactly that of the watch's last event.
 func (w *watch) advanceIfUnchanged(modified, revision int64, keptRunning bool) {
 	restored := modified < w.lastEvent || revision-w.next > maxKeyGap
 	unchanged := modified == w.lastEvent || (keptRunning && modified < w.next)
@@ -134,7 +142,7 @@ func (w *watch) advanceIfUnchanged(modified, revision int64, keptRunning bool) {
 	}
 }
 
-// key returns the first key of the watch. etcd takes an empty one for the smallest.
+// key returns the first key of the watch. An empty key means the smallest one in a watch, but is an error in a read.
 func (w *watch) key() []byte {
 	if key := w.request.GetKey(); len(key) > 0 {
 		return key

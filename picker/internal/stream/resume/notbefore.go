@@ -2,18 +2,24 @@ package resume
 
 import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-// The client of a proxy can have seen a revision at one member that the member of its stream has not reached. That
-// revision can also be another cluster's, so a watch skips only what its own member has shown to be past.
+// A client of the gateway can write at one member and then watch at another, which lags. If its Put has returned revision 10
+// and the watch is created at 8, it would get its own write as an event, which cannot happen on a direct connection. So such
+// a watch begins after revision 10.
+//
+// That revision could also be from another cluster, or from before a restore, and skipping to it would then hide real
+// events. So a watch only skips revisions that its own member has shown to exist.
 
-// maxProgressRetries ends the requests for a revision that the member never reaches.
+// maxProgressRetries limits how often a client's progress request is repeated, in case the member never reaches its
+// revision.
 const maxProgressRetries = 8
 
-// NotBefore says which revision the client may have seen, or zero. The watches of its next requests begin after that
-// revision, and it gets progress replies until one has reached it.
+// NotBefore sets the newest revision that the client may have seen, or zero. The watches that it creates from now on begin
+// after that revision, unless they name their own. Its progress requests are repeated until a reply has reached it.
 func (s *Session) NotBefore(revision int64) { s.notBefore = revision }
 
-// TakeCatchUpRead returns the linearizable read to make before a creation response is passed on, or nil. There is one
-// for each revision that the client has seen and the member has not shown.
+// TakeCatchUpRead takes a creation response before it is passed to [Stream.OnResponse]. If the member is behind the client,
+// it returns a linearizable read, which makes the member catch up. Otherwise it returns nil, as it does if such a read has
+// already been made for that revision.
 func (st *Stream) TakeCatchUpRead(created *pb.WatchResponse) *pb.RangeRequest {
 	if created.GetCanceled() || st.NextCreation() != New {
 		return nil
@@ -26,7 +32,7 @@ func (st *Stream) TakeCatchUpRead(created *pb.WatchResponse) *pb.RangeRequest {
 	return &pb.RangeRequest{Key: w.key(), CountOnly: true}
 }
 
-// OnCatchUpRead takes the response, which is nil after an error.
+// OnCatchUpRead takes the response to that read, which is nil after an error.
 func (st *Stream) OnCatchUpRead(created *pb.WatchResponse, r *pb.RangeResponse) {
 	if r.GetHeader().GetClusterId() == created.GetHeader().GetClusterId() {
 		st.observeRevision(r.GetHeader())
@@ -34,12 +40,13 @@ func (st *Stream) OnCatchUpRead(created *pb.WatchResponse, r *pb.RangeResponse) 
 }
 
 func (st *Stream) observeRevision(h *pb.ResponseHeader) {
-	if h.GetMemberId() != 0 { // grpc-proxy makes up headers without one.
+	if h.GetMemberId() != 0 { // grpc-proxy creates some headers itself, without a member ID.
 		st.memberRevision = max(st.memberRevision, h.GetRevision())
 	}
 }
 
-// skipSeenRevisions has a new watch begin as it would on a member that does not lag.
+// skipSeenRevisions makes a new watch begin as it would on a member that does not lag. It raises the revision in the header
+// of the creation response accordingly.
 func (st *Stream) skipSeenRevisions(w *watch, created *pb.ResponseHeader) {
 	st.observeRevision(created)
 	past := min(w.notBefore, st.memberRevision)
@@ -52,7 +59,8 @@ func (st *Stream) skipSeenRevisions(w *watch, created *pb.ResponseHeader) {
 	}
 }
 
-// asksAgain reports whether a progress reply leaves the client waiting for a later one.
+// needsLaterReply reports whether a progress reply is older than what the client has seen, so that its request should be
+// repeated.
 func (st *Stream) needsLaterReply(revision int64) bool {
 	return revision < st.session.notBefore && st.progress.clientReplies < maxProgressRetries
 }

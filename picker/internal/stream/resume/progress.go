@@ -7,46 +7,50 @@ import (
 )
 
 const (
-	// catchUpInterval is the time between progress requests until a stream has caught up.
+	// catchUpInterval is the time between ticks until a stream has caught up.
 	catchUpInterval = 250 * time.Millisecond
-	// Members without trusted replies do not say when a watch has caught up, but send its history every
-	// 100 ms. So this many ticks without any are taken for the end.
+	// quietTicksAfterReplay is for members without reliable progress replies, which cannot say when a watch has caught up.
+	// etcd sends the history that a watch has missed in batches, every 100 ms. So after this many ticks (1 s) without such
+	// events, the stream is assumed to have caught up.
 	quietTicksAfterReplay = 4
-	// minInterval is the time between the first requests after that.
+	// minInterval is the first interval after a stream has caught up, and the step by which the following ones grow.
 	minInterval = time.Second
-	// maxInterval is the time between later ones. A request costs etcd about 0.2 ms of CPU, so
-	// 1,000 idle clients stay below a tenth of a core.
+	// maxInterval is the time between progress requests on an established stream. It bounds the age of a resume revision. A
+	// request costs etcd about 0.2 ms of CPU, so 1,000 idle clients stay below a tenth of a core.
 	maxInterval = 3 * time.Second
-	// clientPause is how long we send no progress request after one of the client, or a reply to it.
+	// clientPause is how long the session sends no progress request of its own after one of the client, or after a reply to
+	// that.
 	clientPause = 3 * time.Second
 )
 
-// progress is the state of progress requests on one stream. A reply does not say which request it
-// answers, and etcd silently drops requests while a watch is catching up. So the client and the
-// session take turns: from a request of the client until it has had a reply and a pause has passed,
-// every reply is the client's.
+// progress is the state of the progress requests on one stream.
+//
+// Both the session and the client send them, and only the replies to the client's may reach it. But a reply does not say
+// which request it belongs to, and counting does not work, because etcd silently drops requests while a watch is catching
+// up. So the two take turns. The client's turn begins with its request, and lasts until it has had a reply and clientPause
+// has passed. During that turn, every reply goes to the client.
 type progress struct {
-	requests, replies int
-	lastReply         int64 // Its revision.
-	interval          time.Duration
+	requests, replies int           // How many have been sent and received on this stream, for either party.
+	lastReply         int64         // The revision of the latest reply that held for every watch.
+	interval          time.Duration // The current time between ticks, once the stream has caught up.
 
-	caughtUp   bool // The recreated watches have had the events that they missed, or their compaction.
-	quietTicks int  // Since a watch was last recreated, or had such events.
+	caughtUp   bool // Each recreated watch has received the events that it had missed, or has been reported as compacted.
+	quietTicks int  // The ticks since a watch was last recreated, or last received such events.
 
-	awaitsReply bool // Nothing has arrived since the session's own latest request.
-	stalled     bool // That has lasted until the next tick.
+	awaitsReply bool // Nothing at all has arrived since the session's latest request.
+	stalled     bool // That was still so at the following tick.
 
 	isClientsTurn bool
-	clientWaits   bool      // The client has had no sufficient reply since its last request.
-	clientUnsent  int       // Its requests that wait until the stream is complete.
-	clientMissed  bool      // A reply for it was hidden or behind, so the next tick asks again.
-	clientReplies int       // Since its last request.
-	clientReplied bool      // It has had a reply since the last tick.
-	clientActive  time.Time // When it last asked or had a reply.
+	clientWaits   bool      // The client has had no sufficient reply since its latest request.
+	clientUnsent  int       // How many of its requests are held until the stream is complete.
+	clientMissed  bool      // A reply for it could not be passed on or was too old, so the next tick repeats its request.
+	clientReplies int       // How many replies it has had since its latest request.
+	clientReplied bool      // It has had a reply since the previous tick, which does not yet show in clientActive.
+	clientActive  time.Time // When it last sent a request or had a reply.
 }
 
-// Tick requests progress if that can tell something new, and returns when to call it again. It takes the
-// revision that the member has just shown another stream, or zero.
+// Tick requests progress if a reply could advance a watch, and returns when to call it again. memberRevision is the revision
+// in a recent progress reply on another stream of the same connection, or zero.
 func (st *Stream) Tick(now time.Time, memberRevision int64) time.Duration {
 	p := &st.progress
 	p.stalled = p.awaitsReply && p.caughtUp && st.session.Undelivered() == 0 && !st.startsInTheFuture()
@@ -68,7 +72,8 @@ func (st *Stream) Tick(now time.Time, memberRevision int64) time.Duration {
 	return p.interval
 }
 
-// isCompleteThrough reports whether no reply is due, and one with this revision would advance no watch.
+// isCompleteThrough reports whether a progress request can be skipped: no reply is outstanding, and every watch is already
+// complete through the member's revision.
 func (st *Stream) isCompleteThrough(revision int64) bool {
 	replyIsDue := st.progress.awaitsReply || st.progress.isClientsTurn
 	if revision == 0 || replyIsDue || !st.Complete() {
@@ -82,15 +87,17 @@ func (st *Stream) isCompleteThrough(revision int64) bool {
 	return true
 }
 
-// RetryInterval returns how soon to tick after a progress reply, if that has left the client waiting for another.
+// RetryInterval reports whether a response is a progress reply that has left the client waiting for another. If so, it
+// returns how soon to call [Stream.Tick], which repeats the request.
 func (st *Stream) RetryInterval(r *pb.WatchResponse) (_ time.Duration, retries bool) {
 	return catchUpInterval, st.progress.clientMissed && r.GetWatchId() == noWatch
 }
 
-// Stalled reports whether the member owes a progress reply, and has sent nothing for a whole tick.
+// Stalled reports whether the member has sent nothing for a whole tick after a progress request.
 func (st *Stream) Stalled() bool { return st.progress.stalled }
 
-// startsInTheFuture reports whether etcd may be ignoring progress requests because of a watch.
+// startsInTheFuture reports whether some watch starts at a revision that the member may not have reached. etcd ignores
+// progress requests meanwhile, so a missing reply is then no sign of a stall.
 func (st *Stream) startsInTheFuture() bool {
 	for _, sub := range st.active {
 		if sub.start > max(sub.createdAt, sub.watch.lastEvent, st.progress.lastReply) {
@@ -100,8 +107,8 @@ func (st *Stream) startsInTheFuture() bool {
 	return false
 }
 
-// RequestProgress asks the member up to which revision the watches are complete, unless its reply
-// could not be trusted or could be confused with one for the client.
+// RequestProgress asks the member through which revision the watches are complete. It does nothing if the reply would be
+// unreliable, or could be confused with one for the client.
 func (st *Stream) RequestProgress(now time.Time) {
 	p := &st.progress
 	if p.clientReplied {
@@ -116,18 +123,23 @@ func (st *Stream) RequestProgress(now time.Time) {
 	}
 }
 
+// requestFirstProgress sends a request without waiting for a tick, so that a new stream is shown to have caught up as soon
+// as possible.
 func (st *Stream) requestFirstProgress() {
 	if st.peer.isTrusted() && !st.progress.takesClientReplies() {
 		st.sendProgressRequest()
 	}
 }
 
+// takesClientReplies reports whether it is the client's turn and all its requests have been sent, so that replies go to the
+// client.
 func (p *progress) takesClientReplies() bool { return p.isClientsTurn && p.clientUnsent == 0 }
 
+// onClientProgressRequest begins the client's turn, and sends its request as soon as the stream is complete.
 func (st *Stream) onClientProgressRequest(now time.Time) {
 	p := &st.progress
 	p.isClientsTurn, p.clientActive, p.clientReplies = true, now, 0
-	p.clientWaits = len(st.session.watches)+len(st.session.pending) > 0 // etcd does not answer on a stream without watches.
+	p.clientWaits = len(st.session.watches)+len(st.session.pending) > 0 // etcd does not reply on a stream without watches.
 	p.clientUnsent++
 	if !p.caughtUp {
 		st.requestFirstProgress()
@@ -135,8 +147,8 @@ func (st *Stream) onClientProgressRequest(now time.Time) {
 	st.sendClientProgressRequests()
 }
 
-// sendClientProgressRequests waits until the stream is complete, because clientv3 applies a reply to
-// every watch that it knows.
+// sendClientProgressRequests sends the client's held requests if the stream is complete. Before that, a reply would not hold
+// for all watches, but clientv3 applies it to all.
 func (st *Stream) sendClientProgressRequests() {
 	for p := &st.progress; p.clientUnsent > 0 && st.Complete(); p.clientUnsent-- {
 		st.sendProgressRequest()
@@ -148,6 +160,8 @@ func (st *Stream) sendProgressRequest() {
 	st.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
 }
 
+// onProgressReply advances the watches to the revision of a reply. In the client's turn it also passes the reply on, unless
+// that would take the client back to an older revision.
 func (st *Stream) onProgressReply(r *pb.WatchResponse) {
 	s, p, revision := st.session, &st.progress, r.GetHeader().GetRevision()
 	p.replies++
@@ -172,7 +186,7 @@ func (st *Stream) onProgressReply(r *pb.WatchResponse) {
 	}
 }
 
-// advanceAll takes in a reply that holds for every watch on the member.
+// advanceAll records that every watch that the member has is complete through a revision.
 func (st *Stream) advanceAll(revision int64) {
 	st.progress.lastReply = revision
 	for _, sub := range st.active {
@@ -182,7 +196,8 @@ func (st *Stream) advanceAll(revision int64) {
 	st.session.reconcileAll()
 }
 
-// repliedSinceRecreation reports whether the latest reply shows that no watch will turn out to be compacted.
+// repliedSinceRecreation reports whether the latest reply was made after all watches were recreated. etcd replies only when
+// every watch has caught up, so none of them can still turn out to be compacted.
 func (st *Stream) repliedSinceRecreation(revision int64) bool {
 	for _, sub := range st.active {
 		if sub.resumed && !st.replyFollows(sub, revision) {
@@ -192,10 +207,12 @@ func (st *Stream) repliedSinceRecreation(revision int64) bool {
 	return !st.recreating()
 }
 
-// coversAllWatches reports whether the latest reply holds for every watch. etcd queues progress
-// replies and creation responses separately, so a reply can arrive after a watch that it predates.
-// It must then leave that watch where it is: clientv3 resumes after the latest reply, so a higher
-// revision would skip events, and a lower one would repeat them.
+// coversAllWatches reports whether the latest reply holds for every watch.
+//
+// etcd queues progress replies and creation responses separately, so a reply can arrive after the creation of a watch that
+// it knows nothing about. clientv3 would still resume that watch after the reply's revision: a higher one would skip events,
+// and a lower one would repeat them. So such a reply counts only if it names exactly the revision through which that watch
+// is complete.
 func (st *Stream) coversAllWatches(revision int64) bool {
 	for _, sub := range st.active {
 		if !st.replyFollows(sub, revision) && revision != sub.watch.next-1 {
@@ -205,8 +222,8 @@ func (st *Stream) coversAllWatches(revision int64) bool {
 	return true
 }
 
-// replyFollows reports whether the latest reply was certainly made after a subscription. The nth
-// reply answers the nth request or a later one.
+// replyFollows reports whether the member has certainly made the latest reply after it created a subscription. Requests can
+// be dropped but not reordered, so the nth reply belongs to the nth request or a later one.
 func (st *Stream) replyFollows(sub *subscription, revision int64) bool {
 	return st.progress.replies > sub.requestsBefore || revision > sub.createdAt
 }

@@ -8,47 +8,50 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// Session holds the watches of what a client takes for one stream. Neither it nor its streams are safe
-// for concurrent use.
+// Session holds the watches of one client stream, and the responses that are queued for the client. Neither it nor its
+// streams are safe for concurrent use.
 type Session struct {
-	watches   map[int64]*watch // The announced watches by client ID.
-	pending   []*watch         // The others, in the order of their requests.
-	heldCount int              // How many requests wait for one of those.
-	nextID    int64
-	streams   []*Stream // Oldest first. Each has a subscription for every watch that has not ended.
+	watches   map[int64]*watch // The announced watches, by the ID under which the client knows them.
+	pending   []*watch         // The watches that are not announced yet, in the order of their requests.
+	heldCount int              // How many requests are held behind those, see watch.heldRequests.
+	nextID    int64            // Where the search for a free client ID begins.
+	streams   []*Stream        // The open streams, oldest first. Each has a subscription for every watch that has not ended.
 
-	history           Position
-	deliveredRevision int64 // The highest revision of an event or notification for the client.
-	notBefore         int64 // See NotBefore.
-	responses         []Response
-	eventBytes        int // In responses.
-	fragmentSize      int // See SplitResponses.
+	history           Position   // The newest position in any response.
+	deliveredRevision int64      // The highest revision in any event or progress notification for the client.
+	notBefore         int64      // See NotBefore.
+	responses         []Response // The queue for the client.
+	eventBytes        int        // The approximate size of the events in that queue.
+	fragmentSize      int        // See SplitResponses.
 }
 
 // Response is a message for the client.
 type Response struct {
 	*pb.WatchResponse
 	Kind Kind
-	// Progress is what [Session.ReportProgress] would have said of the watch of a [Refusal]. It may be nil.
+	// Progress is set only for a [Rejection]. It is the notification that [Session.ReportProgress] would have queued for the
+	// rejected watch, or nil.
 	Progress *pb.WatchResponse
 }
 
-// Kind tells the responses that etcd could have sent from those that clientv3 must get in another way.
+// Kind tells the responses that etcd could have sent from those that the watch protocol has no message for.
 type Kind int
 
 const (
-	// Plain is passed on as it is.
+	// Plain is an ordinary response, which is passed on unchanged.
 	Plain Kind = iota
-	// Refusal ends a watch that the client knows, for its CancelReason.
+	// Rejection ends an announced watch with its CancelReason, because no member would create it again.
 	Rejection
-	// Confirmation is not for the application. The client cancels the watch if it does not know it.
+	// Confirmation is not for the application. It makes clientv3 cancel the watch if it no longer wants it, see
+	// [Session.ConfirmWatches].
 	Confirmation
 )
 
 // NewSession returns a session, which needs a stream before its first request.
 func NewSession() *Session { return &Session{watches: map[int64]*watch{}} }
 
-// Resumable reports whether the watches can be created on another stream: each has a known revision.
+// Resumable reports whether the watches can be created on another stream. That needs a resume revision for each of them, and
+// the cluster's ID.
 func (s *Session) Resumable() bool {
 	oldest := s.oldest()
 	return oldest == nil || (oldest.next > 0 && s.history.cluster != 0)
@@ -58,7 +61,7 @@ func (s *Session) Resumable() bool {
 func (s *Session) Open() *Stream {
 	live := s.live()
 	if len(live) == 0 {
-		s.history, s.deliveredRevision = Position{}, 0 // Nothing ties the client to this history any more.
+		s.history, s.deliveredRevision = Position{}, 0 // Without a watch, the client can just as well continue on another cluster.
 	}
 	st := newStream(s, len(live) == 0)
 	s.streams = append(s.streams, st)
@@ -79,8 +82,9 @@ func (s *Session) live() []*watch {
 	return live
 }
 
-// ConfirmWatches queues a [Confirmation] for each watch that the client may not know. clientv3 cancels
-// a watch that the application has given up during its creation only when a response for it arrives.
+// ConfirmWatches queues a [Confirmation] for each watch that has never had an event. If the application cancels a watch
+// while it is being created, clientv3 tells the member only when the next response for it arrives. Until then, we would keep
+// moving a watch that nobody reads.
 func (s *Session) ConfirmWatches() {
 	for _, w := range s.live() {
 		if !w.confirmed && w.lastEvent == 0 {
@@ -90,7 +94,8 @@ func (s *Session) ConfirmWatches() {
 	}
 }
 
-// ReportProgress queues a progress notification for each watch that has advanced, so that the client can resume it.
+// ReportProgress queues a progress notification for each watch that has advanced beyond its last event. The client can then
+// resume the watch from there by itself.
 func (s *Session) ReportProgress() {
 	for _, w := range s.live() {
 		if notification := s.progressOf(w); notification != nil {
@@ -99,8 +104,9 @@ func (s *Session) ReportProgress() {
 	}
 }
 
-// progressOf returns nil if the watch has not advanced. Older releases of clientv3 resume at the revision that they
-// are told, so they would get the last event again, or one from before the watch's start.
+// progressOf returns the progress notification for a watch, or nil if the watch has not advanced. Older releases of clientv3
+// resume at the revision of a notification rather than after it. They would then get the last event again, or one from
+// before the watch's start.
 func (s *Session) progressOf(w *watch) *pb.WatchResponse {
 	hasAdvanced := w.next > max(w.lastEvent+1, w.request.GetStartRevision())
 	if !hasAdvanced || w.start() > s.history.revision {
@@ -130,8 +136,9 @@ func (s *Session) OnRequest(now time.Time, r *pb.WatchRequest) {
 	s.apply(now, r)
 }
 
-// mayConcernPendingWatches reports whether a request has to wait for the creations before it. etcd handles
-// requests in their order, so a client need not wait for the answer before it cancels a watch or asks for progress.
+// mayConcernPendingWatches reports whether a request has to be held until the watches that were requested before it are
+// announced. etcd handles requests in order, so a client may cancel a watch or request progress without waiting for the
+// creation response.
 func (s *Session) mayConcernPendingWatches(r *pb.WatchRequest) bool {
 	if cancel := r.GetCancelRequest(); cancel != nil {
 		return s.watches[cancel.GetWatchId()] == nil
@@ -139,6 +146,8 @@ func (s *Session) mayConcernPendingWatches(r *pb.WatchRequest) bool {
 	return r.GetProgressRequest() != nil
 }
 
+// apply carries out a request of the client. A new watch is created on all streams, and a progress request goes to the
+// oldest.
 func (s *Session) apply(now time.Time, r *pb.WatchRequest) {
 	switch request := r.GetRequestUnion().(type) {
 	case *pb.WatchRequest_CreateRequest:
@@ -156,7 +165,7 @@ func (s *Session) apply(now time.Time, r *pb.WatchRequest) {
 	}
 }
 
-// announce gives a new watch its client ID and its first resume revision, and tells the client.
+// announce gives a new watch its client ID and its first resume revision, and queues its creation response for the client.
 func (s *Session) announce(w *watch, created *pb.WatchResponse) {
 	w.clientID = s.chooseID(w)
 	s.watches[w.clientID] = w
@@ -168,7 +177,7 @@ func (s *Session) announce(w *watch, created *pb.WatchResponse) {
 	s.finishFirstPending()
 }
 
-// chooseID follows etcd: zero asks for the next ID that is free.
+// chooseID returns the ID that the client has requested for a watch. As in etcd, a request for zero gets the next free ID.
 func (s *Session) chooseID(w *watch) int64 {
 	if w.chosenID() != 0 {
 		return w.chosenID()
@@ -180,15 +189,18 @@ func (s *Session) chooseID(w *watch) int64 {
 	return s.nextID - 1
 }
 
+// isIDTaken reports whether an ID that the client has requested is reserved, or belongs to a watch that has not ended.
 func (s *Session) isIDTaken(chosenID int64) bool {
 	other := s.watches[chosenID]
 	return chosenID == noWatch || (chosenID != 0 && other != nil && !other.ended)
 }
 
-// isNext reports whether a new watch may be answered. Clients match the answers by their order.
+// isFirstPending reports whether a new watch is the next to get its creation response. Clients match those responses to
+// their requests by order.
 func (s *Session) isFirstPending(w *watch) bool { return len(s.pending) > 0 && s.pending[0] == w }
 
-// nextPending removes the watch that has just been answered, and applies the requests that have waited for it.
+// finishFirstPending removes the pending watch that has just got its creation response, and applies the requests that were
+// held behind it.
 func (s *Session) finishFirstPending() {
 	for w := dequeue(&s.pending); len(w.heldRequests) > 0; s.heldCount-- {
 		held := dequeue(&w.heldRequests)
@@ -199,7 +211,7 @@ func (s *Session) finishFirstPending() {
 	}
 }
 
-// cancel answers at once, because any of the members may stall.
+// cancel ends a watch at the client's request. It responds at once instead of waiting for a member, which may be stalled.
 func (s *Session) cancel(clientID int64) {
 	w := s.watches[clientID]
 	if w == nil {
@@ -210,6 +222,7 @@ func (s *Session) cancel(clientID int64) {
 	s.respond(Plain, &pb.WatchResponse{Header: s.history.header(s.history.revision), WatchId: clientID, Canceled: true})
 }
 
+// end removes a watch from all streams for good.
 func (s *Session) end(w *watch) {
 	w.ended = true
 	for _, st := range s.streams {
@@ -225,10 +238,11 @@ func (s *Session) respond(kind Kind, r *pb.WatchResponse) {
 // Undelivered returns how many responses wait for [Session.TakeResponse].
 func (s *Session) Undelivered() int { return len(s.responses) }
 
-// UndeliveredBytes returns about how large their events are.
+// UndeliveredBytes returns the approximate size of the events in those responses.
 func (s *Session) UndeliveredBytes() int { return s.eventBytes }
 
-// Backlog returns how many messages wait on account of the client.
+// Backlog returns how many messages the session holds for the client: its unread responses, and its requests that are not
+// done yet.
 func (s *Session) Backlog() int {
 	return len(s.responses) + len(s.pending) + s.heldCount + len(s.streams[0].outbox) + s.streams[0].progress.clientUnsent
 }

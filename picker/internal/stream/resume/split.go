@@ -6,14 +6,17 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// eventOverhead is more than an event with its previous value needs besides keys and values.
+// eventOverhead is an upper bound for the encoded size of an event with its previous value, apart from keys and values.
 const eventOverhead = 128
 
-// SplitResponses has each revision sent by itself, as etcd does for a watch that has caught up, and in
-// fragments of about fragmentSize if the watch has asked for that. It is for a client at the other end of a
-// network, whose limit on the size of a message a replay could exceed.
+// SplitResponses makes the session queue each revision in a response of its own, as etcd does for a watch that has caught
+// up. If the watch has asked for fragments, a large revision is further split at about fragmentSize.
+//
+// It is for the clients of the gateway. After a move, etcd sends up to 1,000 missed revisions in one response, which could
+// exceed their limit on the message size.
 func (s *Session) SplitResponses(fragmentSize int) { s.fragmentSize = fragmentSize }
 
+// respondInParts queues a response for the client, split as [Session.SplitResponses] has asked.
 func (s *Session) respondInParts(w *watch, r *pb.WatchResponse) {
 	for s.fragmentSize > 0 {
 		n := s.firstPart(w, r.GetEvents())
@@ -23,7 +26,7 @@ func (s *Session) respondInParts(w *watch, r *pb.WatchResponse) {
 		revision := revisionOf(r.Events[0])
 		part := &pb.WatchResponse{Header: proto.CloneOf(r.GetHeader()), WatchId: r.GetWatchId(), Events: r.Events[:n:n], Fragment: revisionOf(r.Events[n]) == revision}
 		if part.Header != nil {
-			part.Header.Revision = revision // Some clients resume from the header.
+			part.Header.Revision = revision // Some clients resume from the revision in the header, and would skip the other parts.
 		}
 		s.respond(Plain, part)
 		r.Events = r.Events[n:]

@@ -7,47 +7,48 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// Stream is the state that ends with one gRPC stream. Its methods must not be called after Close.
+// Stream is the state of one gRPC stream to a member. Its methods must not be called after Close.
 type Stream struct {
 	session *Session
 	origin  Position // The session's history when the stream was opened.
 
-	// A current subscription is in subs, and in exactly one of the four collections after it. The two
-	// queues can also hold obsolete ones.
+	// subs holds the current subscription of each watch. Each of those is also in exactly one of the four collections that
+	// follow, according to its state. The queues unsent and sent can also hold subscriptions that are no longer current.
 	subs   map[*watch]*subscription
-	unsent []*subscription
-	sent   []*subscription         // Members answer create requests in order.
-	active map[int64]*subscription // By server ID.
-	failed map[*watch]*subscription
+	unsent []*subscription          // Their create requests wait to be sent.
+	sent   []*subscription          // Their create requests are in flight. Members respond to them in this order.
+	active map[int64]*subscription  // The member has them, under these IDs.
+	failed map[*watch]*subscription // The member has rejected, canceled or compacted them.
 
 	peer            peer
-	lastServerID    int64
-	memberRevision  int64 // The member has shown this revision.
-	catchUpRevision int64 // A catch-up read has been made for this revision.
-	holdsRejections bool
-	rejectNewReason string                     // See RefuseNewWatches.
-	keyReads        map[string][]*subscription // The reads that have not been taken yet, by key.
-	outbox          []*pb.WatchRequest         // The requests other than creations.
-	fragments       []*mvccpb.Event            // etcd sends the fragments of a response without anything in between.
+	lastServerID    int64                      // See nextServerID.
+	memberRevision  int64                      // The member has shown that it has reached this revision.
+	catchUpRevision int64                      // The latest revision for which TakeCatchUpRead has returned a read.
+	holdsRejections bool                       // See HoldRejections.
+	rejectNewReason string                     // See RejectNewWatches.
+	keyReads        map[string][]*subscription // The subscriptions whose key read has not been taken yet, by key.
+	outbox          []*pb.WatchRequest         // The requests that wait to be sent, other than create requests.
+	fragments       []*mvccpb.Event            // The events of an unfinished response. etcd sends nothing between its fragments.
 	progress        progress
 }
 
 // subscription is one watch on one stream.
 type subscription struct {
 	watch          *watch
-	resumed        bool  // The session has chosen its start revision.
-	start          int64 // Zero if it begins with its creation.
-	dropBelow      int64 // The client must not get events below this revision from it.
-	requestsBefore int   // How many progress requests were made before the create request.
+	resumed        bool  // The watch was already announced, so the session has chosen the start revision.
+	start          int64 // The start revision in the create request. Zero means after the creation.
+	dropBelow      int64 // Its events below this revision are dropped, because the client has had them.
+	requestsBefore int   // How many progress requests were sent before the create request.
 
-	serverID  int64 // It is noWatch unless the member has the watch.
-	createdAt int64 // The member's revision when it confirmed that.
+	serverID  int64 // The watch's ID at the member, or noWatch while the member does not have it.
+	createdAt int64 // The revision in the member's creation response.
 
-	failure *pb.WatchResponse
-	reading bool // A key read may still cure the failure.
+	failure *pb.WatchResponse // The response with which it has failed, or nil.
+	reading bool              // A key read is under way, which may still let the watch continue.
 }
 
-// completeThrough takes in progress that the client may be told. Another stream must not go back before it.
+// completeThrough records that the watch is complete through a revision, which the client may be told. From then on, no
+// other stream may deliver events from before the start of this subscription.
 func (sub *subscription) completeThrough(revision int64) {
 	sub.watch.completeThrough(revision)
 	sub.watch.earliestStart = max(sub.watch.earliestStart, sub.dropBelow)
@@ -60,7 +61,8 @@ func newStream(s *Session, caughtUp bool) *Stream {
 	}
 }
 
-// Close removes the stream, which must not be the last. The watches that only it has carried end.
+// Close removes the stream from its session, which must have another. A watch that has failed on all remaining streams ends.
+// A progress request of the client that has had no reply is repeated on one of them.
 func (st *Stream) Close() {
 	s := st.session
 	s.streams = slices.DeleteFunc(s.streams, func(other *Stream) bool { return other == st })
@@ -87,7 +89,7 @@ func (st *Stream) TakeRequests() []*pb.WatchRequest {
 
 func (st *Stream) send(r *pb.WatchRequest) { st.outbox = append(st.outbox, r) }
 
-// OnResponse takes a response from the member. It reports false if that belongs to another cluster.
+// OnResponse takes a response from the member. It ignores the response and reports false if that comes from another cluster.
 func (st *Stream) OnResponse(r *pb.WatchResponse) bool {
 	if st.session.history.isForeign(r.GetHeader()) {
 		return false
@@ -112,8 +114,8 @@ func (st *Stream) OnResponse(r *pb.WatchResponse) bool {
 	return true
 }
 
-// joinFragments reports whether r is a whole response now. A broken stream thus never leaves the
-// client with a part of one.
+// joinFragments collects fragments, and reports whether r is now a whole response. The client gets no fragment before the
+// last has arrived, so a stream that breaks never leaves it with part of a revision.
 func (st *Stream) joinFragments(r *pb.WatchResponse) bool {
 	if r.GetFragment() {
 		st.fragments = append(st.fragments, r.GetEvents()...)
@@ -125,7 +127,8 @@ func (st *Stream) joinFragments(r *pb.WatchResponse) bool {
 	return true
 }
 
-// onNews passes on events or a progress notification, unless another stream was faster.
+// onWatchResponse passes on the events or the progress notification of one watch, unless the client already has them from
+// another stream.
 func (st *Stream) onWatchResponse(sub *subscription, r *pb.WatchResponse) {
 	s, w, revision := st.session, sub.watch, r.GetHeader().GetRevision()
 	if events := r.GetEvents(); len(events) > 0 {
@@ -142,7 +145,7 @@ func (st *Stream) onWatchResponse(sub *subscription, r *pb.WatchResponse) {
 	sub.completeThrough(revision)
 	s.deliveredRevision, r.WatchId = max(s.deliveredRevision, revision), w.clientID
 	s.respondInParts(w, r)
-	if len(s.streams) > 1 || sub.leavesGap() { // Otherwise its only subscription is this one, which works.
+	if len(s.streams) > 1 || sub.leavesGap() { // Otherwise the watch has only this subscription, which works.
 		s.reconcile(w)
 	}
 }

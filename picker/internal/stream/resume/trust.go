@@ -24,30 +24,31 @@ func HasReliableProgress(version string) bool {
 	return !v.LessThan(first)
 }
 
-// proxyProbe asks for an empty range. A member refuses it with its ID in the header, and grpc-proxy
-// without one. The proxy forwards Status, but does not support progress requests.
+// proxyProbe is an invalid create request, for an empty range, that tells a member from a grpc-proxy. A member rejects it
+// with its member ID in the header, and the proxy without one. The version cannot tell them apart, because the proxy
+// forwards Status although it does not support progress requests.
 var proxyProbe = &pb.WatchCreateRequest{Key: []byte{1}, RangeEnd: []byte{1}}
 
 // peer is what is known about the other end of a stream.
 type peer struct {
 	probed   bool // The probe has been queued.
-	isEtcd   bool // A creation response has named a member, possibly through grpc-proxy.
+	isEtcd   bool // A creation response has had a member ID, possibly through a grpc-proxy.
 	isMember bool // The probe has shown that no grpc-proxy is in between.
-	reliable bool // See HasReliableProgress.
+	reliable bool // The member's version has reliable progress replies, see HasReliableProgress.
 }
 
-// isTrusted reports whether progress replies never overtake events.
+// isTrusted reports whether the peer supports progress requests, and its replies never overtake events.
 func (p peer) isTrusted() bool { return p.isMember && p.reliable }
 
-// OnReliableVersion tells the stream that its member [HasReliableProgress]. Progress requests begin
-// once the stream is shown to end at that member and not at a proxy.
+// OnReliableVersion tells the stream that its member [HasReliableProgress]. Progress requests begin once the probe has also
+// shown that no grpc-proxy is in between.
 func (st *Stream) OnReliableVersion() {
 	st.peer.reliable = true
 	st.probe()
 	st.requestFirstProgress()
 }
 
-// probe puts the probe before all other creations, once.
+// probe queues the proxyProbe ahead of all other create requests. It does so only once per stream.
 func (st *Stream) probe() {
 	if st.peer.probed {
 		return

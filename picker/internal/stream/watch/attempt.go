@@ -14,29 +14,33 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
-// attempt is one gRPC stream of a watch stream. Its goroutines end with its context.
+// attempt is one of the gRPC streams behind a watch stream. Its goroutines end with its context. The lock of its owner
+// guards every field that changes.
 type attempt struct {
 	owner   *stream
 	ctx     context.Context
 	cancel  context.CancelFunc
-	state   *resume.Stream
-	began   time.Time
-	purpose purpose
-	move    handover.Move
+	state   *resume.Stream // The watches on this gRPC stream, and the requests to send on it.
+	began   time.Time      // When it was decided to open the attempt.
+	purpose purpose        // Why it was opened, if it is a replacement.
+	move    handover.Move  // The move that it belongs to, if it is a replacement.
 
-	stream                *send.Stream // Nil until it is open.
-	opened                time.Time
-	revisionsLearnedSince time.Time // The watches' revisions were learned on streams that were opened then or later.
-	ticker                *time.Timer
-	advice                inflight.Advice
-	adviceSince           time.Time
+	stream *send.Stream // It is nil until the gRPC stream is open.
+	opened time.Time    // When the gRPC stream was opened.
+	// revisionsLearnedSince is when the oldest gRPC stream was opened from which the watches may have their resume
+	// revisions. A restore of the cluster since then would make those revisions invalid.
+	revisionsLearnedSince time.Time
+	ticker                *time.Timer     // It calls tick, which requests progress.
+	advice                inflight.Advice // The policy's latest advice about its member.
+	adviceSince           time.Time       // When that advice last changed.
 	token                 tokenState
 
-	hasResponded     bool
-	sending, reading bool // A goroutine sends its requests, or makes its key reads.
-	stopped          bool
+	hasResponded     bool // The member has sent at least one response.
+	sending, reading bool // The goroutine of sendRequests, or that of readKeys, is running.
+	stopped          bool // It has been canceled, and its responses no longer count.
 }
 
+// newAttempt adds an attempt to the session, which queues the creation of all watches for it. It is not open yet.
 func (s *stream) newAttempt(why purpose, t tokenState) *attempt {
 	a := &attempt{owner: s, state: s.session.Open(), began: time.Now(), purpose: why, token: t}
 	a.ctx, a.cancel = context.WithCancel(s.ctx)
@@ -57,6 +61,7 @@ func (a *attempt) Advise(advice inflight.Advice) {
 	})
 }
 
+// status returns what the rules in move.go need to know about the attempt.
 func (a *attempt) status() attemptStatus {
 	return attemptStatus{
 		advice: a.advice, adviceSince: a.adviceSince, began: a.began, purpose: a.purpose, open: a.stream != nil,
@@ -67,7 +72,7 @@ func (a *attempt) status() attemptStatus {
 
 func (a *attempt) isInUse() bool { return !a.stopped }
 
-// update makes a change, unless the attempt has been stopped.
+// update calls change under the lock of the stream, unless the attempt has been stopped.
 func (a *attempt) update(change func()) {
 	a.owner.update(func() {
 		if a.isInUse() {
@@ -76,6 +81,7 @@ func (a *attempt) update(change func()) {
 	})
 }
 
+// stop ends the attempt's goroutines, but leaves it in the session.
 func (a *attempt) stop() {
 	a.stopped = true
 	a.cancel()
@@ -96,7 +102,7 @@ func (a *attempt) open(config send.StreamConfig) (*send.Stream, error) {
 	return send.OpenStream(a.ctx, config)
 }
 
-// run opens and serves a replacement.
+// run is the goroutine of a replacement. After the pause, it opens the gRPC stream and serves it.
 func (a *attempt) run(pause time.Duration, config send.StreamConfig) {
 	send.Sleep(a.ctx, pause)
 	opened, err := a.open(config)
@@ -107,11 +113,12 @@ func (a *attempt) run(pause time.Duration, config send.StreamConfig) {
 	a.serve(opened)
 }
 
-// serve passes responses to the session until the stream ends.
+// serve starts the ticker, and passes the responses of the gRPC stream to the session until that stream ends.
 func (a *attempt) serve(opened *send.Stream) {
 	a.update(func() {
 		a.stream, a.opened, a.owner.latestOpen = opened, time.Now(), opened
-		// Streams that were opened together tick apart, so that one can spare the others their requests.
+		// The first tick comes at a random time, so that streams which were opened together do not tick together. A progress
+		// reply on one of them can then save the others their requests.
 		first := a.state.Tick(a.opened, 0)
 		a.ticker = time.AfterFunc(first-rand.N(first/2), func() { a.update(a.tick) })
 	})
@@ -119,13 +126,15 @@ func (a *attempt) serve(opened *send.Stream) {
 	a.update(func() { a.owner.onEnd(a, err) })
 }
 
+// receive reads responses until the gRPC stream fails, and returns the error. Before it delivers the first one, it makes
+// sure that the member has the history that the watches have seen.
 func (a *attempt) receive(opened *send.Stream) error {
 	for verified := false; ; {
 		r := &pb.WatchResponse{}
 		if err := opened.RecvMsg(r); err != nil {
 			return err
 		}
-		if !verified && r.GetHeader().GetClusterId() != 0 { // grpc-proxy makes up headers without one.
+		if !verified && r.GetHeader().GetClusterId() != 0 { // grpc-proxy creates some headers itself, without a cluster ID.
 			verified = a.verifyHistory(opened, r)
 		}
 		a.owner.client.beforeResponse(a, opened, r)
@@ -139,21 +148,23 @@ func (a *attempt) receive(opened *send.Stream) error {
 	}
 }
 
-// awaitRoom leaves the next response to gRPC's flow control until the client has read enough.
+// awaitRoom waits, with the lock released, until the client has read enough of its backlog. gRPC's flow control holds the
+// member back meanwhile.
 func (a *attempt) awaitRoom() {
 	for a.isInUse() && a.owner.isBacklogged() {
 		a.owner.hasRoom.Wait()
 	}
 }
 
-// deliver passes a response to the session.
+// deliver passes a response to the session. continues is false if the response is from another cluster, and backlogged is
+// true if the client has to read before another one is received.
 func (a *attempt) deliver(opened *send.Stream, r *pb.WatchResponse) (continues, backlogged bool) {
 	a.update(func() {
 		a.hasResponded = true
 		switch {
-		case r.GetCreated() && r.GetCanceled():
+		case r.GetCreated() && r.GetCanceled(): // The member has rejected a create request.
 			continues = a.owner.client.onRejection(a, r, a.state.NextCreation())
-		case r.GetCreated() && !a.token.accepted:
+		case r.GetCreated() && !a.token.accepted: // It has created the first watch on this attempt.
 			a.token.accepted, a.token.rejectedBy = true, nil
 			a.startVersionCheck(opened, r.GetHeader().GetMemberId())
 			fallthrough
@@ -168,6 +179,7 @@ func (a *attempt) deliver(opened *send.Stream, r *pb.WatchResponse) (continues, 
 	return continues, backlogged
 }
 
+// tick does the attempt's periodic work: it has the session request progress, and looks for a stale token.
 func (a *attempt) tick() {
 	now := time.Now()
 	a.ticker.Reset(a.state.Tick(now, a.stream.MemberRevision(now)))
@@ -177,7 +189,8 @@ func (a *attempt) tick() {
 	a.checkForStaleToken(now)
 }
 
-// startIO starts the goroutines that the session has work for. The receiver may be nil.
+// startIO starts a goroutine for the requests and one for the key reads that the session has queued, unless they are
+// running. The receiver may be nil.
 func (a *attempt) startIO() {
 	if a == nil || a.stream == nil {
 		return
@@ -194,7 +207,8 @@ func (a *attempt) startIO() {
 	}
 }
 
-// sendRequests is the only sender on the stream, so flow control never blocks the receiver.
+// sendRequests sends the queued requests until there are none. Sending has its own goroutine, so that flow control never
+// blocks the one that receives.
 func (a *attempt) sendRequests(opened *send.Stream) {
 	for {
 		var requests []*pb.WatchRequest

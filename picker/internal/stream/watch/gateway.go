@@ -14,24 +14,30 @@ import (
 )
 
 const (
-	// lastProgressWait is how much longer than for a read a gateway that shuts down waits for a last progress reply.
+	// lastProgressWait is how long a gateway that is shutting down waits for the reply to its last progress request.
 	lastProgressWait = 300 * time.Millisecond
-	// maxHandOverWait limits both. The gateway closes its connections about 100 ms later.
+	// maxShutdownWait limits the whole of endAtShutdown. The gateway closes its connections about 100 ms later.
 	maxShutdownWait = 800 * time.Millisecond
 
-	// maxFragment is well below the 4 MiB that gRPC clients accept by default.
+	// maxFragment is the size of the fragments for a watch that has asked for them. It is well below the 4 MiB that gRPC
+	// clients accept by default.
 	maxFragment = 1 << 20
-	// maxRequestBacklog stops the requests of a client that does not read the answers.
+	// maxRequestBacklog is how many messages may be queued for a client before its further requests have to wait. It bounds
+	// the memory for a client that sends requests but does not read the responses.
 	maxRequestBacklog = 1024
 )
 
-// gatewayClient is a client of the gateway. The gateway cannot log in for it, and may stop before it does.
+// gatewayClient is the [client] for a watch stream that the gateway forwards. It differs from [clientv3] in two ways: the
+// gateway cannot log in for it, and the gateway can shut down while the client keeps running. In both cases the stream ends,
+// after the client has been told from where to resume.
 type gatewayClient struct {
 	stream *stream
 	caller send.Caller
-	user   string // Whose token it has sent, if that is known.
+	user   string // The user whose token the stream carries, or empty if that is not known.
 }
 
+// openForGateway opens a watch stream for a client of the gateway. open makes its first gRPC stream, and reopen the
+// replacements.
 func openForGateway(ctx context.Context, conn grpc.ClientConnInterface, open, reopen send.Opener, caller send.Caller) (*stream, error) {
 	s := newStream(ctx, conn, reopen)
 	g := &gatewayClient{stream: s, caller: caller, user: caller.UserOf(token.Of(ctx))}
@@ -47,6 +53,8 @@ func openForGateway(ctx context.Context, conn grpc.ClientConnInterface, open, re
 
 func (g *gatewayClient) isClientv3() bool { return compat.IsForwardedClientv3(g.stream.ctx) }
 
+// beforeRequest waits while the client's backlog is full. It then records the newest revision that any client of the gateway
+// has seen, so that a new watch does not report writes which this client already knows as past.
 func (g *gatewayClient) beforeRequest() {
 	s := g.stream
 	for s.err == nil && s.session.Backlog() >= maxRequestBacklog {
@@ -55,7 +63,8 @@ func (g *gatewayClient) beforeRequest() {
 	s.session.NotBefore(s.latestOpen.NewestRevision())
 }
 
-// beforeResponse holds back the creation of a watch while its member is behind what the client has seen.
+// beforeResponse delays the creation response of a new watch while the member lags behind the revision that the client has
+// seen. A linearizable read returns when the member has caught up.
 func (g *gatewayClient) beforeResponse(a *attempt, opened *send.Stream, r *pb.WatchResponse) {
 	if !r.GetCreated() {
 		return
@@ -68,23 +77,26 @@ func (g *gatewayClient) beforeResponse(a *attempt, opened *send.Stream, r *pb.Wa
 	ctx, cancel := context.WithTimeout(a.ctx, catchUpTimeout)
 	defer cancel()
 	sameMember, _ := opened.SameMember()
-	caughtUp, _ := pb.NewKVClient(a.owner.conn).Range(ctx, read, sameMember) // Without it, the watch begins early.
+	caughtUp, _ := pb.NewKVClient(a.owner.conn).Range(ctx, read, sameMember) // After an error, the watch begins too early.
 	a.update(func() { a.state.OnCatchUpRead(r, caughtUp) })
 }
 
-// onStaleToken leaves the login to the client.
+// onStaleToken ends the stream, because only the client can log in.
 func (g *gatewayClient) onStaleToken(a *attempt) {
 	if s := g.stream; a == s.Current && token.Of(s.ctx) != "" {
 		s.fail(errResumeInClient)
 	}
 }
 
-// prepareReplacement lets the client hear that no member is connected. clientv3 would not tell its application, but
-// only resume its watches from older revisions than ours.
+// prepareReplacement makes the replacement fail if no member can be reached, so that the client learns of the outage. A
+// clientv3 keeps waiting instead. It would not tell its application, but only resume its watches from older revisions than
+// ours.
 func (g *gatewayClient) prepareReplacement() send.Options {
 	return send.Options{FailWithoutMembers: !g.isClientv3()}
 }
 
+// receive returns the session's next response. In place of a rejection that only the client can overcome, it ends the
+// stream.
 func (g *gatewayClient) receive(message *pb.WatchResponse) error {
 	for {
 		r, err := g.stream.nextResponse()
@@ -95,7 +107,8 @@ func (g *gatewayClient) receive(message *pb.WatchResponse) error {
 			fill(message, r.WatchResponse)
 			return nil
 		}
-		// The client does that on a new stream. It first learns where to resume each watch, also this one.
+		// The client creates the watch again on its next stream. Before this one ends, it gets a progress notification for
+		// each watch, including the rejected one.
 		if g.stream.update(g.endWithProgress); r.Progress != nil {
 			fill(message, r.Progress)
 			return nil
@@ -103,6 +116,8 @@ func (g *gatewayClient) receive(message *pb.WatchResponse) error {
 	}
 }
 
+// onRejection opens a replacement if the token was at fault, and another member or a newer token may succeed. The rejection
+// is held back until that has tried.
 func (g *gatewayClient) onRejection(a *attempt, r *pb.WatchResponse, of resume.Creation) (sameCluster bool) {
 	s := a.owner
 	if tokenFault(r) == token.NotAtFault || of == resume.Unwanted {
@@ -116,7 +131,7 @@ func (g *gatewayClient) onRejection(a *attempt, r *pb.WatchResponse, of resume.C
 		}
 		return a.state.OnResponse(r)
 	}
-	a.state.HoldRejections(true) // The replacement has the last word.
+	a.state.HoldRejections(true) // Only a rejection by the replacement is final.
 	if sameCluster = a.state.OnResponse(r); sameCluster && isNewest {
 		s.openReplacement(forToken, next)
 	}
@@ -126,14 +141,18 @@ func (g *gatewayClient) onRejection(a *attempt, r *pb.WatchResponse, of resume.C
 	return sameCluster
 }
 
-// newerToken stands for the client's own. It can be another caller's, so it creates no new watch.
+// newerToken is a token that an attempt carries in place of the client's expired one. It comes from a later login of the
+// same user on the same connection. That login can be another caller's, so the token only moves existing watches and creates
+// no new one.
 type newerToken struct {
 	value     string
-	rejection string // Why the members have refused the token before it. New watches are told that.
+	rejection string // Why the members have rejected the previous token. A new watch is rejected with this reason.
 }
 
-// nextToken tries a token at each member once. After that, the watches that etcd has allowed before may move
-// with a newer token of the same user, from a login on the same connection.
+// nextToken returns the token for the next attempt after a rejection, and whether there is any left to try.
+//
+// A member that has restarted has forgotten the simple tokens, so the same token is first tried once at each other member.
+// After that, the watches that etcd has already allowed may move with a [newerToken].
 func (g *gatewayClient) nextToken(a *attempt, rejection *pb.WatchResponse, of resume.Creation) (_ tokenState, exists bool) {
 	isForNewWatch := of == resume.New || a.token.isForNewWatch && a != a.owner.Current
 	if tokenFault(rejection) == token.Unknown {
@@ -145,7 +164,8 @@ func (g *gatewayClient) nextToken(a *attempt, rejection *pb.WatchResponse, of re
 	return tokenState{newer: &newerToken{newest, rejection.GetCancelReason()}}, !isForNewWatch && newest != "" && newest != token.Of(a.ctx)
 }
 
-// clientLogin relies on clientv3 resuming its watches, and logging in before each stream unless it was given a token.
+// clientLogin estimates whether the client would recover if its stream ended. clientv3 resumes its watches, and logs in
+// before each stream unless it was configured with a fixed token. Other clients may do neither.
 func (g *gatewayClient) clientLogin() clientLogin {
 	switch {
 	case !g.isClientv3():
@@ -153,11 +173,12 @@ func (g *gatewayClient) clientLogin() clientLogin {
 	case g.caller.CanLogIn():
 		return loginCertain
 	}
-	return loginPossible // It may use several gateways.
+	return loginPossible // It has not logged in through this gateway, but may have through another.
 }
 
-// isForClientToRecreate reports whether the client should create a watch again that we could not. Only it can
-// log in, and clientv3 reports the reason of a refusal only if it has sent the request itself.
+// isForClientToRecreate reports whether a response rejects a watch that the client should create again by itself. That helps
+// in two cases: only the client can log in, and clientv3 reports the reason for a rejection only if it has sent the request
+// itself.
 func (g *gatewayClient) isForClientToRecreate(r resume.Response) bool {
 	isForToken := r.GetCanceled() && tokenFault(r.WatchResponse) != token.NotAtFault
 	if r.Kind == resume.Rejection {
@@ -166,8 +187,8 @@ func (g *gatewayClient) isForClientToRecreate(r resume.Response) bool {
 	return isForToken && g.movedWithNewerToken()
 }
 
-// hasSparedALogin reports whether the stream has failed over with a newer token. On a connection of its own, the
-// client would have logged in for another stream, on which it could create new watches.
+// movedWithNewerToken reports whether the stream of a client that can log in has failed over with a [newerToken], and so
+// rejects new watches. With a direct connection, that client would have logged in for a new stream, and could create them.
 func (g *gatewayClient) movedWithNewerToken() bool {
 	s := g.stream
 	s.mu.Lock()
@@ -175,15 +196,16 @@ func (g *gatewayClient) movedWithNewerToken() bool {
 	return s.newest().token.newer != nil && g.clientLogin() == loginCertain
 }
 
-// handOver ends the stream after it has told the client where to resume each watch. The last revision
-// that the client knows of a quiet watch may be compacted.
+// endWithProgress ends the stream after a progress notification for each watch that has advanced. Without those, the client
+// would resume a quiet watch from its last event, whose revision may be compacted.
 func (g *gatewayClient) endWithProgress() {
 	g.stream.session.ReportProgress()
 	g.stream.fail(errResumeInClient)
 }
 
-// handOverAtShutdown lets the client resume at the next gateway from the current revision, unless its own will do.
-// An application that has not asked for progress may not expect a response without events.
+// endAtShutdown prepares the client for resuming at the next gateway. It reads at the oldest revision from which the client
+// would resume by itself. Only if that fails, as after a compaction, does the stream end with progress notifications,
+// because an application that has not asked for them may not expect a response without events.
 func (g *gatewayClient) endAtShutdown() {
 	s := g.stream
 	var check *pb.RangeRequest

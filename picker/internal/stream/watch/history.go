@@ -15,19 +15,23 @@ import (
 )
 
 const (
-	// minRestoreTime is less than the restore of any cluster takes.
+	// minRestoreTime is less than the time that it takes to restore any cluster from a snapshot and restart it.
 	minRestoreTime = time.Second
-	// catchUpTimeout is how long responses wait for a linearizable read at their member. One that takes
-	// longer has probably no quorum, but still serves the history that it has.
+	// catchUpTimeout is how long watch responses wait for a linearizable read at their member. A member that takes longer
+	// has probably no quorum, but can still serve the history that it has.
 	catchUpTimeout = time.Second
-	// keyReadConcurrency limits the reads in flight that bridge a compaction.
+	// keyReadConcurrency limits the calls that readKeys has in flight, and keyReadTimeout the time for all of them.
 	keyReadConcurrency = 64
 	keyReadTimeout     = 10 * time.Second
 )
 
-// verifyHistory makes sure that the member still has the history that the watches have seen, given its
-// first response. Only a linearizable read tells a restored member from one that lags. If that takes long,
-// the stream goes on meanwhile: without a quorum, the member has no new revisions to tell.
+// verifyHistory makes sure that the member has the history that the watches have seen, given its first response. If the
+// cluster has been restored or replaced instead, the attempt ends. It returns false if the next response has to be verified
+// again.
+//
+// A header with an older revision can also come from a member that only lags, and a linearizable read tells the two apart.
+// If that read takes longer than catchUpTimeout, the responses are delivered while it continues. That is safe, because a
+// member without a quorum has no new revisions to send.
 func (a *attempt) verifyHistory(opened *send.Stream, first *pb.WatchResponse) (done bool) {
 	origin := a.state.Origin()
 	var keptRunning bool
@@ -36,7 +40,7 @@ func (a *attempt) verifyHistory(opened *send.Stream, first *pb.WatchResponse) (d
 	case origin.LeadsTo(first.GetHeader(), keptRunning):
 		return true
 	case keptRunning && tokenFault(first) != token.NotAtFault:
-		return false // The member would refuse the read too, and the refusal tells nothing of its history.
+		return false // The member would reject the read too, and a rejected token says nothing about its history.
 	}
 	wait, verified := context.WithTimeout(a.ctx, catchUpTimeout)
 	defer verified()
@@ -57,7 +61,8 @@ func (a *attempt) verifyHistory(opened *send.Stream, first *pb.WatchResponse) (d
 	return true
 }
 
-// readAtMember repeats a read for as long as the member of the stream is unavailable.
+// readAtMember makes a read at the member of a gRPC stream, and returns its header. It retries while that member is
+// unavailable.
 func (a *attempt) readAtMember(opened *send.Stream, read *pb.RangeRequest) (*pb.ResponseHeader, error) {
 	sameMember, _ := opened.SameMember()
 	for {
@@ -68,13 +73,15 @@ func (a *attempt) readAtMember(opened *send.Stream, read *pb.RangeRequest) (*pb.
 	}
 }
 
-// clusterKeptRunning reports whether the cluster has certainly not been restored since the watches' revisions were learned.
+// clusterKeptRunning reports whether the cluster has certainly not been restored since the watches got their revisions. That
+// is so if the client has been connected to some healthy member throughout, because a restore stops all of them.
 func (a *attempt) clusterKeptRunning(opened *send.Stream) bool {
 	since := opened.RunningSince()
 	return since != nil && since.Sub(a.revisionsLearnedSince) < minRestoreTime
 }
 
-// readKeys lets compacted watches continue if their keys have not changed.
+// readKeys reads the keys of the watches that the member has reported as compacted. The session lets such a watch continue
+// if its key has not changed.
 func (a *attempt) readKeys(opened *send.Stream, reads []resume.KeyRead) {
 	sameMember, _ := opened.SameMember()
 	var group errgroup.Group
@@ -83,7 +90,7 @@ func (a *attempt) readKeys(opened *send.Stream, reads []resume.KeyRead) {
 	defer cancel()
 	for _, read := range reads {
 		group.Go(func() error {
-			r, _ := pb.NewKVClient(a.owner.conn).Range(ctx, read.Request, sameMember) // Without it, the compaction stands.
+			r, _ := pb.NewKVClient(a.owner.conn).Range(ctx, read.Request, sameMember) // After an error, the watch stays compacted.
 			a.update(func() { a.state.OnKeyRead(read, r, a.clusterKeptRunning(opened)) })
 			return nil
 		})

@@ -1,9 +1,27 @@
-// Package watch keeps a watch stream alive across members. It does the I/O for package resume.
+// Package watch moves a watch stream to another member, so that its watches neither miss nor repeat an event. Package
+// handover explains attempts and replacements. This package does the I/O, and package resume keeps track of the watches.
 //
-// A stream is replaced make-before-break: the old gRPC stream keeps delivering until its replacement
-// carries all watches. move.go decides when to open, promote and drop a replacement, stream.go applies
-// that, and attempt.go drives one gRPC stream. clientv3.go and gateway.go have what depends on the reader of the stream,
-// such as how it gets a new token. One lock per stream guards all of its state, and nothing that blocks runs under it.
+// A failover goes like this:
+//
+//  1. The policy finds the member suspect, and calls Advise on the current attempt.
+//  2. planWithoutReplacement decides on a replacement, which the policy places on another member.
+//  3. The session creates each watch there, from the last revision through which that watch is known to be complete.
+//  4. While both attempts are open, the session takes each event from the one that has it first.
+//  5. A progress reply shows that the replacement has caught up, and planWithReplacement promotes it.
+//
+// The files are:
+//
+//	interceptor.go  which callers get a stream that moves
+//	stream.go       the stream that the client sees, which carries out the decisions of move.go
+//	move.go         when to open, promote and drop a replacement
+//	attempt.go      the goroutines of one gRPC stream
+//	clientv3.go     what is special if the client is clientv3 in this process
+//	gateway.go      what is special if it is a client of the gateway
+//	token.go        when a rejected watch calls for a new token
+//	history.go      the reads that detect a restored cluster, or let a compacted watch continue
+//	version.go      the call that finds out whether the member's progress replies are reliable
+//
+// One lock per stream guards all of its state, and nothing that blocks runs under it.
 package watch
 
 import (
@@ -21,21 +39,23 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/stream/download"
 )
 
-// Interceptor is what the watch streams of one client share.
+// Interceptor opens the watch streams of one client, and holds the state that they share. The zero value is ready for use.
 type Interceptor struct {
 	rejections tokenRejections
 }
 
-// Intercept is the grpc.StreamClientInterceptor for watch streams.
+// Intercept is the grpc.StreamClientInterceptor for watch streams. The streams of clientv3's Watcher and of the gateway's
+// clients move by themselves. Any other caller gets a plain stream, which the policy ends when its member fails.
 func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	// compat.LogIn only pretends to open a stream, because clientv3 logs in before it does.
 	if desc == compat.LoginOnly {
 		return compat.LoggedIn(ctx), nil
 	}
 	opener := func(opts ...grpc.CallOption) send.Opener {
 		return func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) }
 	}
-	// etcd sends in one message what the watch has missed, and the application's limit on the size was
-	// not meant for that. Fragments would not do: they can have 2 MiB.
+	// On a replacement, etcd sends all events that a watch has missed in one message. The application's limit on the message
+	// size was not chosen for that, so it is lifted. Asking for fragments would not do, because they can have 2 MiB.
 	reopen := opener(append(slices.Clip(opts), grpc.MaxCallRecvMsgSize(math.MaxInt32))...)
 	switch caller := send.CallerOf(opts); {
 	case caller != nil:
@@ -52,14 +72,16 @@ func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *
 	return &rawStream{Stream: s, rejections: &w.rejections}, nil
 }
 
-// staying leaves a stream on its member, as the official client does. If we ended it, clientv3 would resume its
-// watches from revisions that may be compacted.
+// immobile is an inflight.Mover that ignores all advice, so that its stream stays on its member as with the official client.
+// It is for a release of clientv3 with which watches cannot move. If the policy ended the stream instead, clientv3 would
+// resume its watches from revisions that may be compacted.
 type immobile struct{}
 
 // Advise implements inflight.Mover.
 func (immobile) Advise(inflight.Advice) {}
 
-// rawStream is a watch stream that its caller resumes. It ends if its member does not know a new token yet.
+// rawStream is a watch stream whose caller resumes the watches itself. If the member rejects a token that it may not know
+// yet, the stream fails as unavailable, so that the caller tries again.
 type rawStream struct {
 	*send.Stream
 	rejections *tokenRejections

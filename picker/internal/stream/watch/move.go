@@ -7,17 +7,19 @@ import (
 )
 
 const (
-	// maxEjectedStay is how long a stream stays on an ejected member for the sake of a watch that no other
-	// member can serve. The official client would wait for ever, but the application has to learn of the
-	// loss at some point. The other watches are served by the replacement meanwhile.
+	// maxEjectedStay is how long a stream stays on an ejected member for the sake of a watch that no other member can serve,
+	// such as one whose revision is compacted there. The replacement serves the other watches meanwhile. The official client
+	// would wait forever, but the application has to learn of the loss at some point.
 	maxEjectedStay = 30 * time.Second
-	// maxStayForToken replaces it if the client of the gateway may save its watches by logging in again. It
-	// outlasts the stalls that clients which cannot do that should survive.
+	// maxStayForToken applies instead if the token is the obstacle, and the gateway's client might log in again when its
+	// stream ends. In case it cannot, the time is still long enough for a stalled member to recover.
 	maxStayForToken = 10 * time.Second
-	// An optional replacement gets optionalLifetime to catch up, and the next one waits for optionalInterval.
-	// Together with maxHarmlessReplay, that keeps suspicions from adding to an overload.
+	// A replacement is *optional* if the current member is only suspect or silent, or if the stream is placed again to
+	// spread the load. It is dropped unless it catches up within optionalLifetime, and the next one waits for
+	// optionalInterval. An overloaded cluster makes members suspect, and these limits keep the replacements from adding to
+	// the load.
 	optionalLifetime, optionalInterval = 5 * time.Second, 15 * time.Second
-	// maxHarmlessReplay is how many revisions an optional replacement may make its member scan.
+	// maxOptionalReplay is the most revisions that a member may have to scan for an optional replacement.
 	maxOptionalReplay = 10_000
 )
 
@@ -25,9 +27,9 @@ const (
 type purpose int
 
 const (
-	forAdvice purpose = iota // The policy has asked for it, or the stream has broken.
-	forStall                 // The member passes its checks, but does not answer on this stream.
-	forToken
+	forAdvice purpose = iota // The policy has advised it, or the current gRPC stream has broken.
+	forStall                 // The member passes its checks, but does not reply to a progress request on this stream.
+	forToken                 // A member has rejected the token of an earlier attempt.
 )
 
 // clientLogin says whether the client of the gateway would log in and resume its watches if its stream ended.
@@ -39,44 +41,48 @@ const (
 	loginCertain
 )
 
-// move is what to do about the replacement of a stream.
+// action is what to do next about the replacement of a stream.
 type action int
 
 const (
-	wait         action = iota
-	open                // Open one, in place of any that there is.
-	openOptional        // Open one if that is cheap.
-	promote             // End the current stream.
-	drop
+	wait         action = iota // Do nothing.
+	open                       // Open a replacement, in place of any that there is.
+	openOptional               // Open a replacement if the member would not have to scan much history for it.
+	promote                    // Continue on the replacement, and close the current attempt.
+	drop                       // Close the replacement.
 )
 
-// standing is what the rules know about one gRPC stream.
+// attemptStatus is what the rules in this file know about one attempt. The rules are pure functions of it and of the time.
 type attemptStatus struct {
-	advice      inflight.Advice
-	adviceSince time.Time // When the advice last changed.
-	began       time.Time
+	advice      inflight.Advice // The policy's latest advice about its member.
+	adviceSince time.Time       // When that advice last changed.
+	began       time.Time       // When it was decided to open the attempt.
 	purpose     purpose
-	open        bool
-	complete    bool // It is open, carries all watches and has caught up.
-	stalled     bool
+	open        bool // Its gRPC stream is open.
+	complete    bool // It is open, carries all watches and has caught up with their history.
+	stalled     bool // Its member has sent nothing for a whole tick after a progress request.
 
-	backlogged  bool        // The client does not read what it has been sent.
-	clientLogin clientLogin // It is set once the token is refused everywhere.
+	backlogged  bool        // The client has not read the responses that are queued for it.
+	clientLogin clientLogin // It is set once every member has rejected the token.
 }
 
+// mustMove reports whether the attempt's member is draining, ejected or removed, or its connection is being replaced.
 func (s attemptStatus) mustMove() bool { return s.advice >= inflight.Leave }
 
+// mayMove reports whether there is a reason for at least an optional replacement.
 func (s attemptStatus) mayMove() bool { return s.advice != inflight.Stay || s.stalled }
 
-// patience is how long the predecessor of an incomplete replacement may stay on an ejected member.
+// ejectedStayLimit returns how long the current attempt may stay on an ejected member while s, its replacement, is
+// incomplete.
 func (s attemptStatus) ejectedStayLimit() time.Duration {
 	return [...]time.Duration{loginUnlikely: maxEjectedStay, loginPossible: maxStayForToken, loginCertain: 0}[s.clientLogin]
 }
 
-// optionalMoves says when optional replacements were last considered. Spreading is kept apart, so that it
-// does not delay the next failover.
+// optionalMoves holds when an optional replacement was last considered, for each of the two kinds of reason. They are kept
+// apart so that spreading the load does not delay the next failover.
 type optionalMoves struct{ spreading, suspicion time.Time }
 
+// latest returns the field for the reason that the current attempt has.
 func (o *optionalMoves) latest(current attemptStatus) *time.Time {
 	if current.advice == inflight.Spread {
 		return &o.spreading
@@ -84,11 +90,11 @@ func (o *optionalMoves) latest(current attemptStatus) *time.Time {
 	return &o.suspicion
 }
 
-// planWithout decides while there is no replacement.
+// planWithoutReplacement decides whether to open a replacement for a stream that has none.
 func planWithoutReplacement(now time.Time, current attemptStatus, optional optionalMoves) action {
 	switch {
 	case current.backlogged:
-		return wait // etcd would send the backlog again, and the client would be no further.
+		return wait // A replacement would only make etcd send the backlog a second time.
 	case current.mustMove():
 		return open
 	case current.mayMove() && now.Sub(*optional.latest(current)) >= optionalInterval:
@@ -97,11 +103,12 @@ func planWithoutReplacement(now time.Time, current attemptStatus, optional optio
 	return wait
 }
 
-// planWith decides the race between a stream and its replacement.
+// planWithReplacement decides what becomes of next, the replacement of the current attempt. It is promoted when it is
+// complete, and dropped when it is no longer useful. If its own member fails, another one is opened.
 func planWithReplacement(now time.Time, current, next attemptStatus) action {
 	stillUseful := (current.mayMove() || next.purpose == forToken) && now.Sub(next.began) < optionalLifetime
 	needed := current.mustMove() || !current.complete
-	// Without a member that is known to work, such a replacement never opens.
+	// A replacement for a stall waits until some member passes its checks, so it may never open.
 	awaitsMember := next.purpose == forStall && !next.open
 	switch {
 	case next.mustMove() && needed, awaitsMember && current.mustMove():

@@ -24,59 +24,60 @@ import (
 )
 
 const (
-	// The pause before a stream is opened grows as clientv3's does, while they follow each other within a second.
+	// These bound the backoff before a replacement is opened. It grows with each attempt of one move, as clientv3's does.
 	minReopenPause, maxReopenPause = time.Millisecond, 100 * time.Millisecond
-	// Responses are read ahead until there are so many, or their events have this size. After that, gRPC's
-	// flow control takes over.
+	// Responses are read ahead of the client until maxUndelivered are queued, or until their events have
+	// maxUndeliveredBytes. After that, gRPC's flow control holds the member back.
 	maxUndelivered, maxUndeliveredBytes = 16, 256 << 10
 )
 
-// errResumeInClient makes clientv3 resume the watches itself, from the last events that it saw.
+// errResumeInClient ends a stream in a way that makes clientv3 open a new one, and resume each watch after its last event.
 var errResumeInClient = status.Error(codes.Unavailable, "quorumwise: the watch stream must be reopened")
 
-// client is what depends on who reads a stream: clientv3 in this process, or a client of the gateway.
-// Its methods are called under the lock of the stream, unless they say otherwise.
+// client is the part of a stream's behavior that depends on who reads it: [clientv3] in this process, or a [gatewayClient].
+// Its methods are called under the lock of the stream, unless their comments say otherwise.
 type client interface {
-	// beforeRequest may wait until the stream can take a request.
+	// beforeRequest is called before the session gets a request of the client. It may wait for room.
 	beforeRequest()
-	// beforeResponse may hold a response back from the session. It is called without the lock.
+	// beforeResponse is called, without the lock, before the session gets a response of the member. It may delay that.
 	beforeResponse(a *attempt, opened *send.Stream, r *pb.WatchResponse)
-	// onRefusal passes a refusal to the session, and keeps it from the client while another stream may help.
+	// onRejection passes the member's rejection of a create request to the session, and returns the result of
+	// [resume.Stream.OnResponse]. It keeps the rejection from the client while an attempt with another token may succeed.
 	onRejection(a *attempt, r *pb.WatchResponse, of resume.Creation) (sameCluster bool)
-	// onStaleToken is for a new stream that is not answered, probably because of its token.
+	// onStaleToken is called when a new attempt gets no response, probably because of its token.
 	onStaleToken(a *attempt)
 	// prepareReplacement returns the options for a replacement that is about to be opened.
 	prepareReplacement() send.Options
-	// receive waits for the next message. It is called without the lock.
+	// receive waits for the next message for the client. It is called without the lock.
 	receive(message *pb.WatchResponse) error
 }
 
-// stream is what the client takes for one watch stream.
+// stream is the grpc.ClientStream that the client gets. It stays the same while the attempts behind it change.
 type stream struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
-	conn    grpc.ClientConnInterface // Calls on it pass clientv3's interceptors, which renew the token.
-	reopen  send.Opener
+	conn    grpc.ClientConnInterface // The channel, for our own reads. They pass clientv3's interceptors, which renew the token.
+	reopen  send.Opener              // It opens the gRPC stream of a replacement.
 	began   time.Time
 	client  client
-	running sync.WaitGroup // RecvMsg waits for it before it fails.
+	running sync.WaitGroup // It counts the goroutines of the attempts. RecvMsg waits for them before it fails.
 
-	mu       sync.Mutex // Guards the following, and the fields of all attempts.
-	readable sync.Cond  // There is a response or an error.
-	hasRoom  sync.Cond  // There is room for a message, or an attempt has been closed.
-	session  *resume.Session
-	err      error
+	mu       sync.Mutex      // Guards the following fields, and those of all attempts.
+	readable sync.Cond       // It is signaled when the client has a response or an error to read.
+	hasRoom  sync.Cond       // It is signaled when a queue has become shorter, or an attempt has been stopped.
+	session  *resume.Session // The watches, and the responses that are queued for the client.
+	err      error           // Why the stream has ended, or nil.
 
-	halfClosed bool
+	halfClosed bool // The client has called CloseSend.
 
 	handover.Pair[*attempt]
-	latestOpen    *send.Stream // For the header and trailer.
+	latestOpen    *send.Stream // The gRPC stream that was opened last, which provides the header and the trailer.
 	optionalMoves optionalMoves
-	latestMove    handover.Move
+	latestMove    handover.Move // That of the newest replacement.
 	reopenBackoff backoff.BackOff
 }
 
-// newStream returns a stream that still needs its client, and then has to be started.
+// newStream returns a stream that is not open yet. The caller has to set its client, and then call start.
 func newStream(ctx context.Context, conn grpc.ClientConnInterface, reopen send.Opener) *stream {
 	s := &stream{
 		conn: conn, reopen: reopen, began: time.Now(), session: resume.NewSession(),
@@ -100,20 +101,22 @@ func (s *stream) start(config send.StreamConfig) error {
 		s.latestOpen = opened
 		s.running.Go(func() { first.serve(opened) })
 	})
-	// A receiver that waits for the client would not notice the end of the context.
+	// A goroutine in awaitRoom does not watch the context, so the end of the context has to fail the stream.
 	context.AfterFunc(s.ctx, func() { s.update(func() { s.fail(status.FromContextError(s.ctx.Err()).Err()) }) })
 	return nil
 }
 
-// isBacklogged reports whether no further response is to be read ahead.
+// isBacklogged reports whether so much is queued for the client that no further response is to be read ahead.
 func (s *stream) isBacklogged() bool {
 	return s.session.Undelivered() >= maxUndelivered || s.session.UndeliveredBytes() >= maxUndeliveredBytes
 }
 
-// isExhausted reports whether nothing can arrive any more. etcd would keep such a stream, but it has no limit on their number.
+// isExhausted reports whether the stream is half-closed and has no watch left, so that nothing can arrive any more. It is
+// then ended. etcd would keep it open, but unlike etcd the gateway limits the number of streams.
 func (s *stream) isExhausted() bool { return s.halfClosed && !s.session.HasWatches() }
 
-// update changes the state under the lock, and starts whatever follows from that.
+// update calls change under the lock, unless the stream has ended. It then does whatever follows from the new state: it
+// moves the stream, starts sending, and wakes the client. Every event goes through it.
 func (s *stream) update(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,10 +134,10 @@ func (s *stream) update(change func()) {
 	}
 }
 
-// move carries out one decision, and reports whether there was one.
+// takeAction asks the rules in move.go for the next action and carries it out. It reports false if there is none.
 func (s *stream) takeAction() bool {
 	if s.Replacement == nil && s.Current.advice == inflight.Stay && !s.Current.state.Stalled() {
-		return false // This is the path of nearly every event.
+		return false // Nearly every event takes this path, which avoids reading the clock.
 	}
 	now, current := time.Now(), s.Current.status()
 	decision := planWithoutReplacement(now, current, s.optionalMoves)
@@ -164,10 +167,11 @@ func optionalPurpose(current attemptStatus) purpose {
 	return forAdvice
 }
 
+// newest returns the replacement, or the current attempt if there is none.
 func (s *stream) newest() *attempt { return cmp.Or(s.Replacement, s.Current) }
 
-// openReplacement adds the new stream to the session before it drops an earlier replacement, so that
-// no watch ends in between.
+// openReplacement opens a new replacement with the given token, in place of any earlier one. The new one joins the session
+// before the earlier one leaves it, because a watch ends as soon as it has failed on every attempt in the session.
 func (s *stream) openReplacement(why purpose, t tokenState) {
 	if !s.session.Resumable() {
 		s.fail(errResumeInClient)
@@ -178,7 +182,7 @@ func (s *stream) openReplacement(why purpose, t tokenState) {
 	s.DropReplacement()
 	s.Replacement = next
 	options := s.client.prepareReplacement()
-	s.Current.state.RequestProgress(next.began) // The reply may take the watches past a compaction.
+	s.Current.state.RequestProgress(next.began) // A reply may advance the watches past a recent compaction.
 	s.latestMove = s.latestMove.Next(next.began)
 	if next.move = s.latestMove; next.move.IsFirstAttempt() {
 		s.reopenBackoff.Reset()
@@ -188,7 +192,8 @@ func (s *stream) openReplacement(why purpose, t tokenState) {
 	s.running.Go(func() { next.run(pause, config) })
 }
 
-// onEnd handles the end of a gRPC stream that we have not closed.
+// onEnd handles an attempt that has failed with err. The stream continues on the other attempt if there is one. Otherwise it
+// opens a new one if that can help, or else ends with err.
 func (s *stream) onEnd(a *attempt, err error) {
 	reopens := send.CanReopen(err) || a.move.AwaitsLeader(time.Now(), err)
 	isForClient := err == errResumeInClient || rpc.IsNoLeader(err) && !reopens
@@ -198,7 +203,7 @@ func (s *stream) onEnd(a *attempt, err error) {
 	case a == s.Replacement && isForClient && s.Current.status().mustMove():
 		s.fail(err)
 	case a == s.Replacement && reopens && !s.Current.status().complete:
-		s.openReplacement(forAdvice, tokenState{}) // It may be the only one that carries some watches.
+		s.openReplacement(forAdvice, tokenState{}) // The current attempt does not carry all watches, so one is still needed.
 	case a == s.Replacement:
 		s.DropReplacement()
 	case s.Replacement != nil && s.Replacement.stream != nil:
@@ -206,7 +211,7 @@ func (s *stream) onEnd(a *attempt, err error) {
 	case isForClient || !reopens:
 		s.fail(err)
 	default:
-		a.stream = nil // It no longer counts at its member.
+		a.stream = nil // The broken stream no longer counts when the policy places the next.
 		if s.openReplacement(forAdvice, tokenState{}); s.err == nil {
 			s.Promote()
 		}
@@ -250,12 +255,13 @@ func (s *stream) RecvMsg(m any) error {
 	return err
 }
 
-// fill makes the caller's message equal to a response. Nothing else refers to that, so a shallow copy is safe.
-// proto.Merge would copy all values.
+// fill copies a response into the client's message. A shallow copy is safe because nothing else refers to the response,
+// while proto.Merge would copy every key and value.
 func fill(message, r *pb.WatchResponse) {
 	reflect.ValueOf(message).Elem().Set(reflect.ValueOf(r).Elem())
 }
 
+// nextResponse waits for the session's next response for the client. After the last one, it returns the stream's error.
 func (s *stream) nextResponse() (resume.Response, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -291,8 +297,8 @@ func (s *stream) Trailer() metadata.MD { return s.grpcStream().Trailer() }
 // Context implements grpc.ClientStream.
 func (s *stream) Context() context.Context { return s.ctx }
 
-// CloseSend implements grpc.ClientStream. The stream stays open for the session's own requests;
-// etcd would keep sending events either way.
+// CloseSend implements grpc.ClientStream. The gRPC stream is not half-closed, because the session still sends requests of
+// its own. etcd keeps sending events in either case.
 func (s *stream) CloseSend() error {
 	s.update(func() { s.halfClosed = true })
 	return nil

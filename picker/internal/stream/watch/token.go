@@ -14,15 +14,15 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
-// tokenPropagationDelay is how long a member may not know a token yet. clientv3 logs in again for each watch
-// stream, and would give a watch up that comes to a member which has not heard of that login.
+// tokenPropagationDelay is how long after a login a lagging member may still reject the new token. clientv3 logs in for each
+// watch stream, and would abandon a watch that reaches such a member. So within this time a rejection is retried.
 const tokenPropagationDelay = 2 * time.Second
 
-// tokenRefusals records when members began to reject the client's token, in nanoseconds of the epoch.
-// It is zero while they accept it.
+// tokenRejections records when the members began to reject the client's token as unknown, in Unix nanoseconds. It is zero
+// while they accept it.
 type tokenRejections struct{ since atomic.Int64 }
 
-// again reports whether a watch that was answered with r is to be opened again.
+// shouldReopen takes in a response, and reports whether it rejects a token that may only be too new for the member.
 func (f *tokenRejections) shouldReopen(now time.Time, r *pb.WatchResponse) bool {
 	if tokenFault(r) != token.Unknown {
 		if r.GetCreated() {
@@ -31,32 +31,34 @@ func (f *tokenRejections) shouldReopen(now time.Time, r *pb.WatchResponse) bool 
 		return false
 	}
 	f.since.CompareAndSwap(0, now.UnixNano())
-	return now.Sub(time.Unix(0, f.since.Load())).Abs() < tokenPropagationDelay // the clock may be set
+	return now.Sub(time.Unix(0, f.since.Load())).Abs() < tokenPropagationDelay // The clock can be set back.
 }
 
 func tokenFault(r *pb.WatchResponse) token.Fault { return token.FaultOf(r.GetCancelReason()) }
 
 var errTokenRejected = status.Error(codes.Unavailable, rpctypes.ErrGRPCInvalidAuthToken.Error())
 
-// staleTokenAfter is how long a new stream may go unanswered before its token is taken for the cause. A
-// restored member does not refuse an old token, but waits for the raft index in it.
+// staleTokenAfter is how long a new gRPC stream may get no response before its token is assumed to be the cause. A member of
+// a restored cluster does not reject a token from before the restore, but waits to reach the raft index that it contains.
 const staleTokenAfter = 2 * time.Second
 
-// tokenState is what is known about the token of one gRPC stream, which keeps the one that it was opened with.
-// A replacement reuses the client's, so a failover needs no login while that is valid.
+// tokenState is what is known about the token of one attempt. A gRPC stream keeps the token that it was opened with. A
+// replacement reuses the client's latest token, so a failover needs no login while that is valid.
 type tokenState struct {
-	loggedIn time.Time // When it, or the first of a series of refused ones, was fetched. Zero if it is reused.
-	accepted bool      // The member has created a watch.
-	renewing bool
+	// loggedIn is when the token was fetched for this attempt, or zero if an older one is reused. After a series of logins
+	// whose tokens were all rejected, it is the time of the first.
+	loggedIn time.Time
+	accepted bool // The member has created a watch with this token.
+	renewing bool // A login for the next attempt is in flight.
 
-	// These are for the client of the gateway, see gateway.go.
-	newer         *newerToken // Nil if the stream has the client's own token.
-	rejectedBy    inflight.Refusers
-	clientLogin   clientLogin
-	isForNewWatch bool // The stream moves only because a new watch was refused, which no newer token may help.
+	// The following fields are only for clients of the gateway, see gateway.go.
+	newer         *newerToken       // It is nil if the attempt has the client's own token.
+	rejectedBy    inflight.Refusers // The members that have rejected this token as unknown.
+	clientLogin   clientLogin       // It is set when there is no token left to try.
+	isForNewWatch bool              // The stream moves only because a new watch was rejected, for which no newerToken may be used.
 }
 
-// mayCause reports whether a new token could turn a refusal into a watch.
+// loginMayHelp reports whether the member might accept a watch that it has rejected, if the client logged in again.
 func (t tokenState) loginMayHelp(now time.Time, rejection *pb.WatchResponse, of resume.Creation) bool {
 	mayHaveAged := t.loggedIn.IsZero() || t.accepted
 	switch fault := tokenFault(rejection); {
@@ -67,11 +69,12 @@ func (t tokenState) loginMayHelp(now time.Time, rejection *pb.WatchResponse, of 
 	case fault == token.Useless:
 		return mayHaveAged
 	}
-	// Old members give no reason, and the official client would have logged in.
+	// Old releases of etcd give no reason for a rejection. The official client would have logged in before resuming the
+	// watch.
 	return of == resume.Recreated && t.loggedIn.IsZero()
 }
 
-// successor describes a token that was fetched at the given time in place of this one.
+// afterLogin returns the state for the token that replaces this one, and was fetched at the given time.
 func (t tokenState) afterLogin(fetched time.Time) tokenState {
 	if t.loggedIn.IsZero() || t.accepted {
 		return tokenState{loggedIn: fetched}
@@ -79,7 +82,7 @@ func (t tokenState) afterLogin(fetched time.Time) tokenState {
 	return tokenState{loggedIn: t.loggedIn}
 }
 
-// checkForStaleToken has the client log in if a new stream is not answered.
+// checkForStaleToken has the client log in if an attempt with a reused token gets no response, see staleTokenAfter.
 func (a *attempt) checkForStaleToken(now time.Time) {
 	reused := a.token.loggedIn.IsZero() && !a.token.renewing
 	if a.hasResponded || !reused || now.Sub(a.opened) < staleTokenAfter || !a.state.AwaitsCreation() {

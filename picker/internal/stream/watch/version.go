@@ -13,12 +13,14 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
 )
 
-// versionCheckDelay spares short-lived streams, such as those of locks, the Status call.
+// versionCheckDelay is how long a gRPC stream has to last before its member is asked for its version. Short-lived streams,
+// such as those of locks, then cost no Status call.
 const versionCheckDelay = 250 * time.Millisecond
 
 var errOtherMember = errors.New("quorumwise: another member has answered")
 
-// startVersionCheck finds out whether the member that has created the first watch has reliable progress replies.
+// startVersionCheck finds out, in the background, whether the member runs a release of etcd with reliable progress replies.
+// The session requests no progress before it knows that. memberID is from the first creation response.
 func (a *attempt) startVersionCheck(opened *send.Stream, memberID uint64) {
 	if memberID == 0 {
 		return
@@ -35,14 +37,13 @@ func (a *attempt) startVersionCheck(opened *send.Stream, memberID uint64) {
 	})
 }
 
-// hasReliableProgress asks the stream's member for its version. It returns only errors that are
-// worth a retry.
+// hasReliableProgress calls Status on the connection of the gRPC stream. It returns an error only if a retry can help.
 func (a *attempt) hasReliableProgress(opened *send.Stream, memberID uint64) (bool, error) {
 	sameMember, routed := opened.SameMember()
 	r, err := pb.NewMaintenanceClient(a.owner.conn).Status(a.ctx, &pb.StatusRequest{}, sameMember)
 	switch {
 	case rpctypes.Error(err) == rpctypes.ErrPermissionDenied:
-		// Early 3.6 releases reserve Status for root. Versions with unreliable replies check no permission.
+		// Early 3.6 releases allow Status only for root. The releases with unreliable replies check no permission for it.
 		return routed, nil
 	case send.CanReopen(err) || rpc.IsNoLeader(err):
 		return false, err
