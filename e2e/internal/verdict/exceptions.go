@@ -20,7 +20,7 @@ import (
 // exception is a documented case in which a loss does not count against our client.
 type exception struct {
 	name Name
-	// manual is how its row begins in the section "Exceptions" of docs/guarantees.md or docs/gateway.md.
+	// manual is how its table row or list item begins in docs/guarantees.md.
 	manual  string
 	applies func(trial, loss.Loss) bool
 	// It also applies to the official client, whose loss would otherwise excuse all of ours. The totals compare the two.
@@ -36,25 +36,25 @@ type Name string
 // exceptions are all that there are. The first that applies to a loss names it.
 var exceptions = []exception{
 	{name: "the leader is lost", manual: "The leader is lost", applies: trial.wasAtLostLeader},
-	{name: "etcd drops a write in a leader transfer", manual: "The leader hands over", applies: trial.wasDroppedInTransfer, eitherClient: true},
-	{name: "the leader stalls beyond a lease's TTL", manual: "The leader freezes or defragments", applies: trial.wasRevokedByStalledLeader, evenIfRepeated: true},
+	{name: "etcd drops a write in a leader transfer", manual: "When the leader hands over", applies: trial.wasDroppedInTransfer, eitherClient: true},
+	{name: "the leader stalls beyond a lease's TTL", manual: "If the leader freezes or defragments", applies: trial.wasRevokedByStalledLeader, evenIfRepeated: true},
 	{name: "the TCP relay reconnects", manual: "You use the gateway's TCP relay", applies: trial.followsRelayReconnect},
-	{name: "a connection is reset for an abandoned write", manual: "A write is given up during a network outage", applies: trial.followsReset},
-	{name: "the RTT has jumped", manual: "The RTT or the latency of the cluster has just jumped", applies: trial.metRTTJump},
+	{name: "a connection is reset for an abandoned write", manual: "A write is abandoned during a network outage", applies: trial.followsReset},
+	{name: "the RTT has jumped", manual: "The RTT or the cluster's latency has just jumped", applies: trial.metRTTJump},
 	{name: "a distant member restarts", manual: "Any member crashes", applies: trial.waitedForDistantRestart},
 
 	{name: "the deadline has no room for a login", manual: "The leader has restarted and forgotten your token", applies: trial.hadNoTimeToLogIn},
-	{name: "a member does not know a new token yet", manual: "A watch follows its login at once", applies: trial.isLoginRace, eitherClient: true},
+	{name: "a member does not know a new token yet", manual: "If a watch follows its login at once", applies: trial.isLoginRace, eitherClient: true},
 
 	{name: "the gateway restarts", manual: "The gateway restarts", applies: trial.followsGatewayRestart, evenIfRepeated: true},
-	{name: "the gateway waits for a member", manual: "All members are down", applies: trial.waitedForAnyMember},
-	{name: "the gateway looks for a member that knows the token", manual: "The leader has restarted and forgotten a client's token", applies: trial.waitedForTokenSearch},
+	{name: "the gateway waits for a member", manual: "No reachable member has a quorum", applies: trial.waitedForAnyMember},
+	{name: "the gateway looks for a member that knows the token", manual: "The leader has restarted and forgotten your token", applies: trial.waitedForTokenSearch},
 	{name: "the gateway tries an expired JWT at each member", manual: "A client's JWT has expired", applies: trial.waitedForExpiredJWT, evenIfRepeated: true},
 	{name: "the gateway hands a stream over", manual: "The gateway ends a watch stream", applies: trial.isFinalProgress},
 	{name: "the gateway reopens a stream for a refused watch", manual: "A watch of clientv3 has lost its permission", applies: trial.waitedForReopenedStream},
 	{name: "a client of the gateway cannot log in again", manual: "The client is not clientv3, or did not log in", applies: trial.isWatchWithoutLogin},
-	{name: "clientv3 waits for a mutex with an old token", manual: "clientv3 adds a watch to an old stream", applies: trial.isLockOnStaleStream, eitherClient: true},
-	{name: "clientv3 hides an error from a slow reader", manual: "A watch of clientv3 ends while its reader is slow", applies: trial.isSilentEndBehindGateway, eitherClient: true},
+	{name: "clientv3 waits for a mutex with an old token", manual: "If clientv3 adds a watch to a stream", applies: trial.isLockOnStaleStream, eitherClient: true},
+	{name: "clientv3 hides an error from a slow reader", manual: "If a watch of clientv3 ends while its reader is slow", applies: trial.isSilentEndBehindGateway, eitherClient: true},
 
 	{name: "the scenario declares it", manual: "A scenario can declare", applies: trial.isDeclared, evenIfRepeated: true},
 }

@@ -185,19 +185,20 @@ func TestAWaitIsExceptedOnlyForAFailedCallOfItsOwnApplication(t *testing.T) {
 }
 
 func TestEachExceptionHasItsPlaceInTheManual(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/guarantees.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	headings := []string{"What your application must handle", "Exceptions", "Limits of etcd"}
 	var sections string
-	for _, name := range []string{"docs/guarantees.md", "docs/gateway.md"} {
-		page, err := os.ReadFile("../../../" + name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, section, _ := strings.Cut(string(page), "\n## Exceptions\n")
+	for _, heading := range headings {
+		_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
 		section, _, _ = strings.Cut(section, "\n## ")
 		sections += section
 	}
 	for _, e := range exceptions {
-		if e.manual == "" || !regexp.MustCompile(`\n(\| )?`+regexp.QuoteMeta(e.manual)).MatchString(sections) {
-			t.Errorf("%s: no line under the headings Exceptions begins with %q", e.name, e.manual)
+		if e.manual == "" || !regexp.MustCompile(`\n([|-] )?`+regexp.QuoteMeta(e.manual)).MatchString(sections) {
+			t.Errorf("%s: no line under the headings %q begins with %q", e.name, headings, e.manual)
 		}
 	}
 }
