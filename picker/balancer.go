@@ -1,16 +1,16 @@
 package picker
 
 import (
+	"encoding/json"
+	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/serviceconfig"
 
-	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/picker/internal/conns"
-	"github.com/quorumwise/quorumwise/picker/internal/login"
-	"github.com/quorumwise/quorumwise/picker/internal/monitor"
 	"github.com/quorumwise/quorumwise/picker/internal/report"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
@@ -28,95 +28,69 @@ type builder struct{}
 // Name implements balancer.Builder.
 func (builder) Name() string { return Name }
 
+// ParseConfig implements balancer.ConfigParser.
+func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfig, error) {
+	// Dial uses the target and the options of the client's main channel, possibly with the same
+	// endpoint, and either channel may connect first. Only the call stack tells them apart.
+	c := &channelConfig{targeted: compat.IsTargetedDial()}
+	if err := json.Unmarshal(js, &c.Config); err != nil {
+		return nil, fmt.Errorf("%s: %w", Name, err)
+	}
+	if c.StallTolerance < 0 {
+		return nil, fmt.Errorf("%s: the stall tolerance %v is negative: use 0 for the default of %v", Name, c.StallTolerance, prober.DefaultStallTolerance)
+	}
+	b := bindings.Load(c.Binding)
+	if b != nil {
+		b.parsed.Store(true)
+		c.logger, c.credentials, c.isGateway = b.logger, b.credentials, b.isGateway
+	}
+	if b == nil || !b.isGateway {
+		c.broken = compat.Check()
+	}
+	if !c.broken.AllowsDiscovery() {
+		c.Discovery = discovery.Off
+	}
+	return c, nil
+}
+
 // Build implements balancer.Builder.
 func (builder) Build(cc balancer.ClientConn, opts balancer.BuildOptions) balancer.Balancer {
-	p := &policy{channel: cc, opts: opts, config: &channelConfig{}, wake: make(chan struct{}, 1), done: make(chan struct{})}
-	if opts.CredsBundle != nil {
-		p.opts.DialCreds = opts.CredsBundle.TransportCredentials()
-	}
-	p.report, p.conns = report.New(p.requestStep), conns.NewSet(cc, opts, p.requestStep)
-	p.configureMonitor(nil) // After an error of the resolver, the first step comes before any endpoints.
+	p := &policy{channel: cc, target: opts.Target.String(), wake: make(chan struct{}, 1), done: make(chan struct{})}
+	p.state, p.report = newChannelState(cc, opts, p.requestStep), report.New(p.requestStep)
 	p.running.Go(p.run)
 	return p
 }
 
-// policy is the gRPC balancer of one channel. It only joins the internal packages: this file passes them gRPC's updates,
-// and loop.go passes values between them.
+// policy is the gRPC balancer of one channel. Its goroutine turns the channel's state into routes and into a report.
 type policy struct {
 	channel balancer.ClientConn
-	opts    balancer.BuildOptions
+	target  string
+	state   *channelState
 	report  *report.Report
-	// gatewayLogin is the login for the checks before writes. It is nil unless the channel is the gateway's, and that has a user.
-	gatewayLogin atomic.Pointer[membership.Login]
 
-	wake    chan struct{}  // A value in it asks the loop for another step.
-	done    chan struct{}  // Close closes it, which ends the loop.
-	running sync.WaitGroup // It counts the loop's goroutine.
-
-	// mu guards the following fields, which both the loop and gRPC's resolver updates use. An update cannot be left to the
-	// loop: when clientv3's SetEndpoints returns, the old endpoints must be gone. So mu is held while subchannels are
-	// opened and closed. That is safe, because nothing that is called under mu takes it again.
-	mu       sync.Mutex
-	config   *channelConfig
-	conns    *conns.Set
-	monitor  monitor.Monitor
-	problems report.ConnProblems
+	wake    chan struct{}  // A value in it asks the goroutine for another step.
+	done    chan struct{}  // Close closes it, which ends the goroutine.
+	running sync.WaitGroup // Close waits for the goroutine with it.
 }
 
 // UpdateClientConnState implements balancer.Balancer. It applies new endpoints or a new service config.
 func (p *policy) UpdateClientConnState(s balancer.ClientConnState) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	defer p.requestStep()
-	if config, ok := s.BalancerConfig.(*channelConfig); ok {
-		if p.config = config; !config.targeted {
-			p.report.SetAfterIdle(config.wasIdle.Load())
-			p.report.List(p.opts.Target.String())
-		}
+	config, _ := s.BalancerConfig.(*channelConfig)
+	if config != nil && !config.targeted {
+		p.report.SetAfterIdle(config.wasIdle.Load())
+		p.report.List(p.target)
 	}
-	options := conns.Options{RecheckDNS: p.config.Discovery == discovery.Auto, ReadStreamLimitInPlainText: p.config.isGateway}
-	endpoints := p.conns.SetEndpoints(s.ResolverState.Endpoints, options)
-	p.updateLogin(endpoints)
-	p.configureMonitor(endpoints)
-	found, _ := p.monitor.Discover(new(schedule.New(time.Now())))
-	p.monitor.SetMembers(p.conns.Connect(found))
-	if len(endpoints) == 0 {
+	if hasEndpoints := p.state.setEndpoints(s.ResolverState.Endpoints, config); !hasEndpoints {
 		return balancer.ErrBadResolverState
 	}
 	return nil
 }
 
-// updateLogin finds the channel's login when the channel is first used, and later keeps it in line with the endpoints.
-func (p *policy) updateLogin(endpoints []prober.Endpoint) {
-	c := p.config
-	c.firstUse.Do(func() {
-		c.path = login.NewPath(dialerOrDefault(p.opts.Dialer), p.opts.DialCreds, c.Identity)
-		if !c.targeted {
-			report.Log(c.logger, report.Clientv3Changed(c.broken)...)
-			c.login = login.Find(time.Now(), p.opts.Target.String(), c.credentials, c.path, endpoints)
-		}
-	})
-	c.login = c.login.WithEndpoints(endpoints)
-	if c.credentials.User != "" {
-		p.gatewayLogin.Store(c.login.Shared)
-	}
-}
-
-func (p *policy) configureMonitor(endpoints []prober.Endpoint) {
-	c := p.config
-	p.monitor.Configure(monitor.Config{
-		Endpoints: endpoints, Dial: probeDialer(p.opts.Dialer), Credentials: p.opts.DialCreds, Path: c.path, Login: c.login,
-		Shims: c.Shims, Discovery: c.Discovery, StallTolerance: c.StallTolerance,
-		Logger: c.logger, Targeted: c.targeted, IsGateway: c.isGateway,
-	})
-}
-
 // ResolverError implements balancer.Balancer. The error reaches calls only while there is no endpoint.
 func (p *policy) ResolverError(err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	defer p.requestStep()
-	p.conns.SetResolverError(err)
+	p.state.setResolverError(err)
+	p.requestStep()
 }
 
 // ExitIdle implements balancer.Balancer. It has nothing to do, because the subchannels never stay idle.
@@ -126,12 +100,55 @@ func (p *policy) ExitIdle() {}
 func (p *policy) UpdateSubConnState(balancer.SubConn, balancer.SubConnState) {}
 
 // Close implements balancer.Balancer. gRPC calls it when the channel is closed or becomes idle, and never during an update.
-// So once the loop has ended, the fields need no lock.
 func (p *policy) Close() {
-	p.report.Unlist(p.opts.Target.String())
+	p.report.Unlist(p.target)
 	close(p.done)
 	p.running.Wait()
-	p.config.wasIdle.Store(true)
-	p.conns.Close()
-	p.monitor.Close()
+	p.state.close()
+}
+
+// requestStep wakes the policy's goroutine. It never blocks, and is safe for concurrent use.
+func (p *policy) requestStep() {
+	select {
+	case p.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run is the policy's goroutine. It takes a step whenever a connection, the endpoints or the health of a member have
+// changed, and when a rule has scheduled one. A step updates the view, then the routes, and then the report.
+func (p *policy) run() {
+	routing := route.NewLoop(p.channel.UpdateState, p.state.checkQuorum)
+	defer routing.Close()
+	timer := time.NewTimer(schedule.IdleRefresh)
+	defer timer.Stop()
+	defer report.Gauges.Remove(p.report)
+	var v view
+	for isInGauges := false; ; {
+		select {
+		case <-p.done:
+			conns.SendClosingWrites(routing.TakeClosingWrites())
+			return
+		case <-routing.Checked():
+			routing.WakeWrites()
+			continue
+		case <-p.wake:
+		case <-v.snapshotOutdated:
+		case <-v.discoveryOutdated:
+		case <-timer.C:
+		}
+		wake := new(schedule.New(time.Now()))
+		v = p.state.updateView(p.report.IsRequested(wake), wake)
+		v.topology.Report = p.report
+		next := schedule.Earlier(routing.Step(time.Now(), v.topology), wake.Next)
+		// The report follows the routes, so that the application never reads of a failover that its calls do not yet follow.
+		if served := p.report.Publish(v.reported, v.checked); served {
+			next = schedule.Earlier(next, time.Now().Add(report.RequestLinger))
+		}
+		timer.Reset(time.Until(next))
+		if !isInGauges && !v.targeted {
+			report.Gauges.Add(p.report)
+			isInGauges = true
+		}
+	}
 }

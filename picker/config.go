@@ -1,8 +1,6 @@
 package picker
 
 import (
-	"encoding/json"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -12,7 +10,6 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/picker/internal/login"
-	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
@@ -47,29 +44,4 @@ type channelConfig struct {
 	firstUse sync.Once   // It sets the following fields when the channel's first policy gets its first endpoints.
 	path     login.Path
 	login    login.Login // It is replaced whenever the endpoints change.
-}
-
-// ParseConfig implements balancer.ConfigParser.
-func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfig, error) {
-	// Dial uses the target and the options of the client's main channel, possibly with the same
-	// endpoint, and either channel may connect first. Only the call stack tells them apart.
-	c := &channelConfig{targeted: compat.IsTargetedDial()}
-	if err := json.Unmarshal(js, &c.Config); err != nil {
-		return nil, fmt.Errorf("%s: %w", Name, err)
-	}
-	if c.StallTolerance < 0 {
-		return nil, fmt.Errorf("%s: the stall tolerance %v is negative: use 0 for the default of %v", Name, c.StallTolerance, prober.DefaultStallTolerance)
-	}
-	b := bindings.Load(c.Binding)
-	if b != nil {
-		b.parsed.Store(true)
-		c.logger, c.credentials, c.isGateway = b.logger, b.credentials, b.isGateway
-	}
-	if b == nil || !b.isGateway {
-		c.broken = compat.Check()
-	}
-	if !c.broken.AllowsDiscovery() {
-		c.Discovery = discovery.Off
-	}
-	return c, nil
 }

@@ -14,8 +14,8 @@
 //
 // This package has only the interface to gRPC:
 //
-//	balancer.go     the policy as a balancer.Balancer
-//	loop.go         the policy's goroutine, which joins the packages below
+//	balancer.go     the policy as a balancer.Balancer, and its goroutine
+//	state.go        joins the packages that know the connections and the members
 //	config.go       the service config
 //	binding.go      what dial options pass to the policy besides that
 //	interceptor.go  which package handles which RPC
