@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,6 +36,7 @@ func execApp() {
 	}
 	if ca := os.Getenv("ETCDCTL_CACERT"); ca != "" {
 		cfg.TLS, _ = cluster.Certs{CA: ca, Cert: os.Getenv("ETCDCTL_CERT"), Key: os.Getenv("ETCDCTL_KEY")}.Config()
+		fmt.Println("login in JSON:", logInWithJSON(cfg))
 	}
 	cli, err := clientv3.New(cfg)
 	fmt.Println("connected")
@@ -44,6 +46,19 @@ func execApp() {
 		cancel()
 	}
 	log.Fatal("read failed: ", err)
+}
+
+// logInWithJSON returns the HTTP status of a login, or its error. etcd has conditions for JSON that it does not have for gRPC.
+func logInWithJSON(cfg clientv3.Config) string {
+	web := http.Client{Transport: &http.Transport{TLSClientConfig: cfg.TLS.Clone()}}
+	defer web.CloseIdleConnections()
+	request := fmt.Sprintf(`{"name": %q, "password": %q}`, cfg.Username, cfg.Password)
+	response, err := web.Post(cfg.Endpoints[0]+"/v3/auth/authenticate", "application/json", strings.NewReader(request))
+	if err != nil {
+		return err.Error()
+	}
+	defer response.Body.Close()
+	return response.Status
 }
 
 func TestExec(t *testing.T) {
@@ -61,7 +76,7 @@ func TestExec(t *testing.T) {
 		status     int
 		output     string
 	}{
-		{"hits the used follower", "follower-cut --tls --auth", app, 1, `out +connected.*uses m3.*fault follower-cut.*err .*read failed.*failed: the command failed: exit status 1`},
+		{"hits the used follower", "follower-cut --tls --auth", app, 1, `out +login in JSON: 200 OK.*out +connected.*uses m3.*fault follower-cut.*err .*read failed.*failed: the command failed: exit status 1`},
 		{"hits the used leader", "leader-frozen", app, 1, `uses m3.*fault leader-frozen.*read failed`},
 		{"gateway protects", "follower-cut --gateway --for 4s --after 1ms --check true", app, 0, `check +passes.*fault .*healed.*downtime: 0.0 s.*passed: .*still running`},
 		{"unused cluster", "follower-cut --start-timeout 1s", idle, 0, `inconclusive: the application used no member`},

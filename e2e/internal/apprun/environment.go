@@ -10,7 +10,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
-func newLauncher(c *cluster.Cluster, endpoints []string, inNamespace bool) launcher {
+func newLauncher(c *cluster.Cluster, endpoints []string, inNamespace bool) (launcher, error) {
 	l := launcher{endpointsVariable: "ETCDCTL_ENDPOINTS=" + strings.Join(endpoints, ",")}
 	if inNamespace {
 		l.network = c.Network()
@@ -18,7 +18,11 @@ func newLauncher(c *cluster.Cluster, endpoints []string, inNamespace bool) launc
 	// Inherited settings could send the application to the user's real cluster, or with the wrong credentials.
 	l.env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ETCDCTL_") })
 	l.env = append(l.env, l.endpointsVariable)
-	if certs := c.Certs(); certs.CA != "" {
+	certs, err := applicationCerts(c)
+	if err != nil {
+		return launcher{}, err
+	}
+	if certs.CA != "" {
 		l.env = append(l.env, "ETCDCTL_CACERT="+certs.CA, "ETCDCTL_CERT="+certs.Cert, "ETCDCTL_KEY="+certs.Key)
 	}
 	if cfg := c.ClientConfig(); cfg.Username != "" {
@@ -26,7 +30,16 @@ func newLauncher(c *cluster.Cluster, endpoints []string, inNamespace bool) launc
 	}
 	direct := bypassProxy(cmp.Or(os.Getenv("NO_PROXY"), os.Getenv("no_proxy")), endpoints)
 	l.env = append(l.env, "NO_PROXY="+direct, "no_proxy="+direct)
-	return l
+	return l, nil
+}
+
+// applicationCerts returns the client certificate for the application, which is zero without TLS. With passwords it has
+// no common name, because etcd would reject every request to its JSON API otherwise.
+func applicationCerts(c *cluster.Cluster) (cluster.Certs, error) {
+	if c.Certs().CA == "" || c.ClientConfig().Username == "" {
+		return c.Certs(), nil
+	}
+	return c.IssueCert("")
 }
 
 // bypassProxy adds the endpoints' hosts to a NO_PROXY value. Not every client exempts loopback addresses itself.

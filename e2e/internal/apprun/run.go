@@ -91,7 +91,9 @@ func (r *run) runOnCluster(ctx context.Context) (err error) {
 		defer gateway.Kill()
 		endpoints = []string{url}
 	}
-	r.launcher = newLauncher(r.stage.Cluster, endpoints, r.Options.Hosts)
+	if r.launcher, err = newLauncher(r.stage.Cluster, endpoints, r.Options.Hosts); err != nil {
+		return err
+	}
 	r.timeline.start = time.Now() // The cluster's start-up is not part of the timeline.
 	r.timeline.eventf("starting the command with %s", r.launcher.endpointsVariable)
 	return r.runApplication(ctx)
