@@ -47,11 +47,15 @@ func Warnings(cli *clientv3.Client) []Warning { return slices.Clone(snapshot(cli
 // noPolicy is the snapshot of a client that is closed, or was made without this package.
 var noPolicy = &prober.Snapshot{}
 
+// snapshotTimeout is a backstop for finding the policy of a channel. It must exceed the 750 ms for which the policy's report
+// waits for a round of checks (maxWait in picker/internal/report), or it would cut that wait short.
+const snapshotTimeout = time.Second
+
 func snapshot(ctx context.Context, cli *clientv3.Client) *prober.Snapshot {
 	if cli.ActiveConnection() == nil {
 		return noPolicy
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 	defer cancel()
 	if s := picker.Snapshot(ctx, cli.ActiveConnection()); s != nil {
 		return s

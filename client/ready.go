@@ -34,7 +34,8 @@ func isClosed(cli *clientv3.Client) bool {
 // It is meant for readiness probes, and does not test credentials. The answer is as current as that of [Health].
 //
 // While a member passes its checks, Ready makes no call. Otherwise, as with a single endpoint, one linearizable read
-// decides, for which the user needs no permission. That takes at most 2 s. If ctx ends first, the error wraps ctx.Err().
+// decides, for which the user needs no permission. That read takes at most 2 s, after a wait of up to 750 ms for the
+// checks. If ctx ends first, the error wraps ctx.Err().
 func Ready(ctx context.Context, cli *clientv3.Client) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("quorumwise: cannot tell whether etcd has a quorum: %w", err)

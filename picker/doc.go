@@ -48,7 +48,7 @@
 //
 // Both:
 //
-//	route     is the pure core of the policy: it places each call, and says when a call has to end or move
+//	route     places each call, and ends it or advises it to move; its rules are pure functions
 //	inflight  records the calls on each connection
 //	rpc       says what kind of request a call is
 //	token     finds the token of a call, and recognizes errors about it

@@ -44,7 +44,7 @@ func newChannelState(cc balancer.ClientConn, opts balancer.BuildOptions, onChang
 	if opts.CredsBundle != nil {
 		s.opts.DialCreds = opts.CredsBundle.TransportCredentials()
 	}
-	s.configureMonitor(nil) // After an error of the resolver, the first step comes before any endpoints.
+	s.configureMonitor(nil) // In case a step comes before the first endpoints.
 	return s
 }
 

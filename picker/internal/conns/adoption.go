@@ -19,9 +19,8 @@ const adoptionWait = time.Second
 
 // adoption decides whether a client uses, or adopts, the members that discovery has found.
 //
-// Discovery is shared between the clients of a process, and has its own connections. If one DNS name leads to several
-// clusters, it can therefore find another cluster than the one that this client has been talking to. The client must
-// then stay where it is.
+// Discovery has its own connections, and can be shared with other clients. If one DNS name leads to several clusters, it can
+// therefore find another cluster than the one that this client has been talking to. The client must then stay where it is.
 type adoption struct {
 	cluster      membership.ID // The cluster of the discovered members, or zero if there are none.
 	discoveredAt time.Time     // When discovery first reported that cluster. It is reset on a confirmation.

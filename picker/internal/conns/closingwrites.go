@@ -12,8 +12,8 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 )
 
-// closingWritesTimeout is how long closing a client waits for the closing writes. The connections then get another 500 ms
-// to end, and the manual guarantees that Close takes under a second.
+// closingWritesTimeout is how long closing a client waits for the closing writes. The connections then get another 500 ms to
+// end, and docs/guarantees.md says that Close takes under a second.
 const closingWritesTimeout = 400 * time.Millisecond
 
 // SendClosingWrites deletes the keys of the Lock and Campaign calls that were still waiting when the client was closed. It

@@ -22,8 +22,10 @@ import (
 // new connection is then opened, and replaces it 250 ms after it is ready.
 
 const (
-	// pingAfter is how long a connection with calls in flight may be silent before it is pinged. Together with pingTimeout
-	// and the time to reconnect, it has to stay well below the 15 s that the manual guarantees.
+	// pingAfter is how long a connection may be silent before it is pinged, if it owes a response: a call is in flight, or
+	// has ended without a byte coming back. Together with pingTimeout and the time to reconnect, it has to stay well below
+	// the 15 s in docs/guarantees.md. HTTP/2 keepalive (keepAliveTime in package client) pings after 10 s, but then waits
+	// for two minutes.
 	pingAfter = 8 * time.Second
 	// pingTimeout is how long a connection may stay silent after a ping.
 	pingTimeout = time.Second

@@ -41,7 +41,7 @@ type pinSearch struct {
 }
 
 // redialPinned replaces the connection of each pinned slot that has not reached its member. Such a connection carries no
-// calls. There is no search for a failing member: the prober, which all clients share, finds out when that is back.
+// calls. There is no search for a failing member: the prober, which clients can share, finds out when that is back.
 func (set *Set) redialPinned(now time.Time, snapshot *prober.Snapshot, wake *schedule.Schedule) {
 	for _, s := range set.slotsAndReplacements() {
 		if !s.isPinned() || s.isVerified(set.adoption.cluster) || isFailing(s.health(snapshot)) {

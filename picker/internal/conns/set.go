@@ -23,8 +23,8 @@ var errNoAddresses = errors.New("quorumwise: the client has no endpoint: give it
 
 // Options are the settings of a channel that concern its connections.
 type Options struct {
-	// RecheckDNS is set if discovered addresses come from the DNS records of an endpoint. Each new connection is then used
-	// only if the name still resolves to its address.
+	// RecheckDNS is set in the default mode of discovery, in which discovered addresses can come from the DNS records of an
+	// endpoint. A new connection is then not used if a lookup shows that the name has lost its address.
 	RecheckDNS bool
 	// ReadStreamLimitInPlainText is [inflight.StreamLimit.InPlainText].
 	ReadStreamLimitInPlainText bool

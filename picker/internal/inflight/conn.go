@@ -150,7 +150,7 @@ func (m *Conn) Traffic() Traffic {
 // isNeeded reports whether a reset would fail a call that somebody waits for, and that cannot be repeated.
 func (m *Conn) isNeeded() bool {
 	return slices.ContainsFunc(m.calls(), func(c CallState) bool {
-		continuesElsewhere := c.Reopened() || c.Mover != nil && m.IsEjected.Load()
+		continuesElsewhere := c.Reopenable() || c.Mover != nil && m.IsEjected.Load()
 		return !c.Repeatable() && !continuesElsewhere && c.Kind != rpc.Check
 	})
 }

@@ -65,6 +65,8 @@ func (c *call) awaitTurn(ctx context.Context, machine *recipe.Acquisition, w *wi
 			return nil
 		}
 		if machine.HasQueued() && w.write == nil {
+			// Once is enough. The call writes again only when its key is the oldest, and must not delete it after that. The
+			// prepared deletion then compares an outdated revision, and does nothing.
 			w.prepare(ctx, c, machine.Withdrawal())
 		}
 		if err := c.step(ctx, machine); err != nil {

@@ -83,7 +83,7 @@ func Find(now time.Time, target string, configured Credentials, path Path, endpo
 }
 
 // WithEndpoints returns the login to use after the client's endpoints have changed. The new endpoints may belong to another
-// cluster, so they get the credentials but not the token.
+// cluster, so they get the credentials, but not a token that came from a login.
 func (l Login) WithEndpoints(endpoints []prober.Endpoint) Login {
 	if key := l.key.withEndpoints(endpoints); l.Shared != nil && key != l.key {
 		return key.login()

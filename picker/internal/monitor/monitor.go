@@ -1,10 +1,12 @@
 // Package monitor runs discovery and the prober for one client.
 //
-// Discovery finds the members behind the client's endpoints, and the prober checks their health. Both are shared between
-// the clients of a process, and each client holds a handle on them. A [Monitor] opens those handles when they are needed,
-// keeps them on the client's current endpoints and login, and tells the prober how often this client needs checks.
+// Discovery finds the members behind the client's endpoints, and the prober checks their health. Both are shared between the
+// clients of a process that have the same endpoints, path and login, and each client holds a handle on them. A [Monitor]
+// opens those handles when they are needed, keeps them on the client's current endpoints and login, and tells the prober how
+// often this client needs checks.
 //
-// A client with one endpoint has no prober for its routes. only.go checks that endpoint for the health reports alone.
+// If there is only one endpoint even after discovery, the client has no prober for its routes. only.go checks that endpoint
+// for the health reports alone.
 package monitor
 
 import (

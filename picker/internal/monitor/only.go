@@ -14,8 +14,9 @@ const onlyEndpointReason = "it is the only endpoint, so there is none to compare
 // discardLogger keeps the prober of an only endpoint from logging states and routes that the client does not use.
 var discardLogger = slog.New(slog.DiscardHandler)
 
-// onlyEndpoint checks the endpoint of a client that has no other. The calls of such a client have nowhere else to go, so
-// the checks serve only the health reports. They begin when the application first requests one.
+// onlyEndpoint checks the endpoint of a client that has no other, and for which discovery has found none. The calls of such
+// a client have nowhere else to go, so the checks serve only the health reports. They begin when the application first
+// requests one.
 type onlyEndpoint struct {
 	prober *prober.Handle   // It is nil until that request.
 	logged []prober.Warning // The warnings of the previous snapshot, which are not logged again.
@@ -23,10 +24,10 @@ type onlyEndpoint struct {
 	hasPassed bool
 }
 
-// CheckOnlyEndpoint returns the snapshot that a client with one endpoint reports to the application, and a channel that is
-// closed when there is a newer one. connected says whether the client has a data connection.
+// CheckOnlyEndpoint returns the snapshot that a client with one member to check reports to the application, and a channel
+// that is closed when there is a newer one. connected says whether the client has a data connection.
 //
-// The snapshot is nil if the client has several endpoints or none, or if the application has never requested its health.
+// The snapshot is nil unless there is exactly one such member, and the application has requested the client's health.
 func (m *Monitor) CheckOnlyEndpoint(healthRequested, connected bool) (*prober.Snapshot, <-chan struct{}) {
 	if healthRequested && len(m.members) == 1 && m.only.prober == nil {
 		config := m.proberConfig()

@@ -124,8 +124,9 @@ func (a *Acquisition) hasPlace(key *mvccpb.KeyValue) bool {
 // wroteLast is the second rule of the package comment.
 func (a *Acquisition) wroteLast(key *mvccpb.KeyValue) bool { return key.GetModRevision() == a.ownWrite }
 
-// Withdrawal returns the write that leaves the queue if the call is abandoned now, or nil if there is nothing to
-// delete. It deletes the key only if no other call has written it since, and so cannot hit a holder.
+// Withdrawal returns the write that leaves the queue if the call is abandoned now, or nil if there is nothing to delete. It
+// deletes the key only if the call's own write is still the last. That write has found a key ahead, so no call with this
+// lease held the lock then, and none can get it later without writing the key again.
 func (a *Acquisition) Withdrawal() *pb.TxnRequest {
 	if !a.HasQueued() || a.phase == done {
 		return nil

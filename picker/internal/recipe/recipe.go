@@ -13,7 +13,8 @@
 //  2. A call succeeds only if the last write of the key is its own. Otherwise it writes the key again first, so that
 //     the deletion by any earlier call finds a changed key.
 //  3. Every write compares the key's mod revision, so a copy that arrives late or twice changes nothing. Only a
-//     creation can pass again, once the key is gone. A call whose write finds the key oldest never deletes it.
+//     creation can pass again, once the key is gone. An abandoned call deletes its key only if its own last write found a
+//     key ahead. If that write found the key oldest, another call with the same lease may already hold the lock under it.
 //
 // TestEveryInterleavingHasOneHolder checks these rules against a model of etcd.
 package recipe

@@ -13,8 +13,10 @@ import (
 )
 
 const (
-	// maxWait is how long a request for the client's health waits for a round of checks. It leaves a readiness probe with
-	// a timeout of one second enough time to get its response.
+	// maxWait is how long a request for the client's health waits for a round of checks. It applies to Health, Warnings and
+	// Ready of package client, to a scrape of the metrics, and to the gateway's /health and relay. It leaves a readiness
+	// probe with a timeout of one second enough time to get its response, and must stay below snapshotTimeout in package
+	// client.
 	maxWait = 750 * time.Millisecond
 	// RequestLinger is how long all members are still checked after a request has been served. While that lasts, rounds
 	// are 500 ms apart. So a single request causes only one round, and a reader that polls every 100 ms never has to wait.

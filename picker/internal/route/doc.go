@@ -4,12 +4,15 @@
 // The rules are pure functions. Each file uses only those in the rows below it:
 //
 //	loop.go        applies the rules; topology.go is its input, and record.go its memory of a connection
-//	picker.go      assigns each call
-//	gate.go        where and when a write goes; checker.go makes the checks that it waits for
+//	picker.go      assigns each call; shared.go has what outlasts a picker, and query.go lets a call ask the policy
+//	gate.go        where and when a write goes; checker.go makes the checks that it waits for, and order.go keeps the order
 //	eject.go       when calls are ended; slow.go has what a slow leader keeps, and spread.go when watches return
 //	newest.go      which reads follow the newest revision; refusal.go has where a call goes whose token was refused
 //	routes.go      which members get which calls
 //	candidate.go   how members are ranked
+//
+// leadership.go remembers when the leader has changed, and metrics.go counts the failovers. intervals.go stands apart: it
+// says how often the prober has to check each member, and so how soon a failure is detected.
 //
 // The scripts in testdata show the rules with exact times; script_test.go describes them.
 package route

@@ -32,12 +32,13 @@ const (
 	minPoll, maxPoll = 50 * time.Millisecond, time.Second
 )
 
-// verdict is what happens to the calls in flight on a member.
+// verdict is what happens to the calls in flight on one connection. It follows from the state that the prober gives the
+// member (finding.Verdict), and from whether a better member is connected.
 type verdict int
 
 const (
 	keep      verdict = iota
-	moveReads         // the member is suspect
+	moveReads         // the member is suspect: reads are repeated elsewhere, and watch streams may open a replacement
 	vacate            // it should be left, but may still answer: what can move does, and the rest finishes
 	abandon           // it is vacated, and has been out of reach for etcd's request timeout
 	retire            // it is no longer an endpoint, so it is vacated and its state is unknown
@@ -91,7 +92,7 @@ func planEjection(now time.Time, v verdict, health prober.Member, t inflight.Tra
 	s := newSituation(v, health, t, l)
 	for _, c := range t.Calls {
 		switch {
-		case c.Mover != nil:
+		case c.Mover != nil: // This stream moves itself on the advice that Loop.apply gives it, and is never ended.
 		case due(s.stuckAt(c)):
 			e.stuck = append(e.stuck, c.Call)
 		case due(s.orphanedAt(c)):
@@ -135,7 +136,7 @@ func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 	case s.verdict == keep, s.health.State == StateFallback:
 		// Nothing is wrong with a shared endpoint, so only what the application cannot notice moves.
 		return time.Time{}, false
-	case c.Reopened():
+	case c.Reopenable(): // A stream without a Mover, such as the watch of a waiting lock. Its caller opens another.
 		return time.Time{}, s.verdict >= vacate
 	case c.Repeatable(), c.Kind == rpc.Download && !c.Downloading:
 		return s.repeatAt(c)

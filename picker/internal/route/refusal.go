@@ -14,7 +14,7 @@ func (r *routes) untried(request rpc.Request, refusers inflight.Refusers) *candi
 	var best *candidate
 	for i := range r.all {
 		c := &r.all[i]
-		usable := slices.ContainsFunc(r.calls, c.is) || !request.Reopened() && c.mayStillAnswer()
+		usable := slices.ContainsFunc(r.calls, c.is) || !request.Reopenable() && c.mayStillAnswer()
 		isBetter := best == nil || c.rank() < best.rank()
 		if usable && isBetter && !slices.Contains(refusers, c.conn) {
 			best = c

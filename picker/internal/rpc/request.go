@@ -16,7 +16,7 @@ const (
 	Other     Kind = iota // unknown to us, so it is not repeated
 	Read                  // may be repeated on another member
 	Login                 // may be repeated, but passes through raft and costs its member a bcrypt
-	Write                 // goes to the leader and is never sent twice
+	Write                 // goes to the leader, and we send it again only if it is certainly in no raft log
 	Blocking              // a write that may then wait for long: a physical compaction
 	Handover              // MoveLeader, which only the leader accepts
 	Job                   // long work that cannot move, such as Defragment, or a Lock that is left to a proxy
@@ -53,6 +53,10 @@ const QueryMethod = "/quorumwise/Snapshot"
 
 const etcdPrefix = "/etcdserverpb."
 
+// kindOf is the one table of which RPC is of which kind. [Classify] refines the result from the request, as for a read-only Txn.
+//
+// The kind decides only what we do. clientv3 has its own retries above our interceptors: it repeats every method that it
+// considers safe when that fails as unavailable. Those include LeaseGrant and LeaseRevoke, which are writes to us.
 func kindOf(method string) Kind {
 	name := strings.TrimPrefix(method, etcdPrefix)
 	switch name {
@@ -159,11 +163,11 @@ func (r Request) ShowsQuorum() bool { return r.OfKeys && r.IsPointRead() }
 // NeedsNoQuorum reports whether a member that is cut off may answer a read, with stale data.
 func (r Request) NeedsNoQuorum() bool { return r.Kind == Read && (r.Serializable || !r.OfKeys) }
 
-// Mutates reports whether the request changes state, and so must not be sent twice.
+// Mutates reports whether the request changes state, so that we must not repeat it once a member may have taken it.
 func (r Request) Mutates() bool { return r.Kind == Write || r.Kind == Blocking }
 
 // Repeatable reports whether another member can get the request although one has had it.
 func (r Request) Repeatable() bool { return r.Kind == Read || r.Kind == Login }
 
-// Reopened reports whether the stream can continue on another member.
-func (r Request) Reopened() bool { return r.Kind == Watch || r.Kind == Keepalive }
+// Reopenable reports whether the request is a stream that can be opened again on another member, and continue there.
+func (r Request) Reopenable() bool { return r.Kind == Watch || r.Kind == Keepalive }

@@ -62,7 +62,7 @@ func TestKindOf(t *testing.T) {
 				method = etcdPrefix + method
 			}
 			if got := kindOf(method); got != want {
-				t.Errorf("%s is of kind %d, want %d", method, got, want)
+				t.Errorf("%s is of kind %d, want kind %d like %q", method, got, want, methods)
 			}
 		}
 	}

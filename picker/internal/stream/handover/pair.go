@@ -4,13 +4,13 @@
 // and a *replacement* on another member. The policy never ends such a stream. It only gives advice (inflight.Advice), and
 // the stream then moves itself, making the new attempt before it breaks the old one:
 //
-//  1. The policy advises the current attempt that its member is suspect, draining or ejected.
+//  1. The policy advises the current attempt that its member is draining or ejected. For a watch stream, suspect is enough.
 //  2. The stream opens a replacement, which the policy places on a better member. The current attempt keeps running.
 //  3. If the replacement works, it is *promoted*: it becomes the current attempt, and the old one is closed.
 //     If the old member recovers first, or the replacement fails, the replacement is *dropped*.
 //
-// So a needless move costs the application nothing. What it takes for a replacement to work differs between the kinds of
-// streams, and each of the packages watch, lease and election decides that for itself.
+// So a replacement that is dropped costs the application nothing. What it takes for one to work differs between the kinds
+// of streams, and each of the packages watch, lease and election decides that for itself.
 package handover
 
 // Attempt is a pointer to the state of one gRPC stream.

@@ -63,7 +63,7 @@ type stream struct {
 // Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails.
 //
 // If the connection breaks, the caller gets the error unless options.RetryUnavailable is set. clientv3 then opens a new
-// stream by itself, and logs in for it, which we could not.
+// stream by itself and logs in for it, which a replacement would not.
 func Open(ctx context.Context, open send.Opener, options send.Options) (grpc.ClientStream, error) {
 	s := &stream{ctx: ctx, open: open, options: options, hedgeDelay: minHedgeDelay}
 	s.changed.L = &s.mu
@@ -151,8 +151,8 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	s.restartHedgeTimer()
 }
 
-// onEnd handles an attempt that has failed with err. The stream continues on the other attempt if there is one. Otherwise it
-// opens a new one if that can help and the options allow it, or else ends with err.
+// onEnd handles an attempt that has failed with err. Unless the caller has to see that error, the stream continues on the
+// other attempt, or on a new one if the options allow that.
 func (s *stream) onEnd(a *attempt, err error) {
 	awaitsLeader := a.move.AwaitsLeader(time.Now(), err)
 	reopens, fault := send.CanReopen(err) || awaitsLeader, token.FaultOf(err.Error())

@@ -6,6 +6,7 @@
 // A [Session] is the client's side: its watches, and the responses that are queued for it. A [Stream] is a member's side:
 // one gRPC stream. A *subscription* is one watch on one stream. A watch is *announced* once the client has been given its
 // creation response, and *complete through* a revision once the client has been given all its events up to that revision.
+// A stream is *complete* once it carries all watches and has caught up with their history, so that it can replace another.
 //
 // # Why clientv3 cannot do this
 //

@@ -8,8 +8,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// fail records that the member has rejected, canceled or compacted a subscription. The client is told only if no other
-// stream can serve the watch.
+// fail records that the member has rejected, canceled or compacted a subscription. An announced watch ends only if no other
+// stream can serve it. A new one fails as soon as it is the first pending watch, unless rejections are being held.
 func (st *Stream) fail(sub *subscription, r *pb.WatchResponse) {
 	st.deactivate(sub) // The member keeps a compacted watch, and replies to no progress request while it does.
 	sub.failure, st.failed[sub.watch] = r, sub

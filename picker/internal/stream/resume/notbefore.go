@@ -3,8 +3,8 @@ package resume
 import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 // A client of the gateway can write at one member and then watch at another, which lags. If its Put has returned revision 10
-// and the watch is created at 8, it would get its own write as an event, which cannot happen on a direct connection. So such
-// a watch begins after revision 10.
+// and the watch is created at 8, it would get its own write as an event, which cannot happen on a connection to one member.
+// So such a watch begins after revision 10.
 //
 // That revision could also be from another cluster, or from before a restore, and skipping to it would then hide real
 // events. So a watch only skips revisions that its own member has shown to exist.

@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// lastProgressWait is how long a gateway that is shutting down waits for the reply to its last progress request.
+	// lastProgressWait is how long a gateway that is shutting down waits for the reply to its last progress request, after
+	// the read in endAtShutdown has failed.
 	lastProgressWait = 300 * time.Millisecond
 	// maxShutdownWait limits the whole of endAtShutdown. The gateway closes its connections about 100 ms later.
 	maxShutdownWait = 800 * time.Millisecond
@@ -28,8 +29,8 @@ const (
 )
 
 // gatewayClient is the [client] for a watch stream that the gateway forwards. It differs from [clientv3] in two ways: the
-// gateway cannot log in for it, and the gateway can shut down while the client keeps running. In both cases the stream ends,
-// after the client has been told from where to resume.
+// gateway cannot log in for it, and the gateway can shut down while the client keeps running. In both cases the stream may
+// have to end. endWithProgress then tells the client from where to resume.
 type gatewayClient struct {
 	stream *stream
 	caller send.Caller
@@ -173,7 +174,7 @@ func (g *gatewayClient) clientLogin() clientLogin {
 	case g.caller.CanLogIn():
 		return loginCertain
 	}
-	return loginPossible // It has not logged in through this gateway, but may have through another.
+	return loginPossible // It has no working login on this connection, but may use several gateways.
 }
 
 // isForClientToRecreate reports whether a response rejects a watch that the client should create again by itself. That helps

@@ -30,8 +30,8 @@ const (
 // again.
 //
 // A header with an older revision can also come from a member that only lags, and a linearizable read tells the two apart.
-// If that read takes longer than catchUpTimeout, the responses are delivered while it continues. That is safe, because a
-// member without a quorum has no new revisions to send.
+// If that read takes longer than catchUpTimeout, the responses are delivered while it continues. Such a member probably has
+// no quorum, and then has no new revisions to send.
 func (a *attempt) verifyHistory(opened *send.Stream, first *pb.WatchResponse) (done bool) {
 	origin := a.state.Origin()
 	var keptRunning bool

@@ -192,8 +192,8 @@ func (s *stream) openReplacement(why purpose, t tokenState) {
 	s.running.Go(func() { next.run(pause, config) })
 }
 
-// onEnd handles an attempt that has failed with err. The stream continues on the other attempt if there is one. Otherwise it
-// opens a new one if that can help, or else ends with err.
+// onEnd handles an attempt that has failed with err. Unless the client has to see that error, the stream continues on the
+// other attempt, or on a new one.
 func (s *stream) onEnd(a *attempt, err error) {
 	reopens := send.CanReopen(err) || a.move.AwaitsLeader(time.Now(), err)
 	isForClient := err == errResumeInClient || rpc.IsNoLeader(err) && !reopens
