@@ -26,7 +26,8 @@ const (
 	minRedialInterval = time.Millisecond
 	redialMultiplier  = 1.3
 	maxRedialInterval = 2 * time.Second
-	// identifyTimeout starts when TCP has connected. It ends an attempt that has reached a frozen member.
+	// identifyTimeout starts when TCP has connected. It ends an attempt that has reached a frozen member. A connection to a
+	// wrong member also stays open until then, so that a least-connections load balancer moves on.
 	identifyTimeout = 2 * time.Second
 	// hedgeAfter is when the next attempt starts beside such a one.
 	hedgeAfter = timing.Deadline

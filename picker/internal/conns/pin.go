@@ -22,8 +22,9 @@ const (
 	// minPinTimeout is how long a connection may stay unidentified before it is replaced, because it has probably reached
 	// a frozen member. The timeout doubles each time, up to maxPinTimeout, in case the network is only slow.
 	minPinTimeout, maxPinTimeout = 500 * time.Millisecond, 20 * time.Second
-	// holdOpenFor is how long after the start of a search its connections to wrong members stay open. If they were closed
-	// at once, a load balancer that prefers the member with the fewest connections would pick the same member each time.
+	// holdOpenFor is how long after the start of a search its connections to wrong members stay open. If they were closed at
+	// once, a load balancer that prefers the member with the fewest connections would pick the same member each time. The
+	// prober (memberconn.go) and discovery (ask.go) hold their own connections open for the same reason.
 	holdOpenFor = 3 * time.Second
 )
 

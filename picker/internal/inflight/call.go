@@ -1,5 +1,16 @@
 // Package inflight records which calls are in flight on which connection, and what their answers have shown.
 // It decides nothing: package send makes the calls, and package route places and ends them.
+//
+//	call.go           one call, which is also its context; stream.go has what a stream adds, and the policy's advice to it
+//	conn.go           the calls on one connection, and its socket
+//	quorum.go         what the responses show about the member's quorum
+//	latency.go        how long the leader's writes take
+//	lateness.go       when a connection's calls are late
+//	use.go            what a connection carries, which decides how often its member is checked
+//	changes.go        signs of an election or a restart
+//	newest.go         which connection has shown the newest revision
+//	streamlimit.go    how many streams the member allows
+//	closingwrites.go  the writes to send when the client is closed
 package inflight
 
 import (

@@ -10,7 +10,7 @@ const (
 	Stay Advice = iota
 	// Spread means that the stream should be placed again, to even out the load.
 	Spread
-	// Hedge means that the member is suspect.
+	// Hedge means that the member is suspect. A watch stream may then open a replacement, and the other streams ignore it.
 	Hedge
 	// Leave means that the member drains, or that its connection is being replaced.
 	Leave

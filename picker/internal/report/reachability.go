@@ -19,8 +19,9 @@ import (
 // is an expired certificate, which the checks do not notice because their connections were made before.
 const CauseCannotConnect prober.Cause = "cannot_connect"
 
-// unreachableAfter is how long a client may lack a connection to a healthy member before that is reported. After a restart
-// of the member, gRPC's backoff and the handshake can take almost as long.
+// unreachableAfter is how long a client may lack a connection to a healthy member before that is reported. The member then
+// shows as unhealthy, with the warning cannot_connect, or members_unreachable behind a load balancer. After a restart of the
+// member, gRPC's backoff and the handshake can take almost as long.
 const unreachableAfter = 3 * time.Second
 
 // unreachableMember is a member that passes its checks while the client has no working connection to it.

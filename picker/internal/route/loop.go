@@ -67,7 +67,7 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	l.published = balancer.State{ConnectivityState: t.Overall.ConnectivityState, Picker: p}
 	l.publish(l.published)
 	for _, c := range all {
-		l.eject(c, judge(c, all, wake), c.conn.Traffic(), len(r.local), wake)
+		l.applyVerdict(c, judge(c, all, wake), c.conn.Traffic(), len(r.local), wake)
 	}
 	for _, c := range retired {
 		l.retire(c.conn, all, wake)
@@ -111,8 +111,9 @@ func (l *Loop) updateLinks(now time.Time, t Topology) []candidate {
 	return all
 }
 
-// eject applies the verdict on a connection of the topology. choices is how many members take watches.
-func (l *Loop) eject(c candidate, v verdict, t inflight.Traffic, choices int, wake *schedule.Schedule) {
+// applyVerdict carries out the verdict on a connection of the topology, also if that is to keep its calls. choices is how
+// many members take watches.
+func (l *Loop) applyVerdict(c candidate, v verdict, t inflight.Traffic, choices int, wake *schedule.Schedule) {
 	if v >= vacate && l.conns[c.conn].verdict < vacate && c.memberRank() != rankFallback {
 		Departures.WithLabelValues(EndpointLabel(c.health.Endpoint), string(c.health.State)).Inc()
 	}

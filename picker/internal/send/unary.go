@@ -1,5 +1,12 @@
-// Package send makes the attempts of a call, for package route to place and end. It decides which failure is followed
-// by another attempt (retry.go), and which error the caller sees (outcome.go).
+// Package send makes the attempts of a call, for package route to place and end.
+//
+//	unary.go     the attempts of a unary call
+//	retry.go     which failure is followed by another attempt; pause.go has the backoff
+//	refusal.go   trying another member after one has rejected the token
+//	resend.go    keeping clientv3 from resending a write that an interceptor has timed out
+//	outcome.go   which error the caller sees
+//	stream.go    one gRPC stream that the policy tracks; progress.go shares its progress replies
+//	options.go   what the gateway's calls need beyond those of clientv3
 package send
 
 import (

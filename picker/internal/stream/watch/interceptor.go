@@ -5,9 +5,11 @@
 //
 //  1. The policy finds the member suspect, and calls Advise on the current attempt.
 //  2. planWithoutReplacement decides on a replacement, which the policy places on another member.
-//  3. The session creates each watch there, from the last revision through which that watch is known to be complete.
+//  3. The resume.Session creates each watch there, from the last revision through which that watch is complete.
 //  4. While both attempts are open, the session takes each event from the one that has it first.
-//  5. A progress reply shows that the replacement has caught up, and planWithReplacement promotes it.
+//  5. A progress reply shows that the replacement has caught up, and planWithReplacement promotes it. Progress is
+//     requested only from a member whose version is known to reply reliably. With others, a second without missed events
+//     counts instead. If the replacement never gets all watches, it is promoted 30 s after the old member's ejection.
 //
 // The files are:
 //

@@ -60,7 +60,7 @@ type attemptStatus struct {
 	purpose     purpose
 	open        bool // Its gRPC stream is open.
 	complete    bool // It is open, carries all watches and has caught up with their history.
-	stalled     bool // Its member has sent nothing for a whole tick after a progress request.
+	stalled     bool // Its member has sent nothing for a whole tick (1 to 3 s) after a progress request.
 
 	backlogged  bool        // The client has not read the responses that are queued for it.
 	clientLogin clientLogin // It is set once every member has rejected the token.
