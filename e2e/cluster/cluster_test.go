@@ -78,11 +78,15 @@ func TestProgramThatIsNotEtcd(t *testing.T) {
 	})
 }
 
+// startTimeout only ends a start that hangs. With the race detector, a member needs seconds of CPU time to start, and
+// the tests of this package start several clusters at once.
+const startTimeout = time.Minute
+
 // start starts a cluster that ends with the test.
 func start(t *testing.T, cfg Config) *Cluster {
 	t.Helper()
 	cfg.Dir = t.TempDir()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	c, err := Start(ctx, cfg)
 	if err != nil {
