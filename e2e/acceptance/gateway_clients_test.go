@@ -138,10 +138,11 @@ func (r *foreignRun) allReportedSince(since time.Time) bool {
 
 // streams returns how many streams of a method are open at a member. The workload's are the only ones.
 func (r *foreignRun) streams(m *cluster.Member, method string) int {
-	label := `grpc_method="` + method + `"`
-	ended, err := m.Metric(r.Context(), "grpc_server_handled_total", label)
+	// The health service has a method Watch too, which the gateway calls when it looks for a shim. That is no bidi stream.
+	labels := []string{`grpc_method="` + method + `"`, `grpc_type="bidi_stream"`}
+	ended, err := m.Metric(r.Context(), "grpc_server_handled_total", labels...)
 	must(r, err)
-	started, err := m.Metric(r.Context(), "grpc_server_started_total", label)
+	started, err := m.Metric(r.Context(), "grpc_server_started_total", labels...)
 	must(r, err)
 	return int(started - ended)
 }
