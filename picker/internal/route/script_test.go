@@ -280,7 +280,13 @@ func (s *simulation) run(d time.Duration) {
 		select {
 		case <-time.After(time.Until(schedule.Earlier(s.next, end))):
 		case <-s.loop.Checked():
-			s.observeCalls()
+			if time.Now().Before(end) {
+				s.observeCalls()
+			} else {
+				// The check has ended at the same instant as the step, so select could have chosen either case. It always
+				// belongs to the next step.
+				s.loop.checker.announce()
+			}
 		}
 	}
 }
