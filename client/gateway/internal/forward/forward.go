@@ -68,8 +68,7 @@ func (c *Config) forward(s grpc.ServerStream, name string, m *method) error {
 		return errTooManyCalls
 	}
 	md, _ := metadata.FromIncomingContext(s.Context())
-	delete(md, "grpc-accept-encoding") // It describes the client's connection only.
-	ctx := metadata.NewOutgoingContext(s.Context(), md)
+	ctx := metadata.NewOutgoingContext(s.Context(), callerHeaders(md))
 	switch {
 	case name == pb.Cluster_MemberList_FullMethodName:
 		return c.forwardMemberList(ctx, s)
