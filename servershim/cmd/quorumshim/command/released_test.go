@@ -1,7 +1,7 @@
 package command
 
 // These tests list what scripts, dashboards and health checkers written for the releases eba8bf5,
-// 00099d6, a1c0de1, 30de249 and 0fda215 rely on. Entries may be added, but never changed or removed.
+// 00099d6, a1c0de1, 30de249, 0fda215 and 31e6106 rely on. Entries may be added, but never changed or removed.
 // `.ci/run api` checks the Go API.
 
 import (
@@ -166,13 +166,14 @@ func TestReleasedEtcdctlVariables(t *testing.T) {
 	}
 }
 
-// Alerts select on these values of the label "cause". The last two came with 0fda215.
+// Alerts select on these values of the label "cause". Of these, member_certificate and stream_limit came with
+// 0fda215, and member_list with 31e6106.
 func TestReleasedWarningCauses(t *testing.T) {
 	causes := findInSource(t, `\bCause = "(\w+)"`)
 	for cause := range strings.FieldsSeq(`no_shim slow_disk no_tls no_login certificate_user late_writes late_writes_off
 		no_metrics leader_transfer checks_fail single_endpoint single_member same_member members_unreachable mixed_clusters
 		grpc_proxy discovery_failed leader_unknown leader_not_listed unknown_user policy_replaced cannot_connect tls_relayed
-		clientv3_changed member_certificate stream_limit`) {
+		clientv3_changed member_certificate stream_limit member_list`) {
 		if !slices.Contains(causes, cause) {
 			t.Errorf("the cause %s is gone", cause)
 		}
