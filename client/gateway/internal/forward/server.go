@@ -9,6 +9,10 @@ import (
 	"google.golang.org/grpc/keepalive"
 )
 
+// anyPings lets clients ping as often as they like. etcd's own limit is a setting that we cannot see, and its TLS port
+// has none. A MinTime of zero would mean gRPC's default of five minutes.
+var anyPings = keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}
+
 // Server takes calls in three ways: on connections of gRPC's own transport, as requests of an HTTP/2 server, and
 // from within the process ([Server.Local]). All connections must have been wrapped by [Count].
 type Server struct {
@@ -34,7 +38,7 @@ func NewServer(c Config) *Server {
 	s.native = grpc.NewServer(append(common,
 		grpc.MaxHeaderListSize(MaxHeaderBytes),
 		grpc.MaxConcurrentStreams(MaxStreams),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
+		grpc.KeepaliveEnforcementPolicy(anyPings),
 		grpc.StaticStreamWindowSize(StreamWindow), grpc.StaticConnWindowSize(ConnWindow),
 		grpc.ReadBufferSize(readBuffer), grpc.WriteBufferSize(writeBuffer),
 		grpc.NumStreamWorkers(workers),
