@@ -54,7 +54,7 @@ type Handler struct {
 func New(c Config) *Handler {
 	h := &Handler{
 		toMember: c.ToMember, prefersMember: c.PrefersMember, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
-		access: newAccessCache(memberAsker{c.Members, c.Dial, c.HasGRPC}.ask), routes: make(map[dialect]*runtime.ServeMux),
+		access: newAccessCache(accessProber{c.Members, c.Dial, c.HasGRPC}.probe), routes: make(map[dialect]*runtime.ServeMux),
 	}
 	for _, d := range dialects {
 		h.routes[d] = newRoutes(d, observedChannel{c.Channel})

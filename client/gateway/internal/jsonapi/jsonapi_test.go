@@ -30,7 +30,7 @@ const (
 	passedOn = http.StatusTeapot
 )
 
-// conduct is what a member does with the handler's question.
+// conduct is what a member does with the handler's probe.
 type conduct int
 
 const (
@@ -46,7 +46,7 @@ type stage struct {
 	*testing.T
 	listener *fakemember.Listener
 	conducts sync.Map // By member. The default is to admit.
-	asked    atomic.Int32
+	probes   atomic.Int32
 	calls    atomic.Int32
 }
 
@@ -75,7 +75,7 @@ func (s *stage) set(a, b conduct) {
 }
 
 func (s *stage) dial(_ context.Context, member string) (net.Conn, error) {
-	s.asked.Add(1)
+	s.probes.Add(1)
 	stored, _ := s.conducts.LoadOrStore(member, admits)
 	if stored == isDown {
 		return nil, net.ErrClosed
@@ -83,11 +83,11 @@ func (s *stage) dial(_ context.Context, member string) (net.Conn, error) {
 	ours, theirs := net.Pipe()
 	go func() {
 		defer theirs.Close()
-		question, err := http.ReadRequest(bufio.NewReader(theirs))
+		probe, err := http.ReadRequest(bufio.NewReader(theirs))
 		if err != nil {
 			return
 		}
-		io.Copy(io.Discard, question.Body)
+		io.Copy(io.Discard, probe.Body)
 		switch stored {
 		case admits:
 			io.WriteString(theirs, "HTTP/1.1 400 Bad Request\r\n\r\n"+`{"code":3,"message":"not JSON"}`)
@@ -241,18 +241,18 @@ func TestSlowRequestsDelayNoOther(t *testing.T) {
 	})
 }
 
-func TestBusyClientNeverWaitsForAMembersAnswer(t *testing.T) {
+func TestBusyClientNeverWaitsForAProbe(t *testing.T) {
 	onStage(t, func(s *stage) {
 		s.expectPut("the first request", http.StatusOK, 0)
-		for _, c := range []conduct{admits, freezes, isDown} {
+		for _, c := range []conduct{admits, freezes, isDown, hangsUp} {
 			s.set(c, c)
-			before := s.asked.Load()
+			before := s.probes.Load()
 			for range 600 {
 				time.Sleep(time.Second)
 				s.expectPut(fmt.Sprint("with conduct ", c), http.StatusOK, 0)
 			}
-			if n := s.asked.Load() - before; n < 30 || n > 240 {
-				s.Errorf("the members were asked %d times in ten minutes", n)
+			if n := s.probes.Load() - before; n < 30 || n > 240 {
+				s.Errorf("the members were probed %d times in ten minutes", n)
 			}
 		}
 	})
@@ -261,29 +261,36 @@ func TestBusyClientNeverWaitsForAMembersAnswer(t *testing.T) {
 func TestAccessFollowsTheMembers(t *testing.T) {
 	onStage(t, func(s *stage) {
 		s.set(freezes, admits)
-		s.expectPut("the first member is frozen", http.StatusOK, firstPatience)
+		s.expectPut("the first member is frozen", http.StatusOK, hedgeDelay)
 		s.set(refuses, refuses)
 		time.Sleep(refreshAfter + time.Second)
-		s.expectPut("the request that causes the next question", http.StatusOK, 0)
+		s.expectPut("the request that causes the next probe", http.StatusOK, 0)
 		synctest.Wait()
 		s.expectPut("the one after it", passedOn, 0)
 		s.set(admits, admits)
 		time.Sleep(maxAge + time.Second)
-		s.expectPut("an old answer is not used", http.StatusOK, 0)
+		s.expectPut("an old result is not used", http.StatusOK, 0)
 		s.set(hangsUp, hangsUp)
 		time.Sleep(maxAge + time.Second)
-		s.expect("the members no longer serve HTTP", 1, "/v3/kv/put", nil, http.StatusServiceUnavailable, "does not serve HTTP", 0)
+		s.expectPut("the members refuse new connections, as when the gateway's certificate has expired", http.StatusOK, 0)
 	})
 }
 
-func TestSilentEndpointIsAskedAgain(t *testing.T) {
+func TestFirstRequestFailsAtOnceIfNoMemberServesHTTP(t *testing.T) {
+	onStage(t, func(s *stage) {
+		s.set(hangsUp, hangsUp)
+		s.expect("the first request", 1, "/v3/kv/put", nil, http.StatusServiceUnavailable, "does not serve HTTP", 0)
+	})
+}
+
+func TestSilentEndpointIsProbedAgain(t *testing.T) {
 	onStage(t, func(s *stage) {
 		s.set(freezes, freezes)
-		time.AfterFunc(2*firstPatience, func() { s.set(admits, freezes) }) // A load balancer comes to a working member.
-		s.expectPut("the third connection is answered", http.StatusOK, 3*firstPatience)
+		time.AfterFunc(2*hedgeDelay, func() { s.set(admits, freezes) }) // A load balancer comes to a working member.
+		s.expectPut("the third connection is answered", http.StatusOK, 3*hedgeDelay)
 		s.set(freezes, freezes)
 		time.Sleep(maxAge + time.Second)
-		s.expectPut("the old answer is used if there is no other", http.StatusOK, questionTimeout)
+		s.expectPut("the old result is used if there is no other", http.StatusOK, probeTimeout)
 	})
 }
 
@@ -305,6 +312,6 @@ func TestManyHostsTakeLimitedMemory(t *testing.T) {
 		}
 	}
 	if n := len(cache.entries); n != maxSites {
-		t.Errorf("%d answers are kept, want %d", n, maxSites)
+		t.Errorf("%d results are kept, want %d", n, maxSites)
 	}
 }

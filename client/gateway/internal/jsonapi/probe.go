@@ -17,58 +17,59 @@ import (
 )
 
 const (
-	// firstPatience is how long a member has for its answer before the next one is asked too. It doubles each time.
-	firstPatience = 100 * time.Millisecond
+	// hedgeDelay is how long a member has for its response before the next one is probed too. It doubles each time.
+	hedgeDelay = 100 * time.Millisecond
 	// extraAttempts follow when all endpoints have been tried and some are silent. Through a load balancer, another
 	// connection leads to another member.
 	extraAttempts = 4
-	// maxAnswerBytes is far more than the headers and the error that etcd sends.
-	maxAnswerBytes = 64 << 10
+	// maxResponseBytes is far more than the headers and the error that etcd sends.
+	maxResponseBytes = 64 << 10
 )
 
-// memberAsker finds out whether etcd admits JSON for a site. It sends a request whose body is not JSON, which passes
+// accessProber finds out whether etcd admits JSON for a site. It sends a request whose body is not JSON, which passes
 // all of etcd's checks and fails in the generated handler. That needs no quorum and no login, and etcd logs nothing.
 // The form of the error also tells the dialect.
-type memberAsker struct {
+type accessProber struct {
 	members func() []string
 	dial    func(ctx context.Context, endpoint string) (net.Conn, error)
 	hasGRPC func(context.Context) bool
 }
 
-type answer struct {
+// probeResult is what one member has responded, or why it has not.
+type probeResult struct {
 	access *access
 	err    error
 }
 
-// ask returns the first answer of any member, or why there is none.
-func (a memberAsker) ask(ctx context.Context, s site) (*access, error) {
-	var asking sync.WaitGroup
-	defer asking.Wait()
+// probe hedges its request over the members. It returns the first response of any, or why there is none.
+func (p accessProber) probe(ctx context.Context, s site) (*access, error) {
+	var attempts sync.WaitGroup
+	defer attempts.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	members := a.members()
+	members := p.members()
 	if len(members) == 0 {
 		return nil, errors.New("no member is known yet")
 	}
-	answers := make(chan answer, len(members)+extraAttempts)
+	results := make(chan probeResult, len(members)+extraAttempts)
 	var failures []error
-	for asked, isLate := 0, false; ; {
-		if asked < len(members) || isLate && asked < cap(answers) {
-			endpoint := members[asked%len(members)]
-			asking.Go(func() {
-				access, err := a.askMember(ctx, endpoint, s)
-				answers <- answer{access, err}
+	for started, isLate := 0, false; ; {
+		if started < len(members) || isLate && started < cap(results) {
+			endpoint := members[started%len(members)]
+			attempts.Go(func() {
+				access, err := p.probeMember(ctx, endpoint, s)
+				results <- probeResult{access, err}
 			})
-			asked++
-		} else if len(failures) == asked {
-			return nil, mostHopeful(failures)
+			started++
+		} else if len(failures) == started {
+			return nil, preferTransient(failures)
 		}
 		select {
-		case <-time.After(firstPatience << min(asked-1, extraAttempts)):
+		case <-time.After(hedgeDelay << min(started-1, extraAttempts)):
 			isLate = true
-		case next := <-answers:
+		case next := <-results:
 			if next.err == nil {
-				next.access.isAdmitted = next.access.isAdmitted && a.hasGRPC(ctx)
+				next.access.isAdmitted = next.access.isAdmitted && p.hasGRPC(ctx)
 				return next.access, nil
 			}
 			failures, isLate = append(failures, next.err), false
@@ -76,19 +77,19 @@ func (a memberAsker) ask(ctx context.Context, s site) (*access, error) {
 	}
 }
 
-// mostHopeful returns [errNoHTTP] only if that is the failure of every member.
-func mostHopeful(failures []error) error {
+// preferTransient returns one of the failures. That is [errNoHTTP], which ends the wait of a request, only if all are.
+func preferTransient(failures []error) error {
 	return failures[max(slices.IndexFunc(failures, func(err error) bool { return !errors.Is(err, errNoHTTP) }), 0)]
 }
 
-func (a memberAsker) askMember(ctx context.Context, endpoint string, s site) (*access, error) {
-	conn, err := a.dial(ctx, endpoint)
+func (p accessProber) probeMember(ctx context.Context, endpoint string, s site) (*access, error) {
+	conn, err := p.dial(ctx, endpoint)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", endpoint, err)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	response, body, err := roundTrip(conn, newQuestion(s))
+	response, body, err := roundTrip(conn, newProbeRequest(s))
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return nil, fmt.Errorf("%s: %w", endpoint, ctx.Err())
@@ -101,23 +102,23 @@ func (a memberAsker) askMember(ctx context.Context, endpoint string, s site) (*a
 	return accessOf(response, body, hasTLS), nil
 }
 
-func newQuestion(s site) *http.Request {
+func newProbeRequest(s site) *http.Request {
 	const notJSON = "?"
-	question := &http.Request{
+	request := &http.Request{
 		Method: http.MethodPost, URL: &url.URL{Path: "/v3/kv/range"}, Host: s.host, Header: http.Header{}, Close: true,
 		Body: io.NopCloser(strings.NewReader(notJSON)), ContentLength: int64(len(notJSON)),
 	}
 	if s.origin != "" {
-		question.Header.Set("Origin", s.origin)
+		request.Header.Set("Origin", s.origin)
 	}
-	return question
+	return request
 }
 
 func roundTrip(conn net.Conn, request *http.Request) (_ *http.Response, body []byte, err error) {
 	if err := request.Write(conn); err != nil {
 		return nil, nil, err
 	}
-	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxAnswerBytes)), request)
+	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxResponseBytes)), request)
 	if err != nil {
 		return nil, nil, err
 	}
