@@ -93,6 +93,31 @@ func TestReplayIsSplitForAClientWithALimit(t *testing.T) {
 	}
 }
 
+// A client that takes one response and then watches again would otherwise need a new watch for every revision.
+func TestHistoryThatTheClientHasAskedForIsSplitOnlyBySize(t *testing.T) {
+	for _, tt := range []struct {
+		eventsPerPart int
+		fragment      bool
+		want          string
+	}{
+		{6, false, "6 for 0 at 5"},
+		{4, false, "4 for 0 at 3, 2 for 0 at 5"},
+		{2, false, "1 for 0 at 2, 3 for 0 at 3, 2 for 0 at 5"},
+		{2, true, "1 for 0 at 2, 2 for 0 at 3..., 2 for 0 at 4, 1 for 0 at 5"},
+	} {
+		w := newWorld()
+		for _, keys := range [][]string{{"a"}, {"a", "b", "c"}, {"a"}, {"a"}} {
+			w.store.write(mvccpb.Event_PUT, keys...)
+			w.paths[0].apply()
+		}
+		w.session.SplitResponses(tt.eventsPerPart * eventSize(w.store.events[0]))
+		got := w.exchange(create(&pb.WatchCreateRequest{Key: []byte("a"), RangeEnd: []byte("z"), StartRevision: 2, Fragment: tt.fragment}))
+		if want := "created 0, " + tt.want; got != want {
+			t.Errorf("%d events per part, fragments %t: got %q, want %q", tt.eventsPerPart, tt.fragment, got, want)
+		}
+	}
+}
+
 func TestRefusalsOfAnOldMemberSilenceNoWatch(t *testing.T) {
 	w := newWorld()
 	w.paths[0].old, w.revoked["r"] = true, true

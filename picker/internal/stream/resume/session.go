@@ -22,7 +22,7 @@ type Session struct {
 	notBefore         int64      // See NotBefore.
 	responses         []Response // The queue for the client.
 	eventBytes        int        // The approximate size of the events in that queue.
-	fragmentSize      int        // See SplitResponses.
+	partSize          int        // See SplitResponses.
 }
 
 // Response is a message for the client.

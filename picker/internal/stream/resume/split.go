@@ -9,21 +9,26 @@ import (
 // eventOverhead is an upper bound for the encoded size of an event with its previous value, apart from keys and values.
 const eventOverhead = 128
 
-// SplitResponses makes the session queue each revision in a response of its own, as etcd does for a watch that has caught
-// up. If the watch has asked for fragments, a large revision is further split at about fragmentSize.
+// SplitResponses is for the clients of the gateway, whose limit on the message size we cannot lift. The session then splits
+// a larger response than partSize between its revisions, and one revision only if the watch has asked for fragments.
+func (s *Session) SplitResponses(partSize int) { s.partSize = partSize }
+
+// splitsEveryRevision reports whether several revisions in one response can be the result of a move. The next member sends
+// up to 1,000 missed revisions at once. On the client's own connection they would have come one by one, so its limit may be
+// too small for even two.
 //
-// It is for the clients of the gateway. After a move, etcd sends up to 1,000 missed revisions in one response, which could
-// exceed their limit on the message size.
-func (s *Session) SplitResponses(fragmentSize int) { s.fragmentSize = fragmentSize }
+// History that the client has asked for keeps etcd's batches. Some clients take one response and then watch again, and
+// would advance by only one revision each time.
+func (sub *subscription) splitsEveryRevision() bool { return sub.resumed }
 
 // respondInParts queues a response for the client, split as [Session.SplitResponses] has asked.
-func (s *Session) respondInParts(w *watch, r *pb.WatchResponse) {
-	for s.fragmentSize > 0 {
-		n := s.firstPart(w, r.GetEvents())
+func (s *Session) respondInParts(sub *subscription, r *pb.WatchResponse) {
+	for s.partSize > 0 {
+		n := s.firstPart(sub, r.GetEvents())
 		if n == len(r.GetEvents()) {
 			break
 		}
-		revision := revisionOf(r.Events[0])
+		revision := revisionOf(r.Events[n-1])
 		part := &pb.WatchResponse{Header: proto.CloneOf(r.GetHeader()), WatchId: r.GetWatchId(), Events: r.Events[:n:n], Fragment: revisionOf(r.Events[n]) == revision}
 		if part.Header != nil {
 			part.Header.Revision = revision // Some clients resume from the revision in the header, and would skip the other parts.
@@ -35,12 +40,18 @@ func (s *Session) respondInParts(w *watch, r *pb.WatchResponse) {
 }
 
 // firstPart returns how many events go into the first part, which is empty only if there are none.
-func (s *Session) firstPart(w *watch, events []*mvccpb.Event) int {
-	size := 0
+func (s *Session) firstPart(sub *subscription, events []*mvccpb.Event) int {
+	size, inWholeRevisions := 0, 0
 	for i, e := range events {
+		if i > 0 && revisionOf(e) != revisionOf(events[i-1]) {
+			inWholeRevisions = i
+		}
 		size += eventSize(e)
-		isFull := w.request.GetFragment() && size > s.fragmentSize
-		if i > 0 && (isFull || revisionOf(e) != revisionOf(events[0])) {
+		isFull := size > s.partSize
+		switch {
+		case inWholeRevisions > 0 && (isFull || sub.splitsEveryRevision()):
+			return inWholeRevisions
+		case i > 0 && isFull && sub.watch.request.GetFragment():
 			return i
 		}
 	}

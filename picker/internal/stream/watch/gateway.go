@@ -20,9 +20,8 @@ const (
 	// maxShutdownWait limits the whole of endAtShutdown. The gateway closes its connections about 100 ms later.
 	maxShutdownWait = 800 * time.Millisecond
 
-	// maxFragment is the size of the fragments for a watch that has asked for them. It is well below the 4 MiB that gRPC
-	// clients accept by default.
-	maxFragment = 1 << 20
+	// maxPart is the size at which a response is split. It is well below the 4 MiB that gRPC clients accept by default.
+	maxPart = 1 << 20
 	// maxRequestBacklog is how many messages may be queued for a client before its further requests have to wait. It bounds
 	// the memory for a client that sends requests but does not read the responses.
 	maxRequestBacklog = 1024
@@ -43,7 +42,7 @@ func openForGateway(ctx context.Context, conn grpc.ClientConnInterface, open, re
 	s := newStream(ctx, conn, reopen)
 	g := &gatewayClient{stream: s, caller: caller, user: caller.UserOf(token.Of(ctx))}
 	s.client = g
-	s.session.SplitResponses(maxFragment)
+	s.session.SplitResponses(maxPart)
 	if err := s.start(send.StreamConfig{Open: open, Options: send.Options{FailWithoutMembers: true}}); err != nil {
 		return nil, err
 	}

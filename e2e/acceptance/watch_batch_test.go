@@ -1,0 +1,54 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"bufio"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+)
+
+// takeOneResponse watches the key "key" from a revision, and disconnects after the first events.
+func (c *jsonClient) takeOneResponse(from int64) *pb.WatchResponse {
+	c.t.Helper()
+	response, err := c.send("/v3/watch", fmt.Sprintf(`{"create_request":{"key":"a2V5","start_revision":%d}}`, from))
+	must(c.t, err)
+	defer response.Body.Close()
+	for w := (jsonWatch{lines: bufio.NewReader(response.Body)}); ; {
+		r, err := w.next()
+		if must(c.t, err); len(r.Events) > 0 {
+			return r
+		}
+	}
+}
+
+// Each new watch waits up to 100 ms for etcd to send its history, so the number of responses decides how far behind such a
+// client falls.
+func TestClientThatTakesOneResponsePerWatchCatchesUpAsFastAsAtAMember(t *testing.T) {
+	t.Parallel()
+	const changes = 300
+	c := start(t, cluster.Config{Members: 1})
+	g, w := grpcGatewayStart(t, c), &watchTest{T: t, admin: leaderOf(t, c).Client()}
+	var revisions []int64
+	for range changes {
+		revisions = append(revisions, w.put("key", "value"))
+	}
+	countWatches := func(address string) (watches int) {
+		app, began := newJSONClient(t, address, nil, false), time.Now()
+		for next := revisions[0]; next <= revisions[changes-1]; watches++ {
+			events := app.takeOneResponse(next).Events
+			next = events[len(events)-1].Kv.ModRevision + 1
+		}
+		t.Logf("%s: %d watches in %v", address, watches, time.Since(began))
+		return watches
+	}
+	if direct, ours := countWatches(strings.TrimPrefix(c.Members()[0].Endpoint(), "http://")), countWatches(g.address); ours != direct {
+		t.Errorf("the client has needed %d watches, and %d at the member", ours, direct)
+	}
+}
