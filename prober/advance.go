@@ -20,8 +20,10 @@ func (m *machine) advance(now time.Time) output {
 		m.finishRound(now, round)
 		cluster = m.cluster(now)
 	}
+	m.updateWarnings(now)
 	out := m.pending
 	out.wakeAt, out.yields = m.evidence.Sleep(now, cluster)
+	out.wakeAt = m.wakeForWarnings(now, out.wakeAt)
 	if m.stale {
 		m.emitSnapshot(now, &out)
 	}
@@ -78,6 +80,5 @@ func (m *machine) finishRound(now time.Time, round finding.Round) {
 		m.send(now, i, slowCheckRequest)
 	}
 	m.evidence.PlanNextRound(now, m.cluster(now), round, round.Counts(roles))
-	m.updateWarnings(now)
 	m.stale = true
 }

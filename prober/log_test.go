@@ -50,7 +50,7 @@ func TestOutageHidesOnlyTheLogLinesThatItExplains(t *testing.T) {
 		},
 		"the cluster has a member that is no endpoint": {
 			{"d not removed; c cut", short, []string{is("c", Unhealthy)}}, // This has the member list fetched.
-			{"all cut", long, []string{unknown("a"), unknown("b"), unknown("c"), outage}},
+			{"all cut", long, []string{outage, unknown("a"), unknown("b"), unknown("c")}},
 		},
 		"a member is excluded during the outage": {
 			{"all cut", long, []string{outage}},

@@ -46,9 +46,11 @@ const warningDelay = 2 * time.Second
 // pendingWarning keeps the first wording of a warning, so that it is logged once.
 type pendingWarning struct {
 	warning Warning
-	since   time.Time
+	due     time.Time // When its cause will have lasted for warningDelay.
 }
 
+// updateWarnings notes which causes have begun or ended, and marks the snapshot as stale if that changes its warnings. It
+// belongs to every step, because a cause can begin or become due between rounds, which can be 20 s apart.
 func (m *machine) updateWarnings(now time.Time) {
 	current := make(map[Cause]pendingWarning)
 	for _, w := range []*Warning{m.checksFail(now), m.sameMember(), m.leaderUnknown(), m.leaderNotListed(), m.unknownUser(now), m.mixedClusters(), m.proxied(now)} {
@@ -57,16 +59,27 @@ func (m *machine) updateWarnings(now time.Time) {
 		}
 		pending, known := m.warnings[w.Cause]
 		if !known {
-			pending = pendingWarning{warning: *w, since: now}
+			pending = pendingWarning{warning: *w, due: now.Add(warningDelay)}
 		}
 		current[w.Cause] = pending
 	}
 	m.warnings = current
+	m.stale = m.stale || !slices.Equal(m.raisedWarnings(now), m.emitted.Warnings)
+}
+
+// wakeForWarnings returns the wake-up time, brought forward to when the next warning is due.
+func (m *machine) wakeForWarnings(now, wakeAt time.Time) time.Time {
+	for _, pending := range m.warnings {
+		if pending.due.After(now) && pending.due.Before(wakeAt) {
+			wakeAt = pending.due
+		}
+	}
+	return wakeAt
 }
 
 func (m *machine) raisedWarnings(now time.Time) (raised []Warning) {
 	for _, cause := range slices.Sorted(maps.Keys(m.warnings)) {
-		if pending := m.warnings[cause]; now.Sub(pending.since) >= warningDelay {
+		if pending := m.warnings[cause]; !now.Before(pending.due) {
 			raised = append(raised, pending.warning)
 		}
 	}
