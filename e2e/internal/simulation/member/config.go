@@ -103,6 +103,8 @@ func serverConfig(cfg *embed.Config, log io.Writer) (config.ServerConfig, error)
 		MaxTxnOps: cfg.MaxTxnOps, MaxRequestBytes: cfg.MaxRequestBytes, MaxConcurrentStreams: cfg.MaxConcurrentStreams,
 		WatchProgressNotifyInterval: cfg.WatchProgressNotifyInterval,
 
+		EnableGRPCGateway: cfg.EnableGRPCGateway, CORS: cfg.CORS, HostWhitelist: cfg.HostWhitelist,
+
 		ClientCertAuthEnabled: cfg.ClientTLSInfo.ClientCertAuth, AuthToken: cfg.AuthToken, TokenTTL: cfg.AuthTokenTTL, BcryptCost: cfg.BcryptCost,
 
 		CorruptCheckTime: cfg.CorruptCheckTime, CompactHashCheckTime: cfg.CompactHashCheckTime, DowngradeCheckTime: cfg.DowngradeCheckTime,

@@ -19,14 +19,17 @@ import (
 // This file sets the unexported fields through which etcd reaches its peers, its disk and the clock of raft.
 
 // field returns a pointer to an unexported field. It panics if a new version of etcd has changed that.
-func field[T any](of any, path ...string) *T {
+func field[T any](of any, path ...string) *T { return fieldValue(of, path...).Addr().Interface().(*T) }
+
+// fieldValue is for a field whose type is unexported too. The result can be set.
+func fieldValue(of any, path ...string) reflect.Value {
 	v := reflect.ValueOf(of).Elem()
 	for _, name := range path {
 		if v = v.FieldByName(name); !v.IsValid() {
 			panic("etcd no longer has the field " + name + ": adapt the simulation to it")
 		}
 	}
-	return reflect.NewAt(v.Type(), unsafe.Pointer(v.UnsafeAddr())).Interface().(*T)
+	return reflect.NewAt(v.Type(), unsafe.Pointer(v.UnsafeAddr())).Elem()
 }
 
 func (m *member) peerTransports() []*http.Transport {

@@ -1,10 +1,9 @@
 // Package member runs an unmodified etcd server in a testing/synctest bubble, on sockets that are given to it.
-// It serves gRPC as etcd does on a port without HTTP, and its metrics on a port of their own.
+// It serves its metrics on a port of their own.
 package member
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -18,16 +17,8 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/etcdserver"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/etcdhttp"
-	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
-	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election"
-	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
-	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock"
-	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
-	"go.etcd.io/etcd/server/v3/etcdserver/api/v3rpc"
 	"go.etcd.io/etcd/server/v3/storage/backend"
 	"go.etcd.io/etcd/server/v3/storage/wal"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/keepalive"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 )
@@ -83,16 +74,10 @@ func Run(ctx context.Context, host Host, args []string) (err error) {
 		defer lis.Close()
 		listeners = append(listeners, lis)
 	}
-	var serverTLS *tls.Config
-	if clientURL.Scheme == "https" {
-		if serverTLS, err = m.flags.ClientTLSInfo.ServerConfig(); err != nil {
-			return err
-		}
-	}
 	if err := m.newServer(ctx); err != nil {
 		return err
 	}
-	m.serve(ctx, serverTLS, listeners[0], listeners[1], listeners[2])
+	m.serve(ctx, listeners[0], listeners[1], listeners[2])
 	return nil
 }
 
@@ -119,7 +104,7 @@ func (m *member) newServer(ctx context.Context) error {
 	return nil
 }
 
-func (m *member) serve(ctx context.Context, serverTLS *tls.Config, clientListener, peerListener, metricsListener net.Listener) {
+func (m *member) serve(ctx context.Context, clientListener, peerListener, metricsListener net.Listener) {
 	defer m.tasks.Wait()
 	defer m.closePeerConnections()
 	tick := m.replaceTicker()
@@ -130,35 +115,26 @@ func (m *member) serve(ctx context.Context, serverTLS *tls.Config, clientListene
 	defer m.serveHTTP(peerListener, etcdhttp.NewPeerHandler(m.server.Logger(), m.server)).Close()
 	defer m.serveHTTP(metricsListener, m.metrics.handler()).Close()
 
-	local := v3client.New(m.server)
-	defer local.Close()
-	clients := v3rpc.Server(m.server, serverTLS, nil, m.serverOptions()...)
-	v3electionpb.RegisterElectionServer(clients, v3election.NewElectionServer(local))
-	v3lockpb.RegisterLockServer(clients, v3lock.NewLockServer(local))
-	m.tasks.Go(func() {
-		select {
-		case <-m.server.ReadyNotify():
-			_ = clients.Serve(clientListener) // It fails when the process ends.
-		case <-m.server.StoppingNotify():
-		}
-	})
-
+	clients := m.serveClientPort(clientListener)
 	select {
 	case <-ctx.Done():
-		m.shutDown(clients, serverTLS != nil)
+		m.shutDown(clients)
 	case <-m.Killed:
 	case <-m.server.StopNotify():
 	}
-	clients.Stop()
+	if m.hasJoined() {
+		clients.close()
+	}
 	m.server.HardStop()
+	clients.close()
 }
 
-func (m *member) serverOptions() []grpc.ServerOption {
-	return []grpc.ServerOption{
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: m.flags.GRPCKeepAliveMinTime}),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: m.flags.GRPCKeepAliveInterval, Timeout: m.flags.GRPCKeepAliveTimeout}),
-		grpc.ChainUnaryInterceptor(m.metrics.calls.UnaryServerInterceptor()),
-		grpc.ChainStreamInterceptor(m.metrics.calls.StreamServerInterceptor()),
+func (m *member) hasJoined() bool {
+	select {
+	case <-m.server.ReadyNotify():
+		return true
+	default:
+		return false
 	}
 }
 
@@ -174,21 +150,22 @@ func (m *member) serveHTTP(lis net.Listener, handler http.Handler) *http.Server 
 
 // shutDown does what etcd does after a signal: it gives calls without TLS time to end, and then hands over the
 // leadership.
-func (m *member) shutDown(clients *grpc.Server, secure bool) {
-	if !secure {
-		drained := make(chan struct{})
-		m.tasks.Go(func() {
-			defer close(drained)
-			clients.GracefulStop()
-		})
-		select {
-		case <-drained:
-		case <-time.After(m.server.Cfg.ReqTimeout()):
-		case <-m.Killed:
-			return
-		}
+func (m *member) shutDown(clients *clientPort) {
+	if !m.hasJoined() {
+		return
 	}
-	clients.Stop()
+	drained := make(chan struct{})
+	m.tasks.Go(func() {
+		defer close(drained)
+		clients.drain()
+	})
+	select {
+	case <-drained:
+	case <-time.After(m.server.Cfg.ReqTimeout()):
+	case <-m.Killed:
+		return
+	}
+	clients.close()
 	m.server.Stop()
 }
 

@@ -1,0 +1,98 @@
+package member
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"reflect"
+	"sync"
+	"unsafe"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/embed"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+)
+
+// This file has etcd's own code serve the client port, on our listener. So a simulated member accepts the same requests
+// as a real one: JSON too, and with TLS it serves gRPC through net/http.
+
+//go:linkname newServeCtx go.etcd.io/etcd/server/v3/embed.newServeCtx
+func newServeCtx(*zap.Logger) unsafe.Pointer
+
+//go:linkname serveClients go.etcd.io/etcd/server/v3/embed.(*Etcd).serveClients
+func serveClients(*embed.Etcd)
+
+// clientPort is the servers on the client port of a member.
+type clientPort struct {
+	listener net.Listener
+	hasTLS   bool
+	// servers waits until the member has joined its cluster, or has stopped. In the second case, both results are nil.
+	servers func() (*grpc.Server, *http.Server)
+	// closeJSON closes the connection on which etcd passes JSON requests to itself.
+	closeJSON context.CancelFunc
+	running   *sync.WaitGroup
+}
+
+// serveClientPort does what embed.StartEtcd does for a client URL.
+func (m *member) serveClientPort(lis net.Listener) *clientPort {
+	e := &embed.Etcd{Server: m.server}
+	cfg := field[embed.Config](e, "cfg")
+	*cfg = *m.flags
+	cfg.GRPCAdditionalServerOptions = []grpc.ServerOption{
+		grpc.ChainUnaryInterceptor(m.metrics.calls.UnaryServerInterceptor()),
+		grpc.ChainStreamInterceptor(m.metrics.calls.StreamServerInterceptor()),
+	}
+	// etcd would log the orderly end of each server as an error, and send it on a channel unless stopc is closed.
+	*field[*zap.Logger](cfg, "logger"), *field[*sync.RWMutex](cfg, "loggerMu") = zap.NewNop(), new(sync.RWMutex)
+	stopped := make(chan struct{})
+	close(stopped)
+	*field[chan struct{}](e, "stopc") = stopped
+
+	ports := fieldValue(e, "sctxs")
+	port := reflect.NewAt(ports.Type().Elem().Elem(), newServeCtx(m.server.Logger()))
+	ports.Set(reflect.MakeMap(ports.Type()))
+	ports.SetMapIndex(reflect.ValueOf(lis.Addr().String()), port)
+	state, hasTLS := port.Interface(), m.flags.ListenClientUrls[0].Scheme == "https"
+	*field[net.Listener](state, "l"), *field[string](state, "addr") = lis, lis.Addr().String()
+	*field[bool](state, "secure"), *field[bool](state, "insecure") = hasTLS, !hasTLS
+	serveClients(e)
+
+	return &clientPort{
+		listener: lis, hasTLS: hasTLS, closeJSON: *field[context.CancelFunc](state, "cancel"), running: field[sync.WaitGroup](e, "wg"),
+		servers: sync.OnceValues(func() (*grpc.Server, *http.Server) {
+			started, isServing := fieldValue(state, "serversC").Recv()
+			if !isServing {
+				return nil, nil
+			}
+			return *field[*grpc.Server](started.Interface(), "grpc"), *field[*http.Server](started.Interface(), "http")
+		}),
+	}
+}
+
+// drain returns when the calls without TLS have ended. etcd cannot drain those that net/http serves.
+func (p *clientPort) drain() {
+	if calls, _ := p.servers(); calls != nil && !p.hasTLS {
+		calls.GracefulStop()
+	}
+}
+
+// close ends all connections. The member must have joined its cluster, or have stopped.
+func (p *clientPort) close() {
+	p.listener.Close()
+	if calls, requests := p.servers(); calls != nil {
+		requests.Close()
+		calls.Stop()
+		lockClientOf(calls).Close()
+	}
+	p.closeJSON()
+	p.running.Wait()
+}
+
+// lockClientOf returns the client with which etcd runs its lock and election RPCs. etcd leaves the goroutines of that
+// client to the end of its process.
+func lockClientOf(calls *grpc.Server) *clientv3.Client {
+	service := fieldValue(calls, "services").MapIndex(reflect.ValueOf(v3lockpb.Lock_ServiceDesc.ServiceName))
+	return *field[*clientv3.Client](fieldValue(service.Interface(), "serviceImpl").Interface(), "c")
+}
