@@ -1,0 +1,65 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/client"
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+)
+
+// timeOnePut returns how long a command takes that starts, makes one Put and exits.
+func timeOnePut(t *testing.T, c *cluster.Cluster, connect func(clientv3.Config) (*clientv3.Client, error)) time.Duration {
+	t.Helper()
+	began := time.Now()
+	cli, err := connect(c.ClientConfig())
+	must(t, err)
+	must(t, putWithTimeout(t, cli, 10*time.Second))
+	cli.Close()
+	return time.Since(began)
+}
+
+func connectOurs(cfg clientv3.Config) (*clientv3.Client, error) { return client.New(cfg) }
+
+func TestDistantCommandWithOnePutIsAsFastAsTheOfficialClient(t *testing.T) {
+	t.Parallel()
+	for name, config := range map[string]cluster.Config{"plain": {}, "TLS": {TLS: true}, "passwords": {Auth: true}} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := start(t, config)
+				for _, rtt := range []time.Duration{150 * time.Millisecond, 250 * time.Millisecond, 600 * time.Millisecond} {
+					setClientRTT(t, c, rtt)
+					official, ours := timeOnePut(t, c, clientv3.New), timeOnePut(t, c, connectOurs)
+					if t.Logf("at %v RTT: %v, and %v with the official client", rtt, ours, official); ours > official+rtt/2 {
+						t.Error("want no further round trip")
+					}
+				}
+			})
+		})
+	}
+}
+
+// A Put that went to a member before the election was over would never be answered. Only a distant client cannot know in
+// time that the leader is cut off from its peers.
+func TestFirstPutOfACommandWaitsForAnElection(t *testing.T) {
+	t.Parallel()
+	for rtt, losses := range map[time.Duration][]memberLoss{
+		2 * time.Millisecond: memberLosses, 15 * time.Millisecond: memberLosses, 250 * time.Millisecond: {poweredOff, frozen, killed},
+	} {
+		for _, loss := range losses {
+			t.Run(fmt.Sprint(loss, " at ", rtt), func(t *testing.T) {
+				simulate(t, func(t *testing.T) {
+					c := start(t, cluster.Config{TLS: true})
+					setClientRTT(t, c, rtt)
+					loss.begin(t, c, leaderOf(t, c))
+					timeOnePut(t, c, connectOurs)
+				})
+			})
+		}
+	}
+}
