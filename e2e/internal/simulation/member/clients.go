@@ -84,15 +84,17 @@ func (p *clientPort) close() {
 	if calls, requests := p.servers(); calls != nil {
 		requests.Close()
 		calls.Stop()
-		lockClientOf(calls).Close()
+		closeLockClient(calls)
 	}
 	p.closeJSON()
 	p.running.Wait()
 }
 
-// lockClientOf returns the client with which etcd runs its lock and election RPCs. etcd leaves the goroutines of that
+// closeLockClient ends the client with which etcd runs its lock and election RPCs. etcd leaves the goroutines of that
 // client to the end of its process.
-func lockClientOf(calls *grpc.Server) *clientv3.Client {
+func closeLockClient(calls *grpc.Server) {
 	service := fieldValue(calls, "services").MapIndex(reflect.ValueOf(v3lockpb.Lock_ServiceDesc.ServiceName))
-	return *field[*clientv3.Client](fieldValue(service.Interface(), "serviceImpl").Interface(), "c")
+	client := *field[*clientv3.Client](fieldValue(service.Interface(), "serviceImpl").Interface(), "c")
+	client.Lease.Close()
+	go client.Close() // It never returns if a watch was refused in the instant in which its stream ended.
 }
