@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -37,6 +38,7 @@ type jsonClient struct {
 // newJSONClient speaks plain text if config is nil.
 func newJSONClient(t *testing.T, address string, config *tls.Config, http2 bool) *jsonClient {
 	c := &jsonClient{t: t, url: "http://" + address, transport: &http.Transport{TLSClientConfig: config.Clone(), ForceAttemptHTTP2: http2}}
+	c.transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) { return dialTCP(ctx, address) }
 	if config != nil {
 		c.url = "https://" + address
 	}

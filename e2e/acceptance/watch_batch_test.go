@@ -31,24 +31,25 @@ func (c *jsonClient) takeOneResponse(from int64) *pb.WatchResponse {
 // Each new watch waits up to 100 ms for etcd to send its history, so the number of responses decides how far behind such a
 // client falls.
 func TestClientThatTakesOneResponsePerWatchCatchesUpAsFastAsAtAMember(t *testing.T) {
-	t.Parallel()
-	const changes = 300
-	c := start(t, cluster.Config{Members: 1})
-	g, w := grpcGatewayStart(t, c), &watchTest{T: t, admin: leaderOf(t, c).Client()}
-	var revisions []int64
-	for range changes {
-		revisions = append(revisions, w.put("key", "value"))
-	}
-	countWatches := func(address string) (watches int) {
-		app, began := newJSONClient(t, address, nil, false), time.Now()
-		for next := revisions[0]; next <= revisions[changes-1]; watches++ {
-			events := app.takeOneResponse(next).Events
-			next = events[len(events)-1].Kv.ModRevision + 1
+	simulate(t, func(t *testing.T) {
+		const changes = 300
+		c := start(t, cluster.Config{Members: 1})
+		g, w := grpcGatewayStart(t, c), &watchTest{T: t, admin: leaderOf(t, c).Client()}
+		var revisions []int64
+		for range changes {
+			revisions = append(revisions, w.put("key", "value"))
 		}
-		t.Logf("%s: %d watches in %v", address, watches, time.Since(began))
-		return watches
-	}
-	if direct, ours := countWatches(strings.TrimPrefix(c.Members()[0].Endpoint(), "http://")), countWatches(g.address); ours != direct {
-		t.Errorf("the client has needed %d watches, and %d at the member", ours, direct)
-	}
+		countWatches := func(address string) (watches int) {
+			app, began := newJSONClient(t, address, nil, false), time.Now()
+			for next := revisions[0]; next <= revisions[changes-1]; watches++ {
+				events := app.takeOneResponse(next).Events
+				next = events[len(events)-1].Kv.ModRevision + 1
+			}
+			t.Logf("%s: %d watches in %v", address, watches, time.Since(began))
+			return watches
+		}
+		if direct, ours := countWatches(strings.TrimPrefix(c.Members()[0].Endpoint(), "http://")), countWatches(g.address); ours != direct {
+			t.Errorf("the client has needed %d watches, and %d at the member", ours, direct)
+		}
+	})
 }

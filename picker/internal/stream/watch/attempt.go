@@ -34,6 +34,7 @@ type attempt struct {
 	advice                inflight.Advice // The policy's latest advice about its member.
 	adviceSince           time.Time       // When that advice last changed.
 	token                 tokenState
+	ejectedStayLimit      time.Duration // See attemptStatus. It is lowered when there is no token left to try.
 
 	hasResponded     bool // The member has sent at least one response.
 	sending, reading bool // The goroutine of sendRequests, or that of readKeys, is running.
@@ -42,7 +43,7 @@ type attempt struct {
 
 // newAttempt adds an attempt to the session, which queues the creation of all watches for it. It is not open yet.
 func (s *stream) newAttempt(why purpose, t tokenState) *attempt {
-	a := &attempt{owner: s, state: s.session.Open(), began: time.Now(), purpose: why, token: t}
+	a := &attempt{owner: s, state: s.session.Open(), began: time.Now(), purpose: why, token: t, ejectedStayLimit: maxEjectedStay}
 	a.ctx, a.cancel = context.WithCancel(s.ctx)
 	if t.newer != nil {
 		a.ctx = token.With(a.ctx, t.newer.value)
@@ -66,7 +67,7 @@ func (a *attempt) status() attemptStatus {
 	return attemptStatus{
 		advice: a.advice, adviceSince: a.adviceSince, began: a.began, purpose: a.purpose, open: a.stream != nil,
 		complete: a.stream != nil && a.state.Complete(), stalled: a.state.Stalled(),
-		backlogged: a.owner.isBacklogged(), clientLogin: a.token.clientLogin,
+		backlogged: a.owner.isBacklogged(), ejectedStayLimit: a.ejectedStayLimit,
 	}
 }
 

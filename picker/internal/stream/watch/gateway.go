@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
@@ -25,6 +26,9 @@ const (
 	// maxRequestBacklog is how many messages may be queued for a client before its further requests have to wait. It bounds
 	// the memory for a client that sends requests but does not read the responses.
 	maxRequestBacklog = 1024
+
+	// jsonHeader is what grpc-gateway makes of the Accept header, which our gateway gives every JSON request.
+	jsonHeader = "grpcgateway-accept"
 )
 
 // gatewayClient is the [client] for a watch stream that the gateway forwards. It differs from [clientv3] in two ways: the
@@ -127,7 +131,7 @@ func (g *gatewayClient) onRejection(a *attempt, r *pb.WatchResponse, of resume.C
 	next, hasNext := g.nextToken(a, r, of)
 	if isNewest && !hasNext {
 		if of == resume.Recreated {
-			a.token.clientLogin = g.clientLogin()
+			a.ejectedStayLimit = g.stayForToken()
 		}
 		return a.state.OnResponse(r)
 	}
@@ -164,16 +168,27 @@ func (g *gatewayClient) nextToken(a *attempt, rejection *pb.WatchResponse, of re
 	return tokenState{newer: &newerToken{newest, rejection.GetCancelReason()}}, !isForNewWatch && newest != "" && newest != token.Of(a.ctx)
 }
 
-// clientLogin estimates whether the client would recover if its stream ended. clientv3 resumes its watches, and logs in
-// before each stream unless it was configured with a fixed token. Other clients may do neither.
-func (g *gatewayClient) clientLogin() clientLogin {
+// stayForToken returns how long the stream stays on an ejected member when no other member accepts its token. Only the client
+// can log in, but it learns of that only when the stream ends. The more that end may cost it, the longer a stalled member
+// gets to recover.
+func (g *gatewayClient) stayForToken() time.Duration {
 	switch {
-	case !g.isClientv3():
-		return loginUnlikely
-	case g.caller.CanLogIn():
-		return loginCertain
+	case g.willLogIn():
+		return 0
+	case g.isJSON():
+		return maxJSONStayForToken // Its watch is one HTTP response, and it has to expect that to end.
 	}
-	return loginPossible // It has no working login on this connection, but may use several gateways.
+	return maxStayForToken // It may have a fixed token, or never open another stream, like python3-etcd3.
+}
+
+// willLogIn reports whether the client is certain to recover if its stream ends. clientv3 resumes its watches, and logs in
+// before each stream unless it was configured with a fixed token.
+func (g *gatewayClient) willLogIn() bool { return g.isClientv3() && g.caller.CanLogIn() }
+
+// isJSON reports whether the stream was translated from a JSON request. etcd tells that by the same header.
+func (g *gatewayClient) isJSON() bool {
+	md, _ := metadata.FromOutgoingContext(g.stream.ctx)
+	return len(md[jsonHeader]) > 0
 }
 
 // isForClientToRecreate reports whether a response rejects a watch that the client should create again by itself. That helps
@@ -193,7 +208,7 @@ func (g *gatewayClient) movedWithNewerToken() bool {
 	s := g.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.newest().token.newer != nil && g.clientLogin() == loginCertain
+	return s.newest().token.newer != nil && g.willLogIn()
 }
 
 // endWithProgress ends the stream after a progress notification for each watch that has advanced. Without those, the client

@@ -11,9 +11,9 @@ const (
 	// such as one whose revision is compacted there. The replacement serves the other watches meanwhile. The official client
 	// would wait forever, but the application has to learn of the loss at some point.
 	maxEjectedStay = 30 * time.Second
-	// maxStayForToken applies instead if the token is the obstacle, and the gateway's client might log in again when its
-	// stream ends. In case it cannot, the time is still long enough for a stalled member to recover.
-	maxStayForToken = 10 * time.Second
+	// maxStayForToken and maxJSONStayForToken apply instead if the token of a gateway's client is the obstacle, see
+	// [gatewayClient.stayForToken]. The latter outlasts a stall of a second, and ends the stream within 3 s of a loss.
+	maxStayForToken, maxJSONStayForToken = 10 * time.Second, 1500 * time.Millisecond
 	// A replacement is *optional* if the current member is only suspect or silent, or if the stream is placed again to
 	// spread the load. It is dropped unless it catches up within optionalLifetime, and the next one waits for
 	// optionalInterval. An overloaded cluster makes members suspect, and these limits keep the replacements from adding to
@@ -30,15 +30,6 @@ const (
 	forAdvice purpose = iota // The policy has advised it, or the current gRPC stream has broken.
 	forStall                 // The member passes its checks, but does not reply to a progress request on this stream.
 	forToken                 // A member has rejected the token of an earlier attempt.
-)
-
-// clientLogin says whether the client of the gateway would log in and resume its watches if its stream ended.
-type clientLogin int
-
-const (
-	loginUnlikely clientLogin = iota
-	loginPossible
-	loginCertain
 )
 
 // action is what to do next about the replacement of a stream.
@@ -62,8 +53,10 @@ type attemptStatus struct {
 	complete    bool // It is open, carries all watches and has caught up with their history.
 	stalled     bool // Its member has sent nothing for a whole tick (1 to 3 s) after a progress request.
 
-	backlogged  bool        // The client has not read the responses that are queued for it.
-	clientLogin clientLogin // It is set once every member has rejected the token.
+	backlogged bool // The client has not read the responses that are queued for it.
+	// ejectedStayLimit is how long the current attempt may stay on an ejected member while this one, its replacement, is
+	// incomplete.
+	ejectedStayLimit time.Duration
 }
 
 // mustMove reports whether the attempt's member is draining, ejected or removed, or its connection is being replaced.
@@ -71,12 +64,6 @@ func (s attemptStatus) mustMove() bool { return s.advice >= inflight.Leave }
 
 // mayMove reports whether there is a reason for at least an optional replacement.
 func (s attemptStatus) mayMove() bool { return s.advice != inflight.Stay || s.stalled }
-
-// ejectedStayLimit returns how long the current attempt may stay on an ejected member while s, its replacement, is
-// incomplete.
-func (s attemptStatus) ejectedStayLimit() time.Duration {
-	return [...]time.Duration{loginUnlikely: maxEjectedStay, loginPossible: maxStayForToken, loginCertain: 0}[s.clientLogin]
-}
 
 // optionalMoves holds when an optional replacement was last considered, for each of the two kinds of reason. They are kept
 // apart so that spreading the load does not delay the next failover.
@@ -115,7 +102,7 @@ func planWithReplacement(now time.Time, current, next attemptStatus) action {
 		return open
 	case next.mustMove(), awaitsMember && !current.mayMove():
 		return drop
-	case next.complete, current.advice == inflight.Ejected && now.Sub(current.adviceSince) >= next.ejectedStayLimit():
+	case next.complete, current.advice == inflight.Ejected && now.Sub(current.adviceSince) >= next.ejectedStayLimit:
 		return promote
 	case needed || stillUseful:
 		return wait

@@ -44,7 +44,7 @@ func TestRaceBetweenAStreamAndItsReplacement(t *testing.T) {
 	on := func(advice inflight.Advice, since time.Duration) attemptStatus {
 		return attemptStatus{advice: advice, adviceSince: now.Add(-since), complete: true}
 	}
-	young, old := attemptStatus{began: now}, attemptStatus{began: now.Add(-time.Hour)}
+	young, old := attemptStatus{began: now}, attemptStatus{began: now.Add(-time.Hour), ejectedStayLimit: maxEjectedStay}
 	for name, tt := range map[string]struct {
 		current, next attemptStatus
 		want          action
@@ -55,9 +55,9 @@ func TestRaceBetweenAStreamAndItsReplacement(t *testing.T) {
 		"an optional one takes long":              {on(inflight.Spread, 0), old, drop},
 		"a required one takes long":               {on(inflight.Ejected, maxEjectedStay-time.Second), old, wait},
 		"the old member stays lost":               {on(inflight.Ejected, maxEjectedStay), old, promote},
-		"only the client can log in":              {on(inflight.Ejected, 0), attemptStatus{clientLogin: loginCertain}, promote},
-		"the client may have a fixed token":       {on(inflight.Ejected, 7*time.Second), attemptStatus{clientLogin: loginPossible}, wait},
-		"or it logs in at another proxy":          {on(inflight.Ejected, maxStayForToken), attemptStatus{clientLogin: loginPossible}, promote},
+		"only the client can log in":              {on(inflight.Ejected, 0), attemptStatus{ejectedStayLimit: 0}, promote},
+		"the client may have a fixed token":       {on(inflight.Ejected, 7*time.Second), attemptStatus{ejectedStayLimit: maxStayForToken}, wait},
+		"or it logs in at another proxy":          {on(inflight.Ejected, maxStayForToken), attemptStatus{ejectedStayLimit: maxStayForToken}, promote},
 		"a draining member still serves":          {on(inflight.Leave, time.Hour), old, wait},
 		"both members are ejected":                {on(inflight.Ejected, 0), on(inflight.Ejected, 0), open},
 		"only that of the replacement is":         {on(inflight.Stay, 0), on(inflight.Ejected, 0), drop},

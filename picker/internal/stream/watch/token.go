@@ -54,7 +54,6 @@ type tokenState struct {
 	// The following fields are only for clients of the gateway, see gateway.go.
 	newer         *newerToken       // It is nil if the attempt has the client's own token.
 	rejectedBy    inflight.Refusers // The members that have rejected this token as unknown.
-	clientLogin   clientLogin       // It is set when there is no token left to try.
 	isForNewWatch bool              // The stream moves only because a new watch was rejected, for which no newerToken may be used.
 }
 
