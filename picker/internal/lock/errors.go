@@ -20,13 +20,14 @@ var (
 )
 
 // isRejection reports whether etcd has rejected a request, and would do so again. A lost member or connection causes
-// the other codes. Unknown is among them, because etcd has no code for the errors of raft.
+// the other codes. Unknown is among them, because etcd has no code for the errors of raft. A learner speaks only for itself,
+// and gets requests until a new client has found out what it is.
 func isRejection(err error) bool {
 	switch codeOf(err) {
 	case codes.Unavailable, codes.Unknown, codes.Internal, codes.Canceled, codes.DeadlineExceeded:
 		return false
 	}
-	return true
+	return !rpc.IsFromLearner(err)
 }
 
 // codeOf restores the code of etcd's errors, which grpc-proxy replaces by Unknown.

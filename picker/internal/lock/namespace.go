@@ -20,7 +20,8 @@ const namespaceRecheck = time.Minute
 // With a namespace before it, the key is no longer empty.
 var namespaceProbe = &pb.TxnRequest{Compare: []*pb.Compare{{}}}
 
-// hasNamespace costs the first call of a channel one round trip.
+// hasNamespace costs the first call of a channel one round trip. An error that says nothing about a namespace fails the call,
+// and the next call probes again. A guess would either let a lock have two queues, or cost all later calls their failover.
 func (c *call) hasNamespace(ctx context.Context) (bool, error) {
 	if known := c.state.namespaceFinding(); !known.at.IsZero() && (!known.exists || time.Since(known.at) < namespaceRecheck) {
 		return known.exists, nil
@@ -32,7 +33,7 @@ func (c *call) hasNamespace(ctx context.Context) (bool, error) {
 		return false, nil
 	case errors.Is(answer, rpctypes.ErrNoSpace):
 		return false, nil // etcd 3.4 then rejects every Txn, so the recipe cannot queue in the wrong place.
-	case err == nil, isRejection(err) && !isAboutToken(err):
+	case err == nil, errors.Is(answer, rpctypes.ErrPermissionDenied): // etcd checks permissions only for a key that is not empty.
 		c.state.noteNamespace(true)
 		return true, nil
 	}

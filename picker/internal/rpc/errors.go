@@ -33,6 +33,11 @@ func PassedQuorumRead(err error) bool {
 	if err == nil {
 		return true
 	}
-	isLearner := rpctypes.ErrorDesc(err) == rpctypes.ErrorDesc(rpctypes.ErrGRPCNotSupportedForLearner) // Unavailable in etcd 3.5.
-	return isLearner || status.Code(err) != codes.Unavailable && !EndsLikeAContext(err)
+	return IsFromLearner(err) || status.Code(err) != codes.Unavailable && !EndsLikeAContext(err)
+}
+
+// IsFromLearner reports whether a learner has refused a call. It compares only the text, because the code is Unavailable in
+// etcd 3.5, and FailedPrecondition later.
+func IsFromLearner(err error) bool {
+	return rpctypes.ErrorDesc(err) == rpctypes.ErrorDesc(rpctypes.ErrGRPCNotSupportedForLearner)
 }
