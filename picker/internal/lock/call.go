@@ -38,7 +38,7 @@ type call struct {
 	// afterFailedWatch keeps the call from reading the queue in a tight loop while its watches fail at once.
 	afterFailedWatch send.Pauses
 
-	// policy is that of the channel. It is nil until our policy has given some request of the call to a member.
+	// policy is that of the channel. Only a request that was sent shows it, so it is nil until [call.hasReachedMember].
 	policy inflight.Policy
 	// peer is the member that has got the latest request.
 	peer peer.Peer
@@ -73,7 +73,7 @@ func (c *call) step(ctx context.Context, machine recipe.Machine) error {
 		if err != nil {
 			return err
 		}
-		if c.latestHeader = response.GetHeader(); response.GetSucceeded() && c.queuedHeader == nil {
+		if c.latestHeader = response.GetHeader(); response.GetSucceeded() && !c.hasQueued() {
 			c.queuedHeader = response.GetHeader()
 		}
 		machine.OnWrite(response)
@@ -92,28 +92,47 @@ func (c *call) step(ctx context.Context, machine recipe.Machine) error {
 }
 
 // request sends a request that is safe to repeat, until etcd answers or rejects it, or ctx ends.
-//
-// Two failures end a call as they would end etcd's own RPC: that no member can be reached when it begins, and etcd's
-// request timeout if it has no deadline. The latter does not end a call that has queued, which would wait through an
-// outage at a member too.
 func request[Response any](ctx context.Context, c *call, method string, req proto.Message) (*Response, error) {
-	_, hasDeadline := ctx.Deadline()
-	hasQueued := c.queuedHeader != nil
 	sendOnce := c.send
-	if c.outlastsCaller && !hasQueued {
+	if c.outlastsCaller && !c.hasQueued() {
 		sendOnce = c.sendToTheEnd
 	}
-	for paced := (send.Pauses{Endless: hasDeadline || hasQueued}); ; {
+	pauses := send.Pauses{Endless: c.waitsThroughOutage(ctx)}
+	for {
 		response := new(Response)
 		err := sendOnce(c.leaderMode.Replace(ctx), method, req, response)
 		c.leaderMode = rpc.AwaitLeader
-		hasTimedOut := !paced.Endless && errors.Is(err, rpctypes.ErrGRPCTimeout)
-		isFinal := err == nil || !isTransient(err) || hasTimedOut
-		if isFinal || c.policy == nil || !paced.Wait(ctx) {
+		if err == nil || !c.mayRepeat(ctx, err) || !pauses.Wait(ctx) {
 			return response, err
 		}
 	}
 }
+
+// mayRepeat reports whether a request that has failed is sent again. Two transient failures end the call, because they would
+// also end etcd's own RPC.
+func (c *call) mayRepeat(ctx context.Context, err error) bool {
+	switch {
+	case !c.hasReachedMember(): // No member could be reached when the call began.
+		return false
+	case errors.Is(err, rpctypes.ErrGRPCTimeout):
+		return c.waitsThroughOutage(ctx)
+	}
+	return isTransient(err)
+}
+
+// waitsThroughOutage reports whether the call goes on after etcd's request timeout. A deadline replaces that timeout, and a
+// call that has queued would wait through an outage at a member too.
+func (c *call) waitsThroughOutage(ctx context.Context) bool {
+	_, hasDeadline := ctx.Deadline()
+	return hasDeadline || c.hasQueued()
+}
+
+// hasQueued reports whether etcd has applied a write of the call.
+func (c *call) hasQueued() bool { return c.queuedHeader != nil }
+
+// hasReachedMember reports whether our policy has given some request of the call to a member. That is never so on a channel
+// with another policy, where nothing is repeated.
+func (c *call) hasReachedMember() bool { return c.policy != nil }
 
 func (c *call) send(ctx context.Context, method string, req, reply message) error {
 	return send.Unary(ctx, method, req, reply, c.channel, c.invoke, c.options...)

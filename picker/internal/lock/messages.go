@@ -64,7 +64,9 @@ type resignRequest struct {
 	Leader *leaderKey `protobuf:"bytes,1,opt,name=leader,proto3"`
 }
 
-// headerResponse has only a header, like the responses of Unlock and Resign.
+// headerResponse is the response of Unlock and Resign, which has only a header in field 1. It has nothing to do with a
+// compaction, whose response merely has the same encoding. We borrow that generated type for [call.passOn]: unlike the structs
+// above it keeps unknown fields, so a member's response to any of the four RPCs passes through it unchanged.
 type headerResponse = pb.CompactionResponse
 
 // decode returns the error that a gRPC server has for a malformed request.
