@@ -24,7 +24,18 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
-func init() { roles["exec-app"] = execApp }
+func init() { roles["exec-app"], roles["exec-writer"] = execApp, execWriter }
+
+// execWriter is a user's application that only writes, and exits with 1 when that fails.
+func execWriter() {
+	cli, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Getenv("ETCDCTL_ENDPOINTS"), ","), Logger: zap.NewNop()})
+	for ; err == nil; time.Sleep(100 * time.Millisecond) {
+		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+		_, err = cli.Put(ctx, "key", "value")
+		cancel()
+	}
+	log.Fatal("write failed: ", err)
+}
 
 // execApp is a user's application with the official client. It reads through the last endpoint only, so a fault
 // must be aimed to hit it, and exits with 1 when a read fails.
@@ -69,6 +80,7 @@ func TestExec(t *testing.T) {
 	self, err := os.Executable()
 	must(t, err)
 	app := []string{"env", "QUORUMWISE_ROLE=exec-app", self}
+	writer := []string{"env", "QUORUMWISE_ROLE=exec-writer", self}
 	idle := []string{"sleep", "60"}
 	for _, c := range []struct {
 		name, args string
@@ -81,6 +93,8 @@ func TestExec(t *testing.T) {
 		{"gateway protects", "follower-cut --gateway --for 4s --after 1ms --check true", app, 0, `check +passes.*fault .*healed.*downtime: 0.0 s.*passed: .*still running`},
 		{"unused cluster", "follower-cut --start-timeout 1s", idle, 0, `inconclusive: the application used no member`},
 		{"unused gateway", "follower-cut --gateway --start-timeout 2s --strict", idle, 3, `inconclusive`},
+		{"unused gRPC gateway", "gateway-grpc-follower-cut --start-timeout 6s --for 1s --strict", idle, 3, `inconclusive: the application used no member`},
+		{"writes follow the leader", "gateway-grpc-follower-cut --for 1s --after 1ms --strict", writer, 0, `calls follow the leader.*fault .*healed.*passed: `},
 		{"bad report directory", "follower-cut --report /dev/null/there", idle, 2, `--report /dev/null/there: want a writable directory`},
 		{"check never passes", "follower-cut --check false --start-timeout 500ms", idle, 2, `--check did not pass`},
 	} {

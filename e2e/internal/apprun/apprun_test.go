@@ -134,9 +134,17 @@ grpc_server_started_total{grpc_method="Lock",grpc_service="v3lockpb.Lock",grpc_t
 
 func TestGatewayChecksAreNoUse(t *testing.T) {
 	all := []usage{{calls: 50, reads: 50}, {calls: 41, reads: 41}, {calls: 41, reads: 40}}
-	discountGatewayChecks(all)
+	discountRelayChecks(all)
 	if got := []int{all[0].calls, all[1].calls, all[2].calls}; !slices.Equal(got, []int{6, 0, 1}) {
 		t.Errorf("calls = %v, want the surplus reads of the first member and the write of the last", got)
+	}
+}
+
+func TestReadsThatNoClientOfTheGatewayHasMadeAreNoUse(t *testing.T) {
+	all := []usage{{calls: 20, reads: 20}, {calls: 9, reads: 4}, {calls: 1, reads: 1}}
+	discountExcessReads(all, 2)
+	if got := []int{all[0].calls, all[1].calls, all[2].calls}; !slices.Equal(got, []int{2, 7, 1}) {
+		t.Errorf("calls = %v, want at most two reads at each member, and the five writes of the second", got)
 	}
 }
 

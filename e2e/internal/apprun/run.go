@@ -40,11 +40,14 @@ const (
 	leadIn = 500 * time.Millisecond
 	// stopGrace is how long the application has between SIGTERM and SIGKILL.
 	stopGrace = 2 * time.Second
+
+	gatewayMetricsPort = cluster.GatewayPort + 1
 )
 
 type run struct {
 	Config
 	stage    *scenario.Stage
+	gateway  gateway
 	launcher launcher
 	timeline *timeline
 	checkers []*checker
@@ -84,7 +87,7 @@ func (r *run) runOnCluster(ctx context.Context) (err error) {
 	defer r.stage.Close()
 	endpoints := r.stage.Cluster.Endpoints()
 	if r.Gateway {
-		gateway, url, err := r.stage.StartGateway(setup, cluster.ClientHost, filepath.Join(r.Options.Dir, "gateway.log"), "--prefer", "first")
+		gateway, url, err := r.startGateway(setup)
 		if err != nil {
 			return err
 		}
@@ -97,6 +100,19 @@ func (r *run) runOnCluster(ctx context.Context) (err error) {
 	r.timeline.start = time.Now() // The cluster's start-up is not part of the timeline.
 	r.timeline.eventf("starting the command with %s", r.launcher.endpointsVariable)
 	return r.runApplication(ctx)
+}
+
+// startGateway returns the gateway and its URL, and notes how the meter can tell its checks from the application's calls.
+func (r *run) startGateway(ctx context.Context) (*cluster.Process, string, error) {
+	flags := []string{"--prefer", "first"}
+	if r.gateway.isRelay = !r.Scenario.GRPC; r.Scenario.GRPC {
+		address, err := r.stage.Cluster.Network().Listen(cluster.ClientHost, gatewayMetricsPort)
+		if err != nil {
+			return nil, "", err
+		}
+		flags, r.gateway.metricsURL = append(flags, "--metrics-listen", address), "http://"+address+"/metrics"
+	}
+	return r.stage.StartGateway(ctx, cluster.ClientHost, filepath.Join(r.Options.Dir, "gateway.log"), flags...)
 }
 
 // conclude evaluates the checks and prints the verdict.
@@ -121,7 +137,7 @@ func (r *run) conclude() (status scenario.Status, reason string) {
 
 // runApplication runs the application until it exits or the scenario ends.
 func (r *run) runApplication(ctx context.Context) error {
-	meter, err := startMeter(ctx, r.stage.Cluster.Members(), r.Gateway)
+	meter, err := startMeter(ctx, r.stage.Cluster.Members(), r.gateway)
 	if err != nil {
 		return err
 	}
@@ -205,26 +221,50 @@ func (r *run) aim(ctx context.Context, meter *meter) (*cluster.Member, error) {
 			return nil, err
 		}
 	}
-	if _, err := meter.awaitUse(ctx, nil, r.StartTimeout); err != nil {
+	if _, err := meter.awaitUse(ctx, r.StartTimeout); err != nil {
 		return nil, err
 	}
 	clock.Sleep(ctx, r.WarmUp)
-	busiest, err := meter.awaitUse(ctx, nil, r.StartTimeout)
+	busiest, err := meter.awaitUse(ctx, r.StartTimeout)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.stage.Aim(ctx, r.Scenario, busiest.member); err != nil {
-		return nil, err
+	// Calls that appear at the new leader may have gone there by chance. If that happens twice, they follow the leadership, as
+	// the writes of quorumwise do. No follower can then be aimed at, and that is no fault of the application.
+	var target *cluster.Member
+	next := busiest
+	for range 2 {
+		target = next.member
+		if next, err = r.aimAt(ctx, meter, target); err != nil {
+			return nil, err
+		}
+		if next.member == target {
+			r.timeline.eventf("the application uses %s (open streams: %d, calls: %d)", target.Name, next.streams, next.calls)
+			return target, nil
+		}
 	}
-	// The use may have been a one-off at start-up, or may have followed the leadership to another member.
+	r.timeline.eventf("the application's calls follow the leader, so %s gets none; run a leader scenario as well", target.Name)
+	return target, nil
+}
+
+// aimAt gives a member the role that the scenario hits. It then waits until the application uses that member or else the
+// leader, because its use so far may have been a one-off at start-up.
+func (r *run) aimAt(ctx context.Context, meter *meter, target *cluster.Member) (usage, error) {
+	if err := r.stage.Aim(ctx, r.Scenario, target); err != nil {
+		return usage{}, err
+	}
+	leader, err := r.stage.Cluster.Leader(ctx)
+	if err != nil {
+		return usage{}, err
+	}
 	if err := meter.reset(ctx); err != nil {
-		return nil, err
+		return usage{}, err
 	}
-	if _, err := meter.awaitUse(ctx, busiest.member, r.StartTimeout); err != nil {
-		return nil, err
+	if used, err := meter.awaitUse(ctx, r.StartTimeout, target, leader); err != nil || used.member == target {
+		return used, err
 	}
-	r.timeline.eventf("the application uses %s (open streams: %d, calls: %d)", busiest.member.Name, busiest.streams, busiest.calls)
-	return busiest.member, nil
+	clock.Sleep(ctx, r.WarmUp) // Calls that are spread over the members may only have reached the leader first.
+	return meter.awaitUse(ctx, r.StartTimeout, target, leader)
 }
 
 func (r *run) injectAndHeal(ctx context.Context, target *cluster.Member) error {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
@@ -22,6 +24,8 @@ type usage struct {
 	calls   int
 	reads   int // the Range calls among calls
 }
+
+func (u usage) isUsed() bool { return u.streams > 0 || u.calls > 0 }
 
 // compareUsage ranks streams above calls, because a stream stays on its member and the next call need not.
 func compareUsage(a, b usage) int {
@@ -51,9 +55,9 @@ func parseUsage(metrics string) (u usage) {
 	return u
 }
 
-// discountGatewayChecks removes the gateway's quorum checks from the calls. The gateway checks all members
-// alike and relays to one, so the member with the fewest reads shows their number.
-func discountGatewayChecks(all []usage) {
+// discountRelayChecks removes the quorum checks of a TCP relay from the calls. It checks all members alike and
+// relays to one, so the member with the fewest reads shows their number.
+func discountRelayChecks(all []usage) {
 	const slack = 4 // The members' counters are not read at the same instant.
 	checks := slices.MinFunc(all, func(a, b usage) int { return cmp.Compare(a.reads, b.reads) }).reads + slack
 	for i := range all {
@@ -61,16 +65,50 @@ func discountGatewayChecks(all []usage) {
 	}
 }
 
+// discountExcessReads is for a gateway with --grpc, which checks some members more often than others, but counts the reads
+// of its clients. Whatever a member has had beyond those were quorum checks.
+func discountExcessReads(all []usage, forwardedReads int) {
+	for i := range all {
+		all[i].calls -= max(0, all[i].reads-forwardedReads)
+	}
+}
+
+// gateway says what stands between the application and the members. The zero value is nothing.
+type gateway struct {
+	isRelay    bool
+	metricsURL string // It is set only with --grpc.
+}
+
+// forwardedReads returns the number of Range calls that a gateway with --grpc has got since it started, or else zero.
+func (g gateway) forwardedReads(ctx context.Context) (int, error) {
+	if g.metricsURL == "" {
+		return 0, nil
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, g.metricsURL, nil)
+	if err != nil {
+		return 0, err
+	}
+	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		return 0, fmt.Errorf("metrics of the gateway: %w", err)
+	}
+	defer response.Body.Close()
+	page, err := io.ReadAll(response.Body)
+	return parseUsage(string(page)).reads, err
+}
+
 // meter finds the members that the application uses. It reads etcd's own metrics, so it works with any client
 // and with TLS. The shims are paused while it runs, because their quorum checks would count as reads.
 type meter struct {
-	members  []*cluster.Member
-	gateway  bool
-	baseline []usage
+	members []*cluster.Member
+	gateway gateway
+	// These are the counters of the members and of the gateway at the last reset.
+	baseline      []usage
+	baselineReads int
 }
 
-func startMeter(ctx context.Context, members []*cluster.Member, gateway bool) (*meter, error) {
-	m := &meter{members: members, gateway: gateway}
+func startMeter(ctx context.Context, members []*cluster.Member, via gateway) (*meter, error) {
+	m := &meter{members: members, gateway: via}
 	if err := m.eachShim((*cluster.Process).Freeze); err != nil {
 		return nil, err
 	}
@@ -91,6 +129,9 @@ func (m *meter) eachShim(do func(*cluster.Process) error) (err error) {
 
 // reset forgets the calls so far.
 func (m *meter) reset(ctx context.Context) (err error) {
+	if m.baselineReads, err = m.gateway.forwardedReads(ctx); err != nil {
+		return err
+	}
 	m.baseline, err = m.totals(ctx)
 	return err
 }
@@ -117,30 +158,38 @@ func (m *meter) sinceReset(ctx context.Context) ([]usage, error) {
 		all[i].calls -= before.calls
 		all[i].reads -= before.reads
 	}
-	if m.gateway {
-		discountGatewayChecks(all)
+	switch {
+	case m.gateway.isRelay:
+		discountRelayChecks(all)
+	case m.gateway.metricsURL != "":
+		reads, err := m.gateway.forwardedReads(ctx)
+		if err != nil {
+			return nil, err
+		}
+		discountExcessReads(all, reads-m.baselineReads)
 	}
 	return all, nil
 }
 
-// awaitUse waits until the application uses the given member. If that is nil, it waits for any member and
-// returns the busiest.
-func (m *meter) awaitUse(ctx context.Context, member *cluster.Member, timeout time.Duration) (usage, error) {
+// awaitUse waits until the application uses one of the given members, and returns the first that it uses. Given none, it
+// waits for any member and returns the busiest.
+func (m *meter) awaitUse(ctx context.Context, timeout time.Duration, wanted ...*cluster.Member) (usage, error) {
 	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); clock.Sleep(ctx, 2*pollInterval) {
 		all, err := m.sinceReset(ctx)
 		if err != nil {
 			return usage{}, err
 		}
-		u := slices.MaxFunc(all, compareUsage)
-		if member != nil {
-			u = all[slices.Index(m.members, member)]
+		if busiest := slices.MaxFunc(all, compareUsage); len(wanted) == 0 && busiest.isUsed() {
+			return busiest, nil
 		}
-		if u.streams > 0 || u.calls > 0 {
-			return u, nil
+		for _, member := range wanted {
+			if u := all[slices.Index(m.members, member)]; u.isUsed() {
+				return u, nil
+			}
 		}
 	}
-	if member != nil {
-		return usage{}, missed(fmt.Sprintf("the application used %s at first, but then not for %v; it must keep using etcd", member.Name, timeout))
+	if len(wanted) > 0 {
+		return usage{}, missed(fmt.Sprintf("the application used %s at first, but then not for %v; it must keep using etcd", wanted[0].Name, timeout))
 	}
 	return usage{}, missed(fmt.Sprintf("the application used no member within %v; make it connect to $ETCDCTL_ENDPOINTS, or raise --start-timeout", timeout))
 }
