@@ -36,6 +36,9 @@ func (c Certs) serverFlags() []string {
 	return []string{"--cert-file", c.Cert, "--key-file", c.Key, "--trusted-ca-file", c.CA}
 }
 
+// defaultCommonName is that of [Cluster.Certs].
+const defaultCommonName = "client"
+
 // Certs returns the default client certificate, whose common name is not an etcd user.
 // It is zero without [Config.TLS].
 func (c *Cluster) Certs() Certs { return c.certs }
@@ -53,7 +56,7 @@ func (c *Cluster) setUpTLS() (err error) {
 	if c.ca, err = newAuthority(filepath.Join(c.cfg.Dir, "certs")); err != nil {
 		return err
 	}
-	if c.certs, err = c.IssueCert("client"); err != nil {
+	if c.certs, err = c.IssueCert(defaultCommonName); err != nil {
 		return err
 	}
 	c.tls, err = c.certs.Config()

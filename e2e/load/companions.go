@@ -40,7 +40,7 @@ func (a *app) connectCompanions() (err error) {
 			return fmt.Errorf("connect the idle client: %w", err)
 		}
 	}
-	if a.Habits.Stubs.Header == "" {
+	if !a.Habits.Stubs.Exist() {
 		return nil
 	}
 	for i, endpoint := range a.Endpoints {

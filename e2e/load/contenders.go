@@ -65,7 +65,7 @@ func (c contender) run() {
 }
 
 // contend takes turns until the application stops, or the end of leased says that the lease is lost.
-func (c contender) contend(leased context.Context, conn *grpc.ClientConn, lease clientv3.LeaseID) {
+func (c contender) contend(leased context.Context, conn grpc.ClientConnInterface, lease clientv3.LeaseID) {
 	ctx, cancel := context.WithCancel(leased)
 	defer cancel()
 	defer context.AfterFunc(c.app.stop, cancel)()
@@ -78,7 +78,7 @@ func (c contender) contend(leased context.Context, conn *grpc.ClientConn, lease 
 }
 
 // takeTurns repeats a failed call with the same lease, and so with the same key, as jetcd does.
-func (c contender) takeTurns(ctx context.Context, conn *grpc.ClientConn, lease clientv3.LeaseID, r Record) {
+func (c contender) takeTurns(ctx context.Context, conn grpc.ClientConnInterface, lease clientv3.LeaseID, r Record) {
 	var older sync.WaitGroup // These are the calls that a newer one has replaced.
 	defer older.Wait()
 	for pause := pace; c.app.pause(ctx, pause); {
@@ -130,7 +130,7 @@ func (c contender) acquire(ctx context.Context, older *sync.WaitGroup, call func
 
 // call makes one Lock or Campaign. If the contender itself gives it up, the record has no error, because that is how
 // a wait for a held lock ends, and no loss.
-func (c contender) call(ctx context.Context, conn *grpc.ClientConn, lease clientv3.LeaseID, r Record) lockCall {
+func (c contender) call(ctx context.Context, conn grpc.ClientConnInterface, lease clientv3.LeaseID, r Record) lockCall {
 	if deadline := c.app.LockDeadline; deadline > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, deadline)

@@ -51,7 +51,7 @@ func TestContenderRepeatsWithTheSameLease(t *testing.T) {
 		}
 		a.cli.Lease = &countingLeases{}
 		var leases []clientv3.LeaseID
-		acquire := func(ctx context.Context, _ *grpc.ClientConn, _ string, lease clientv3.LeaseID) (releaseFunc, error) {
+		acquire := func(ctx context.Context, _ grpc.ClientConnInterface, _ string, lease clientv3.LeaseID) (releaseFunc, error) {
 			switch leases = append(leases, lease); len(leases) {
 			case 1:
 				return nil, status.Error(codes.Unavailable, "ejected")
@@ -120,7 +120,7 @@ func TestHastyContender(t *testing.T) {
 					clock.Sleep(ctx, c.takes[calls.Add(1)-1])
 					return ctx.Err()
 				}
-				acquire := func(ctx context.Context, _ *grpc.ClientConn, _ string, _ clientv3.LeaseID) (releaseFunc, error) {
+				acquire := func(ctx context.Context, _ grpc.ClientConnInterface, _ string, _ clientv3.LeaseID) (releaseFunc, error) {
 					return serve, serve(ctx)
 				}
 

@@ -13,7 +13,7 @@ import (
 // waits on the caller's behalf, and whoever serves it deletes the caller's key if it is cancelled.
 type lockService struct {
 	name    string // It names the workers and their locks.
-	acquire func(ctx context.Context, conn *grpc.ClientConn, lock string, lease clientv3.LeaseID) (releaseFunc, error)
+	acquire func(ctx context.Context, conn grpc.ClientConnInterface, lock string, lease clientv3.LeaseID) (releaseFunc, error)
 }
 
 // releaseFunc gives a lock back. It can be repeated after an error.
@@ -24,7 +24,7 @@ var lockServices = []lockService{{"lockrpc", acquireByLock}, {"campaign", acquir
 // waitForReady is what clientv3 sets for its own calls.
 var waitForReady = grpc.WaitForReady(true)
 
-func acquireByLock(ctx context.Context, conn *grpc.ClientConn, lock string, lease clientv3.LeaseID) (releaseFunc, error) {
+func acquireByLock(ctx context.Context, conn grpc.ClientConnInterface, lock string, lease clientv3.LeaseID) (releaseFunc, error) {
 	service := v3lockpb.NewLockClient(conn)
 	resp, err := service.Lock(ctx, &v3lockpb.LockRequest{Name: []byte(lock), Lease: int64(lease)}, waitForReady)
 	if err != nil {
@@ -36,7 +36,7 @@ func acquireByLock(ctx context.Context, conn *grpc.ClientConn, lock string, leas
 	}, nil
 }
 
-func acquireByCampaign(ctx context.Context, conn *grpc.ClientConn, lock string, lease clientv3.LeaseID) (releaseFunc, error) {
+func acquireByCampaign(ctx context.Context, conn grpc.ClientConnInterface, lock string, lease clientv3.LeaseID) (releaseFunc, error) {
 	service := v3electionpb.NewElectionClient(conn)
 	resp, err := service.Campaign(ctx, &v3electionpb.CampaignRequest{Name: []byte(lock), Lease: int64(lease)}, waitForReady)
 	if err != nil {

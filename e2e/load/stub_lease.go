@@ -3,6 +3,7 @@ package load
 import (
 	"context"
 	"fmt"
+	"io"
 	"sync"
 	"time"
 
@@ -98,21 +99,43 @@ func (s *stub) keepAlive(id clientv3.LeaseID, report func(error)) {
 	}
 }
 
-// renew uses one keepalive stream until it fails. It returns nil if the lease is gone.
+// renew renews the lease until that fails, on one stream or on a new one each time. It returns nil if the lease is gone.
 func (s *stub) renew(ctx context.Context, id clientv3.LeaseID, renewed func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := pb.NewLeaseClient(s.conn).LeaseKeepAlive(ctx)
-	if err != nil {
-		return err
-	}
-	for {
-		_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: int64(id)}) // If it fails, Recv has the reason.
-		resp, err := stream.Recv()
-		if err != nil || resp.TTL <= 0 {
-			return err
-		}
+	request := &pb.LeaseKeepAliveRequest{ID: int64(id)}
+	stream, resp, err := s.renewOnNewStream(ctx, request)
+	for err == nil && resp.TTL > 0 {
 		renewed()
 		clock.Sleep(ctx, s.app.Profile.TTL/3)
+		if s.usage.SharesRenewals {
+			_ = stream.Send(request) // If it fails, Recv has the reason.
+			resp, err = stream.Recv()
+		} else {
+			stream, resp, err = s.renewOnNewStream(ctx, request)
+		}
 	}
+	return err
+}
+
+// renewOnNewStream opens a keepalive stream and renews once. A client that does not share the stream reads it to its
+// end, so that a connection of HTTP/1.1 can be used again.
+func (s *stub) renewOnNewStream(ctx context.Context, request *pb.LeaseKeepAliveRequest) (stream pb.Lease_LeaseKeepAliveClient, resp *pb.LeaseKeepAliveResponse, err error) {
+	err = s.conn.withLogin(ctx, func() (err error) {
+		if stream, err = pb.NewLeaseClient(s.conn).LeaseKeepAlive(ctx); err != nil {
+			return err
+		}
+		_ = stream.Send(request) // If this or the half-close fails, Recv has the reason.
+		if !s.usage.SharesRenewals {
+			_ = stream.CloseSend()
+		}
+		resp, err = stream.Recv()
+		return err
+	})
+	if err == nil && !s.usage.SharesRenewals {
+		if _, end := stream.Recv(); end != io.EOF {
+			err = end
+		}
+	}
+	return stream, resp, err
 }

@@ -54,11 +54,7 @@ func (s *stub) readAtRevision(ctx context.Context, r *Record) error {
 }
 
 func (s *stub) beginWatch(ctx context.Context, r *Record) error {
-	stream, err := s.openWatch(ctx, &pb.WatchCreateRequest{Key: []byte(r.Key)})
-	if err != nil {
-		return err
-	}
-	created, err := awaitResponse(stream, (*pb.WatchResponse).GetCreated)
+	_, created, err := s.openWatch(ctx, watchRequests{create: &pb.WatchCreateRequest{Key: []byte(r.Key)}})
 	r.Rev = created.GetHeader().GetRevision()
 	return err
 }

@@ -11,27 +11,61 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/wire"
 )
 
-// firstWatch is the ID that etcd gives to the first watch of a stream.
-const firstWatch = 0
+// ownWatchID is the ID that a client chooses for a watch. Otherwise etcd gives the first watch of a stream the ID 0.
+const ownWatchID = 7
 
-var (
-	cancelRequest   = &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: firstWatch}}}
-	progressRequest = &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}
-)
+func (s *stub) watchID() int64 {
+	if s.usage.OwnWatchIDs {
+		return ownWatchID
+	}
+	return 0
+}
 
-// openWatch opens a stream for one watch, and sends the requests without waiting for a reply.
-func (s *stub) openWatch(ctx context.Context, create *pb.WatchCreateRequest, then ...*pb.WatchRequest) (pb.Watch_WatchClient, error) {
+func (s *stub) cancelRequest() *pb.WatchRequest {
+	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: s.watchID()}}}
+}
+
+var progressRequest = &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}
+
+// watchRequests are what a client sends on a new stream without waiting for a reply.
+type watchRequests struct {
+	create    *pb.WatchCreateRequest
+	then      []*pb.WatchRequest
+	halfClose bool
+}
+
+// openWatch opens a stream for one watch, and waits until that has been created.
+func (s *stub) openWatch(ctx context.Context, requests watchRequests) (stream pb.Watch_WatchClient, created *pb.WatchResponse, err error) {
+	requests.create.WatchId = s.watchID()
+	closeRefused := func() {}
+	err = s.conn.withLogin(ctx, func() (err error) {
+		closeRefused()
+		ctx, cancel := context.WithCancel(ctx)
+		closeRefused = cancel
+		if stream, err = s.sendOnNewStream(ctx, requests); err == nil {
+			created, err = awaitResponse(stream, (*pb.WatchResponse).GetCreated)
+		}
+		return err
+	})
+	return stream, created, err
+}
+
+func (s *stub) sendOnNewStream(ctx context.Context, requests watchRequests) (pb.Watch_WatchClient, error) {
 	stream, err := pb.NewWatchClient(s.conn).Watch(ctx)
 	if err != nil {
 		return nil, err
 	}
-	first := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}
-	for _, request := range append([]*pb.WatchRequest{first}, then...) {
+	first := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: requests.create}}
+	for _, request := range append([]*pb.WatchRequest{first}, requests.then...) {
 		if err := stream.Send(request); err != nil && err != io.EOF { // After io.EOF, Recv has the reason.
 			return nil, err
 		}
+	}
+	if requests.halfClose {
+		return stream, stream.CloseSend()
 	}
 	return stream, nil
 }
@@ -63,36 +97,33 @@ func isProgress(resp *pb.WatchResponse) bool {
 
 // watch follows the beats. Where its stream ends, it opens another one after the last event.
 func (s *stub) watch(answered func()) {
+	defer answered()
 	a, next := s.app, int64(0)
-	for first := true; first || clock.Sleep(a.stop, habitPace); first = false {
+	for a.stop.Err() == nil {
 		var err error
-		if next, err = s.follow(next, answered); a.stop.Err() == nil {
+		if next, err = s.follow(next, answered); err != nil && a.stop.Err() == nil {
 			a.out.add(Record{Worker: habit.StubWatch.Worker(s.number), What: Event, Key: BeatPrefix, Err: err.Error()})
+			answered()
+			clock.Sleep(a.stop, habitPace)
 		}
-		answered()
 	}
 }
 
 // follow records the events of one stream from a revision on. It returns where to resume, and why the stream ended.
+// There is no error if the client has closed it, because it takes one response from each.
 func (s *stub) follow(next int64, answered func()) (int64, error) {
 	ctx, cancel := context.WithCancel(s.app.stop)
 	defer cancel()
 	beats := &pb.WatchCreateRequest{Key: []byte(BeatPrefix), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(BeatPrefix)), StartRevision: next}
-	stream, err := s.openWatch(ctx, beats)
-	if err != nil {
-		return next, err
-	}
-	if s.app.Habits.Stubs.HalfClose {
-		if err := stream.CloseSend(); err != nil {
-			return next, err
-		}
-	}
-	resp, err := awaitResponse(stream, (*pb.WatchResponse).GetCreated)
+	stream, resp, err := s.openWatch(ctx, watchRequests{create: beats, halfClose: s.app.Habits.Stubs.HalfClose})
 	for err == nil {
 		answered()
 		for _, ev := range resp.Events {
 			next = ev.Kv.ModRevision + 1
 			s.app.out.add(eventRecord(habit.StubWatch.Worker(s.number), ev))
+		}
+		if hasEvents(resp) && s.usage.Watches == wire.StreamPerResponse {
+			return next, nil
 		}
 		resp, err = awaitResponse(stream, hasEvents)
 	}
@@ -106,14 +137,14 @@ func (s *stub) hurry() {
 		request *pb.WatchRequest
 		isReply func(*pb.WatchResponse) bool
 	}{
-		{"early cancel", cancelRequest, (*pb.WatchResponse).GetCanceled},
+		{"early cancel", s.cancelRequest(), (*pb.WatchResponse).GetCanceled},
 		{"early progress request", progressRequest, isProgress},
 	}
 	a, key := s.app, s.key("unwritten")
 	for n := 0; a.pause(a.stop, habitPace); n++ {
 		exchange := exchanges[n%len(exchanges)]
 		a.call(Record{Worker: habit.StubHasty.Worker(s.number), What: habit.Exchanged, Key: key, Value: exchange.name}, func(ctx context.Context, _ *Record) error {
-			stream, err := s.openWatch(ctx, &pb.WatchCreateRequest{Key: []byte(key)}, exchange.request)
+			stream, _, err := s.openWatch(ctx, watchRequests{create: &pb.WatchCreateRequest{Key: []byte(key)}, then: []*pb.WatchRequest{exchange.request}})
 			if err == nil {
 				_, err = awaitResponse(stream, exchange.isReply)
 			}
@@ -138,14 +169,11 @@ func (s *stub) abandonWatches() {
 }
 
 func (s *stub) abandonWatch(key string) error {
-	stream, err := s.openWatch(s.app.stop, &pb.WatchCreateRequest{Key: []byte(key)})
+	stream, _, err := s.openWatch(s.app.stop, watchRequests{create: &pb.WatchCreateRequest{Key: []byte(key)}})
 	if err != nil {
 		return err
 	}
-	if _, err := awaitResponse(stream, (*pb.WatchResponse).GetCreated); err != nil {
-		return err
-	}
-	if err := stream.Send(cancelRequest); err != nil {
+	if err := stream.Send(s.cancelRequest()); err != nil {
 		return err
 	}
 	return stream.CloseSend()

@@ -11,24 +11,38 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/wire"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
 // startDrawnApps starts both applications, which find the target by themselves.
-func (r *run) startDrawnApps(ctx context.Context) (err error) {
+func (r *run) startDrawnApps(ctx context.Context) error {
 	plan, members := r.scenario.plan, r.aimedFirst(r.Cluster.Members())
 	if err := r.Cluster.SetTargets(members...); err != nil {
 		return err
 	}
 	r.observer.keepBusy(members[len(members)-1], plan.ValueSize, plan.Deletes)
-	if plan.Obstacle == draw.CertificateExpired {
-		const timeToConnect = 4 * time.Second
-		r.certsExpire = time.Now().Add(timeToConnect)
-		if r.certs, err = r.Cluster.ExpiringCerts(timeToConnect); err != nil {
-			return err
-		}
+	if err := r.issueDrawnCerts(); err != nil {
+		return err
 	}
 	return r.startApps(ctx, load.Ours, load.Official)
+}
+
+// issueDrawnCerts gives the applications and the gateway the certificate that the plan needs.
+func (r *run) issueDrawnCerts() (err error) {
+	plan, commonName := r.scenario.plan, "client"
+	if plan.Auth && plan.Habits.Stubs.Wire.API == wire.JSON {
+		commonName = "" // With passwords, etcd refuses JSON under a certificate that has one.
+	}
+	switch {
+	case plan.Obstacle == draw.CertificateExpired:
+		const timeToConnect = 4 * time.Second
+		r.certsExpire = time.Now().Add(timeToConnect)
+		r.certs, err = r.Cluster.IssueExpiringCert(commonName, timeToConnect)
+	case plan.TLS:
+		r.certs, err = r.Cluster.IssueCert(commonName)
+	}
+	return err
 }
 
 // applyLatent is the warm-up of a seed. The RTT begins only here, because clientv3 creates one watch

@@ -2,10 +2,12 @@ package draw
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/wire"
 )
 
 // abandonedStreams is more than the gateway allows on one connection.
@@ -45,10 +47,10 @@ func (p *Plan) drawHabits(seed uint) {
 	// A client that cannot log in again loses its streams with the gateway, whatever the gateway does.
 	hopeless := p.Has(GatewayRestart) && p.OutlivesTokens()
 	if p.Entry == GRPCGateway && !hopeless && chance(seed, "stubs", 0.75) {
-		h.Stubs = drawStubs(seed)
+		h.Stubs = p.drawStubs(seed)
 	}
 	p.Habits = h
-	if asksOrWaits := h.Health.Every > 0 || h.Stubs.Header != ""; asksOrWaits && chance(seed, "long fault", 0.15) {
+	if asksOrWaits := h.Health.Every > 0 || h.Stubs.Exist(); asksOrWaits && chance(seed, "long fault", 0.15) {
 		p.prolongFault()
 	}
 }
@@ -73,19 +75,52 @@ func (p *Plan) prolongFault() {
 	}
 }
 
-func drawStubs(seed uint) habit.Stubs {
-	return habit.Stubs{
-		Header:    choose(seed, "token header", weights[habit.TokenHeader]{habit.Token: 1, habit.Authorization: 1}),
+func (p Plan) drawStubs(seed uint) habit.Stubs {
+	stubs := habit.Stubs{
 		HalfClose: chance(seed, "half-close", 0.4),
 		ReadBack:  chance(seed, "stubs read back", 0.4),
 		Hasty:     chance(seed, "hasty requests", 0.2),
 		Abandoned: choose(seed, "abandoned streams", weights[int]{0: 20, 100: 4, abandonedStreams: 1}),
 	}
+	random := rand.New(rand.NewPCG(uint64(seed), 0))
+	for api := p.drawAPI(seed, stubs); stubs.Wire.API != api || !p.suits(stubs); {
+		stubs.Wire = wire.Draw(random, p.TLS)
+	}
+	return stubs
+}
+
+// drawAPI gives JSON half of the seeds in which some of its habits suit. Without TLS it has only HTTP/1, which keeps
+// opening connections.
+func (p Plan) drawAPI(seed uint, stubs habit.Stubs) wire.API {
+	canUseJSON := stubs.Abandoned == 0 && (p.TLS || !p.Obstacle.PreventsConnections())
+	if canUseJSON && chance(seed, "json", 0.5) {
+		return wire.JSON
+	}
+	return wire.GRPC
+}
+
+// etcdMinPing is the default of --grpc-keepalive-min-time, which etcd enforces only without TLS.
+const etcdMinPing = 5 * time.Second
+
+// suits reports whether such clients work on a connection to a member until the first fault. If they did not, the losses
+// of the references would excuse all of ours.
+func (p Plan) suits(stubs habit.Stubs) bool {
+	h := stubs.Wire
+	keepsConnections := h.Version == wire.HTTP2 && h.Connections == wire.OneConnection && h.Usage.Login != wire.LoginElsewhere
+	switch {
+	case p.Obstacle.PreventsConnections() && !keepsConnections:
+		return false
+	case !p.TLS && h.Ping > 0 && h.Ping < etcdMinPing:
+		return false
+	case stubs.Abandoned > 0: // The streams pile up on one connection, and each is cancelled after its first response.
+		return keepsConnections && h.IsDuplex()
+	}
+	return true
 }
 
 // describeHabits returns a list for the description of a plan, which is empty if there are none.
 func describeHabits(h habit.Set) string {
-	stubs := list("the header "+string(h.Stubs.Header), when(h.Stubs.HalfClose, "half-closed watches"),
+	stubs := list(h.Stubs.Wire.String(), when(h.Stubs.HalfClose, "half-closed watches"),
 		when(h.Stubs.ReadBack, "reads after writes"), when(h.Stubs.Hasty, "requests before `created`"),
 		when(h.Stubs.Abandoned > 0, fmt.Sprint(h.Stubs.Abandoned, " abandoned streams")))
 	rareCall := "Get"
@@ -99,5 +134,5 @@ func describeHabits(h habit.Set) string {
 		when(h.ReadPause > 0, fmt.Sprintf("a reader that pauses for %g s", h.ReadPause.Seconds())),
 		when(h.Rare.Every > 0, fmt.Sprintf("a client with one %s of %g s every %g s", rareCall, h.Rare.Deadline.Seconds(), h.Rare.Every.Seconds())),
 		when(h.Health.Every > 0, fmt.Sprintf("Health%s every %g s", when(h.Health.Idle, " of an idle client"), h.Health.Every.Seconds())),
-		when(h.Stubs.Header != "", "clients on raw stubs ("+stubs+")"))
+		when(h.Stubs.Exist(), "clients on raw stubs ("+stubs+")"))
 }

@@ -2,6 +2,7 @@ package draw
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -9,7 +10,7 @@ import (
 
 func TestRealProcessesDrawNothingOfTheSimulation(t *testing.T) {
 	for seed := range uint(300) {
-		if p := From(seed); p.Simulation != (Simulation{}) || p.Rest() > 0 || p.RTT > MaxNearRTT {
+		if p := From(seed); !reflect.ValueOf(p.Simulation).IsZero() || p.Rest() > 0 || p.RTT > MaxNearRTT {
 			t.Fatalf("seed %d draws %v", seed, p)
 		}
 	}

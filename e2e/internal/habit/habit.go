@@ -2,7 +2,11 @@
 // has to know about that. Package load acts on it, and package judge checks the outcome.
 package habit
 
-import "time"
+import (
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/wire"
+)
 
 // Set is the habits of one application. The zero value has none.
 type Set struct {
@@ -55,22 +59,18 @@ type Questions struct {
 	Idle  bool          // they go to one more client, which makes no calls
 }
 
-// Stubs are clients on raw gRPC stubs, as other languages write them. There is one for each member. It connects to the
-// gateway if the application has one, and otherwise to that member alone. Each logs in once, reads and writes, keeps a
-// lease, and has a stream for each watch.
+// Stubs are clients of gRPC or JSON, as other languages write them. There is one for each member. It connects to the
+// gateway if the application has one, and otherwise to that member alone. Each reads and writes, keeps a lease, and has
+// a stream for each watch.
 type Stubs struct {
-	Header    TokenHeader // "": there are no such clients
-	HalfClose bool        // a watch half-closes its stream after the creation request
-	ReadBack  bool        // serializable reads, new watches and lease lists follow writes
-	Hasty     bool        // cancel and progress requests are sent before the watch has been created
-	Abandoned int         // so many watches of the first client are cancelled, and their streams only half-closed
+	// Wire is the same for all of them, because the judge compares workers by their kind. They have only one lasting
+	// watch, so Usage.Cancel means nothing to them, and a shared stream is no different from a stream for each watch.
+	Wire      wire.Habits
+	HalfClose bool // a watch half-closes its stream after the creation request
+	ReadBack  bool // serializable reads, new watches and lease lists follow writes
+	Hasty     bool // cancel and progress requests are sent before the watch has been created
+	Abandoned int  // so many watches of the first client are cancelled, and their streams only half-closed
 }
 
-// TokenHeader is where a client sends its token.
-type TokenHeader string
-
-// The headers that etcd accepts.
-const (
-	Token         TokenHeader = "token"
-	Authorization TokenHeader = "authorization"
-)
+// Exist reports whether the application has such clients.
+func (s Stubs) Exist() bool { return s.Wire.API != "" }

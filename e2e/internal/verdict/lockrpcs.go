@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+	"github.com/quorumwise/quorumwise/e2e/internal/wire"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -130,10 +131,10 @@ func (t trial) servedIn(period habit.Period) time.Duration {
 }
 
 // checkLockRPCsOfHabits applies the failover rule to the contenders of a simulated seed, which [judge.Habits] only
-// compares with those of the official client. A raw stub never logs in again, so nothing mends its refused token.
+// compares with those of the official client. Nothing mends the refused token of a stub that logs in only once.
 func (t trial) checkLockRPCsOfHabits() []string {
 	failed := slices.DeleteFunc(t.needlessFailures(), func(l loss.Loss) bool {
-		cannotLogIn := t.Plan.Habits.Stubs.Header != "" && t.Plan.OutlivesTokens() && isRefusedToken(l)
+		cannotLogIn := t.Plan.Habits.Stubs.Wire.Usage.Login == wire.LoginOnce && t.Plan.OutlivesTokens() && isRefusedToken(l)
 		return !t.repeatsItself(l) || cannotLogIn
 	})
 	if len(failed) == 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+	"github.com/quorumwise/quorumwise/e2e/internal/wire"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -92,7 +93,7 @@ func TestALostLeaderFailsNoLockRPCThatHadTime(t *testing.T) {
 	virtual := seed(draw.GRPCGateway, draw.Partition, atLeader, simulated, passwords)
 	virtual.Plan.Virtual = true
 	expiredStubs := virtual
-	expiredStubs.Plan.Habits.Stubs.Header, expiredStubs.Plan.FinalRest = habit.Token, draw.TokenTTL
+	expiredStubs.Plan.Habits.Stubs.Wire.Usage.Login, expiredStubs.Plan.FinalRest = wire.LoginOnce, draw.TokenTTL
 	refused := lockRPC(0, load.Locked, 2, 2, rpctypes.ErrInvalidAuthToken)
 	for name, c := range map[string]struct {
 		facts Facts
