@@ -16,6 +16,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
@@ -48,6 +49,7 @@ type stage struct {
 	conducts sync.Map // By member. The default is to admit.
 	probes   atomic.Int32
 	calls    atomic.Int32
+	failure  atomic.Pointer[status.Status] // That of each unary call. By default, they succeed.
 }
 
 func onStage(t *testing.T, test func(*stage)) {
@@ -100,10 +102,10 @@ func (s *stage) dial(_ context.Context, member string) (net.Conn, error) {
 	return ours, nil
 }
 
-// Invoke makes every call succeed.
+// Invoke counts a call.
 func (s *stage) Invoke(context.Context, string, message, message, ...grpc.CallOption) error {
 	s.calls.Add(1)
-	return nil
+	return s.failure.Load().Err()
 }
 
 // NewStream returns a watch stream that confirms each request.
@@ -206,6 +208,19 @@ func TestBadRequestGetsAQuickErrorAndMakesNoCall(t *testing.T) {
 			}
 		})
 	}
+}
+
+// After most errors, nobody knows whether a write was applied. A member that is given the request could apply it again.
+func TestFailedWriteIsGivenToAMemberOnlyIfItHadNoEffect(t *testing.T) {
+	onStage(t, func(s *stage) {
+		for code := codes.Canceled; code <= codes.Unauthenticated; code++ {
+			s.failure.Store(status.New(code, "the call has failed"))
+			isGiven := s.send(1, "localhost", "/v3/kv/put", strings.NewReader("{}")).StatusCode == passedOn
+			if want := code == codes.Unimplemented; isGiven != want {
+				s.Errorf("after %v, a member is given the write: %t, want %t", code, isGiven, want)
+			}
+		}
+	})
 }
 
 func TestLargeRequestMayTakeLongOnASlowLink(t *testing.T) {
