@@ -137,6 +137,7 @@ func (c *Config) forwardStream(ctx context.Context, client grpc.ServerStream, na
 		return err
 	}
 	go forwardRequests(client, member, m) // It can end only after the handler, which closes the client's stream.
+	var responder latestMember
 	for {
 		response := m.newResponse()
 		if err := member.RecvMsg(response); err == io.EOF {
@@ -144,9 +145,23 @@ func (c *Config) forwardStream(ctx context.Context, client grpc.ServerStream, na
 		} else if err != nil {
 			return err
 		}
+		responder.sign(response)
 		if err := client.SendMsg(response); err != nil {
 			return err
 		}
+	}
+}
+
+// latestMember is the ID in the latest response of a watch stream.
+type latestMember uint64
+
+// sign completes the header of a response that the picker has made itself, as for a cancellation. It names no member.
+func (l *latestMember) sign(response message) {
+	switch r, _ := response.(*pb.WatchResponse); {
+	case r.GetHeader().GetMemberId() != 0:
+		*l = latestMember(r.Header.MemberId)
+	case r.GetHeader() != nil:
+		r.Header.MemberId = uint64(*l)
 	}
 }
 

@@ -1,7 +1,6 @@
 package jsonapi
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -78,7 +77,6 @@ type observedStream struct {
 	grpc.ClientStream
 	exchange *exchange
 	isWatch  bool
-	member   uint64 // The ID in the latest response of a watch.
 }
 
 // Header implements grpc.ClientStream.
@@ -95,11 +93,6 @@ func (s *observedStream) RecvMsg(m message) error {
 	err := s.ClientStream.RecvMsg(m)
 	if err == nil {
 		s.exchange.hasResponded = true
-		// The responses that the picker makes itself, as for a cancellation, name no member.
-		if r, ok := m.(*pb.WatchResponse); ok && r.GetHeader() != nil {
-			s.member = cmp.Or(r.Header.MemberId, s.member)
-			r.Header.MemberId = s.member
-		}
 		return nil
 	}
 	if !errors.Is(err, io.EOF) {
