@@ -1,0 +1,149 @@
+package twin
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
+	"google.golang.org/grpc/codes"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/wire"
+)
+
+// allowedDifference is a way in which a client can tell quorumwise from a member of a healthy cluster.
+type allowedDifference struct {
+	name string
+	// page is a file in docs, and line the words in which that admits the difference.
+	page, line string
+	// applies takes two observations that differ, or of which ours is late.
+	applies func(pair) bool
+	effect  effect
+}
+
+// effect says how the comparison goes on after an allowed difference.
+type effect int
+
+const (
+	withNextPair effect = iota
+	// withOurNext is for a response that only we send.
+	withOurNext
+	// notAtAll is for a difference after which the two clusters or their clients are no longer in the same state.
+	notAtAll
+)
+
+// allowedDifferences is the only table of them. The time for the hop and for one check is not among them, see [pair.delay].
+var allowedDifferences = []allowedDifference{
+	{
+		name: "the lock RPCs take more round trips",
+		page: "guarantees.md", line: "A call can take up to three more round trips",
+		applies: func(p pair) bool { return p.isLockRPC() && p.isLateByAtMost(2) },
+	},
+	{
+		name: "a lock RPC has the code of a token error",
+		page: "guarantees.md", line: "A timeout or a token error has the same code as for a `Put`.",
+		applies: func(p pair) bool {
+			return p.isLockRPC() && p.direct.text == p.ours.text && isAboutToken(p.ours.text) && p.isInTime(p.members+1)
+		},
+	},
+	{
+		name: "a repeated Lock or Campaign writes its key again", effect: notAtAll,
+		page: "guarantees.md", line: "A repeated call writes the key again",
+		applies: func(p pair) bool { return p.ours.isRepetition && p.direct.code == p.ours.code },
+	},
+	{
+		name: "an abandoned Lock or Campaign leaves the queue", effect: notAtAll,
+		page: "guarantees.md", line: "With passwords, etcd leaves the key of an abandoned call",
+		applies: func(p pair) bool {
+			return p.ours.subject == lockQueue && p.tokens != noPasswords && p.ours.text == emptyQueue
+		},
+	},
+	{
+		name: "an unknown token is tried at each member",
+		page: "guarantees.md", line: "The rejection can take a round trip per member.",
+		applies: func(p pair) bool { return isAboutToken(p.ours.text) && p.isLateByAtMost(p.members) },
+	},
+	{
+		name: "those attempts exceed a short deadline", effect: notAtAll,
+		page: "guarantees.md", line: "A call with a shorter deadline times out instead.",
+		applies: func(p pair) bool {
+			isShort := p.ours.took <= time.Duration(p.members+1)*p.roundTrip()
+			return isAboutToken(p.direct.text) && p.ours.code == codes.DeadlineExceeded && isShort
+		},
+	},
+	{
+		name: "the library ends a raw watch stream whose token is rejected", effect: notAtAll,
+		page: "guarantees.md", line: "They also fail as unavailable if a new watch is rejected for its token.",
+		applies: func(p pair) bool {
+			// Like the official client with several endpoints, it can also meet a member that does not have the login yet.
+			isRejected := isAboutToken(p.ours.text) && (isAboutToken(p.direct.text) || p.lag > 0)
+			return p.entry == viaLibrary && p.isAbout(watchCreation) && isRejected
+		},
+	},
+	{
+		name: "a progress request that etcd drops gets a late reply", effect: withOurNext,
+		page: "gateway.md", line: "etcd ignores a progress request while a watch starts in the future. The gateway can answer it later.",
+		applies: func(p pair) bool { return p.ours.mayBeLateReply },
+	},
+	{
+		name: "a response without keys has an older revision",
+		page: "gateway.md", line: "A response without keys, such as a lease renewal or the cancellation of a watch, can have an older revision",
+		applies: func(p pair) bool { return p.needsNoQuorum() && p.hasOnlyAnOlderRevision() && p.isInTime(0) },
+	},
+	{
+		name: "a half-closed watch stream ends",
+		page: "gateway.md", line: "A half-closed gRPC watch stream ends with its last watch.",
+		applies: func(p pair) bool {
+			hasEnded := p.ours.subject == streamEnd && p.direct.text == stillOpen && p.ours.text == orderlyEnd
+			return hasEnded && p.habits.API == wire.GRPC && p.ours.isSpent
+		},
+	},
+	{
+		name: "an HTTP request waits for a connection",
+		page: "gateway.md", line: "The first JSON request, and the first after a minute without any, waits for a new connection to a member.",
+		applies: func(p pair) bool {
+			needsConnection := p.isAbout(page) || p.ours.followsRest
+			return p.habits.API == wire.JSON && needsConnection && p.isLateByAtMost(3+p.members)
+		},
+	},
+}
+
+func (p pair) isAbout(subjects ...subject) bool {
+	return p.direct.subject == p.ours.subject && slices.Contains(subjects, p.ours.subject)
+}
+
+func (p pair) isLockRPC() bool {
+	return p.isAbout(v3lockpb.Lock_Lock_FullMethodName, v3lockpb.Lock_Unlock_FullMethodName,
+		v3electionpb.Election_Campaign_FullMethodName, v3electionpb.Election_Resign_FullMethodName)
+}
+
+// needsNoQuorum reports whether the response is one that a member can make before it has applied the latest write.
+// A new watch is such a response only if its start does not depend on it.
+func (p pair) needsNoQuorum() bool {
+	isCancellation := p.isAbout(notification, watchCreation) && strings.Contains(p.ours.text, "canceled:true")
+	return isCancellation || p.ours.hasStartRevision || p.isAbout(pb.Lease_LeaseKeepAlive_FullMethodName, pb.Lease_LeaseTimeToLive_FullMethodName, pb.Maintenance_Status_FullMethodName)
+}
+
+var headerRevision = regexp.MustCompile(`member_id:1 revision:(\d+)`)
+
+func (p pair) hasOnlyAnOlderRevision() bool {
+	take := func(o *observation) (revision int) {
+		if found := headerRevision.FindStringSubmatch(o.text); found != nil {
+			revision, _ = strconv.Atoi(found[1])
+		}
+		o.text = headerRevision.ReplaceAllString(o.text, "")
+		return revision
+	}
+	return take(&p.ours) < take(&p.direct) && p.isEqual()
+}
+
+// isInTime allows for so many further round trips.
+func (p pair) isInTime(roundTrips int) bool {
+	return p.delay() <= p.roundTrip()*time.Duration(roundTrips)
+}
+
+func (p pair) isLateByAtMost(roundTrips int) bool { return p.isEqual() && p.isInTime(roundTrips) }
