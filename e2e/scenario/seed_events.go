@@ -57,7 +57,7 @@ func (r *run) eventActs(kind draw.Kind) []Act {
 			return errors.Join(err, restart(ctx, s, m))
 		})}
 	case draw.Replacement:
-		return []Act{replace(failing(r.aimed))}
+		return []Act{r.replaceTarget}
 	case draw.UsersChange:
 		return []Act{asRoot(changeUsers)}
 	case draw.PasswordReset:
@@ -68,6 +68,13 @@ func (r *run) eventActs(kind draw.Kind) []Act {
 		return []Act{r.stopGateway}
 	}
 	panic("no act for the fault: " + kind)
+}
+
+// replaceTarget puts the new member as far from the applications as the others. Otherwise a client that happens to
+// reach it would be faster than one that does not.
+func (r *run) replaceTarget(ctx context.Context, s *Stage) (func() error, error) {
+	heal, err := replace(failing(r.aimed))(ctx, s)
+	return heal, errors.Join(err, s.setRTT(ctx, r.scenario.plan.RTT))
 }
 
 // outrunTarget writes until the log no longer has what the partitioned target lacks.
