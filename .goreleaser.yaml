@@ -39,6 +39,7 @@ archives:
   - {src: bin/stage/man, dst: man}
   - {src: bin/stage/completions, dst: completions}
   - {src: client/gateway/quorumshim-gateway.*, dst: systemd, strip_parent: true}
+  - {src: client/gateway/quorumshim-gateway@.*, dst: systemd, strip_parent: true}
   - {src: servershim/deploy/quorumshim.service, dst: systemd, strip_parent: true}
 
 # The packages have no scripts, so they start, enable and restart nothing.
@@ -53,6 +54,8 @@ nfpms:
   - {src: bin/stage/units/quorumshim.service, dst: /usr/lib/systemd/system/quorumshim.service, file_info: {mode: 0644}}
   - {src: bin/stage/units/quorumshim-gateway.service, dst: /usr/lib/systemd/system/quorumshim-gateway.service, file_info: {mode: 0644}}
   - {src: client/gateway/quorumshim-gateway.socket, dst: /usr/lib/systemd/system/quorumshim-gateway.socket, file_info: {mode: 0644}}
+  - {src: bin/stage/units/quorumshim-gateway@.service, dst: /usr/lib/systemd/system/quorumshim-gateway@.service, file_info: {mode: 0644}}
+  - {src: client/gateway/quorumshim-gateway@.socket, dst: /usr/lib/systemd/system/quorumshim-gateway@.socket, file_info: {mode: 0644}}
   - {src: servershim/deploy/quorumshim.preset, dst: /usr/lib/systemd/system-preset/90-quorumshim.preset, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/quorumshim/copyright, file_info: {mode: 0644}}
   - {src: bin/stage/doc, dst: /usr/share/doc/quorumshim, type: tree}

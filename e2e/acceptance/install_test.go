@@ -101,7 +101,7 @@ func (i *installation) installArchive() {
 	i.units = "etc/systemd/system"
 	i.run("tar", "-xf", i.archive, "-C", "unpacked", "--strip-components=1")
 	i.run("install", "unpacked/quorumshim", "usr/local/bin")
-	i.run("cp", "unpacked/systemd/quorumshim-gateway.service", "unpacked/systemd/quorumshim-gateway.socket", i.units)
+	i.run("sh", "-c", `cp unpacked/systemd/quorumshim-gateway*.service unpacked/systemd/quorumshim-gateway*.socket "$0"`, i.units)
 	i.run("sh", "-c", `test -e "$0" || install -m 600 unpacked/systemd/quorumshim-gateway.env "$0"`, gatewaySettings)
 }
 
@@ -109,30 +109,50 @@ func (i *installation) addSetting(line string) {
 	i.run("sh", "-c", `echo "$1" >>"$0"`, gatewaySettings, line)
 }
 
-// unitSetting returns the value of a line in an installed unit, which starts with a path.
-func (i *installation) unitSetting(unit, name string) string {
-	text := strings.ReplaceAll(contentOf(i.t, i.path(filepath.Join(i.units, unit))), "\\\n", " ")
-	match := regexp.MustCompile(`(?m)^` + name + `=(/.*)$`).FindStringSubmatch(text)
-	if match == nil {
-		i.t.Fatalf("%s has no %s:\n%s", unit, name, text)
+// unitText returns an installed unit. For a name such as a@b.service, it fills in the template a@.service.
+func (i *installation) unitText(unit string) string {
+	prefix, instance, isInstance := strings.Cut(strings.TrimSuffix(unit, filepath.Ext(unit)), "@")
+	if isInstance {
+		unit = prefix + "@" + filepath.Ext(unit)
 	}
-	return match[1]
+	return strings.NewReplacer("\\\n", " ", "%i", instance).Replace(contentOf(i.t, i.path(filepath.Join(i.units, unit))))
 }
 
-// startGateway runs the installed unit's command with its environment file and a socket, as systemd
-// does. It returns the socket's address.
+// unitSettings returns the values of all lines of one name in an installed unit. There must be at least one.
+func (i *installation) unitSettings(unit, name string) (values []string) {
+	text := i.unitText(unit)
+	for _, match := range regexp.MustCompile(`(?m)^`+name+`=(.+)$`).FindAllStringSubmatch(text, -1) {
+		values = append(values, match[1])
+	}
+	if values == nil {
+		i.t.Fatalf("%s has no %s:\n%s", unit, name, text)
+	}
+	return values
+}
+
+func (i *installation) unitSetting(unit, name string) string { return i.unitSettings(unit, name)[0] }
+
 func (i *installation) startGateway(c *cluster.Cluster) string {
-	const unit = "quorumshim-gateway.service"
+	return i.startUnit(c, "quorumshim-gateway.service")
+}
+
+// startUnit runs the command of a gateway's installed unit with its environment files and a socket, as systemd
+// does. It returns the socket's address.
+func (i *installation) startUnit(c *cluster.Cluster, unit string) string {
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	must(i.t, err)
 	defer listener.Close()
 	socket, err := listener.File()
 	must(i.t, err)
 	defer socket.Close()
-	script := fmt.Sprintf("set -a; . .%s; LISTEN_FDS=1 LISTEN_PID=$$ exec .%s", i.unitSetting(unit, "EnvironmentFile"), i.unitSetting(unit, "ExecStart"))
+	script := "set -a; "
+	for _, file := range i.unitSettings(unit, "EnvironmentFile") {
+		script += ". ." + file + "; "
+	}
+	script += "LISTEN_FDS=1 LISTEN_PID=$$ exec ." + i.unitSetting(unit, "ExecStart")
 	cmd := quorumshimBuild("/bin/sh").command(i.t, c, "-c", script)
 	cmd.Dir, cmd.ExtraFiles = i.root, []*os.File{socket}
-	gateway, err := cluster.Spawn(cmd, i.path("gateway.log"))
+	gateway, err := cluster.Spawn(cmd, i.path(unit+".log"))
 	must(i.t, err)
 	i.t.Cleanup(func() {
 		gateway.Kill()
@@ -306,7 +326,7 @@ func TestInstalledCredentialsExampleServesTLS(t *testing.T) {
 func TestInstalledUnitsAreHardened(t *testing.T) {
 	i := newInstallation(t)
 	i.installDeb()
-	for _, unit := range []string{"quorumshim.service", "quorumshim-gateway.service"} {
+	for _, unit := range []string{"quorumshim.service", "quorumshim-gateway.service", "quorumshim-gateway@.service"} {
 		// The threshold is ten times the exposure level.
 		i.run("systemd-analyze", "security", "--offline=true", "--threshold=55", filepath.Join(i.root, i.units, unit))
 	}

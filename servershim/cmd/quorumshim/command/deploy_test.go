@@ -79,6 +79,22 @@ func TestOnlyTheEnvironmentFileSetsTheGatewaysMode(t *testing.T) {
 	}
 }
 
+// A template cannot include another unit, so it repeats the settings. Only its environment files differ.
+func TestFurtherGatewayRunsLikeTheFirst(t *testing.T) {
+	files := deployed(t)
+	settings := func(name string) []string {
+		_, service, _ := strings.Cut(files[name], "[Service]")
+		service, _, _ = strings.Cut(service, "[Install]")
+		return slices.DeleteFunc(regexp.MustCompile(`(?m)^\w+=.*`).FindAllString(service, -1), func(line string) bool {
+			return line == "EnvironmentFile=/etc/quorumshim-gateway@%i.env"
+		})
+	}
+	first, further := settings("quorumshim-gateway.service"), settings("quorumshim-gateway@.service")
+	if len(first) == 0 || !slices.Equal(first, further) {
+		t.Errorf("the first gateway has\n%q\nand a further one\n%q", first, further)
+	}
+}
+
 // systemd gives a unit up after five failures in ten seconds, and the gateway's socket with it.
 func TestUnitsAreStartedForEver(t *testing.T) {
 	for name, text := range deployed(t) {
@@ -92,7 +108,7 @@ func TestUnitsAreStartedForEver(t *testing.T) {
 func TestUnitsHideNoFileAndLimitNoCapability(t *testing.T) {
 	restriction := regexp.MustCompile(`(?m)^(CapabilityBoundingSet|Private\w+|ProtectHome|ProtectProc|ProcSubset|InaccessiblePaths|IPAddressDeny|SocketBindDeny)=`)
 	files := deployed(t)
-	for _, name := range []string{"quorumshim.service", "quorumshim-gateway.service"} {
+	for _, name := range []string{"quorumshim.service", "quorumshim-gateway.service", "quorumshim-gateway@.service"} {
 		if found := restriction.FindString(files[name]); found != "" {
 			t.Errorf("%s: %s can break an existing installation", name, found)
 		}
