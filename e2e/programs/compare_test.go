@@ -43,7 +43,14 @@ type program struct {
 	// start returns when the instance does its work.
 	start func(*instance)
 
-	// stream is the method of the stream that the program keeps open. Without one, its calls go to all members in turn.
+	// cluster says whether etcd has TLS and passwords.
+	cluster cluster.Config
+
+	// hasTwoGateways says that the program's configuration lists a second gateway.
+	hasTwoGateways bool
+
+	// stream is the method of the stream that the program keeps open. Without one, any member can be the target,
+	// because reads of a range go to all members in turn.
 	stream string
 
 	// cutLength is long enough for the program's own timeouts to fire.
@@ -94,7 +101,7 @@ func compare(t *testing.T, prog program) {
 			for attempt, again := 1, true; again; attempt++ {
 				again = false
 				t.Run(strconv.Itoa(attempt), func(t *testing.T) {
-					p := startPair(t, prog, cluster.Config{})
+					p := startPair(t, prog)
 					p.aim(f.hitsLeader)
 					direct, behind := p.play(f.inject)
 					if doubt := p.judge(f, direct, behind); doubt != nil {
@@ -111,10 +118,13 @@ func compare(t *testing.T, prog program) {
 }
 
 // startPair lets the gateway choose the target, and then steers the direct instance to it.
-func startPair(t *testing.T, prog program, cfg cluster.Config) *pair {
-	p := &pair{stage: newStage(t, cfg), program: prog}
-	p.startGateway()
-	p.behind = p.newInstance("behind", p.address)
+func startPair(t *testing.T, prog program) *pair {
+	p := &pair{stage: newStage(t, prog.cluster), program: prog}
+	p.gateway.start()
+	if prog.hasTwoGateways {
+		p.secondGateway.start()
+	}
+	p.behind = p.newInstance("behind", p.gateway.address)
 	prog.start(p.behind)
 	p.await("a member has the stream of the gateway", func() bool {
 		members := p.cluster.Members()
@@ -134,7 +144,8 @@ func startPair(t *testing.T, prog program, cfg cluster.Config) *pair {
 
 func hostPorts(members []*cluster.Member) (addresses []string) {
 	for _, m := range members {
-		addresses = append(addresses, strings.TrimPrefix(m.Endpoint(), "http://"))
+		_, address, _ := strings.Cut(m.Endpoint(), "://")
+		addresses = append(addresses, address)
 	}
 	return addresses
 }
@@ -160,7 +171,7 @@ func (p *pair) aim(leads bool) {
 		// A write that the change of roles has dropped takes up to 7 s to fail, which must not count against the fault.
 		settled := time.Now()
 		p.await("both instances work", func() bool { return p.direct.worksSince(settled) && p.behind.worksSince(settled) })
-		p.awaitHealthy()
+		p.gateway.awaitHealthy()
 		return (p.leader() == p.target) == leads && p.hasStreams(p.target, 2)
 	})
 }
@@ -176,7 +187,7 @@ func (p *pair) reunite() bool {
 		p.setFaultAtOthers(gatewayHost, cluster.Fault{Drop: true})
 		united := holdsWithin(p.Context(), slowFailover, func() bool { return p.hasStreams(m, 2) })
 		p.setFaultAtOthers(gatewayHost, cluster.Fault{})
-		p.awaitHealthy()
+		p.gateway.awaitHealthy()
 		if united {
 			return true
 		}
@@ -220,7 +231,7 @@ func (p *pair) cut() {
 	must(p, p.cluster.SetPeerFault(p.target, cluster.Fault{Drop: true}))
 	time.Sleep(p.program.cutLength)
 	p.elections = p.majorityTerm() - term
-	if healthy := strings.Count(p.gatewayPage("/health"), " healthy"); healthy > 2 {
+	if healthy := strings.Count(p.gateway.page("/health"), " healthy"); healthy > 2 {
 		p.Errorf("the gateway finds %d members healthy while %s is cut off", healthy, p.target.Name)
 	}
 	must(p, p.cluster.SetPeerFault(p.target, cluster.Fault{}))
@@ -241,7 +252,7 @@ func (p *pair) restartAll() {
 		m.Etcd().Stop(setupTimeout)
 		must(p, m.Start())
 		must(p, m.Ready(p.setupContext()))
-		p.awaitHealthy()
+		p.gateway.awaitHealthy()
 		time.Sleep(aftermath) // Direct clients reconnect with a backoff.
 	}
 }

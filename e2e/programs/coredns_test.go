@@ -24,10 +24,8 @@ func TestCoreDNS(t *testing.T) {
 // startCoreDNS looks one name up over and over. CoreDNS reads etcd for each query.
 func startCoreDNS(in *instance, coredns string) {
 	address := in.listen(in.name, 1053)
-	_, port, err := net.SplitHostPort(address)
-	must(in, err)
 	in.put("/"+in.name+"/test/example/orders", `{"host": "127.0.0.7"}`)
-	in.run("Corefile", replace(in, recipe(in, "CoreDNS"), "http://"+pageGateway, in.urls(" "), "/skydns", "/"+in.name, ":1053", ":"+port), coredns, "-conf")
+	in.run("Corefile", replace(in, recipe(in, "CoreDNS"), "http://"+pageGateway, in.urls(" "), "/skydns", "/"+in.name, ":1053", ":"+in.port(1053)), coredns, "-conf")
 	in.work(reads, func(ctx context.Context) error {
 		return lookUp(ctx, address, "orders.example.test.", [4]byte{127, 0, 0, 7})
 	})

@@ -12,6 +12,8 @@
 //	QUORUMWISE_VAULT     the program vault
 //	QUORUMWISE_COREDNS   the program coredns
 //	QUORUMWISE_TRAEFIK   the program traefik
+//	QUORUMWISE_SEAWEEDFS the program weed
+//	QUORUMWISE_RABBITMQ  a directory into which Debian's RabbitMQ and Erlang are unpacked
 //
 // QUORUMWISE_QUORUMSHIM and QUORUMWISE_WATCH_ETCD name programs to run instead of the built-in quorumshim and etcd.
 // With -short, only the short cases of the JSON API run. With -v, the tests print their figures.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -60,10 +61,17 @@ func (s *stage) newInstance(name string, endpoints ...string) *instance {
 	return &instance{stage: s, name: name, endpoints: endpoints, successes: map[activity][]time.Time{}}
 }
 
-func (in *instance) isDirect() bool { return in.endpoints[0] != in.address }
+func (in *instance) isDirect() bool { return in.endpoints[0] != in.gateway.address }
 
 func (in *instance) urls(separator string) string {
 	return "http://" + strings.Join(in.endpoints, separator+"http://")
+}
+
+// port returns the number of the free loopback port that stands for one of the instance's.
+func (in *instance) port(port cluster.Port) string {
+	_, number, err := net.SplitHostPort(in.listen(in.name, port))
+	must(in, err)
+	return number
 }
 
 // command prepares a program without this process's environment, whose proxies and ETCD_ variables would redirect it.

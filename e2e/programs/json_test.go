@@ -47,7 +47,7 @@ func TestJSONCallsSucceedJustAfterACut(t *testing.T) {
 		t.Run(role, func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t, cluster.Config{})
-			s.startGateway()
+			s.gateway.start()
 			target := s.leader()
 			if role == "follower" {
 				target = s.others(target)[0]
@@ -65,7 +65,7 @@ func TestJSONCallsSucceedJustAfterACut(t *testing.T) {
 				add("direct", target.Endpoint())
 				// If the members take turns, one of these goes to the target.
 				for range s.cluster.Members() {
-					add("gateway", "http://"+s.address)
+					add("gateway", "http://"+s.gateway.address)
 				}
 			}
 			time.Sleep(time.Second) // No member is ejected just after an election.

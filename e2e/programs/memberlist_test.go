@@ -20,7 +20,7 @@ func TestMemberListLeadsAwayFromTheGatewayUnlessItIsAdvertised(t *testing.T) {
 	}{
 		{"Vault", "QUORUMWISE_VAULT", "LeaseKeepAlive", startVault},
 		{"Patroni", "QUORUMWISE_PATRONI", "Watch", func(in *instance, root string) {
-			startPatroni(in, root, ","+pageMembers, "", "use_proxies: true", "use_proxies: false")
+			startPatroni(in, root, ","+pageSecondGateway, "", "use_proxies: true", "use_proxies: false")
 		}},
 	} {
 		for name, advertised := range map[string]bool{"advertised": true, "default": false} {
@@ -29,17 +29,17 @@ func TestMemberListLeadsAwayFromTheGatewayUnlessItIsAdvertised(t *testing.T) {
 				t.Parallel()
 				s := newStage(t, cluster.Config{})
 				if advertised {
-					s.startGateway()
+					s.gateway.start()
 				} else {
-					s.startGateway("--advertise-client-url http://"+pageGateway, "")
+					s.gateway.start("--advertise-client-url http://"+pageGateway, "")
 				}
-				tt.start(s.newInstance("behind", s.address), value)
+				tt.start(s.newInstance("behind", s.gateway.address), value)
 
 				forwarded := regexp.MustCompile(`(?m)^grpc_server_started_total\{grpc_method="` + tt.stream + `",grpc_service="etcdserverpb.*\} [1-9]`)
-				if stays := forwarded.MatchString(s.gatewayPage("/metrics")); stays != advertised {
+				if stays := forwarded.MatchString(s.gateway.page("/metrics")); stays != advertised {
 					t.Errorf("the program's %s stream passes the gateway: %t, want %t", tt.stream, stays, advertised)
 				}
-				warns := func() bool { return strings.Contains(s.gatewayPage("/health"), "warning member_list:") }
+				warns := func() bool { return strings.Contains(s.gateway.page("/health"), "warning member_list:") }
 				if warned := holdsWithin(t.Context(), aftermath, warns); warned == advertised {
 					t.Errorf("/health has the warning member_list: %t, want %t", warned, !advertised)
 				}

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -23,22 +24,29 @@ const (
 	// patroniLoop is the default of loop_wait. An idle Patroni renews its lease that often.
 	patroniLoop = 10 * time.Second
 
+	// gatewayOutage outlasts the ttl of the page's configuration, which is 30 s.
+	gatewayOutage = 35 * time.Second
+
 	// nobody is the ID of the user and group that Patroni runs as under root, which PostgreSQL refuses.
 	nobody = 65534
 )
 
 func TestPatroni(t *testing.T) {
-	root := setting(t, "QUORUMWISE_PATRONI")
-	compare(t, program{
+	compare(t, patroni(setting(t, "QUORUMWISE_PATRONI")))
+}
+
+func patroni(root string) program {
+	return program{
 		start: func(in *instance) {
 			startPatroni(in, root)
 			in.startFeed(reloadInterval) // Each change makes Patroni run its loop, which renews the lease.
 		},
-		stream:        "Watch",
-		cutLength:     2 * patroniLoop,
-		failoverLimit: slowFailover,
-		short:         []string{"follower-cut"},
-	})
+		hasTwoGateways: true,
+		stream:         "Watch",
+		cutLength:      2 * patroniLoop,
+		failoverLimit:  slowFailover,
+		short:          []string{"follower-cut"},
+	}
 }
 
 // Each member expires a token by itself, so those that Patroni does not use forget it. Patroni does not log in
@@ -54,15 +62,16 @@ func TestPatroniWithAnOldTokenSurvivesStalls(t *testing.T) {
 	for run := range runs {
 		t.Run(strconv.Itoa(run+1), func(t *testing.T) {
 			t.Parallel()
-			idle := program{stream: "Watch", start: func(in *instance) {
+			idle := program{stream: "Watch", hasTwoGateways: true, start: func(in *instance) {
 				startPatroni(in, root, "# username: USER", "username: "+cluster.AppUser, "# password: PASSWORD", "password: "+cluster.AppPassword)
 			}}
-			p := startPair(t, idle, cluster.Config{Auth: true, EtcdFlags: []string{"--auth-token-ttl", fmt.Sprint(tokenTTL.Seconds())}})
+			idle.cluster = cluster.Config{Auth: true, EtcdFlags: []string{"--auth-token-ttl", fmt.Sprint(tokenTTL.Seconds())}}
+			p := startPair(t, idle)
 			time.Sleep(tokenTTL + 2*time.Second) // etcd looks for expired tokens once a second.
 			_, behind := p.play(func(p *pair) {
 				for _, m := range p.cluster.Members() {
 					p.stall(m)
-					p.awaitHealthy()
+					p.gateway.awaitHealthy()
 					time.Sleep(aftermath) // The gateway tolerates a stall that follows an ejection at once.
 				}
 				time.Sleep(patroniLoop)
@@ -74,34 +83,74 @@ func TestPatroniWithAnOldTokenSurvivesStalls(t *testing.T) {
 	}
 }
 
-func TestPatroniNeedsTheMembersListedWhileTheGatewayIsDown(t *testing.T) {
+// Each gateway is down in turn, for longer than Patroni's lease lasts. A partition must then cost Patroni as little
+// as it does without a restart.
+func TestPatroniStaysProtectedAfterItsGatewaysRestart(t *testing.T) {
 	root := setting(t, "QUORUMWISE_PATRONI")
 	skipIfShort(t)
 	t.Parallel()
-	s := newStage(t, cluster.Config{})
-	s.startGateway()
-	listed, unlisted := s.newInstance("listed", s.address), s.newInstance("unlisted", s.address)
-	startPatroni(listed, root)
-	startPatroni(unlisted, root, ","+pageMembers, "")
+	for name, hasSockets := range map[string]bool{"by-hand": false, "socket-units": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := &pair{stage: newStage(t, cluster.Config{}), program: patroni(root)}
+			gateways := []*gateway{p.gateway, p.secondGateway}
+			for _, g := range gateways {
+				if hasSockets {
+					g.holdSocket()
+				}
+				g.start()
+			}
+			p.behind = p.newInstance("behind", p.gateway.address)
+			p.program.start(p.behind)
+			// This control shows that the outage is long enough to demote a Patroni that has no other gateway.
+			single := p.newInstance("single", p.gateway.address)
+			startPatroni(single, root, ","+pageSecondGateway, "")
 
-	began := time.Now()
-	s.gateway.Kill()
-	time.Sleep(45 * time.Second)
-	s.startGateway()
-	ended := time.Now()
-	if f := listed.measure(began, ended); len(f.losses) > 0 {
-		t.Errorf("with the members listed: %v", f)
-	}
-	if !wasDemoted(unlisted) {
-		t.Error("Patroni has kept its primary without the members listed, so the page's advice is needless")
-	}
+			began := time.Now()
+			for _, g := range gateways {
+				g.process.Stop(setupTimeout)
+				time.Sleep(gatewayOutage)
+				g.start()
+				time.Sleep(aftermath)
+				single.process.Kill() // It has had its outage, and its watch would be mistaken for the other's.
+			}
+			restarts := p.behind.measure(began, time.Now())
+			t.Logf("restarts: %v", restarts)
+			if len(restarts.losses) > 0 {
+				t.Fatal("want no loss in the restarts")
+			}
+			if !wasDemoted(single) {
+				t.Error("Patroni has kept its primary with one gateway, so the page's advice is needless")
+			}
 
-	// Patroni stays at the member that it has fallen back to. When that fails, it tries the first of its hosts.
-	fallback := s.cluster.Members()[0]
-	must(t, s.cluster.SetPeerFault(fallback, cluster.Fault{Drop: true}))
-	s.await("Patroni returns to the gateway", func() bool {
-		return strings.Count(listed.process.Output(), "Selected new etcd server http://"+s.address) > 1
+			p.behind.startFeed(reloadInterval)
+			cut := p.cutTheWatchedFollower()
+			t.Logf("follower-cut: %v", cut)
+			if len(cut.failures) > 0 || len(cut.losses) > 0 || cut.longestWait() >= p.program.failoverLimit {
+				t.Errorf("want no failure, no loss, and waits under %v", p.program.failoverLimit)
+			}
+		})
+	}
+}
+
+// cutTheWatchedFollower makes the member with the cluster's only watch a follower, and cuts it off. It returns
+// what that has cost the instance behind the gateway. The pair needs no direct instance.
+func (p *pair) cutTheWatchedFollower() figures {
+	p.await("a follower has the only watch", func() bool {
+		watched := slices.DeleteFunc(p.cluster.Members(), func(m *cluster.Member) bool { return p.hasStreams(m, 0) })
+		if len(watched) != 1 {
+			return false
+		}
+		p.target = watched[0]
+		p.setRole(false)
+		settled := time.Now()
+		p.await("the instance works", func() bool { return p.behind.worksSince(settled) })
+		return p.leader() != p.target && p.hasStreams(p.target, 1)
 	})
+	began := time.Now()
+	p.cut()
+	time.Sleep(aftermath)
+	return p.behind.measure(began, time.Now())
 }
 
 // startPatroni runs a cluster of one PostgreSQL server, and returns when that is the primary. The edits are
@@ -111,10 +160,10 @@ func startPatroni(in *instance, root string, edits ...string) {
 	api, data := "http://"+in.listen(in.name, 8008), filepath.Join(home, "data")
 	config := replace(in, recipe(in, "Patroni"), edits...)
 	if in.isDirect() {
-		config = replace(in, config, pageGateway+","+pageMembers, strings.Join(in.endpoints, ","))
+		config = replace(in, config, pageGateway+","+pageSecondGateway, strings.Join(in.endpoints, ","))
 	} else {
-		config = replace(in, config, pageGateway, in.address)
-		config = strings.ReplaceAll(config, pageMembers, strings.Join(hostPorts(in.cluster.Members()), ","))
+		config = replace(in, config, pageGateway, in.gateway.address)
+		config = strings.ReplaceAll(config, pageSecondGateway, in.secondGateway.address)
 	}
 	config = replace(in, config, "127.0.0.1:8008", in.listen(in.name, 8008), "127.0.0.1:5432", in.listen(in.name, 5432),
 		"/service/", "/"+in.name+"/", "/usr/lib/", root+"/usr/lib/", "/var/lib/postgresql/orders", data, "/run/postgresql", home,

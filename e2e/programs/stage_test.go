@@ -29,30 +29,28 @@ const setupTimeout = 2 * time.Minute
 
 // The addresses that docs/programs.md uses.
 const (
-	pageGateway = "127.0.0.1:23790"
-	pageMetrics = "127.0.0.1:23791"
-	pageMembers = "a:2379,b:2379,c:2379"
+	pageGateway       = "127.0.0.1:23790"
+	pageMetrics       = "127.0.0.1:23791"
+	pageSecondGateway = "127.0.0.1:23792"
+	pageMembers       = "a:2379,b:2379,c:2379"
 )
-
-// gatewayHost has network paths of its own, so that steering a direct client does not disturb the gateway.
-const gatewayHost = "gateway"
 
 func TestMain(m *testing.M) {
 	cluster.Main(nil)
 	os.Exit(m.Run())
 }
 
-// stage is a cluster of three members with a gateway.
+// stage is a cluster of three members with its gateways.
 type stage struct {
 	*testing.T
 	cluster *cluster.Cluster
 	admin   *clientv3.Client // It is root, opens no stream, and fails over.
 
-	gateway          *cluster.Process
-	address, metrics string // The gateway listens here.
+	// Only Patroni uses the second gateway.
+	gateway, secondGateway *gateway
 }
 
-// newStage starts the cluster. The caller starts the gateway.
+// newStage starts the cluster. The caller starts the gateways that it needs.
 func newStage(t *testing.T, cfg cluster.Config) *stage {
 	relays := cluster.NewRelays()
 	t.Cleanup(func() { must(t, relays.Close()) })
@@ -66,7 +64,7 @@ func newStage(t *testing.T, cfg cluster.Config) *stage {
 	s.admin, err = client.New(s.cluster.AdminConfig(), client.WithLogger(slog.New(slog.DiscardHandler)))
 	must(t, err)
 	t.Cleanup(func() { s.admin.Close() })
-	s.address, s.metrics = s.listen(gatewayHost, 23790), s.listen(gatewayHost, 23791)
+	s.gateway, s.secondGateway = s.newGateway(23790), s.newGateway(23792)
 	return s
 }
 
@@ -83,27 +81,6 @@ func (s *stage) listen(host string, port cluster.Port) string {
 	return address
 }
 
-// startGateway runs the page's command. The edits are pairs of old and new text.
-func (s *stage) startGateway(edits ...string) {
-	var members []string
-	for _, m := range s.cluster.Members() {
-		address, err := s.cluster.Network().Dial(gatewayHost, m.Name, cluster.ClientPort)
-		must(s, err)
-		members = append(members, address)
-	}
-	command := replace(s, recipe(s, "Programs"), edits...)
-	command = replace(s, command, pageMembers, strings.Join(members, ","), pageMetrics, s.metrics, "\\\n", "")
-	command = strings.ReplaceAll(command, pageGateway, s.address)
-	args := slices.Concat(strings.Fields(command)[1:], []string{"--listen-addr", s.address}, s.cluster.ClientFlags())
-	cmd, err := cluster.Role(s.cluster.Network(), gatewayHost, "shim", args...)
-	must(s, err)
-	if other := os.Getenv("QUORUMWISE_QUORUMSHIM"); other != "" {
-		cmd = exec.Command(other, args...)
-	}
-	s.gateway = s.spawn("the gateway", cmd)
-	s.awaitHealthy()
-}
-
 // spawn starts a process that ends with the test. If the test fails, it prints the end of the log.
 func (s *stage) spawn(name string, cmd *exec.Cmd) *cluster.Process {
 	p, err := cluster.Spawn(cmd, filepath.Join(s.TempDir(), "log"))
@@ -115,16 +92,6 @@ func (s *stage) spawn(name string, cmd *exec.Cmd) *cluster.Process {
 		}
 	})
 	return p
-}
-
-// gatewayPage returns /health or /metrics, or nothing while the gateway does not serve it.
-func (s *stage) gatewayPage(path string) string {
-	page, _ := request(s.Context(), http.MethodGet, "http://"+s.metrics+path, "")
-	return page
-}
-
-func (s *stage) awaitHealthy() {
-	s.await("the gateway finds all members healthy", func() bool { return strings.Count(s.gatewayPage("/health"), " healthy") == 3 })
 }
 
 // await ends the test unless the condition comes to hold.
