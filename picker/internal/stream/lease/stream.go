@@ -109,7 +109,8 @@ func (s *stream) openReplacement() {
 	s.DropReplacement()
 	s.Replacement, s.latestMove = s.newAttempt(), s.latestMove.Next(time.Now())
 	s.Replacement.move = s.latestMove
-	go s.Replacement.run(s.Current.broken, send.StreamConfig{Replaces: s.Current.stream, Refusers: s.rejectedBy, Elsewhere: s.Current.advice < inflight.Leave})
+	needsPause := s.Current.broken && !s.Current.wasRejected
+	go s.Replacement.run(needsPause, send.StreamConfig{Replaces: s.Current.stream, Refusers: s.rejectedBy, Elsewhere: s.Current.advice < inflight.Leave})
 }
 
 func (s *stream) promoteAndRestartTimer() {
@@ -156,7 +157,7 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 func (s *stream) onEnd(a *attempt, err error) {
 	awaitsLeader := a.move.AwaitsLeader(time.Now(), err)
 	reopens, fault := send.CanReopen(err) || awaitsLeader, token.FaultOf(err.Error())
-	if a.stream != nil && fault == token.Unknown {
+	if a.wasRejected = a.stream != nil && fault == token.Unknown; a.wasRejected {
 		s.rejectedBy, reopens = a.stream.Refused(s.rejectedBy)
 	}
 	// A replacement would carry the same token. Only the gateway's client can get a new one, and clientv3 does so for each
