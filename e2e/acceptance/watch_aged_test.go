@@ -63,7 +63,7 @@ func TestAgedJSONWatchOutlastsAStallOfASecond(t *testing.T) {
 	})
 }
 
-// The limit is longer than for JSON, see TestAgedWatchesOfClientsThatLogInOnceOutlastAStall.
+// Such a client may never watch again, so its stream outlasts a long stall, as it would on a connection of its own.
 func TestAgedWatchOfAClientThatLogsInOnceEndsAfterTheLossOfItsMember(t *testing.T) {
 	simulateEachSilentLoss(t, func(t *testing.T, c *cluster.Cluster, loss memberLoss) {
 		watch := logInAtEach(t, headerToken, []string{grpcGatewayStart(t, c).address})[0].openWatch("quiet")
@@ -76,6 +76,8 @@ func TestAgedWatchOfAClientThatLogsInOnceEndsAfterTheLossOfItsMember(t *testing.
 		for err == nil {
 			_, err = watch.Recv()
 		}
-		expectReopened(t, err, time.Since(lost), 13*time.Second)
+		if expectReopened(t, err, time.Since(lost), 33*time.Second); time.Since(lost) < 30*time.Second {
+			t.Error("a stall of under 30 s would have ended the watch")
+		}
 	})
 }

@@ -49,7 +49,7 @@ var exceptions = []exception{
 	{name: "the gateway restarts", manual: "The gateway restarts", applies: trial.followsGatewayRestart, evenIfRepeated: true},
 	{name: "the gateway waits for a member", manual: "No reachable member has a quorum", applies: trial.waitedForAnyMember},
 	{name: "the gateway looks for a member that knows the token", manual: "The leader has restarted and forgotten your token", applies: trial.waitedForTokenSearch},
-	{name: "the gateway tries an expired JWT at each member", manual: "A client's JWT has expired", applies: trial.waitedForExpiredJWT, evenIfRepeated: true},
+	{name: "the gateway tries an expired JWT at each member", manual: "A client's token has expired", applies: trial.waitedForExpiredJWT, evenIfRepeated: true},
 	{name: "the gateway hands a stream over", manual: "The gateway ends a watch stream", applies: trial.isFinalProgress},
 	{name: "the gateway reopens a stream for a refused watch", manual: "A watch of clientv3 has lost its permission", applies: trial.waitedForReopenedStream},
 	{name: "a client of the gateway cannot log in again", manual: "The client is not clientv3, or did not log in", applies: trial.isWatchWithoutLogin},

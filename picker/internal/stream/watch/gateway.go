@@ -177,8 +177,10 @@ func (g *gatewayClient) stayForToken() time.Duration {
 		return 0
 	case g.isJSON():
 		return maxJSONStayForToken // Its watch is one HTTP response, and it has to expect that to end.
+	case g.isClientv3():
+		return maxStayForToken // It may log in through another gateway, or have a fixed token.
 	}
-	return maxStayForToken // It may have a fixed token, or never open another stream, like python3-etcd3.
+	return maxEjectedStay // It may never open another stream, like python3-etcd3.
 }
 
 // willLogIn reports whether the client is certain to recover if its stream ends. clientv3 resumes its watches, and logs in

@@ -62,7 +62,7 @@ func TestStreamWithARefusedTokenEndsTheSoonerTheLikelierALoginIs(t *testing.T) {
 	}{
 		{"a clientv3 that has logged in here", ofClientv3, true, 0},
 		{"another clientv3", ofClientv3, false, maxStayForToken},
-		{"another client that has logged in here", ofRawClient, true, maxStayForToken},
+		{"another client that has logged in here", ofRawClient, true, maxEjectedStay},
 		{"a JSON client", metadata.Join(ofRawClient, metadata.Pairs(jsonHeader, "*/*")), true, maxJSONStayForToken},
 	} {
 		withOneWatchOf(t, fakeCaller{canLogIn: tt.canLogIn}, tt.md, func(f fixture) {
