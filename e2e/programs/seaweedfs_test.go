@@ -43,7 +43,10 @@ func startSeaweedFS(in *instance, weed string) {
 		"-filer.localSocket", filepath.Join(home, "filer.sock")}
 	const filerPort, grpcOffset = 8888, 10000
 	for server, port := range map[string]cluster.Port{"master": 9333, "volume": 8080, "filer": filerPort} {
-		args = append(args, "-"+server+".port", in.port(port), "-"+server+".port.grpc", in.port(port+grpcOffset))
+		grpcPort := in.port(port + grpcOffset)
+		args = append(args, "-"+server+".port", in.port(port), "-"+server+".port.grpc", grpcPort)
+		// Each server also opens a Unix socket, whose path no flag sets. A killed process leaves the file behind.
+		in.Cleanup(func() { os.Remove(fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%s.sock", server, grpcPort)) })
 	}
 	in.process = in.spawn(in.name, command(home, weed, args...))
 
