@@ -88,6 +88,11 @@ func CallsLockRPCs(worker string) bool {
 	return KindOf(worker) == LockRPC || KindOf(worker) == Campaign
 }
 
+// IsOnStub reports whether the worker belongs to one of the [Stubs], if the application has them.
+func IsOnStub(worker string) bool {
+	return strings.HasPrefix(worker, "stub-") || CallsLockRPCs(worker)
+}
+
 // Adds reports whether a habit has added the worker. Such a worker is compared only with its own kind. Otherwise one
 // that is bound to fail, such as a client that cannot log in again, would excuse the losses of all others.
 func Adds(worker string) bool { return slices.Contains(kinds, KindOf(worker)) }

@@ -13,6 +13,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+	"github.com/quorumwise/quorumwise/e2e/internal/wire"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -50,6 +51,7 @@ var exceptions = []exception{
 	{name: "the gateway waits for a member", manual: "No reachable member has a quorum", applies: trial.waitedForAnyMember},
 	{name: "the gateway looks for a member that knows the token", manual: "The leader has restarted and forgotten your token", applies: trial.waitedForTokenSearch},
 	{name: "the gateway tries an expired JWT at each member", manual: "A client's token has expired", applies: trial.waitedForExpiredJWT, evenIfRepeated: true},
+	{name: "a NAT forgets the gateway's connections", manual: "A NAT or firewall forgets the gateway's connections", applies: trial.wouldHaveDialedAgain, evenIfRepeated: true},
 	{name: "the gateway hands a stream over", manual: "The gateway ends a watch stream", applies: trial.isFinalProgress},
 	{name: "the gateway reopens a stream for a refused watch", manual: "A watch of clientv3 has lost its permission", applies: trial.waitedForReopenedStream},
 	{name: "a client of the gateway cannot log in again", manual: "The client is not clientv3, or did not log in", applies: trial.isWatchWithoutLogin},
@@ -306,6 +308,23 @@ func (t trial) waitedForAnyMember(l loss.Loss) bool {
 	isUnary := l.Is(loss.Time) && isOf(l, habit.StubGet, habit.StubPut, habit.StubRereader)
 	return isUnary && t.Plan.Members == 1 && t.during(l, ofKind(draw.Restart), 0)
 }
+
+// wouldHaveDialedAgain covers the stubs whose reference gets past a NAT with its next connection, while the gateway has
+// yet to replace its own.
+func (t trial) wouldHaveDialedAgain(l loss.Loss) bool {
+	h := t.Plan.Habits.Stubs.Wire
+	dialsOften := h.Version != wire.HTTP2 || h.Connections == wire.ConnectionPerCall
+	if h.API == "" || !dialsOften || !habit.IsOnStub(l.Worker) {
+		return false
+	}
+	return slices.ContainsFunc(t.Incidents, func(i Incident) bool {
+		replaced := i.From.Add(deadConnectionWait + tripsToReconnect*t.Plan.RTT)
+		return i.Kind == draw.NATForgets && l.End.After(i.From) && l.Begin.Before(replaced)
+	})
+}
+
+// tripsToReconnect are those of the ping, the handshakes, a check and a login, and of the call that has waited for them.
+const tripsToReconnect = 12
 
 // isFinalProgress covers the notification that the gateway sends before it ends a stream that it cannot move with its
 // token, or when it stops after a compaction.

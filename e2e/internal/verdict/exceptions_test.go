@@ -18,6 +18,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+	"github.com/quorumwise/quorumwise/e2e/internal/wire"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -57,6 +58,10 @@ func cannotConnect(f *Facts) { f.Plan.Obstacle = draw.CertificateExpired }
 func seenByTCP(f *Facts)     { f.PacketsDropped = []habit.Period{f.Incidents[0].Period} }
 func oneMember(f *Facts)     { f.Plan.Members = 1 }
 func longTTL(f *Facts)       { f.Plan.App.TTL = time.Minute }
+
+func stubsOn(v wire.Version) func(*Facts) {
+	return func(f *Facts) { f.Plan.Habits.Stubs.Wire = wire.Habits{API: wire.JSON, Version: v} }
+}
 
 func transfers(f *Facts) { f.Transfers = []Transfer{{Period: habit.Period{From: at(1), To: at(1.1)}}} }
 
@@ -135,6 +140,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			muchLater, between(320, 320), being(loss.Reads), given(seed(gateway, draw.Stall, jwt)), given(seed(gateway, draw.Stall, jwt, distant, longTTL))}},
 		{"a client of the gateway cannot log in again", situationOf(seed(gateway, draw.Stall, jwt), loss.Watches, of(habit.StubWatch, failure(load.Event, 320, 320, rpctypes.ErrInvalidAuthToken))), []change{
 			muchLater, given(seed(gateway, draw.Stall, passwords))}},
+		{"a NAT forgets the gateway's connections", situationOf(seed(gateway, draw.NATForgets, stubsOn(wire.HTTP11)), loss.Reads, of(habit.StubGet, givenUp)), []change{
+			muchLater, between(-2, -1), byWorker(habit.Get), given(seed(gateway, draw.NATForgets, stubsOn(wire.HTTP2))), given(seed(gateway, draw.Stall, stubsOn(wire.HTTP11)))}},
 		{"the gateway waits for a member", situationOf(seed(gateway, draw.Restart, oneMember), loss.Time, wait(habit.StubGet)), []change{
 			muchLater, byWorker(habit.StubWatch), given(seed(gateway, draw.Restart))}},
 		{"the gateway looks for a member that knows the token", situationOf(seed(gateway, draw.RestartAndLead, passwords, distant), loss.Time, wait(habit.StubPut)), []change{
