@@ -140,7 +140,7 @@ func warnOfUnusedAddresses(log *slog.Logger, flags *pflag.FlagSet) {
 		return
 	}
 	if flag := flags.Lookup("listen-addr"); flag.Changed {
-		warnOfIgnored(log, settingName(flag), "systemd passes the socket: set ListenStream with 'systemctl edit quorumshim-gateway.socket'")
+		warnOfIgnored(log, settingName(flag), "systemd passes the socket: set ListenStream in this service's socket unit, as with 'systemctl edit quorumshim-gateway.socket'")
 	}
 	if sockets > 1 {
 		warnOfIgnored(log, "ListenStream", "only the first of systemd's sockets is served: write an empty ListenStream= before your address")
