@@ -7,7 +7,6 @@ package jsonapi
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"net"
 	"net/http"
@@ -170,8 +169,9 @@ func dependsOnMember(r *http.Request, a *access, failure *status.Status) bool {
 	case failure.Code() == codes.FailedPrecondition: // Its status is 412 in Debian's 3.4, and 400 in that of etcd's makers.
 		return a.dialect == etcd34
 	}
-	// Without a token and this header, a member makes the call under the name in its own certificate.
-	return a.hasTLS && r.Header["Accept"] == nil && errors.Is(failure.Err(), rpctypes.ErrGRPCUserEmpty)
+	// Without a token and this header, a member makes the call under the name in its own certificate. The error
+	// of a lock RPC has only its text.
+	return a.hasTLS && r.Header["Accept"] == nil && failure.Message() == rpctypes.ErrUserEmpty.Error()
 }
 
 // forRoutes returns the request as the generated handlers get it. It has only the headers that mean something to etcd,
