@@ -80,8 +80,8 @@ var allowedDifferences = []allowedDifference{
 		page: "guarantees.md", line: "They also fail as unavailable if a new watch is rejected for its token.",
 		applies: func(p pair) bool {
 			// Like the official client with several endpoints, it can also meet a member that does not have the login yet.
-			isRejected := isAboutToken(p.ours.text) && (isAboutToken(p.direct.text) || p.lag > 0)
-			return p.entry == viaLibrary && p.isAbout(watchCreation) && isRejected
+			isOfWatch := p.ours.subject == watchCreation || p.ours.subject == streamEnd
+			return p.entry == viaLibrary && isOfWatch && p.ours.code == codes.Unavailable && isAboutToken(p.ours.text)
 		},
 	},
 	{
@@ -103,11 +103,18 @@ var allowedDifferences = []allowedDifference{
 		},
 	},
 	{
-		name: "an HTTP request waits for a connection",
+		name: "a relayed request waits for a check and a connection",
+		page: "gateway.md", line: "A relayed request can wait for one too, and up to 0.25 s for a check of the members.",
+		applies: func(p pair) bool {
+			p.ours.took -= 250 * time.Millisecond
+			return p.habits.API == wire.JSON && p.mayBeRelayed() && p.isLateByAtMost(3+p.members)
+		},
+	},
+	{
+		name: "a JSON request waits for a connection",
 		page: "gateway.md", line: "The first JSON request, and the first after a minute without any, waits for a new connection to a member.",
 		applies: func(p pair) bool {
-			needsConnection := p.isAbout(page) || p.ours.followsRest
-			return p.habits.API == wire.JSON && needsConnection && p.isLateByAtMost(3+p.members)
+			return p.habits.API == wire.JSON && p.ours.followsRest && p.isLateByAtMost(3+p.members)
 		},
 	},
 }
@@ -121,11 +128,18 @@ func (p pair) isLockRPC() bool {
 		v3electionpb.Election_Campaign_FullMethodName, v3electionpb.Election_Resign_FullMethodName)
 }
 
+// mayBeRelayed reports whether the gateway can leave a JSON request to a member. Without a token, a member with TLS may
+// make the call under the name in its own certificate.
+func (p pair) mayBeRelayed() bool {
+	return p.isAbout(page, pb.Maintenance_HashKV_FullMethodName) || p.ours.lacksToken && p.tls != noTLS
+}
+
 // needsNoQuorum reports whether the response is one that a member can make before it has applied the latest write.
 // A new watch is such a response only if its start does not depend on it.
 func (p pair) needsNoQuorum() bool {
 	isCancellation := p.isAbout(notification, watchCreation) && strings.Contains(p.ours.text, "canceled:true")
-	return isCancellation || p.ours.hasStartRevision || p.isAbout(pb.Lease_LeaseKeepAlive_FullMethodName, pb.Lease_LeaseTimeToLive_FullMethodName, pb.Maintenance_Status_FullMethodName)
+	return isCancellation || p.ours.hasStartRevision || p.isAbout(pb.Lease_LeaseKeepAlive_FullMethodName, pb.Lease_LeaseTimeToLive_FullMethodName,
+		pb.Maintenance_Status_FullMethodName, pb.Maintenance_HashKV_FullMethodName)
 }
 
 var headerRevision = regexp.MustCompile(`member_id:1 revision:(\d+)`)

@@ -127,13 +127,17 @@ func (s *side) attempt(ctx context.Context, conn connection, r request) (respons
 	defer cancel()
 	began, result := time.Now(), newMessage(method.Output())
 	var header, trailer metadata.MD
+	var downloaded int
 	if method.IsStreamingServer() {
-		header, trailer, err = download(ctx, conn, r, result)
+		header, trailer, err = download(ctx, conn, r, result.ProtoReflect().Type(), func(part proto.Message) {
+			proto.Merge(result, part)
+			downloaded += proto.Size(part)
+		})
 	} else {
 		err = conn.Invoke(ctx, r.method, r.message, result, grpc.Header(&header), grpc.Trailer(&trailer))
 	}
 	o := observeCall(subject(r.method), result, err, began)
-	o.size += proto.Size(r.message)
+	o.size = max(o.size, downloaded) + proto.Size(r.message)
 	if o.head = s.headOf(header, trailer); err != nil {
 		return nil, o
 	}
@@ -145,8 +149,8 @@ func newMessage(described protoreflect.MessageDescriptor) proto.Message {
 	return generated.New().Interface()
 }
 
-// download merges the responses of a stream.
-func download(ctx context.Context, conn connection, r request, merged proto.Message) (header, trailer metadata.MD, _ error) {
+// download passes each response of a stream to a function.
+func download(ctx context.Context, conn connection, r request, parts protoreflect.MessageType, take func(proto.Message)) (header, trailer metadata.MD, _ error) {
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, r.method)
 	if err != nil {
 		return nil, nil, err
@@ -154,9 +158,9 @@ func download(ctx context.Context, conn connection, r request, merged proto.Mess
 	_ = stream.SendMsg(r.message) // RecvMsg reports a failure.
 	_ = stream.CloseSend()
 	for err == nil {
-		part := merged.ProtoReflect().New().Interface()
+		part := parts.New().Interface()
 		if err = stream.RecvMsg(part); err == nil {
-			proto.Merge(merged, part)
+			take(part)
 		}
 	}
 	if header, _ = stream.Header(); err == io.EOF {

@@ -35,8 +35,8 @@ func (p pair) isEqual() bool {
 }
 
 // roundTrip is the time of one more call, such as the check before a write. It may go to the follower that lags, where a
-// login exchanges two messages with the leader.
-func (p plan) roundTrip() time.Duration { return p.rtt + 4*p.lag + 2*time.Millisecond }
+// login needs three round trips to the leader.
+func (p plan) roundTrip() time.Duration { return p.rtt + 6*p.lag + 2*time.Millisecond }
 
 // transferTime is what the gateway's connection to a member may add to a large message. It has a fixed window for
 // responses, and etcd's window for requests needs a few round trips to grow.
@@ -57,11 +57,18 @@ func (p pair) delay() time.Duration {
 }
 
 // hasEtcdFailed reports whether the direct call has failed for its transport or its timing, and ours has not. We need not
-// imitate that. A refusal is never such a failure, so the gateway grants no access that etcd denies.
+// imitate that. A refusal of the caller is never such a failure, so the gateway grants no access that etcd denies.
 func (p pair) hasEtcdFailed() bool {
 	d := p.direct
 	isForTransport := d.code == codes.Unavailable || d.code == codes.DeadlineExceeded || d.text == status.Convert(wire.ErrReceiveLimit).Message()
-	return d.hangs || isForTransport && d.code != p.ours.code
+	return d.hangs || isForTransport && d.code != p.ours.code || p.hasEtcdWaitedWithAnotherToken()
+}
+
+// hasEtcdWaitedWithAnotherToken reports whether etcd has queued a caller for a lock, and then refused its own watch. All
+// lock and election RPCs of a member share one watch stream, which keeps the token of the call that has opened it. The
+// error of a watch has a whole status as its text.
+func (p pair) hasEtcdWaitedWithAnotherToken() bool {
+	return p.isLockRPC() && strings.HasPrefix(p.direct.text, "rpc error: ") && isAboutToken(p.direct.text)
 }
 
 // result is the outcome of one seed.

@@ -40,6 +40,7 @@ type observation struct {
 
 	// These say what the client has done, for the table of allowed differences.
 	followsRest      bool // It is the first call of the program, or the first after a minute.
+	lacksToken       bool // It is a call without a token to a cluster with passwords.
 	isRepetition     bool // It is a Lock or Campaign by the holder.
 	hasStartRevision bool // It is the creation of a watch that names its first revision.
 	mayBeLateReply   bool // It is a reply to a progress request, on a stream that has had a watch from a future revision.

@@ -142,7 +142,7 @@ func (d dice) otherRequest(api wire.API) request {
 		{pb.Cluster_MemberAdd_FullMethodName, &pb.MemberAddRequest{PeerURLs: []string{"no URL"}}},
 		{pb.Maintenance_Status_FullMethodName, &pb.StatusRequest{}},
 		{pb.Maintenance_Alarm_FullMethodName, &pb.AlarmRequest{}},
-		{pb.Maintenance_HashKV_FullMethodName, &pb.HashKVRequest{}},
+		{pb.Maintenance_HashKV_FullMethodName, &pb.HashKVRequest{Revision: 1}},
 		{pb.Maintenance_Snapshot_FullMethodName, &pb.SnapshotRequest{}},
 		{pb.Auth_AuthStatus_FullMethodName, &pb.AuthStatusRequest{}},
 		{pb.Auth_UserGet_FullMethodName, &pb.AuthUserGetRequest{Name: oneOf(d, appUser, rootUser).name}},

@@ -84,6 +84,7 @@ func callWithoutAToken(d dice, p plan) step {
 	r, token := oneOf(d, d.keyValueRequest(), d.otherRequest(p.habits.API)), oneOf(d, "", "", "made-up", "made.1")
 	return step{fmt.Sprintf("with the token %q: %v", token, r), func(s *side) {
 		_, o := s.attempt(s.withToken(token), s.conn, r)
+		o.lacksToken = token == "" && p.tokens != noPasswords
 		s.record(o)
 	}}
 }
@@ -278,6 +279,7 @@ func (t turn) acquire(s *side, r request) response {
 }
 
 func (t turn) recordQueue(s *side) {
+	s.awaitObservers()
 	s.awaitFollowers()
 	queue, err := s.admin.Get(s.ctx, t.Name+"/", clientv3.WithPrefix(), clientv3.WithCountOnly())
 	s.must(err)
@@ -287,6 +289,7 @@ func (t turn) recordQueue(s *side) {
 func (t turn) lock(s *side) {
 	held := t.acquire(s, request{v3lockpb.Lock_Lock_FullMethodName, &v3lockpb.LockRequest{Name: []byte(t.Name), Lease: t.Lease}})
 	if held, ok := held.(*v3lockpb.LockResponse); ok {
+		s.awaitObservers()
 		s.call(request{v3lockpb.Lock_Unlock_FullMethodName, &v3lockpb.UnlockRequest{Key: held.GetKey()}})
 	}
 }

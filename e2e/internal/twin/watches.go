@@ -3,6 +3,7 @@ package twin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -40,6 +41,9 @@ func createRequest(r *pb.WatchCreateRequest) *pb.WatchRequest {
 
 // watch creates watches on the streams that the client's habits call for.
 func (s *side) watch(plans []watchPlan) {
+	if s.habits.ReceiveLimit > 0 && slices.ContainsFunc(plans, func(w watchPlan) bool { return w.start < 0 && w.hasStart }) {
+		defer s.awaitQuietStreams() // The history may end the stream, which must not race with the next step.
+	}
 	if s.habits.Usage.Watches == wire.SharedStream {
 		s.withLogin(func() string { return s.createWatches(plans) })
 		return
@@ -170,6 +174,9 @@ func (s *side) endStream(f *followedStream) {
 		s.shared = nil
 	}
 	deliveries, end := f.close()
+	if errors.Is(f.err, wire.ErrReceiveLimit) {
+		deliveries = nil // Which watch has come how far by then is a matter of timing too.
+	}
 	slices.SortStableFunc(deliveries, func(a, b delivery) int { return cmp.Compare(a.watchID(), b.watchID()) })
 	size, complete := 0, map[int64]int64{} // The latest revision that each watch has had whole.
 	for _, d := range deliveries {

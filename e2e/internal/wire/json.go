@@ -73,11 +73,10 @@ type jsonStatus struct {
 	Message string     `json:"message"`
 }
 
-// jsonEnvelope has the fields of a stream's message, and those of an error that has kept the call from being made.
+// jsonEnvelope is one message of a stream.
 type jsonEnvelope struct {
 	Result json.RawMessage `json:"result"`
 	Error  *jsonStatus     `json:"error"`
-	jsonStatus
 }
 
 func (jsonEncoding) decoder(response *http.Response, isStream bool) func(message) error {
@@ -105,14 +104,15 @@ func (jsonEncoding) decoder(response *http.Response, isStream bool) func(message
 
 func failureOf(response *http.Response) error {
 	body, err := io.ReadAll(response.Body)
-	var failure jsonEnvelope
+	var ofCall jsonStatus
+	var ofStream jsonEnvelope
 	switch {
 	case err != nil:
 		return err
-	case json.Unmarshal(body, &failure) != nil, failure.Error == nil && failure.Code == codes.OK:
-		return status.Errorf(codes.Unknown, "%s: %s", response.Status, body)
-	case failure.Error != nil:
-		return status.Error(failure.Error.Code, failure.Error.Message)
+	case json.Unmarshal(body, &ofCall) == nil && ofCall.Code != codes.OK:
+		return status.Error(ofCall.Code, ofCall.Message)
+	case json.Unmarshal(body, &ofStream) == nil && ofStream.Error != nil:
+		return status.Error(ofStream.Error.Code, ofStream.Error.Message)
 	}
-	return status.Error(failure.Code, failure.Message)
+	return status.Errorf(codes.Unknown, "%s: %s", response.Status, body)
 }
