@@ -10,6 +10,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
@@ -50,6 +51,31 @@ func TestClientThatTakesOneResponsePerWatchCatchesUpAsFastAsAtAMember(t *testing
 		}
 		if direct, ours := countWatches(strings.TrimPrefix(c.Members()[0].Endpoint(), "http://")), countWatches(g.address); ours != direct {
 			t.Errorf("the client has needed %d watches, and %d at the member", ours, direct)
+		}
+	})
+}
+
+// The new gateway cannot tell this from a client that asks for history. On a connection of its own, the client would have
+// missed nothing.
+func TestWatchWithASmallReceiveLimitOutlastsARestartOfTheGateway(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const changes, valueSize = 30, 20_000
+		c := start(t, cluster.Config{Members: 1})
+		g, w := grpcGatewayStart(t, c), &watchTest{T: t, admin: leaderOf(t, c).Client()}
+		cfg := g.plainConfig()
+		cfg.MaxCallRecvMsgSize = 100_000
+		responses := newOfficialClient(t, cfg).Watch(harnessContext(t, setupTimeout), "key", clientv3.WithCreatedNotify())
+		<-responses
+		g.Stop(setupTimeout)
+		for range changes {
+			w.put("key", strings.Repeat("x", valueSize))
+		}
+		grpcGatewayStart(t, c)
+		for received := 0; received < changes; {
+			r, isOpen := <-responses
+			if received += len(r.Events); r.Err() != nil || !isOpen {
+				t.Fatalf("the watch has ended after %d events: %v", received, r.Err())
+			}
 		}
 	})
 }

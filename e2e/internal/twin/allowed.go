@@ -95,6 +95,15 @@ var allowedDifferences = []allowedDifference{
 		applies: func(p pair) bool { return p.needsNoQuorum() && p.hasOnlyAnOlderRevision() && p.isInTime(0) },
 	},
 	{
+		name: "history comes in smaller messages",
+		page: "gateway.md", line: "A client that takes only one response per watch needs 0.1 s for each.",
+		applies: func(p pair) bool {
+			partSize := map[wire.API]int{wire.GRPC: 64 << 10, wire.JSON: 1 << 20}[p.habits.API]
+			p.ours.took -= time.Duration(2*p.ours.size/partSize) * (catchUpPeriod + p.rtt) // A part can be half empty.
+			return p.isAbout(replayedEvent) && p.habits.Usage.Watches == wire.StreamPerResponse && p.isLateByAtMost(0)
+		},
+	},
+	{
 		name: "a half-closed watch stream ends",
 		page: "gateway.md", line: "A half-closed gRPC watch stream ends with its last watch.",
 		applies: func(p pair) bool {

@@ -81,7 +81,7 @@ func TestReplayIsSplitForAClientWithALimit(t *testing.T) {
 		true:  "2 for 0 at 2..., 1 for 0 at 2, 1 for 0 at 3, 1 for 0 at 4",
 	} {
 		w := newWorld()
-		w.session.SplitResponses(2*eventOverhead + 10)
+		w.session.SplitResponses(PartSizes{Revisions: 2*eventOverhead + 10, Fragments: 2*eventOverhead + 10})
 		w.exchange(create(&pb.WatchCreateRequest{Key: []byte("a"), RangeEnd: []byte("z"), Fragment: fragment}))
 		for _, keys := range [][]string{{"a", "b", "c"}, {"a"}, {"a"}} {
 			w.store.write(mvccpb.Event_PUT, keys...)
@@ -110,7 +110,8 @@ func TestHistoryThatTheClientHasAskedForIsSplitOnlyBySize(t *testing.T) {
 			w.store.write(mvccpb.Event_PUT, keys...)
 			w.paths[0].apply()
 		}
-		w.session.SplitResponses(tt.eventsPerPart * eventSize(w.store.events[0]))
+		size := tt.eventsPerPart * eventSize(w.store.events[0])
+		w.session.SplitResponses(PartSizes{Revisions: size, Fragments: size})
 		got := w.exchange(create(&pb.WatchCreateRequest{Key: []byte("a"), RangeEnd: []byte("z"), StartRevision: 2, Fragment: tt.fragment}))
 		if want := "created 0, " + tt.want; got != want {
 			t.Errorf("%d events per part, fragments %t: got %q, want %q", tt.eventsPerPart, tt.fragment, got, want)

@@ -22,7 +22,7 @@ type Session struct {
 	notBefore         int64      // See NotBefore.
 	responses         []Response // The queue for the client.
 	eventBytes        int        // The approximate size of the events in that queue.
-	partSize          int        // See SplitResponses.
+	partSizes         PartSizes  // See SplitResponses.
 }
 
 // Response is a message for the client.

@@ -9,9 +9,14 @@ import (
 // eventOverhead is an upper bound for the encoded size of an event with its previous value, apart from keys and values.
 const eventOverhead = 128
 
-// SplitResponses is for the clients of the gateway, whose limit on the message size we cannot lift. The session then splits
-// a larger response than partSize between its revisions, and one revision only if the watch has asked for fragments.
-func (s *Session) SplitResponses(partSize int) { s.partSize = partSize }
+// PartSizes are the approximate sizes at which a response is split. The zero value splits none.
+type PartSizes struct {
+	Revisions int // A larger response is split between its revisions.
+	Fragments int // A larger revision is split if its watch has asked for fragments.
+}
+
+// SplitResponses is for the clients of the gateway, whose limit on the message size we cannot lift.
+func (s *Session) SplitResponses(sizes PartSizes) { s.partSizes = sizes }
 
 // splitsEveryRevision reports whether several revisions in one response can be the result of a move. The next member sends
 // up to 1,000 missed revisions at once. On the client's own connection they would have come one by one, so its limit may be
@@ -23,7 +28,7 @@ func (sub *subscription) splitsEveryRevision() bool { return sub.resumed }
 
 // respondInParts queues a response for the client, split as [Session.SplitResponses] has asked.
 func (s *Session) respondInParts(sub *subscription, r *pb.WatchResponse) {
-	for s.partSize > 0 {
+	for s.partSizes != (PartSizes{}) {
 		n := s.firstPart(sub, r.GetEvents())
 		if n == len(r.GetEvents()) {
 			break
@@ -47,11 +52,10 @@ func (s *Session) firstPart(sub *subscription, events []*mvccpb.Event) int {
 			inWholeRevisions = i
 		}
 		size += eventSize(e)
-		isFull := size > s.partSize
 		switch {
-		case inWholeRevisions > 0 && (isFull || sub.splitsEveryRevision()):
+		case inWholeRevisions > 0 && (size > s.partSizes.Revisions || sub.splitsEveryRevision()):
 			return inWholeRevisions
-		case i > 0 && isFull && sub.watch.request.GetFragment():
+		case i > 0 && size > s.partSizes.Fragments && sub.watch.request.GetFragment():
 			return i
 		}
 	}

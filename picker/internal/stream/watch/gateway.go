@@ -23,6 +23,9 @@ const (
 
 	// maxPart is the size at which a response is split. It is well below the 4 MiB that gRPC clients accept by default.
 	maxPart = 1 << 20
+	// maxGRPCBatch applies instead between the revisions for a client of gRPC, whose limit may be far lower. When the gateway
+	// restarts or ends its stream, such a client asks for what it has missed, and that looks like any request for history.
+	maxGRPCBatch = 64 << 10
 	// maxRequestBacklog is how many messages may be queued for a client before its further requests have to wait. It bounds
 	// the memory for a client that sends requests but does not read the responses.
 	maxRequestBacklog = 1024
@@ -46,13 +49,20 @@ func openForGateway(ctx context.Context, conn grpc.ClientConnInterface, open, re
 	s := newStream(ctx, conn, reopen)
 	g := &gatewayClient{stream: s, caller: caller, user: caller.UserOf(token.Of(ctx))}
 	s.client = g
-	s.session.SplitResponses(maxPart)
+	s.session.SplitResponses(g.partSizes())
 	if err := s.start(send.StreamConfig{Open: open, Options: send.Options{FailWithoutMembers: true}}); err != nil {
 		return nil, err
 	}
 	stop := context.AfterFunc(caller.Stopping(), g.endAtShutdown)
 	context.AfterFunc(s.ctx, func() { stop() })
 	return s, nil
+}
+
+func (g *gatewayClient) partSizes() resume.PartSizes {
+	if g.isJSON() {
+		return resume.PartSizes{Revisions: maxPart, Fragments: maxPart}
+	}
+	return resume.PartSizes{Revisions: maxGRPCBatch, Fragments: maxPart}
 }
 
 func (g *gatewayClient) isClientv3() bool { return compat.IsForwardedClientv3(g.stream.ctx) }
