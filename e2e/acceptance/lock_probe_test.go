@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
@@ -42,5 +44,17 @@ func TestFirstLockOfAClientThatListsALearnerFailsOver(t *testing.T) {
 			}
 		}
 		failed.expectNone(t, "waiters")
+	})
+}
+
+func TestLockOfAClientThatListsOnlyALearnerGetsItsRefusal(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		learner, err := c.Add(harnessContext(t, setupTimeout), true)
+		must(t, err)
+		lease, cfg := grantLease(t, leaderOf(t, c).Client().ActiveConnection()), c.ClientConfig()
+		cfg.Endpoints = []string{learner.Endpoint()}
+		_, err = lockCall.call(harnessContext(t, 2*time.Second), newClient(t, cfg).ActiveConnection(), lockName, lease)
+		expectError(t, "Lock", err, rpctypes.ErrGRPCNotSupportedForLearner)
 	})
 }

@@ -22,6 +22,10 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 )
 
+// maxLearnerRefusals take most of a second, in which a new client connects to the other members. One that lists only a
+// learner then gets the learner's error.
+const maxLearnerRefusals = 10
+
 // call is one call of the application, for which we make several requests. One goroutine at a time uses it.
 type call struct {
 	method  string
@@ -37,6 +41,9 @@ type call struct {
 	outlastsCaller bool
 	// afterFailedWatch keeps the call from reading the queue in a tight loop while its watches fail at once.
 	afterFailedWatch send.Pauses
+
+	// learnerRefusals counts the requests that a learner has refused, see [maxLearnerRefusals].
+	learnerRefusals int
 
 	// policy is that of the channel. Only a request that was sent shows it, so it is nil until [call.hasReachedMember].
 	policy inflight.Policy
@@ -102,18 +109,23 @@ func request[Response any](ctx context.Context, c *call, method string, req prot
 		response := new(Response)
 		err := sendOnce(c.leaderMode.Replace(ctx), method, req, response)
 		c.leaderMode = rpc.AwaitLeader
+		if err != nil && rpc.IsFromLearner(err) {
+			c.learnerRefusals++
+		}
 		if err == nil || !c.mayRepeat(ctx, err) || !pauses.Wait(ctx) {
 			return response, err
 		}
 	}
 }
 
-// mayRepeat reports whether a request that has failed is sent again. Two transient failures end the call, because they would
+// mayRepeat reports whether a request that has failed is sent again. Three transient failures end the call, because they would
 // also end etcd's own RPC.
 func (c *call) mayRepeat(ctx context.Context, err error) bool {
 	switch {
 	case !c.hasReachedMember(): // No member could be reached when the call began.
 		return false
+	case rpc.IsFromLearner(err):
+		return c.learnerRefusals < maxLearnerRefusals
 	case errors.Is(err, rpctypes.ErrGRPCTimeout):
 		return c.waitsThroughOutage(ctx)
 	}

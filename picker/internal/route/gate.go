@@ -22,8 +22,6 @@ const (
 	recentFor = 10 * time.Millisecond
 	// cheapCheck is the longest round trip that is worth a check while the prober has no doubt.
 	cheapCheck = 20 * time.Millisecond
-	// distantHandshake is the longest handshake within that round trip. With TLS it takes two of them, and some CPU time.
-	distantHandshake = 50 * time.Millisecond
 	// tripsToWait is how many round trips a write needs in order to wait: the check, its own, and one to spare.
 	tripsToWait = 3
 	// slowCommit is what a slow disk adds to the round trip of a write.
@@ -47,7 +45,6 @@ type gate struct {
 
 	doubted    time.Time     // since when the prober has doubted the members' quorum, or zero
 	resting    bool          // the prober would not have noticed a loss
-	startsFar  bool          // see startsFarAway
 	lastResort bool          // no other member is expected to work
 	unprobed   bool          // there is no other connection, and so no prober to end a wait
 	checkTime  time.Duration // see prober.Snapshot
@@ -72,7 +69,6 @@ func planGate(r *routes, expiry *schedule.Schedule) gate {
 		g.members = r.calls[r.leader : r.leader+1]
 	default:
 		g.lastResort = !s.Lost.IsZero()
-		g.startsFar = g.lastResort && startsFarAway(r.all, expiry)
 	}
 	return g
 }
@@ -82,18 +78,6 @@ func planGate(r *routes, expiry *schedule.Schedule) gate {
 func awaitsFirstRound(r *routes, expiry *schedule.Schedule) bool {
 	isUnjudged := func(c candidate) bool { return c.health.State != prober.Healthy }
 	return slices.ContainsFunc(r.calls, isUnjudged) && expiry.WakeIfPending(r.snapshot.Lost.Add(startupWait))
-}
-
-// startsFarAway reports whether distance alone explains why a new client knows no leader yet. The prober needs two round
-// trips after the handshake for that, one for its check and one for Status. Until then, the client saves the check before a
-// write as it will later.
-//
-// Only the handshakes can tell, because a check is also slow in an election. A member without one may be a lost leader.
-func startsFarAway(all []candidate, expiry *schedule.Schedule) bool {
-	return !slices.ContainsFunc(all, func(c candidate) bool {
-		isFar := c.connected() && c.distance > distantHandshake
-		return !isFar || !expiry.WakeIfPending(c.upSince.Add(2*c.roundTripByHandshake()))
-	})
 }
 
 // leaderInDoubt returns when the leader missed a check or lost its connection, or when all members missed theirs, and
@@ -170,13 +154,12 @@ func (g *gate) isRecent(e inflight.Evidence, w pendingWrite) bool {
 }
 
 // reliesOnProber reports whether the prober's word has to do, because a check would cost too much. It has none to give
-// while it doubts or has not judged the member, and only an old one while it rests. A client that [startsFarAway] does
-// without one.
+// while it doubts or has not judged the member, and only an old one while it rests.
 func (g *gate) reliesOnProber(m *candidate, e inflight.Evidence, w pendingWrite) bool {
 	if !g.doubted.IsZero() {
 		return false
 	}
-	isWorthwhile := g.isCheap(m, e) || g.resting || !m.hasQuorum() && !g.startsFar
+	isWorthwhile := g.isCheap(m, e) || g.resting || !m.hasQuorum()
 	return g.unprobed || !isWorthwhile || !w.canAfford(g.writeTime(m, e))
 }
 
@@ -205,13 +188,8 @@ func (g *gate) isHurried(now time.Time, m *candidate, w pendingWrite) bool {
 	return w.timeout > 0 && w.timeout-now.Sub(w.At) < (tripsToWait-1)*g.writeTime(m, m.conn.Quorum.Evidence())
 }
 
-// roundTrip is how long a check takes.
-func (g *gate) roundTrip(at *candidate) time.Duration {
-	return cmp.Or(g.checkTime, at.roundTripByHandshake())
-}
-
-// roundTripByHandshake is an upper bound. A handshake can take half a round trip, because the member speaks first.
-func (l link) roundTripByHandshake() time.Duration { return 2 * l.distance }
+// roundTrip is how long a check takes. A handshake can take half of that, because the member speaks first.
+func (g *gate) roundTrip(at *candidate) time.Duration { return cmp.Or(g.checkTime, 2*at.distance) }
 
 // refusal returns the error with which etcd would have ended a waiting write by now, given the latest refusal of a
 // check by the first of its members. Any other write waits until its deadline.
