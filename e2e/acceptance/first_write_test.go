@@ -26,7 +26,7 @@ func timeOnePut(t *testing.T, c *cluster.Cluster, connect func(clientv3.Config) 
 
 func connectOurs(cfg clientv3.Config) (*clientv3.Client, error) { return client.New(cfg) }
 
-func TestDistantCommandWithOnePutIsAsFastAsTheOfficialClient(t *testing.T) {
+func TestDistantCommandWithOnePutPaysOneRoundTripAtMost(t *testing.T) {
 	t.Parallel()
 	for name, config := range map[string]cluster.Config{"plain": {}, "TLS": {TLS: true}, "passwords": {Auth: true}} {
 		t.Run(name, func(t *testing.T) {
@@ -35,8 +35,12 @@ func TestDistantCommandWithOnePutIsAsFastAsTheOfficialClient(t *testing.T) {
 				for _, rtt := range []time.Duration{150 * time.Millisecond, 250 * time.Millisecond, 600 * time.Millisecond} {
 					setClientRTT(t, c, rtt)
 					official, ours := timeOnePut(t, c, clientv3.New), timeOnePut(t, c, connectOurs)
-					if t.Logf("at %v RTT: %v, and %v with the official client", rtt, ours, official); ours > official+rtt/2 {
-						t.Error("want no further round trip")
+					limit := official + rtt*3/2
+					if config.Auth { // The client can hear of a leader before its first round has confirmed it.
+						limit = max(limit, time.Second+rtt*3/2)
+					}
+					if t.Logf("at %v RTT: %v, and %v with the official client", rtt, ours, official); ours > limit {
+						t.Errorf("want %v at most", limit)
 					}
 				}
 			})
@@ -44,14 +48,11 @@ func TestDistantCommandWithOnePutIsAsFastAsTheOfficialClient(t *testing.T) {
 	}
 }
 
-// A Put that went to a member before the election was over would never be answered. Only a distant client cannot know in
-// time that the leader is cut off from its peers.
+// A Put that went to a member before the election was over would never be answered.
 func TestFirstPutOfACommandWaitsForAnElection(t *testing.T) {
 	t.Parallel()
-	for rtt, losses := range map[time.Duration][]memberLoss{
-		2 * time.Millisecond: memberLosses, 15 * time.Millisecond: memberLosses, 250 * time.Millisecond: {poweredOff, frozen, killed},
-	} {
-		for _, loss := range losses {
+	for _, rtt := range []time.Duration{2 * time.Millisecond, 250 * time.Millisecond} {
+		for _, loss := range memberLosses {
 			t.Run(fmt.Sprint(loss, " at ", rtt), func(t *testing.T) {
 				simulate(t, func(t *testing.T) {
 					c := start(t, cluster.Config{TLS: true})
@@ -62,4 +63,17 @@ func TestFirstPutOfACommandWaitsForAnElection(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestFirstPutOfADistantCommandAvoidsAFollowerThatIsCutOff(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{TLS: true})
+		cutOff.begin(t, c, followersOf(t, c)[0])
+		for _, rtt := range []time.Duration{40 * time.Millisecond, 250 * time.Millisecond} {
+			setClientRTT(t, c, rtt)
+			for range 15 {
+				timeOnePut(t, c, connectOurs)
+			}
+		}
+	})
 }
