@@ -77,3 +77,21 @@ func TestFirstPutOfADistantCommandAvoidsAFollowerThatIsCutOff(t *testing.T) {
 		}
 	})
 }
+
+// etcd names its leader only after a login, which takes longer than the client's first round.
+func TestWritesGoToTheLeaderSoonAfterASlowLogin(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Auth: true, SlowDisks: true})
+		for _, m := range c.Members() {
+			must(t, m.SlowDisk(30*time.Millisecond))
+		}
+		cli, leader := newClient(t, c.ClientConfig()), leaderOf(t, c)
+		time.Sleep(time.Second)
+		for i := range 2 * len(c.Members()) {
+			put, err := cli.Put(t.Context(), "key", "")
+			if must(t, err); put.Header.MemberId != leader.ID() {
+				t.Errorf("write %d went to the follower %x", i, put.Header.MemberId)
+			}
+		}
+	})
+}

@@ -69,9 +69,8 @@ func (d Demand) Intervals() (all time.Duration, members map[prober.Endpoint]time
 // commonInterval is for every member, because a call can move to any.
 func (d Demand) commonInterval() time.Duration {
 	hasCalls := d.any(isCalled)
-	verdictIsPending := !d.Snapshot.Lost.IsZero() || d.any(func(m MemberUse) bool { return m.State == prober.Suspect })
 	switch {
-	case d.any(isLate), d.any(readsLocally), hasCalls && verdictIsPending:
+	case d.any(isLate), d.any(readsLocally), hasCalls && d.awaitsVerdict():
 		return everyRound
 	case d.Asked:
 		return currentInterval
@@ -79,6 +78,14 @@ func (d Demand) commonInterval() time.Duration {
 		return callInterval
 	}
 	return idleInterval
+}
+
+// awaitsVerdict reports whether the next round may change where calls go. The prober asks for the leader only after a
+// check, and etcd refuses that during the client's login. If the leader stays unknown, a warning ends the wait.
+func (d Demand) awaitsVerdict() bool {
+	s := d.Snapshot
+	awaitsLeader := s.Leader.ID == 0 && len(s.Warnings) == 0
+	return !s.Lost.IsZero() || awaitsLeader || d.any(func(m MemberUse) bool { return m.State == prober.Suspect })
 }
 
 // ownInterval is for what one member carries.

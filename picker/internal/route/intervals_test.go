@@ -12,16 +12,18 @@ import (
 func TestIntervalsFollowWhatMembersCarry(t *testing.T) {
 	type members = [3]MemberUse
 	var (
-		gets      = MemberUse{Use: inflight.Use{Called: true}}
-		manyGets  = MemberUse{Use: inflight.Use{Called: true, Busy: true}}
-		staleGets = MemberUse{Use: inflight.Use{Called: true, Unchecked: true}}
-		lateGet   = MemberUse{Use: inflight.Use{Called: true, Late: true}}
-		watch     = MemberUse{Use: inflight.Use{Waits: true}}
-		session   = MemberUse{Use: inflight.Use{Renews: true}}
-		suspect   = MemberUse{State: prober.Suspect}
-		ejected   = MemberUse{State: prober.Unhealthy}
-		healthy   = MemberUse{State: prober.Healthy}
-		outage    = &prober.Snapshot{Lost: time.Now()}
+		gets       = MemberUse{Use: inflight.Use{Called: true}}
+		manyGets   = MemberUse{Use: inflight.Use{Called: true, Busy: true}}
+		staleGets  = MemberUse{Use: inflight.Use{Called: true, Unchecked: true}}
+		lateGet    = MemberUse{Use: inflight.Use{Called: true, Late: true}}
+		watch      = MemberUse{Use: inflight.Use{Waits: true}}
+		session    = MemberUse{Use: inflight.Use{Renews: true}}
+		suspect    = MemberUse{State: prober.Suspect}
+		ejected    = MemberUse{State: prober.Unhealthy}
+		healthy    = MemberUse{State: prober.Healthy}
+		leaderless = &prober.Snapshot{}
+		warned     = &prober.Snapshot{Warnings: []prober.Warning{{}}}
+		outage     = &prober.Snapshot{Lost: time.Now()}
 	)
 	for name, tt := range map[string]struct {
 		members members
@@ -39,6 +41,8 @@ func TestIntervalsFollowWhatMembersCarry(t *testing.T) {
 		"a late call":                  {members: members{lateGet}, want: "[250ms 250ms 250ms]"},
 		"calls and a suspect":          {members: members{gets, suspect}, want: "[250ms 250ms 250ms]"},
 		"calls in an outage":           {members: members{gets}, demand: Demand{Snapshot: outage}, want: "[250ms 250ms 250ms]"},
+		"calls without a known leader": {members: members{gets}, demand: Demand{Snapshot: leaderless}, want: "[250ms 250ms 250ms]"},
+		"the same after a warning":     {members: members{gets}, demand: Demand{Snapshot: warned}, want: "[5s 5s 5s]"},
 		"calls and an ejected member":  {members: members{gets, ejected}, want: "[5s 250ms 5s]"},
 		"an ejected member":            {members: members{ejected}, want: "[2s 20s 20s]"},
 		"a question":                   {demand: Demand{Asked: true}, want: "[500ms 500ms 500ms]"},
@@ -50,7 +54,7 @@ func TestIntervalsFollowWhatMembersCarry(t *testing.T) {
 	} {
 		d := tt.demand
 		if d.Snapshot == nil {
-			d.Snapshot = &prober.Snapshot{}
+			d.Snapshot = &prober.Snapshot{Leader: prober.Leader{ID: 1}}
 		}
 		for i, m := range tt.members {
 			m.Endpoint.Address = fmt.Sprint(i)
