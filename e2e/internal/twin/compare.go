@@ -122,7 +122,7 @@ func compare(p plan, ofDirect, ofOurs []observation) (r result) {
 type programTime struct{ direct, ours, allowance time.Duration }
 
 func (t *programTime) add(p pair) {
-	if p.ours.isCall() {
+	if p.ours.isCall() && !isAboutToken(p.ours.text) { // The time for a rejected token is an allowed difference.
 		t.direct, t.ours, t.allowance = t.direct+p.direct.took, t.ours+p.ours.took, t.allowance+(hop+p.roundTrip())/2+p.transferTime(p.ours.size)
 	}
 }

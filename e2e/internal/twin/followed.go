@@ -66,6 +66,11 @@ func (d delivery) isCancellation() bool {
 	return r.GetCanceled()
 }
 
+func (d delivery) isCompaction() bool {
+	r, _ := d.message.(*pb.WatchResponse)
+	return r.GetCompactRevision() != 0
+}
+
 func (f *followedStream) isObserver() bool { return f.method != pb.Watch_Watch_FullMethodName }
 
 func (f *followedStream) open(requests []proto.Message) (err error) {

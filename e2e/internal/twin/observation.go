@@ -43,7 +43,7 @@ type observation struct {
 	lacksToken       bool // It is a call without a token to a cluster with passwords.
 	isRepetition     bool // It is a Lock or Campaign by the holder.
 	hasStartRevision bool // It is the creation of a watch that names its first revision.
-	mayBeLateReply   bool // It is a reply to a progress request, on a stream that has had a watch from a future revision.
+	mayBeLateReply   bool // It is a reply to a progress request, on a stream that has had a watch from a future or compacted revision.
 	isSpent          bool // It is the end of a stream that was half-closed, and had no watch left.
 }
 

@@ -187,7 +187,7 @@ func (s *side) endStream(f *followedStream) {
 		if len(r.GetEvents()) == 0 {
 			o := observation{subject: notification, text: textOf(d.message)}
 			if isReply := r.GetWatchId() == clientv3.InvalidWatchID && !r.GetCanceled(); isReply {
-				o.mayBeLateReply = f.hasFutureWatch && f.progressRequests > 0
+				o.mayBeLateReply = (f.hasFutureWatch || slices.ContainsFunc(deliveries, delivery.isCompaction)) && f.progressRequests > 0
 				f.progressRequests--
 			}
 			s.record(o)
