@@ -94,10 +94,12 @@ func compare(p plan, ofDirect, ofOurs []observation) (r result) {
 		switch {
 		case a >= 0:
 			allowed := allowedDifferences[a]
-			if r.allowed = append(r.allowed, allowed.name); allowed.effect == withOurNext {
+			r.allowed = append(r.allowed, allowed.name)
+			switch allowed.effect {
+			case withNextPair:
+				continue
+			case withOurNext:
 				i--
-			}
-			if allowed.effect != notAtAll {
 				continue
 			}
 			r.endedEarly = allowed.name
