@@ -53,6 +53,9 @@ func (p pair) delay() time.Duration {
 	if p.ours.subject == replayedEvent {
 		allowance += 2 * catchUpPeriod // A client that watches again for each response can just miss two turns.
 	}
+	if p.entry == viaLibrary && p.tokens != noPasswords {
+		allowance += 6 * p.lag // clientv3 logs in for each stream, and so a second call may go to the follower that lags.
+	}
 	return p.ours.took - p.direct.took - allowance
 }
 

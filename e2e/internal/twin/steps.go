@@ -77,7 +77,12 @@ func keyValueCall(d dice, _ plan) step {
 
 func otherCall(d dice, p plan) step {
 	r := d.otherRequest(p.habits.API)
-	return step{r.String(), func(s *side) { s.call(r) }}
+	return step{r.String(), func(s *side) {
+		if r.method == pb.Auth_RoleAdd_FullMethodName {
+			s.awaitQuietStreams() // It outdates every JWT, and so must not race with a client that watches again.
+		}
+		s.call(r)
+	}}
 }
 
 func callWithoutAToken(d dice, p plan) step {
