@@ -134,7 +134,12 @@ func (s *side) requestProgress(which int) {
 	}
 }
 
+// observe ends an earlier observer if there are passwords. At the same member, the new one would watch with its token.
 func (s *side) observe(election string) {
+	if i := slices.IndexFunc(s.streams, (*followedStream).isObserver); i >= 0 && s.tokens != noPasswords {
+		s.endStream(s.streams[i])
+		time.Sleep(quietTime)
+	}
 	s.follow(v3electionpb.Election_Observe_FullMethodName, []proto.Message{&v3electionpb.LeaderRequest{Name: []byte(election)}}, 0).replays = true
 	s.awaitObservers()
 }
