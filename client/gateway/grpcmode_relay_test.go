@@ -68,7 +68,8 @@ func TestGRPCModeClosesRelayedConnectionsOnThePickersView(t *testing.T) {
 		s.Set(func() { s.Members[1].Lost = true })
 		s.after(time.Second, "b has lost its quorum", "")
 		s.connectsWithoutGRPC()
-		s.after(0, "the client comes back", "a")
+		// The relay has been without clients, so it may first wait for a round, in which b misses its check.
+		s.after(150*time.Millisecond, "the client comes back", "a")
 	})
 }
 
