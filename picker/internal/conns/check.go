@@ -18,7 +18,7 @@ import (
 // etcd would log an error for each check whose client certificate names no user. The token of a client of the gateway is
 // never used: with one that the member waits for, that client could make the check hang for all others.
 func CheckQuorum(ctx context.Context, ready balancer.Picker, login *membership.Login) (err error) {
-	callDirectly(ctx, ready, func(conn grpc.ClientConnInterface) {
+	callDirectly(ready, func(conn grpc.ClientConnInterface) {
 		_, err = pb.NewKVClient(login.TokenConn(conn)).Range(ctx, rpc.QuorumRead())
 		login.Renew(conn) // The prober would renew an expired token at its next check, but with shims it makes none.
 	})

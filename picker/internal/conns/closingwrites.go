@@ -32,7 +32,7 @@ func SendClosingWrites(ready balancer.Picker, writes []*inflight.ClosingWrite) {
 		sending.Go(func() {
 			ctx, cancel := context.WithDeadline(w.Context, deadline)
 			defer cancel()
-			callDirectly(ctx, ready, func(conn grpc.ClientConnInterface) {
+			callDirectly(ready, func(conn grpc.ClientConnInterface) {
 				_, _ = pb.NewKVClient(conn).Txn(ctx, w.Request, w.Options...) // After a failure, the key stays until its lease ends.
 			})
 		})

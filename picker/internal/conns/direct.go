@@ -1,17 +1,14 @@
 package conns
 
 import (
-	"context"
-
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/balancer"
 )
 
 // callDirectly lets f make calls on one data connection, which is given by its readyPicker. The calls bypass the routing
 // and all interceptors, so the application does not see them.
-func callDirectly(ctx context.Context, ready balancer.Picker, f func(grpc.ClientConnInterface)) {
-	picked, _ := ready.Pick(balancer.PickInfo{Ctx: ctx}) // A readyPicker never fails.
-	producer, release := picked.SubConn.GetOrBuildProducer(connProducer{})
+func callDirectly(ready balancer.Picker, f func(grpc.ClientConnInterface)) {
+	producer, release := ready.(*readyPicker).of.sub.GetOrBuildProducer(connProducer{})
 	defer release()
 	f(producer.(grpc.ClientConnInterface))
 }

@@ -45,7 +45,7 @@ func (set *Set) startIdentifying(s *slot) {
 	}
 	s.identity = identity
 	set.background.Go(func() {
-		callDirectly(ctx, ready, func(conn grpc.ClientConnInterface) { identity.run(ctx, conn, set.onChange) })
+		callDirectly(ready, func(conn grpc.ClientConnInterface) { identity.run(ctx, conn, set.onChange) })
 	})
 }
 

@@ -100,14 +100,10 @@ func TestAnswerSpeaksAgainstTheOthersOnlyIfTheyHaveHadAPingAndTheTime(t *testing
 	}
 }
 
-// answeringConn is its own picker, subchannel and producer. It answers each call at once.
+// answeringConn is its own subchannel and producer. It answers each call at once.
 type answeringConn struct {
 	balancer.SubConn
 	grpc.ClientConnInterface
-}
-
-func (c *answeringConn) Pick(balancer.PickInfo) (balancer.PickResult, error) {
-	return balancer.PickResult{SubConn: c}, nil
 }
 
 func (c *answeringConn) GetOrBuildProducer(balancer.ProducerBuilder) (balancer.Producer, func()) {
@@ -116,7 +112,7 @@ func (c *answeringConn) GetOrBuildProducer(balancer.ProducerBuilder) (balancer.P
 
 func (*answeringConn) Invoke(context.Context, string, any, any, ...grpc.CallOption) error { return nil }
 
-var readyState = balancer.State{ConnectivityState: connectivity.Ready, Picker: &answeringConn{}}
+var readyState = balancer.State{ConnectivityState: connectivity.Ready, Picker: &readyPicker{&subConn{sub: &answeringConn{}}}}
 
 func checkNow(e *Set, lost time.Time) {
 	e.checkLiveness(time.Now(), &prober.Snapshot{Lost: lost}, new(schedule.New(time.Now())))

@@ -81,7 +81,7 @@ func (c connector) open(address resolver.Address, owner *inflight.Conn) *subConn
 func (s *subConn) onState(state balancer.SubConnState) {
 	switch state.ConnectivityState {
 	case connectivity.Ready:
-		s.state.Store(&balancer.State{ConnectivityState: connectivity.Ready, Picker: &readyPicker{s.sub}})
+		s.state.Store(&balancer.State{ConnectivityState: connectivity.Ready, Picker: &readyPicker{s}})
 	case connectivity.TransientFailure:
 		s.state.Store(new(failedState(state.ConnectionError)))
 	case connectivity.Idle:
@@ -100,11 +100,15 @@ func (s *subConn) shutdown() {
 }
 
 // readyPicker always picks one subchannel. A new one is made for each connection, so it also identifies that connection.
-type readyPicker struct{ sub balancer.SubConn }
+type readyPicker struct{ of *subConn }
 
-// Pick implements balancer.Picker.
+// Pick implements balancer.Picker. The subchannel can reconnect before the policy has published new routes. A call then
+// waits for those, because the new connection has not been verified.
 func (p *readyPicker) Pick(balancer.PickInfo) (balancer.PickResult, error) {
-	return balancer.PickResult{SubConn: p.sub}, nil
+	if p.of.state.Load().Picker != balancer.Picker(p) {
+		return balancer.PickResult{}, balancer.ErrNoSubConnAvailable
+	}
+	return balancer.PickResult{SubConn: p.of.sub}, nil
 }
 
 // hookedBundle is a credentials.Bundle with the channel's own credentials, whose handshake goes through a handshakeHook.
