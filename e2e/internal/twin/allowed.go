@@ -8,6 +8,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc/codes"
@@ -118,6 +119,14 @@ var allowedDifferences = []allowedDifference{
 		applies: func(p pair) bool {
 			hasEnded := p.ours.subject == streamEnd && p.direct.text == stillOpen && p.ours.text == orderlyEnd
 			return hasEnded && p.habits.API == wire.GRPC && p.ours.isSpent
+		},
+	},
+	{
+		name: "a JSON stream does not act under the member's certificate",
+		page: "gateway.md", line: "A JSON stream without a token is rejected, where etcd with TLS may run it under the name in its own certificate.",
+		applies: func(p pair) bool {
+			isAnonymous := p.habits.API == wire.JSON && p.tls != noTLS && p.ours.lacksToken
+			return isAnonymous && p.isAbout(pb.Maintenance_Snapshot_FullMethodName) && p.ours.text == rpctypes.ErrUserEmpty.Error()
 		},
 	},
 	{

@@ -28,7 +28,7 @@ func (s *side) record(observations ...observation) {
 	followsRest := time.Since(s.lastCall) > time.Minute
 	for _, o := range observations {
 		o.step, o.followsRest = s.step, followsRest
-		if s.transcript = append(s.transcript, o); o.isCall() {
+		if s.transcript = append(s.transcript, o); o.isCall() && o.subject != pb.Maintenance_HashKV_FullMethodName { // JSON relays it.
 			s.lastCall = time.Now()
 		}
 	}

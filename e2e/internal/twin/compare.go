@@ -17,8 +17,9 @@ const (
 	hop = 3 * time.Millisecond
 	// catchUpPeriod is how often etcd serves the watches that are behind. Two clusters differ in its phase.
 	catchUpPeriod = 100 * time.Millisecond
-	// window is how much a stream between the gateway and a member carries in a round trip.
-	window = 256 << 10
+	// window is how much a stream between the gateway and a member carries in a round trip, at least. gRPC renews its
+	// 256 KiB in quarters.
+	window = 192 << 10
 	// initialWindow is that of HTTP/2.
 	initialWindow = 64 << 10
 )
