@@ -16,6 +16,7 @@ import (
 	"os/signal"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -33,32 +34,14 @@ type figure struct {
 }
 
 var figures = []figure{
-	{"failover", "how long applications wait after a fault", bench.Failover},
-	{"alternatives", "the same for a tuned official client and for HAProxy", bench.Alternatives},
+	{"alternatives", "failover of the library, the gateway, a tuned official client and HAProxy", bench.Alternatives},
 	{"fleet", "cost and failover of hundreds of client processes", bench.Fleet},
 	{"service", "cost and failover of services with a session, a watch, Ready and Gets", bench.Service},
-	{"one-call", "time and connections of a client that lives for one call", bench.OneCall},
-	{"idle", "what idle clients cost the members, with and without shims", bench.Idle},
 	{"watchers", "what idle clients with a watch cost the members", bench.Watchers},
-	{"many-watches", "creation and failover of thousands of watches on one stream", bench.ManyWatches},
 	{"calls", "call rate and latency on a healthy cluster", bench.Speed},
 	{"noise", "the same for two official clients, which shows the measurement error", bench.Noise},
 	{"lone-write", "latency of one Put after a pause", bench.LoneWrite},
-	{"locks", "time of an uncontended lock, and what 1,000 waiters cost the members", bench.Locks},
-	{"memory", "what 2,000 clients in one process need", bench.Memory},
-	{"speed", "calls and memory", both(bench.Speed, bench.Memory)},
-	{"gateway-clients", "failover of clients in other languages behind the gateway", bench.GatewayClients},
 	{"gateway-cost", "latency and call rate through the gateway", bench.GatewayCost},
-	{"gateway-json", "the same for a client of the JSON API", bench.GatewayJSON},
-	{"gateway", "gateway-clients and gateway-cost", both(bench.GatewayClients, bench.GatewayCost)},
-}
-
-func both(first, second func(context.Context, bench.Config) error) func(context.Context, bench.Config) error {
-	return func(ctx context.Context, c bench.Config) error {
-		err := first(ctx, c)
-		fmt.Fprintln(c.Out)
-		return errors.Join(err, second(ctx, c))
-	}
 }
 
 func main() {
@@ -66,9 +49,8 @@ func main() {
 	c := bench.Config{Out: os.Stdout}
 	flag.IntVar(&c.Runs, "runs", 5, "runs per row, of which the median is shown; 0 skips the faults")
 	flag.IntVar(&c.Parallel, "parallel", 1, "fault runs at the same time; they share the CPUs")
-	flag.IntVar(&c.StartRate, "start-rate", 200, "clients that start in a second, for fleet, service, idle and watchers")
-	flag.IntVar(&c.Clients, "clients", 1000, "number of clients for idle and watchers; if it is set, also for the CPU rows of service, which otherwise have 100")
-	flag.StringVar(&c.Baseline, "baseline", "", "`directory` of another checkout, whose client watchers measures too, and calls in place of the official one; gateway-json compares with its gateway")
+	flag.IntVar(&c.StartRate, "start-rate", 200, "clients that start in a second, for fleet, service and watchers")
+	flag.IntVar(&c.Clients, "clients", 1000, "number of clients for watchers; if it is set, also for the CPU rows of service, which otherwise have 100")
 	flag.Func("only", "measure only the rows that match this `regexp`, such as leader-cut or '^0 ms'", func(text string) (err error) {
 		c.Only, err = regexp.Compile(text)
 		return err
@@ -105,7 +87,7 @@ func isSet(name string) (set bool) {
 
 func usage() {
 	out := flag.CommandLine.Output()
-	fmt.Fprint(out, "Usage: figures [FLAGS] [FIGURE...]\n\nFigures (default: failover idle):\n")
+	fmt.Fprint(out, "Usage: figures [FLAGS] [FIGURE...]\n\nFigures (default: alternatives service):\n")
 	for _, f := range figures {
 		fmt.Fprintf(out, "  %-16s %s\n", f.name, f.about)
 	}
@@ -140,9 +122,16 @@ func run(ctx context.Context, c bench.Config, names []string) error {
 	return errors.Join(errs...)
 }
 
+func figureNames() (names []string) {
+	for _, f := range figures {
+		names = append(names, f.name)
+	}
+	return names
+}
+
 func choose(names []string) (chosen []figure, err error) {
 	if len(names) == 0 {
-		names = []string{"failover", "idle"}
+		names = []string{"alternatives", "service"}
 	}
 	if names[0] == "kubernetes" {
 		if len(names) != 2 {
@@ -156,7 +145,7 @@ func choose(names []string) (chosen []figure, err error) {
 	for _, name := range names {
 		i := slices.IndexFunc(figures, func(f figure) bool { return f.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("unknown figure %q: see --help", name)
+			return nil, fmt.Errorf("unknown figure %q: want %s or kubernetes", name, strings.Join(figureNames(), ", "))
 		}
 		chosen = append(chosen, figures[i])
 	}

@@ -23,11 +23,10 @@ import (
 type Config struct {
 	Runs      int            // runs per row, of which the median is shown
 	Parallel  int            // fault runs at the same time
-	Clients   int            // the largest number of idle clients
+	Clients   int            // the number of idle clients with a watch
 	Services  int            // the number of services whose cost in CPU is measured
 	StartRate int            // clients of a fleet that start in a second
 	Only      *regexp.Regexp // selects rows by name; nil selects all
-	Baseline  string         // another checkout with which Watchers, Speed and GatewayJSON compare
 	Dir       string         // for data and logs
 	Out       io.Writer
 }

@@ -17,6 +17,10 @@ func endedEarly(p *cluster.Process) error {
 	return fmt.Errorf("a process of the benchmark ended early: %s", text[max(0, len(text)-2000):])
 }
 
+// costWindow is the time over which CPU and requests are averaged. A shorter one could fall between two checks of
+// the unused members.
+const costWindow = 20 * time.Second
+
 // effort is what all members together spent on a fleet, and the fleet itself.
 type effort struct {
 	elapsed          time.Duration
@@ -32,16 +36,16 @@ func (e effort) perSecond(n float64) string { return fmt.Sprintf("%.0f", n/e.ela
 
 func (e effort) ofACore(cpu time.Duration) string { return e.perSecond(100*cpu.Seconds()) + " %" }
 
-// effortDuring measures the effort while do runs.
-func (b *testbed) effortDuring(ctx context.Context, clients *runningFleet, do func() error) (effort, error) {
+// effortFor measures the effort over a window.
+func (b *testbed) effortFor(ctx context.Context, clients *runningFleet, window time.Duration) (effort, error) {
 	start := time.Now()
 	before, err := b.totalEffort(ctx, clients)
 	if err != nil {
 		return effort{}, err
 	}
 	ticks := readMachineTicks()
-	if err := do(); err != nil {
-		return effort{}, err
+	if !clock.Sleep(ctx, window) {
+		return effort{}, ctx.Err()
 	}
 	elapsed, machine := time.Since(start), readMachineTicks().useSince(ticks)
 	after, err := b.totalEffort(ctx, clients)
@@ -51,18 +55,6 @@ func (b *testbed) effortDuring(ctx context.Context, clients *runningFleet, do fu
 		requests:  after.requests - before.requests, messages: after.messages - before.messages,
 		ejections: after.ejections - before.ejections, machine: machine,
 	}, err
-}
-
-// effortInWindow measures the effort over costWindow.
-func (b *testbed) effortInWindow(ctx context.Context, clients *runningFleet) (effort, error) {
-	return b.effortFor(ctx, clients, costWindow)
-}
-
-func (b *testbed) effortFor(ctx context.Context, clients *runningFleet, window time.Duration) (effort, error) {
-	return b.effortDuring(ctx, clients, func() error {
-		clock.Sleep(ctx, window)
-		return ctx.Err()
-	})
 }
 
 var counters = regexp.MustCompile(`(?m)^grpc_server_(started|msg_received)_total{.*} (\S+)$`)

@@ -1,8 +1,5 @@
 package bench
 
-// buildBaseline also compiles this file alone against an older checkout. It may therefore use nothing from
-// the rest of this package, and only released API.
-
 import (
 	"context"
 	"encoding/json"

@@ -125,13 +125,13 @@ func (r fleetRow) run(ctx context.Context, dir string, startEvery time.Duration)
 		return run, err
 	}
 	defer b.close()
-	p, err := b.startFleet(ctx, "", fleet{Clients: r.clients, StartEvery: startEvery, Watch: r.watch})
+	p, err := b.startFleet(ctx, fleet{Clients: r.clients, StartEvery: startEvery, Watch: r.watch})
 	if err != nil {
 		return run, err
 	}
 	defer p.kill()
 	run.startUp = p.startUp
-	if run.steady, err = b.effortInWindow(ctx, p); err != nil {
+	if run.steady, err = b.effortFor(ctx, p, costWindow); err != nil {
 		return run, err
 	}
 	if run.wrongEjections, err = p.ejections(""); err != nil || !r.watch {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -25,14 +24,6 @@ type route struct {
 	name    string
 	role    string   // of the proxy, for [cluster.Role]
 	command []string // of the proxy; nil is a direct connection
-	program string   // of the proxy, in place of a role
-}
-
-func (r route) commandAt(n cluster.Network, host string, flags ...string) (*exec.Cmd, error) {
-	if r.program != "" {
-		return n.Command(host, r.program, slices.Concat(r.command, flags)...)
-	}
-	return cluster.Role(n, host, r.role, slices.Concat(r.command, flags)...)
 }
 
 // The indexes of the routes that are compared.
@@ -120,7 +111,7 @@ func (b *testbed) openRoute(ctx context.Context, r route) (address string, proxy
 	if address, err = b.network.Listen(host, cluster.GatewayPort); err != nil {
 		return "", nil, err
 	}
-	cmd, err := r.commandAt(b.network, host, "--listen-addr", address, "--endpoints", b.endpoints[0])
+	cmd, err := cluster.Role(b.network, host, r.role, slices.Concat(r.command, []string{"--listen-addr", address, "--endpoints", b.endpoints[0]})...)
 	if err != nil {
 		return "", nil, err
 	}
@@ -143,7 +134,7 @@ func (b *testbed) printCallRates(ctx context.Context, c Config, rows []costRow) 
 	if len(rows) == 0 {
 		return nil
 	}
-	var clients []opDoer
+	var clients []*clientv3.Client
 	for _, r := range routes {
 		address, proxy, err := b.openRoute(ctx, r)
 		if err != nil {
@@ -157,32 +148,29 @@ func (b *testbed) printCallRates(ctx context.Context, c Config, rows []costRow) 
 			return err
 		}
 		defer cli.Close()
-		clients = append(clients, func(ctx context.Context, op clientv3.Op) error { _, err := cli.Do(ctx, op); return err })
+		clients = append(clients, cli)
 	}
 	if err := writeKeys(ctx, b.Members()[0].Client()); err != nil {
 		return err
 	}
-	return b.printRounds(ctx, c, rows, routes, clients)
+	return b.printRounds(ctx, c, rows, clients)
 }
 
-// opDoer makes a call on one route.
-type opDoer func(context.Context, clientv3.Op) error
-
 // printRounds measures the rows with one client for each route.
-func (b *testbed) printRounds(ctx context.Context, c Config, rows []costRow, compared []route, clients []opDoer) error {
+func (b *testbed) printRounds(ctx context.Context, c Config, rows []costRow, clients []*clientv3.Client) error {
 	columns := []string{"Call"}
-	for _, r := range compared {
+	for _, r := range routes {
 		columns = append(columns, r.name)
 	}
 	fmt.Fprintf(c.Out, "Calls a second in %d rounds of turns: medians, and for ratios also (lowest-highest).\n\n", c.Runs)
-	printHeader(c.Out, 1, append(columns, "`--grpc` / "+compared[otherProxy].name, "`--grpc` / direct")...)
+	printHeader(c.Out, 1, append(columns, "`--grpc` / "+routes[otherProxy].name, "`--grpc` / direct")...)
 	for _, row := range rows {
-		rounds, err := b.measureRounds(ctx, row, compared, clients, c.Runs)
+		rounds, err := b.measureRounds(ctx, row, clients, c.Runs)
 		if err != nil {
 			return fmt.Errorf("%s: %w", row, err)
 		}
 		cells := []string{row.String()}
-		for i := range compared {
+		for i := range routes {
 			cells = append(cells, fmt.Sprintf("%.0f", median(rounds, func(r round) float64 { return r[i] })))
 		}
 		printRow(c.Out, append(cells, ratioTo(otherProxy, rounds), ratioTo(direct, rounds))...)
@@ -213,12 +201,12 @@ func writeKeys(ctx context.Context, cli *clientv3.Client) error {
 type round []float64
 
 // measureRounds begins each round with another route, because a turn pays for the garbage of the one before.
-func (b *testbed) measureRounds(ctx context.Context, row costRow, compared []route, clients []opDoer, runs int) ([]round, error) {
+func (b *testbed) measureRounds(ctx context.Context, row costRow, clients []*clientv3.Client, runs int) ([]round, error) {
 	callers := make([]caller, len(clients))
-	for i, do := range clients {
-		callers[i] = func(ctx context.Context) error { return do(ctx, row.op()) }
+	for i, cli := range clients {
+		callers[i] = func(ctx context.Context) error { _, err := cli.Do(ctx, row.op()); return err }
 		if err := b.warmUp(ctx, row.concurrent, callers[i]); err != nil {
-			return nil, fmt.Errorf("%s: %w", compared[i].name, err)
+			return nil, fmt.Errorf("%s: %w", routes[i].name, err)
 		}
 	}
 	rounds := make([]round, runs)
@@ -228,7 +216,7 @@ func (b *testbed) measureRounds(ctx context.Context, row costRow, compared []rou
 			i := (run + turn) % len(callers)
 			got, err := measureTurn(routeTurn, row.concurrent, callers[i])
 			if err = errors.Join(err, ctx.Err()); err != nil {
-				return nil, fmt.Errorf("%s: %w", compared[i].name, err)
+				return nil, fmt.Errorf("%s: %w", routes[i].name, err)
 			}
 			rounds[run][i] = got.rate
 		}

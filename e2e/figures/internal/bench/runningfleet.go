@@ -37,24 +37,24 @@ type fleetProcess struct {
 	lines *bufio.Reader
 }
 
-// startFleet starts the clients and lets them settle. An empty program is this one.
-func (b *testbed) startFleet(ctx context.Context, program string, f fleet) (*runningFleet, error) {
+// startFleet starts the clients and lets them settle.
+func (b *testbed) startFleet(ctx context.Context, f fleet) (*runningFleet, error) {
 	f.Endpoints, f.Shims = b.endpoints, b.shims
-	running, err := b.launchFleet(ctx, "fleet", program, f)
+	running, err := b.launchFleet(ctx, "fleet", f)
 	if err == nil {
 		clock.Sleep(ctx, settleTime)
 	}
 	return running, err
 }
 
-// launchFleet returns when all clients are ready. They run in the given program, or else in a role of this one.
-func (b *testbed) launchFleet(ctx context.Context, role, program string, f fleet) (*runningFleet, error) {
+// launchFleet returns when all clients are ready. They run in a role of this program.
+func (b *testbed) launchFleet(ctx context.Context, role string, f fleet) (*runningFleet, error) {
 	running, began := &runningFleet{}, time.Now()
 	count := (f.Clients + clientsPerProcess - 1) / clientsPerProcess
 	for i := range count {
 		share := f
 		share.Clients, share.StartEvery = (f.Clients+i)/count, f.StartEvery*time.Duration(count)
-		p, err := b.spawnFleet(role, program, share, fmt.Sprintf("%s-%d.log", role, i))
+		p, err := b.spawnFleet(role, share, fmt.Sprintf("%s-%d.log", role, i))
 		if err != nil {
 			running.kill()
 			return nil, err
@@ -68,15 +68,12 @@ func (b *testbed) launchFleet(ctx context.Context, role, program string, f fleet
 	return running, nil
 }
 
-func (b *testbed) spawnFleet(role, program string, f fleet, log string) (p fleetProcess, err error) {
+func (b *testbed) spawnFleet(role string, f fleet, log string) (p fleetProcess, err error) {
 	arg, err := json.Marshal(f)
 	if err != nil {
 		return p, err
 	}
 	cmd, err := cluster.Role(b.network, "application", role, string(arg))
-	if program != "" {
-		cmd, err = b.network.Command("application", program, string(arg))
-	}
 	if err != nil {
 		return p, err
 	}

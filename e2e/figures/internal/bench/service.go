@@ -47,7 +47,7 @@ func printTable[Row fmt.Stringer](ctx context.Context, c Config, all []fmt.Strin
 // startServices returns when the services are ready and have settled. The official client has no checks to settle.
 func (b *testbed) startServices(ctx context.Context, f fleet) (*runningFleet, error) {
 	f.Endpoints, f.Shims = b.endpoints, b.shims
-	running, err := b.launchFleet(ctx, "service", "", f)
+	running, err := b.launchFleet(ctx, "service", f)
 	if err != nil {
 		return nil, err
 	}

@@ -153,7 +153,7 @@ func (b *testbed) effortBehindGateways(ctx context.Context, f fleet) (effort, er
 			return effort{}, err
 		}
 		defer gateway.Kill()
-		one, err := b.launchFleet(ctx, "service", "", fleet{Clients: 1, Official: true, Watch: f.Watch, Endpoints: []string{address}})
+		one, err := b.launchFleet(ctx, "service", fleet{Clients: 1, Official: true, Watch: f.Watch, Endpoints: []string{address}})
 		if err != nil {
 			return effort{}, err
 		}

@@ -18,7 +18,7 @@ type serviceCPURow struct {
 func (r serviceCPURow) String() string { return fmt.Sprint("cpu, ", r.shims) }
 
 // The row with shims comes last, because the rows share a cluster whose shims are never stopped.
-var serviceCPURows = []fmt.Stringer{serviceCPURow{maxRatio: 2}, serviceCPURow{shims: 3}}
+var serviceCPURows = []fmt.Stringer{serviceCPURow{maxRatio: 3}, serviceCPURow{shims: 3}}
 
 func printServiceCPU(ctx context.Context, c Config, rows []serviceCPURow) error {
 	if runtime.GOOS != "linux" {

@@ -13,34 +13,14 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-// Speed compares our client with the official one, or with that of the baseline, on a healthy cluster.
-func Speed(ctx context.Context, c Config) error {
-	if c.Baseline == "" {
-		return compareSpeed(ctx, c, comparison{subject: load.Ours, reference: load.Official})
-	}
-	programs, err := buildTurnPrograms(ctx, c)
-	if err != nil {
-		return err
-	}
-	return compareSpeed(ctx, c, comparison{subject: "this checkout", reference: "the baseline", programs: programs})
-}
+// Speed compares our client with the official one on a healthy cluster.
+func Speed(ctx context.Context, c Config) error { return compareSpeed(ctx, c, load.Ours) }
 
 // Noise compares two official clients in the same way. Its distance from 1.00 is the error of [Speed].
-func Noise(ctx context.Context, c Config) error {
-	return compareSpeed(ctx, c, comparison{subject: load.Official, reference: load.Official})
-}
+func Noise(ctx context.Context, c Config) error { return compareSpeed(ctx, c, load.Official) }
 
-// comparison names the two sides of a table.
-type comparison struct {
-	subject, reference string
-	programs           []string // see [speedApp]
-}
-
-func (c comparison) calls() []callKind {
-	switch {
-	case len(c.programs) > 0:
-		return []callKind{get, serializableGet, put, txn}
-	case c.subject == load.Ours:
+func callsOf(subject string) []callKind {
+	if subject == load.Ours {
 		return []callKind{get, serializableGet, nearestGet, put, txn, fanOut}
 	}
 	return []callKind{get, serializableGet, put, txn, fanOut}
@@ -53,13 +33,13 @@ type speedRow struct {
 
 func (r speedRow) String() string { return fmt.Sprintf("%d ms %s", r.RTT.Milliseconds(), r.Call) }
 
-func compareSpeed(ctx context.Context, c Config, sides comparison) error {
+func compareSpeed(ctx context.Context, c Config, subject string) error {
 	if c.Runs < 1 {
-		return fmt.Errorf("--runs %d: speed needs at least 1", c.Runs)
+		return fmt.Errorf("--runs %d: want at least 1", c.Runs)
 	}
 	var rows []speedRow
 	for _, rtt := range []time.Duration{0, 2 * time.Millisecond, 20 * time.Millisecond} {
-		for _, call := range sides.calls() {
+		for _, call := range callsOf(subject) {
 			rows = append(rows, speedRow{rtt, call})
 		}
 	}
@@ -72,11 +52,11 @@ func compareSpeed(ctx context.Context, c Config, sides comparison) error {
 		return err
 	}
 	defer b.close()
-	fmt.Fprintf(c.Out, "Ratios of %s to %s in %d pairs of turns: median call rate (lowest-highest), median p99 latency.\n\n", sides.subject, sides.reference, c.Runs)
+	fmt.Fprintf(c.Out, "Ratios of %s to %s in %d pairs of turns: median call rate (lowest-highest), median p99 latency.\n\n", subject, load.Official, c.Runs)
 	printHeader(c.Out, 2, "RTT", "Call", "1 concurrent", "64 concurrent", "1,000 concurrent")
 	for len(rows) > 0 {
 		// The rows of one RTT share a process and its clients.
-		app := speedApp{Subject: sides.subject, Programs: sides.programs, RTT: rows[0].RTT, Runs: c.Runs}
+		app := speedApp{Subject: subject, RTT: rows[0].RTT, Runs: c.Runs}
 		for ; len(rows) > 0 && rows[0].RTT == app.RTT; rows = rows[1:] {
 			app.Calls = append(app.Calls, rows[0].Call)
 		}
@@ -84,27 +64,6 @@ func compareSpeed(ctx context.Context, c Config, sides comparison) error {
 			return err
 		}
 		if err := b.runSpeedApp(ctx, c.Out, app); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Memory measures what many clients in one process need.
-func Memory(ctx context.Context, c Config) error {
-	b, err := startTestbed(ctx, c.Dir, cluster.Config{})
-	if err != nil {
-		return err
-	}
-	defer b.close()
-	// With one member nearer than the others, the figure shows whether watches pile up on it.
-	endpoints, err := place(ctx, b.network, b.Cluster, 20*time.Millisecond)
-	if err != nil {
-		return err
-	}
-	printHeader(c.Out, 1, fmt.Sprint(manyClients, " clients in one process"), "Memory", "Goroutines", "Connections", "Watches on the busiest member")
-	for _, subject := range []string{load.Ours, load.Official} {
-		if err := b.runSpeedApp(ctx, c.Out, speedApp{Subject: subject, Endpoints: endpoints, Memory: true}); err != nil {
 			return err
 		}
 	}

@@ -5,11 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"maps"
 	"os"
-	"runtime"
 	"slices"
-	"sync"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -21,9 +18,8 @@ import (
 )
 
 const (
-	turnLength  = 300 * time.Millisecond
-	watchers    = 1000
-	manyClients = 2000
+	turnLength = 300 * time.Millisecond
+	watchers   = 1000
 )
 
 // speedApp is the process that compares a client with the official one and prints table rows.
@@ -33,8 +29,6 @@ type speedApp struct {
 	RTT       time.Duration
 	Calls     []callKind
 	Runs      int
-	Programs  []string // if set, two builds of [turnsMain] are compared instead
-	Memory    bool     // measure the subject's memory instead
 }
 
 func speedMain() {
@@ -52,12 +46,6 @@ func speedMain() {
 
 // run leaves its clients open, since the process ends with it.
 func (a speedApp) run() error {
-	if a.Memory {
-		return a.printMemory()
-	}
-	if len(a.Programs) > 0 {
-		return a.comparePrograms()
-	}
 	official, err := a.open(load.Official)
 	if err != nil {
 		return err
@@ -76,20 +64,16 @@ func (a speedApp) run() error {
 		case fanOut:
 			cells[0], err = a.compareFanOut(subject, official)
 		case nearestGet:
-			cells, err = a.compareCalls(call.through(nearest).turn, call.through(official).turn)
+			cells, err = a.compareCalls(call.through(nearest), call.through(official))
 		default:
-			cells, err = a.compareCalls(call.through(subject).turn, call.through(official).turn)
+			cells, err = a.compareCalls(call.through(subject), call.through(official))
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", call, err)
 		}
-		a.printRow(call, cells)
+		printRow(os.Stdout, append([]string{fmt.Sprint(a.RTT.Milliseconds(), " ms"), string(call)}, cells...)...)
 	}
 	return nil
-}
-
-func (a speedApp) printRow(call callKind, cells []string) {
-	printRow(os.Stdout, append([]string{fmt.Sprint(a.RTT.Milliseconds(), " ms"), string(call)}, cells...)...)
 }
 
 func (a speedApp) open(kind string, opts ...client.Option) (*clientv3.Client, error) {
@@ -100,14 +84,7 @@ func (a speedApp) open(kind string, opts ...client.Option) (*clientv3.Client, er
 	return client.New(cfg, opts...)
 }
 
-// turnTaker makes calls for the given time.
-type turnTaker func(length time.Duration, concurrent int) (pace, error)
-
-func (c caller) turn(length time.Duration, concurrent int) (pace, error) {
-	return measureTurn(length, concurrent, c)
-}
-
-func (a speedApp) compareCalls(subject, reference turnTaker) (cells []string, err error) {
+func (a speedApp) compareCalls(subject, reference caller) (cells []string, err error) {
 	for _, concurrent := range []int{1, 64, 1000} {
 		cell, err := a.compare(concurrent, subject, reference)
 		if err != nil {
@@ -119,11 +96,11 @@ func (a speedApp) compareCalls(subject, reference turnTaker) (cells []string, er
 }
 
 // compare returns one cell of the table. The two callers take turns, and each goes first in every second pair.
-func (a speedApp) compare(concurrent int, subject, reference turnTaker) (cell string, err error) {
-	callers := [2]turnTaker{subject, reference}
+func (a speedApp) compare(concurrent int, subject, reference caller) (cell string, err error) {
+	callers := [2]caller{subject, reference}
 	// Without a warm-up, the first turn alone would pay for connections and heap growth.
 	for _, call := range callers {
-		if _, err := call(turnLength/6, concurrent); err != nil {
+		if _, err := measureTurn(turnLength/6, concurrent, call); err != nil {
 			return "", err
 		}
 	}
@@ -131,7 +108,7 @@ func (a speedApp) compare(concurrent int, subject, reference turnTaker) (cell st
 	for i := range a.Runs {
 		var got [2]pace
 		for _, turn := range []int{i % 2, 1 - i%2} {
-			if got[turn], err = callers[turn](turnLength, concurrent); err != nil {
+			if got[turn], err = measureTurn(turnLength, concurrent, callers[turn]); err != nil {
 				return "", err
 			}
 		}
@@ -171,7 +148,7 @@ func (a speedApp) compareFanOut(subject, official *clientv3.Client) (string, err
 			return nil
 		}
 	}
-	return a.compare(1, putAndWait(subjectKey).turn, putAndWait(officialKey).turn)
+	return a.compare(1, putAndWait(subjectKey), putAndWait(officialKey))
 }
 
 func watchOnOwnStream(cli *clientv3.Client, key string, seen chan<- struct{}) error {
@@ -183,36 +160,4 @@ func watchOnOwnStream(cli *clientv3.Client, key string, seen chan<- struct{}) er
 		}
 	}()
 	return created.Err()
-}
-
-// printMemory shows what many clients in one process need, each with a watch that it opens at once.
-func (a speedApp) printMemory() error {
-	var opening errgroup.Group
-	opening.SetLimit(50)
-	var mu sync.Mutex
-	watches := map[uint64]int{} // by member
-	for range manyClients {
-		opening.Go(func() error {
-			cli, err := a.open(a.Subject)
-			if err != nil {
-				return err
-			}
-			created := <-cli.Watch(context.Background(), "/", clientv3.WithCreatedNotify())
-			mu.Lock()
-			defer mu.Unlock()
-			watches[created.Header.MemberId]++
-			return created.Err()
-		})
-	}
-	if err := opening.Wait(); err != nil {
-		return err
-	}
-	time.Sleep(time.Second)
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	files, _ := os.ReadDir("/proc/self/fd") // Linux only
-	busiest := slices.Max(slices.Collect(maps.Values(watches)))
-	fmt.Printf("| %s | %d MB | %d | %d | %d |\n", a.Subject, (m.HeapInuse+m.StackInuse)>>20, runtime.NumGoroutine(), len(files), busiest)
-	return nil
 }

@@ -10,6 +10,16 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
+// shimCount is the number of members that have a shim: none or all three.
+type shimCount int
+
+func (n shimCount) String() string {
+	if n == 0 {
+		return "without shims"
+	}
+	return "with shims"
+}
+
 // testbed is a cluster on loopback that clients reach directly, unless [testbed.relayClients] is called.
 type testbed struct {
 	*cluster.Cluster

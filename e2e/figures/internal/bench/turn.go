@@ -1,24 +1,16 @@
 package bench
 
-// This file is also built as a program of its own against other checkouts, so it uses nothing else of this package.
-
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
-
-	"github.com/quorumwise/quorumwise/client"
 )
 
 // callKind is what a row of the speed table measures.
@@ -87,39 +79,4 @@ func measureTurn(length time.Duration, concurrent int, call caller) (pace, error
 	all := slices.Concat(took...)
 	slices.Sort(all)
 	return pace{float64(len(all)) / time.Since(began).Seconds(), all[len(all)*99/100]}, cmp.Or(errs...)
-}
-
-// The lines that a process of [turnsMain] reads and writes.
-const (
-	turnRequest = "%q %d %d\n" // the call, the length of the turn and the concurrency
-	turnReply   = "%g %d\n"    // the fields of [pace]
-)
-
-// turnsMain takes turns on request until its standard input ends. Its arguments are the endpoints.
-//
-//lint:ignore U1000 It is the main function of the program that buildTurnPrograms makes of this file.
-func turnsMain() {
-	slog.SetLogLoggerLevel(slog.LevelError)
-	cli, err := client.New(clientv3.Config{Endpoints: os.Args[1:], Logger: zap.NewNop()})
-	if err != nil {
-		exitWith(err)
-	}
-	for requests := bufio.NewReader(os.Stdin); ; {
-		var call callKind
-		var length time.Duration
-		var concurrent int
-		if _, err := fmt.Fscanf(requests, turnRequest, &call, &length, &concurrent); err != nil {
-			return
-		}
-		got, err := measureTurn(length, concurrent, call.through(cli))
-		if err != nil {
-			exitWith(err)
-		}
-		fmt.Printf(turnReply, got.rate, got.p99)
-	}
-}
-
-func exitWith(err error) {
-	fmt.Fprintln(os.Stderr, err)
-	os.Exit(1)
 }

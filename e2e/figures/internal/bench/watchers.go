@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	_ "embed"
 	"fmt"
 	"time"
 
@@ -11,24 +10,15 @@ import (
 )
 
 type watchersRow struct {
-	client  string
-	shims   shimCount
-	program string // empty for this program
+	client string
+	shims  shimCount
 }
 
 func (r watchersRow) String() string { return fmt.Sprint(r.client, ", ", r.shims) }
 
 // Watchers measures what clients with one quiet watch each cost etcd.
 func Watchers(ctx context.Context, c Config) error {
-	rows := []watchersRow{{client: load.Official}, {client: load.Ours, shims: 3}, {client: load.Ours}}
-	if c.Baseline != "" {
-		program, err := buildAgainst(ctx, c.Baseline, fleetSource, "fleetMain", c.Dir)
-		if err != nil {
-			return fmt.Errorf("--baseline: %w", err)
-		}
-		rows = append(rows, watchersRow{"baseline", 3, program}, watchersRow{"baseline", 0, program})
-	}
-	rows, err := selectRows(c.Only, rows)
+	rows, err := selectRows(c.Only, []watchersRow{{client: load.Official}, {client: load.Ours, shims: 3}, {client: load.Ours}})
 	if err != nil {
 		return err
 	}
@@ -51,13 +41,10 @@ func (r watchersRow) measure(ctx context.Context, c Config) (effort, error) {
 	defer b.close()
 	// The revision has to advance: only then does a quiet watch fall behind and need progress requests.
 	defer startBeats(ctx, b.Members()[0], 100*time.Millisecond)()
-	p, err := b.startFleet(ctx, r.program, fleet{Clients: c.Clients, StartEvery: c.startEvery(), Official: r.client == load.Official, Watch: true})
+	p, err := b.startFleet(ctx, fleet{Clients: c.Clients, StartEvery: c.startEvery(), Official: r.client == load.Official, Watch: true})
 	if err != nil {
 		return effort{}, err
 	}
 	defer p.kill()
-	return b.effortInWindow(ctx, p)
+	return b.effortFor(ctx, p, costWindow)
 }
-
-//go:embed fleet.go
-var fleetSource string
