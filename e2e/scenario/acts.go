@@ -18,75 +18,46 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // Act does something to a cluster and returns what takes it back; nil if there is nothing to take back.
 type Act func(ctx context.Context, s *Stage) (undo func() error, err error)
 
-// between gives a fault to some directions of the network, each a pair of hosts.
-func between(f cluster.Fault, choose func(ctx context.Context, s *Stage) ([][2]string, error)) Act {
+// one injects a fault at the target.
+func one(of Target, inject fault.Injector) Act {
 	return func(ctx context.Context, s *Stage) (func() error, error) {
-		pairs, err := choose(ctx, s)
-		if err != nil {
-			return nil, err
-		}
-		set := func(f cluster.Fault) error {
-			var errs []error
-			for _, p := range pairs {
-				errs = append(errs, s.Network.Set(p[0], p[1], f))
-			}
-			return errors.Join(errs...)
-		}
-		return func() error { return set(cluster.Fault{}) }, set(f)
-	}
-}
-
-// The directions of a member's packets.
-const (
-	in = 1 << iota
-	out
-)
-
-// peers gives a fault to what a member and the others send each other.
-func peers(of Target, ways int, f cluster.Fault) Act {
-	return between(f, func(ctx context.Context, s *Stage) (pairs [][2]string, err error) {
 		m, err := s.hit(ctx, of)
 		if err != nil {
 			return nil, err
 		}
-		for _, o := range s.Cluster.Members() {
-			if o != m && ways&in != 0 {
-				pairs = append(pairs, [2]string{o.Name, m.Name})
-			}
-			if o != m && ways&out != 0 {
-				pairs = append(pairs, [2]string{m.Name, o.Name})
-			}
-		}
-		return pairs, nil
-	})
+		return inject(s.Cluster, m)
+	}
 }
 
-// cut takes a member's peers away; its clients still reach it.
-func cut(of Target) Act { return peers(of, in|out, cluster.Fault{Drop: true}) }
+func cut(of Target) Act    { return one(of, fault.Cut.Inject) }
+func freeze(of Target) Act { return one(of, fault.Frozen.Inject) }
+func kill(of Target) Act   { return one(of, fault.Killed.Inject) }
+
+// peers gives a fault to what a member and the others send each other.
+func peers(of Target, f cluster.Fault) Act { return one(of, fault.OnLinks(fault.Peers, f)) }
 
 // link cuts a follower off from the leader alone.
 func link(ctx context.Context, s *Stage) (func() error, error) {
-	return between(cluster.Fault{Drop: true}, func(ctx context.Context, s *Stage) ([][2]string, error) {
-		l, err := leader(ctx, s)
-		if err != nil {
-			return nil, err
-		}
-		f, err := s.hit(ctx, follower)
-		if err != nil {
-			return nil, err
-		}
-		return [][2]string{{l.Name, f.Name}, {f.Name, l.Name}}, nil
-	})(ctx, s)
+	l, err := leader(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	f, err := s.hit(ctx, follower)
+	if err != nil {
+		return nil, err
+	}
+	return fault.SetLinks(s.Network, fault.BothWays(l.Name, f.Name), drop)
 }
 
-// clients gives a fault to what the applications and some members send each other.
+// clients gives a fault to what the applications and a member send each other. A nil target means all members.
 func clients(of Target, f cluster.Fault) Act {
-	return between(f, func(ctx context.Context, s *Stage) (pairs [][2]string, err error) {
+	return func(ctx context.Context, s *Stage) (func() error, error) {
 		members := s.Cluster.Members()
 		if of != nil {
 			m, err := s.hit(ctx, of)
@@ -95,51 +66,14 @@ func clients(of Target, f cluster.Fault) Act {
 			}
 			members = []*cluster.Member{m}
 		}
+		var links []fault.Link
 		for _, app := range slices.AppendSeq([]string{cluster.ClientHost}, maps.Values(Hosts)) {
 			for _, m := range members {
-				pairs = append(pairs, [2]string{app, m.Name}, [2]string{m.Name, app})
+				links = append(links, fault.BothWays(app, m.Name)...)
 			}
 		}
-		return pairs, nil
-	})
-}
-
-// one does something to a member, and takes it back.
-func one(of Target, do, back func(*cluster.Member) error) Act {
-	return func(ctx context.Context, s *Stage) (func() error, error) {
-		m, err := s.hit(ctx, of)
-		if err != nil {
-			return nil, err
-		}
-		return func() error { return back(m) }, do(m)
+		return fault.SetLinks(s.Network, links, f)
 	}
-}
-
-func freezeEtcd(m *cluster.Member) error { return m.Etcd().Freeze() }
-func thawEtcd(m *cluster.Member) error   { return m.Etcd().Thaw() }
-func freezeShim(m *cluster.Member) error { return m.Shim().Freeze() }
-func thawShim(m *cluster.Member) error   { return m.Shim().Thaw() }
-
-// freeze stops a member's process: the system still accepts its connections.
-func freeze(of Target) Act { return one(of, freezeEtcd, thawEtcd) }
-
-// freezeHost stops the shim too.
-func freezeHost(of Target) Act {
-	return one(of,
-		func(m *cluster.Member) error { return errors.Join(freezeShim(m), freezeEtcd(m)) },
-		func(m *cluster.Member) error { return errors.Join(thawShim(m), thawEtcd(m)) })
-}
-
-func hangDisk(of Target) Act {
-	return one(of, (*cluster.Member).HangDisk, (*cluster.Member).HealDisk)
-}
-
-func kill(of Target) Act {
-	return one(of, func(m *cluster.Member) error { m.Etcd().Kill(); return nil }, (*cluster.Member).Start)
-}
-
-func killShim(of Target) Act {
-	return one(of, func(m *cluster.Member) error { m.Shim().Kill(); return nil }, (*cluster.Member).StartShim)
 }
 
 // pause stops the applications themselves.
@@ -170,13 +104,19 @@ func every(do, back func(*cluster.Member) error) Act {
 	}
 }
 
+func freezeEtcd(m *cluster.Member) error { return m.Etcd().Freeze() }
+func thawEtcd(m *cluster.Member) error   { return m.Etcd().Thaw() }
+
 // syncTakes sets the latency of a member's fdatasync calls.
 func syncTakes(latency time.Duration) func(*cluster.Member) error {
 	return func(m *cluster.Member) error { return m.SlowDisk(latency) }
 }
 
-func slowDisk(of Target, latency time.Duration) Act { return one(of, syncTakes(latency), syncTakes(0)) }
-func slowDisks(latency time.Duration) Act           { return every(syncTakes(latency), syncTakes(0)) }
+func slowDisk(of Target, latency time.Duration) Act {
+	return one(of, fault.Reversible(syncTakes(latency), syncTakes(0)))
+}
+
+func slowDisks(latency time.Duration) Act { return every(syncTakes(latency), syncTakes(0)) }
 
 // terminateShim makes a shim report its member as draining, and exit after its --drain-time.
 func terminateShim(m *cluster.Member) error { return m.Shim().Signal(syscall.SIGTERM) }
@@ -186,7 +126,7 @@ func restartShim(m *cluster.Member) error {
 	return m.StartShim()
 }
 
-func drain(of Target) Act { return one(of, terminateShim, restartShim) }
+func drain(of Target) Act { return one(of, fault.Reversible(terminateShim, restartShim)) }
 
 func addLearner(ctx context.Context, s *Stage) (func() error, error) {
 	_, err := s.Cluster.Add(ctx, true)
