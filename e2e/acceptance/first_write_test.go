@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // timeOnePut returns how long a command takes that starts, makes one Put and exits.
@@ -57,7 +58,11 @@ func TestFirstPutOfACommandWaitsForAnElection(t *testing.T) {
 				simulate(t, func(t *testing.T) {
 					c := start(t, cluster.Config{TLS: true})
 					setClientRTT(t, c, rtt)
-					loss.begin(t, c, leaderOf(t, c))
+					leader := leaderOf(t, c)
+					injectFault(t, loss, c, leader)
+					if loss == fault.Cut {
+						must(t, c.SetClientFault(leader, cluster.Fault{})) // The former leader is the first to answer.
+					}
 					timeOnePut(t, c, connectOurs)
 				})
 			})
@@ -68,7 +73,7 @@ func TestFirstPutOfACommandWaitsForAnElection(t *testing.T) {
 func TestFirstPutOfADistantCommandAvoidsAFollowerThatIsCutOff(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := start(t, cluster.Config{TLS: true})
-		cutOff.begin(t, c, followersOf(t, c)[0])
+		injectFault(t, fault.Cut, c, followersOf(t, c)[0])
 		for _, rtt := range []time.Duration{40 * time.Millisecond, 250 * time.Millisecond} {
 			setClientRTT(t, c, rtt)
 			for range 15 {

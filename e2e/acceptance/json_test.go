@@ -24,6 +24,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // jsonClient uses the JSON API as simple programs do: it repeats nothing, and never resumes a watch.
@@ -133,8 +134,8 @@ func (w jsonWatch) awaitVersion(version int64) error {
 // jsonFault hits a follower for good, so a call that succeeds has not waited for it.
 type jsonFault func(*testing.T, *cluster.Cluster, *cluster.Member)
 
-func dropPeerTraffic(t *testing.T, c *cluster.Cluster, m *cluster.Member) {
-	must(t, c.SetPeerFault(m, cluster.Fault{Drop: true}))
+func injecting(kind fault.Kind) jsonFault {
+	return func(t *testing.T, c *cluster.Cluster, m *cluster.Member) { injectFault(t, kind, c, m) }
 }
 
 func drainAndStop(t *testing.T, c *cluster.Cluster, m *cluster.Member) {
@@ -150,9 +151,9 @@ func TestJSONClientLosesNothingWithItsMember(t *testing.T) {
 		shims         int
 		fault         jsonFault
 	}{
-		"cut, plain text":  {fault: dropPeerTraffic},
-		"freeze, TLS":      {secure: true, fault: func(t *testing.T, _ *cluster.Cluster, m *cluster.Member) { must(t, m.Etcd().Freeze()) }},
-		"crash, HTTP 2":    {secure: true, http2: true, fault: func(_ *testing.T, _ *cluster.Cluster, m *cluster.Member) { m.Etcd().Kill() }},
+		"cut, plain text":  {fault: injecting(fault.Cut)},
+		"freeze, TLS":      {secure: true, fault: injecting(fault.Frozen)},
+		"crash, HTTP 2":    {secure: true, http2: true, fault: injecting(fault.Killed)},
 		"drain, with shim": {shims: 3, fault: drainAndStop},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -5,6 +5,7 @@ package acceptance
 import (
 	"testing"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 	"github.com/quorumwise/quorumwise/e2e/internal/leaderloss"
 )
 
@@ -15,14 +16,14 @@ func TestLeaderLossFailsHardlyAnyWriteAfterAPause(t *testing.T) {
 	const maxFailed = 12
 	simulate(t, func(t *testing.T) {
 		var total leaderloss.Counts
-		for _, fault := range []leaderloss.Fault{leaderloss.Cut, leaderloss.HostOutage, leaderloss.Frozen} {
+		for _, kind := range []fault.Kind{fault.Cut, fault.HostUnreachable, fault.Frozen} {
 			run := leaderloss.Run{
 				Deployment: leaderloss.Deployment{Shims: true, TLS: true, Passwords: true},
-				Workload:   leaderloss.PausingWriters, Fault: fault, Seed: 1,
+				Workload:   leaderloss.PausingWriters, Fault: kind, Seed: 1,
 			}
 			counts, err := run.Measure(t.Context(), newNetwork(t), t.TempDir())
 			must(t, err)
-			t.Logf("%s: the official client, the library and the gateway have failed %v writes", fault.Name, counts)
+			t.Logf("%s: the official client, the library and the gateway have failed %v writes", kind, counts)
 			total = total.Plus(counts)
 		}
 		for _, ours := range []leaderloss.Client{leaderloss.Library, leaderloss.Gateway} {

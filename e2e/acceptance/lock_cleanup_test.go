@@ -19,6 +19,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // waitingCalls are Lock and Campaign calls behind a holder. Nobody repeats them.
@@ -60,12 +61,12 @@ func (w waitingCalls) expectEnded(want codes.Code, cleanup time.Duration) {
 }
 
 func TestAbandonedLockLeavesTheQueueInAFault(t *testing.T) {
-	faults := []lockFault{{aFollower, cutOff}, {theLeader, cutOff}, {theLeader, killed}}
-	simulateEachFault(t, faults, func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, fault lockFault) {
+	faults := []fault.Fault{fault.Cut.At(fault.Follower), fault.Cut.At(fault.Leader), fault.Killed.At(fault.Leader)}
+	simulateEachFault(t, faults, func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, f fault.Fault) {
 		ctx, abandon := context.WithCancel(t.Context())
-		lost, _ := fault.members(t, c)
+		lost, _ := lostAndSurvivor(t, c, f.Role)
 		w := queueWaitingCalls(ctx, t, c, conn)
-		fault.loss.begin(t, c, lost)
+		injectFault(t, f.Kind, c, lost)
 		abandon()
 		w.expectEnded(codes.Canceled, 15*time.Second)
 	})
@@ -198,8 +199,8 @@ func TestCloseLeavesNoGoroutineOfALockOrAnUnreadStream(t *testing.T) {
 		go lockCall.call(ctx, conn, lockName, grantLease(t, conn))
 		time.Sleep(time.Second)
 		for _, m := range c.Members() {
-			frozen.begin(t, c, m)
-			defer frozen.heal(t, c, m)
+			thaw := injectFault(t, fault.Frozen, c, m)
+			defer thaw()
 		}
 
 		closeInTime(t, cli)

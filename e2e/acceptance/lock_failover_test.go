@@ -17,85 +17,33 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
-// memberLoss is one way to lose a member.
-type memberLoss string
-
-const (
-	cutOff     memberLoss = "cut off" // It has no peers, but clients reach it.
-	poweredOff memberLoss = "powered off"
-	frozen     memberLoss = "frozen"
-	killed     memberLoss = "killed"
-)
-
-var memberLosses = []memberLoss{cutOff, poweredOff, frozen, killed}
-
-func (l memberLoss) begin(t *testing.T, c *cluster.Cluster, m *cluster.Member) {
-	switch l {
-	case frozen:
-		must(t, m.Etcd().Freeze())
-	case killed:
-		m.Etcd().Kill()
-	default:
-		must(t, c.SetPeerFault(m, cluster.Fault{Drop: true}))
-		must(t, c.SetClientFault(m, cluster.Fault{Drop: l == poweredOff}))
-	}
-}
-
-func (l memberLoss) heal(t *testing.T, c *cluster.Cluster, m *cluster.Member) {
-	switch l {
-	case frozen:
-		must(t, m.Etcd().Thaw())
-	case killed:
-		must(t, m.Start())
-		must(t, m.Ready(harnessContext(t, setupTimeout)))
-	default:
-		must(t, c.SetPeerFault(m, cluster.Fault{}))
-		must(t, c.SetClientFault(m, cluster.Fault{}))
-	}
-}
-
-// memberRole says which member a fault hits.
-type memberRole string
-
-const (
-	aFollower memberRole = "follower"
-	theLeader memberRole = "leader"
-)
-
-// lockFault is the loss of one member.
-type lockFault struct {
-	role memberRole
-	loss memberLoss
-}
-
-func (f lockFault) String() string { return fmt.Sprint(f.role, " ", f.loss) }
-
-// members returns the member to lose, and a follower that survives.
-func (f lockFault) members(t *testing.T, c *cluster.Cluster) (lost, survivor *cluster.Member) {
+// lostAndSurvivor returns the member with the role, and a follower that survives its loss.
+func lostAndSurvivor(t *testing.T, c *cluster.Cluster, role fault.Role) (lost, survivor *cluster.Member) {
 	followers := followersOf(t, c)
-	if f.role == theLeader {
+	if role == fault.Leader {
 		return leaderOf(t, c), followers[1]
 	}
 	return followers[0], followers[1]
 }
 
-func eachLockFault() (all []lockFault) {
-	for _, loss := range memberLosses {
-		all = append(all, lockFault{aFollower, loss}, lockFault{theLeader, loss})
+func eachLockFault() (all []fault.Fault) {
+	for _, kind := range memberLosses {
+		all = append(all, kind.At(fault.Follower), kind.At(fault.Leader))
 	}
 	return all
 }
 
-func simulateEachFault(t *testing.T, faults []lockFault, test func(*testing.T, *cluster.Cluster, *grpc.ClientConn, lockFault)) {
+func simulateEachFault(t *testing.T, faults []fault.Fault, test func(*testing.T, *cluster.Cluster, *grpc.ClientConn, fault.Fault)) {
 	t.Parallel()
-	for _, fault := range faults {
-		t.Run(fault.String(), func(t *testing.T) {
+	for _, f := range faults {
+		t.Run(f.String(), func(t *testing.T) {
 			simulateWithEachEntry(t, func(t *testing.T, via entry) {
 				c := start(t, cluster.Config{})
 				conn, _ := via.connect(t, c)
-				test(t, c, conn, fault)
+				test(t, c, conn, f)
 			})
 		})
 	}
@@ -130,15 +78,15 @@ func freeLocks(t *testing.T, survivor *cluster.Member, holders []*contender) tim
 func TestStandbysTakeTheirLocksWithinASecond(t *testing.T) {
 	t.Parallel()
 	const outage = 20 * time.Second
-	faults := []lockFault{{aFollower, cutOff}, {aFollower, poweredOff}, {theLeader, cutOff}}
+	faults := []fault.Fault{fault.Cut.At(fault.Follower), fault.HostUnreachable.At(fault.Follower), fault.Cut.At(fault.Leader)}
 	for name, deadline := range map[string]time.Duration{"deadline": 2 * time.Second, "no deadline": 0} {
 		t.Run(name, func(t *testing.T) {
-			simulateEachFault(t, faults, func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, fault lockFault) {
-				lost, survivor := fault.members(t, c)
+			simulateEachFault(t, faults, func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, f fault.Fault) {
+				lost, survivor := lostAndSurvivor(t, c, f.Role)
 				holders, standbys := queueStandbys(t, c, survivor, contender{conn: conn, deadline: deadline})
 				time.Sleep(10*time.Second + randomDuration(2*time.Second))
 
-				fault.loss.begin(t, c, lost)
+				injectFault(t, f.Kind, c, lost)
 				freed := freeLocks(t, survivor, holders)
 				time.Sleep(outage)
 				var longest time.Duration
@@ -159,15 +107,15 @@ func TestStandbysTakeTheirLocksWithinASecond(t *testing.T) {
 
 // The freeze outlasts the HTTP/2 keepalive, so the member finds its connections closed when it resumes.
 func TestLocksHaveOneHolderAfterALongFreeze(t *testing.T) {
-	simulateEachFault(t, []lockFault{{aFollower, frozen}}, func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, fault lockFault) {
-		lost, survivor := fault.members(t, c)
+	simulateEachFault(t, []fault.Fault{fault.Frozen.At(fault.Follower)}, func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, f fault.Fault) {
+		lost, survivor := lostAndSurvivor(t, c, f.Role)
 		holders, standbys := queueStandbys(t, c, survivor, contender{conn: conn})
 		var rivals []*contender
 		for _, standby := range standbys {
 			rivals = append(rivals, atMember(survivor, standby.lock).queue(t, c))
 		}
 
-		fault.loss.begin(t, c, lost)
+		heal := injectFault(t, f.Kind, c, lost)
 		freeLocks(t, survivor, holders)
 		time.Sleep(3 * time.Minute)
 		for _, standby := range standbys {
@@ -175,7 +123,7 @@ func TestLocksHaveOneHolderAfterALongFreeze(t *testing.T) {
 				t.Errorf("%s waits for the heal", standby.lock)
 			}
 		}
-		fault.loss.heal(t, c, lost)
+		heal()
 		time.Sleep(15 * time.Second)
 		for i, rival := range rivals {
 			if rival.isHolder() && standbys[i].isHolder() {
@@ -186,9 +134,9 @@ func TestLocksHaveOneHolderAfterALongFreeze(t *testing.T) {
 }
 
 func TestHolderKeepsItsKeyAfterAnAbandonedUnlock(t *testing.T) {
-	simulateEachFault(t, eachLockFault(), func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, fault lockFault) {
+	simulateEachFault(t, eachLockFault(), func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, f fault.Fault) {
 		const unlockDeadline = 500 * time.Millisecond
-		lost, survivor := fault.members(t, c)
+		lost, survivor := lostAndSurvivor(t, c, f.Role)
 		var holders []*contender
 		for i := range standbyLocks {
 			holders = append(holders, contender{rpc: lockCall, conn: conn, lock: fmt.Sprint(lockName, i), deadline: time.Second}.queue(t, c))
@@ -196,7 +144,7 @@ func TestHolderKeepsItsKeyAfterAnAbandonedUnlock(t *testing.T) {
 		}
 		must(t, rawPut(t.Context(), conn, "unrelated")) // The next writes then wait for no check.
 
-		fault.loss.begin(t, c, lost)
+		heal := injectFault(t, f.Kind, c, lost)
 		var relocking sync.WaitGroup
 		for _, holder := range holders {
 			relocking.Go(func() {
@@ -207,7 +155,7 @@ func TestHolderKeepsItsKeyAfterAnAbandonedUnlock(t *testing.T) {
 			})
 		}
 		time.Sleep(5 * time.Second)
-		fault.loss.heal(t, c, lost)
+		heal()
 		relocking.Wait()
 		time.Sleep(10 * time.Second)
 		if left := countKeys(t, survivor.Client(), lockName); left != len(holders) {
@@ -217,8 +165,8 @@ func TestHolderKeepsItsKeyAfterAnAbandonedUnlock(t *testing.T) {
 }
 
 func TestLossOfAMemberFailsNoLockAndKeepsTheQueue(t *testing.T) {
-	simulateEachFault(t, eachLockFault(), func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, fault lockFault) {
-		lost, _ := fault.members(t, c)
+	simulateEachFault(t, eachLockFault(), func(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn, f fault.Fault) {
+		lost, _ := lostAndSurvivor(t, c, f.Role)
 		var queue []*contender
 		for i := range 7 {
 			queue = append(queue, contender{rpc: rpcOf(i), conn: conn, lock: lockName}.queue(t, c))
@@ -226,7 +174,7 @@ func TestLossOfAMemberFailsNoLockAndKeepsTheQueue(t *testing.T) {
 		stop := keepLocking(t, conn)
 		time.Sleep(200*time.Millisecond + randomDuration(100*time.Millisecond))
 
-		fault.loss.begin(t, c, lost)
+		injectFault(t, f.Kind, c, lost)
 		expectTurnsInOrder(t, queue)
 		stop()
 	})
@@ -273,7 +221,7 @@ func TestWaiterOutlastsALossOfQuorumButANewCallEnds(t *testing.T) {
 		}
 		lease, followers := grantLease(t, conn), followersOf(t, c)
 		for _, m := range followers {
-			killed.begin(t, c, m)
+			injectFault(t, fault.Killed, c, m)
 		}
 		time.Sleep(5 * time.Second)
 
@@ -305,7 +253,7 @@ func TestLockSaysAtOnceThatNoMemberCanBeReached(t *testing.T) {
 		c := start(t, cluster.Config{})
 		conn, _ := viaLibrary.connect(t, c)
 		for _, m := range c.Members() {
-			killed.begin(t, c, m)
+			injectFault(t, fault.Killed, c, m)
 		}
 		time.Sleep(time.Second)
 		began := time.Now()

@@ -22,6 +22,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // loginInterceptors stand for those of a framework. They record each call, and log in on its channel to add a token.
@@ -100,7 +101,7 @@ func TestInterceptorsSeeALockAsOneCall(t *testing.T) {
 		for i := range 4 {
 			queue = append(queue, contender{rpc: rpcOf(i), conn: conn, lock: lockName}.queue(t, c))
 		}
-		cutOff.begin(t, c, followersOf(t, c)[0])
+		injectFault(t, fault.Cut, c, followersOf(t, c)[0])
 		expectTurnsInOrder(t, queue)
 		if want := slices.Repeat([]string{"Campaign OK", "Lock OK", "Resign OK", "Unlock OK"}, 2); !slices.Equal(slices.Sorted(slices.Values(own.seen)), slices.Sorted(slices.Values(want))) {
 			t.Errorf("the interceptors have seen %q, want %q in any order", own.seen, want)

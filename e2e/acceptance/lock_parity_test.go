@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // These tests make the same calls at a member and through quorumwise, and compare what they return and what they leave
@@ -313,7 +314,7 @@ func TestWaiterOfClientv3KeepsItsPlaceWhenItsTokenExpires(t *testing.T) {
 		expectTurnsInOrder(t, queue[:2])
 		_, err := leaderOf(t, c).Client().RoleAdd(t.Context(), "new") // This outdates every JWT.
 		must(t, err)
-		cutOff.begin(t, c, followersOf(t, c)[0])
+		injectFault(t, fault.Cut, c, followersOf(t, c)[0])
 		expectTurnsInOrder(t, queue[2:])
 	})
 }

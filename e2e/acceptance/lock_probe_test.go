@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // A new client does not know yet which member is a learner, so its first request can go there.
@@ -18,7 +19,7 @@ func TestFirstLockOfAClientThatListsALearnerFailsOver(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const waiters = 20
 		c := start(t, cluster.Config{})
-		lost, survivor := lockFault{aFollower, cutOff}.members(t, c)
+		lost, survivor := lostAndSurvivor(t, c, fault.Follower)
 		learner, err := c.Add(harnessContext(t, setupTimeout), true)
 		must(t, err)
 		addRTT(t, c, 2*time.Millisecond)
@@ -32,7 +33,8 @@ func TestFirstLockOfAClientThatListsALearnerFailsOver(t *testing.T) {
 			standbys = append(standbys, contender{rpc: rpcOf(i), conn: cli.ActiveConnection(), lock: lock}.queue(t, c))
 		}
 		time.Sleep(time.Second)
-		cutOff.begin(t, c, lost)
+		injectFault(t, fault.Cut, c, lost)
+		must(t, c.SetClientFault(lost, cluster.Fault{})) // It is now nearer than the healthy voters.
 		freeLocks(t, survivor, holders)
 		time.Sleep(3 * time.Second)
 		var failed failures

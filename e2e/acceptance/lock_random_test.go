@@ -126,9 +126,9 @@ func injectRandomFaults(t *testing.T, c *cluster.Cluster, faults int) {
 	random := rand.New(rand.NewPCG(0, 0))
 	for range faults {
 		loss, member := memberLosses[random.IntN(len(memberLosses))], c.Members()[random.IntN(len(c.Members()))]
-		loss.begin(t, c, member)
+		heal := injectFault(t, loss, c, member)
 		time.Sleep(300*time.Millisecond + time.Duration(random.Int64N(int64(5700*time.Millisecond))))
-		loss.heal(t, c, member)
+		heal()
 		time.Sleep(3 * time.Second)
 	}
 }

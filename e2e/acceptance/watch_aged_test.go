@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // agedJSONWatch returns a watch that has outlived its token, and its member, which is a follower.
@@ -30,9 +31,9 @@ func expectReopened(t *testing.T, err error, silence, limit time.Duration) {
 	}
 }
 
-func simulateEachSilentLoss(t *testing.T, test func(*testing.T, *cluster.Cluster, memberLoss)) {
+func simulateEachSilentLoss(t *testing.T, test func(*testing.T, *cluster.Cluster, fault.Kind)) {
 	t.Parallel()
-	for _, loss := range []memberLoss{frozen, cutOff} {
+	for _, loss := range []fault.Kind{fault.Frozen, fault.Cut} {
 		t.Run(string(loss), func(t *testing.T) {
 			simulateWithEachTokenKind(t, func(t *testing.T, c *cluster.Cluster) { test(t, c, loss) })
 		})
@@ -40,10 +41,10 @@ func simulateEachSilentLoss(t *testing.T, test func(*testing.T, *cluster.Cluster
 }
 
 func TestAgedJSONWatchEndsSoonAfterTheLossOfItsMember(t *testing.T) {
-	simulateEachSilentLoss(t, func(t *testing.T, c *cluster.Cluster, loss memberLoss) {
+	simulateEachSilentLoss(t, func(t *testing.T, c *cluster.Cluster, loss fault.Kind) {
 		watch, follower := agedJSONWatch(t, c, grpcGatewayStart(t, c))
-		loss.begin(t, c, follower)
-		defer loss.heal(t, c, follower)
+		heal := injectFault(t, loss, c, follower)
+		defer heal()
 		lost := time.Now()
 		err := watch.awaitVersion(1)
 		expectReopened(t, err, time.Since(lost), 3*time.Second)
@@ -53,9 +54,9 @@ func TestAgedJSONWatchEndsSoonAfterTheLossOfItsMember(t *testing.T) {
 func TestAgedJSONWatchOutlastsAStallOfASecond(t *testing.T) {
 	simulateWithEachTokenKind(t, func(t *testing.T, c *cluster.Cluster) {
 		watch, follower := agedJSONWatch(t, c, grpcGatewayStart(t, c))
-		frozen.begin(t, c, follower)
+		thaw := injectFault(t, fault.Frozen, c, follower)
 		time.Sleep(time.Second)
-		frozen.heal(t, c, follower)
+		thaw()
 		time.Sleep(4 * time.Second)
 		_, err := leaderOf(t, c).Client().Put(t.Context(), "key", "")
 		must(t, err)
@@ -65,12 +66,12 @@ func TestAgedJSONWatchOutlastsAStallOfASecond(t *testing.T) {
 
 // Such a client may never watch again, so its stream outlasts a long stall, as it would on a connection of its own.
 func TestAgedWatchOfAClientThatLogsInOnceEndsAfterTheLossOfItsMember(t *testing.T) {
-	simulateEachSilentLoss(t, func(t *testing.T, c *cluster.Cluster, loss memberLoss) {
+	simulateEachSilentLoss(t, func(t *testing.T, c *cluster.Cluster, loss fault.Kind) {
 		watch := logInAtEach(t, headerToken, []string{grpcGatewayStart(t, c).address})[0].openWatch("quiet")
 		follower := asFollower(t, c, watch.expectCreated(0))
 		time.Sleep(pastTokenLifetime)
-		loss.begin(t, c, follower)
-		defer loss.heal(t, c, follower)
+		heal := injectFault(t, loss, c, follower)
+		defer heal()
 		lost := time.Now()
 		var err error
 		for err == nil {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 var (
@@ -115,15 +116,13 @@ func (w *watchTest) mustDeliver(events clientv3.WatchChan, key string) {
 }
 
 func (w *watchTest) freeze(during func()) {
-	must(w, w.follower.Etcd().Freeze())
+	thaw := injectFault(w.T, fault.Frozen, w.cluster, w.follower)
 	during()
 	time.Sleep(time.Second)
-	must(w, w.follower.Etcd().Thaw())
+	thaw()
 }
 
-func (w *watchTest) partition() {
-	must(w, w.cluster.SetPeerFault(w.follower, cluster.Fault{Drop: true}))
-}
+func (w *watchTest) partition() { injectFault(w.T, fault.Cut, w.cluster, w.follower) }
 
 func TestWatchSurvivesCompactionAndFailover(t *testing.T) {
 	t.Parallel()

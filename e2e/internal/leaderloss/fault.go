@@ -3,52 +3,21 @@ package leaderloss
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
-// Fault is something that happens to the leader for about 5 s.
-type Fault struct {
-	Name string
-	act  act
-}
+// elections is not the fault of one member, so it is not in the table of package fault.
+const elections fault.Kind = "elections"
 
-// act applies a fault, waits and heals it.
-type act func(ctx context.Context, s stage, leader *cluster.Member) error
-
-// The faults that have a use outside the table of all.
-var (
-	Cut        = Fault{"cut", drop(fromPeers, toPeers)}
-	HostOutage = Fault{"host-unreachable", drop(fromPeers, toPeers, fromClients, toClients)}
-	Frozen     = Fault{"frozen", freeze}
-)
-
-// Faults are those of the table.
-var Faults = []Fault{
-	Cut,
-	HostOutage,
-	{"killed", kill},
-	Frozen,
-	{"peers-to-leader", drop(fromPeers)},
-	{"leader-to-peers", drop(toPeers)},
-	{"clients-to-leader", drop(fromClients)},
-	{"leader-to-clients", drop(toClients)},
-	{"elections", elections},
-}
-
-func (f Fault) play(ctx context.Context, s stage) error {
-	leader, err := s.Leader(ctx)
-	if err == nil {
-		err = f.act(ctx, s, leader)
-	}
-	if err != nil {
-		return fmt.Errorf("fault %s: %w", f.Name, err)
-	}
-	return nil
+// faults happen to the leader. Their order is part of the seed of a run.
+var faults = []fault.Kind{
+	fault.Cut, fault.HostUnreachable, fault.Killed, fault.Frozen,
+	fault.Deaf, fault.Mute, fault.RequestsLost, fault.RepliesLost, elections,
 }
 
 // stage is a cluster whose healthy links have a one-way latency.
@@ -66,50 +35,24 @@ func (s stage) healLinks() error {
 	return errors.Join(errs...)
 }
 
-// link is one direction between two hosts.
-type link struct{ from, to string }
-
-// direction chooses some of the leader's links.
-type direction func(leader, peer string) link
-
-func fromPeers(leader, peer string) link { return link{peer, leader} }
-func toPeers(leader, peer string) link   { return link{leader, peer} }
-func fromClients(leader, _ string) link  { return link{cluster.ClientHost, leader} }
-func toClients(leader, _ string) link    { return link{leader, cluster.ClientHost} }
-
-func drop(directions ...direction) act {
-	return func(ctx context.Context, s stage, leader *cluster.Member) error {
-		var errs []error
-		for _, peer := range s.Members() {
-			if peer == leader {
-				continue
-			}
-			for _, d := range directions {
-				l := d(leader.Name, peer.Name)
-				errs = append(errs, s.Network().Set(l.from, l.to, cluster.Fault{Drop: true}))
-			}
-		}
-		clock.Sleep(ctx, faultLength)
-		return errors.Join(append(errs, s.healLinks())...)
-	}
-}
-
-func kill(ctx context.Context, _ stage, leader *cluster.Member) error {
-	leader.Etcd().Kill()
-	clock.Sleep(ctx, faultLength)
-	return leader.Start()
-}
-
-func freeze(ctx context.Context, _ stage, leader *cluster.Member) error {
-	if err := leader.Etcd().Freeze(); err != nil {
+// hitLeader returns when the fault has lasted for faultLength and is healed.
+func (s stage) hitLeader(ctx context.Context, kind fault.Kind) error {
+	leader, err := s.Leader(ctx)
+	switch {
+	case err != nil:
 		return err
+	case kind == elections:
+		return s.rotateLeadership(ctx, leader)
+	case kind.DropsPackets():
+		_, err := kind.Inject(s.Cluster, leader) // Its own heal would remove the latency.
+		clock.Sleep(ctx, faultLength)
+		return errors.Join(err, s.healLinks())
 	}
-	clock.Sleep(ctx, faultLength)
-	return leader.Etcd().Thaw()
+	return kind.InjectFor(ctx, s.Cluster, leader, faultLength)
 }
 
-// elections passes the leadership from each member to the next, once a second.
-func elections(ctx context.Context, s stage, leader *cluster.Member) error {
+// rotateLeadership passes the leadership from each member to the next, once a second.
+func (s stage) rotateLeadership(ctx context.Context, leader *cluster.Member) error {
 	all := s.Members()
 	for range faultLength / time.Second {
 		leader = all[(slices.Index(all, leader)+1)%len(all)]

@@ -21,6 +21,7 @@ import (
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 const (
@@ -65,7 +66,7 @@ func (c Counts) Plus(other Counts) Counts {
 type Run struct {
 	Deployment Deployment
 	Workload   Workload
-	Fault      Fault
+	Fault      fault.Kind
 	Seed       uint64 // It decides the pauses and the phase of the fault, but not the choices of etcd or the clients.
 }
 
@@ -133,7 +134,7 @@ func (r Run) aimBalancer(ctx context.Context, c *cluster.Cluster) error {
 
 func (r Run) play(ctx context.Context, s stage, clients [numClients]*clientv3.Client) (Counts, error) {
 	// Each fault gets pauses and phases of its own, so that one unlucky seed does not count nine times.
-	seed := r.Seed<<8 | uint64(slices.IndexFunc(Faults, func(f Fault) bool { return f.Name == r.Fault.Name }))
+	seed := r.Seed<<8 | uint64(slices.Index(faults, r.Fault))
 	phase := time.Duration(rand.New(rand.NewPCG(seed, 0)).Int64N(int64(maxPhase)))
 	clock.Sleep(ctx, warmUp-r.Workload.beforeFault+phase)
 	working, stop := context.WithCancel(ctx)
@@ -148,7 +149,7 @@ func (r Run) play(ctx context.Context, s stage, clients [numClients]*clientv3.Cl
 		})
 	}
 	clock.Sleep(ctx, r.Workload.beforeFault)
-	faultErr := r.Fault.play(ctx, s)
+	faultErr := s.hitLeader(ctx, r.Fault)
 	clock.Sleep(ctx, r.Workload.afterHeal)
 	stop()
 	appErr := apps.Wait()

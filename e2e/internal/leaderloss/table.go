@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // row is one client's total under one workload.
@@ -15,15 +17,15 @@ type row struct {
 	letter   string
 	workload *Workload
 	client   Client
-	faults   []Fault
+	faults   []fault.Kind
 	limit    func(official, runs int) int // It is nil if the row is only printed.
 }
 
 var rows = []row{
-	{"a", &PausingWriters, Library, Faults, fifthOfOfficial},
-	{"b", &PausingWriters, Gateway, Faults, fifthOfOfficial},
-	{"c", &Lockers, Library, []Fault{HostOutage}, threeInTenRuns},
-	{"d", &BusyWriters, Library, Faults, nil},
+	{"a", &PausingWriters, Library, faults, fifthOfOfficial},
+	{"b", &PausingWriters, Gateway, faults, fifthOfOfficial},
+	{"c", &Lockers, Library, []fault.Kind{fault.HostUnreachable}, threeInTenRuns},
+	{"d", &BusyWriters, Library, faults, nil},
 }
 
 func fifthOfOfficial(official, _ int) int { return official / 5 }
@@ -84,7 +86,7 @@ func (t Table) chosenRows() (chosen []row, err error) {
 			return nil, fmt.Errorf("row %q: want letters from a to d, such as ab", letter)
 		}
 		r := rows[i]
-		r.faults = slices.DeleteFunc(slices.Clone(r.faults), func(f Fault) bool { return !t.Faults.MatchString(f.Name) })
+		r.faults = slices.DeleteFunc(slices.Clone(r.faults), func(k fault.Kind) bool { return !t.Faults.MatchString(string(k)) })
 		if len(r.faults) == 0 {
 			return nil, fmt.Errorf("%q matches no fault of row %s: select other faults or other rows", t.Faults, letter)
 		}
@@ -95,17 +97,17 @@ func (t Table) chosenRows() (chosen []row, err error) {
 
 func (t Table) printFaults(out io.Writer, r row, measure func(Run) (Counts, error)) (total Counts, err error) {
 	fmt.Fprintf(out, "| %s | Official client | Library | %s |\n|---|--:|--:|--:|\n", r.workload.name, Gateway)
-	for _, fault := range r.faults {
+	for _, kind := range r.faults {
 		var sum Counts
 		for i := range uint64(t.Runs) {
-			run := Run{Deployment: t.Deployment, Workload: *r.workload, Fault: fault, Seed: t.FirstSeed + i}
+			run := Run{Deployment: t.Deployment, Workload: *r.workload, Fault: kind, Seed: t.FirstSeed + i}
 			counts, err := measure(run)
 			if err != nil {
-				return Counts{}, fmt.Errorf("row %s, fault %s, seed %d: %w", r.letter, fault.Name, run.Seed, err)
+				return Counts{}, fmt.Errorf("row %s, fault %s, seed %d: %w", r.letter, kind, run.Seed, err)
 			}
 			sum = sum.Plus(counts)
 		}
-		fmt.Fprintf(out, "| %s | %d | %d | %d |\n", fault.Name, sum[Official], sum[Library], sum[Gateway])
+		fmt.Fprintf(out, "| %s | %d | %d | %d |\n", kind, sum[Official], sum[Library], sum[Gateway])
 		total = total.Plus(sum)
 	}
 	fmt.Fprintln(out)
