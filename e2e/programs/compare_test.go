@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 const (
@@ -63,8 +64,8 @@ type program struct {
 	short []string
 }
 
-// fault is done to the target, which is the member that both instances use.
-type fault struct {
+// disruption is done to the target, which is the member that both instances use.
+type disruption struct {
 	name   string
 	inject func(*pair)
 
@@ -73,7 +74,7 @@ type fault struct {
 	elects     bool // The cluster changes its leader, which delays any client and can fail a write in flight.
 }
 
-var faults = []fault{
+var disruptions = []disruption{
 	{name: "stall", inject: func(p *pair) { p.stall(p.target) }},
 	{name: "follower-cut", inject: (*pair).cut, cuts: true},
 	{name: "leader-cut", inject: (*pair).cut, hitsLeader: true, cuts: true, elects: true},
@@ -92,7 +93,7 @@ type pair struct {
 // compare runs a program through each fault, on a new cluster each.
 func compare(t *testing.T, prog program) {
 	t.Parallel()
-	for _, f := range faults {
+	for _, f := range disruptions {
 		if testing.Short() && !slices.Contains(prog.short, f.name) {
 			continue
 		}
@@ -220,21 +221,25 @@ func (p *pair) play(inject func(*pair)) (direct, behind figures) {
 	return direct, behind
 }
 
+func (s *stage) inject(kind fault.Kind, m *cluster.Member) (heal func() error) {
+	heal, err := kind.Inject(s.cluster, m)
+	must(s, err)
+	return heal
+}
+
 func (s *stage) stall(m *cluster.Member) {
-	must(s, m.Etcd().Freeze())
-	time.Sleep(stallLength)
-	must(s, m.Etcd().Thaw())
+	must(s, fault.Frozen.InjectFor(s.Context(), s.cluster, m, stallLength))
 }
 
 func (p *pair) cut() {
 	term := p.majorityTerm()
-	must(p, p.cluster.SetPeerFault(p.target, cluster.Fault{Drop: true}))
+	heal := p.inject(fault.Cut, p.target)
 	time.Sleep(p.program.cutLength)
 	p.elections = p.majorityTerm() - term
 	if healthy := strings.Count(p.gateway.page("/health"), " healthy"); healthy > 2 {
 		p.Errorf("the gateway finds %d members healthy while %s is cut off", healthy, p.target.Name)
 	}
-	must(p, p.cluster.SetPeerFault(p.target, cluster.Fault{}))
+	must(p, heal())
 }
 
 // majorityTerm returns the raft term of the members that a cut leaves together.
@@ -263,7 +268,7 @@ func (f figures) lostOneWrite() bool { return len(f.failures) == 1 && f.failures
 
 // judge fails the test if the program has done worse through the gateway. A direct instance can do very badly,
 // so the gateway must also keep within fixed limits. It returns what chance or a busy machine can explain.
-func (p *pair) judge(f fault, direct, behind figures) error {
+func (p *pair) judge(f disruption, direct, behind figures) error {
 	for _, loss := range behind.losses {
 		p.Errorf("through the gateway, %s", loss)
 	}

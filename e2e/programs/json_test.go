@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // jsonRequest is a request to etcd's JSON API.
@@ -70,7 +71,7 @@ func TestJSONCallsSucceedJustAfterACut(t *testing.T) {
 			}
 			time.Sleep(time.Second) // No member is ejected just after an election.
 
-			must(t, s.cluster.SetPeerFault(target, cluster.Fault{Drop: true}))
+			s.inject(fault.Cut, target)
 			var all sync.WaitGroup
 			for _, c := range calls {
 				all.Go(func() { c.send(s) })

@@ -17,6 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // The ports that a node of RabbitMQ opens by default.
@@ -64,7 +65,7 @@ func TestRabbitMQNodeJoinsItsPeerDuringACut(t *testing.T) {
 	first, second := s.newInstance("first", s.gateway.address), s.newInstance("second", s.gateway.address)
 	vm := startErlang(first, root)
 	nodes := []*rabbitNode{vm.startRabbitMQ(first, "orders")}
-	must(t, s.cluster.SetPeerFault(s.leader(), cluster.Fault{Drop: true}))
+	s.inject(fault.Cut, s.leader())
 	nodes = append(nodes, vm.startRabbitMQ(second, "orders"))
 	for _, node := range nodes {
 		must(t, node.lists(s.setupContext(), "rabbit_nodes all_running", nodes...))

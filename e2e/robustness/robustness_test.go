@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/tests/v3/robustness/traffic"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // phaseRevisions is how much is written before a fault, after the failover and after the repair.
@@ -25,6 +26,12 @@ func TestMain(m *testing.M) {
 	traffic.RequestTimeout = 2 * time.Second
 	traffic.WatchTimeout = 2 * time.Second
 	m.Run()
+}
+
+// faults each make one member useless to clients until they are healed.
+var faults = []fault.Fault{
+	fault.Cut.At(fault.Follower), fault.Frozen.At(fault.Follower),
+	fault.Cut.At(fault.Leader), fault.Frozen.At(fault.Leader), fault.Killed.At(fault.Leader), fault.RepliesLost.At(fault.Leader),
 }
 
 // TestRobustness gives each fault a new cluster, because the time to check linearizability grows
@@ -43,17 +50,17 @@ func TestRobustness(t *testing.T) {
 			if (i+j)%2 == 1 {
 				checks, shims = "shims", 3
 			}
-			t.Run(load.name+"/"+f.name+"/"+checks, func(t *testing.T) {
+			t.Run(load.name+"/"+f.String()+"/"+checks, func(t *testing.T) {
 				dir := dirKeptOnFailure(t)
 				c := startCluster(t, dir, shims)
 				reports := recordFailover(t, c, libraryClients(t, c), load.traffic, f)
 				validateHistory(t, c, dir, load.traffic, reports)
 			})
 			// To save time, the gateway gets each fault with one kind of traffic, and only one frozen member.
-			if shims > 0 || f.name == "leader-frozen" {
+			if shims > 0 || f == fault.Frozen.At(fault.Leader) {
 				continue
 			}
-			t.Run(load.name+"/"+f.name+"/gateway", func(t *testing.T) {
+			t.Run(load.name+"/"+f.String()+"/gateway", func(t *testing.T) {
 				dir := dirKeptOnFailure(t)
 				c := startCluster(t, dir, 0)
 				reports := recordFailover(t, c, gatewayClients(t, c, dir), load.traffic, f)
@@ -65,7 +72,7 @@ func TestRobustness(t *testing.T) {
 
 // recordFailover returns what the clients saw before, during and after a fault. It heals the fault
 // only after a watch has left the faulty member and the traffic has continued without it.
-func recordFailover(t *testing.T, c *cluster.Cluster, clients *clients, load traffic.Traffic, f fault) []report.ClientReport {
+func recordFailover(t *testing.T, c *cluster.Cluster, clients *clients, load traffic.Traffic, f fault.Fault) []report.ClientReport {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute+compactedStay)
 	defer cancel()
 	defer clients.set.Close()
@@ -74,11 +81,11 @@ func recordFailover(t *testing.T, c *cluster.Cluster, clients *clients, load tra
 	defer cancel() // After a failure, this ends the calls that have no deadline of their own.
 
 	newWitness(ctx, t, clients).awaitWrites("before the fault")
-	target, err := f.target(c, ctx)
+	target, err := f.Role.Member(ctx, c)
 	require.NoError(t, err)
 	w := newWitnessOn(ctx, t, clients, target)
 
-	heal, err := f.inject(c, target)
+	heal, err := f.Kind.Inject(c, target)
 	require.NoError(t, err)
 	injected := time.Now()
 	w.await("the watch to leave "+target.Name, func() bool { return w.member != target.ID() })

@@ -9,32 +9,23 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-// fault is a fault of the comparison. It lasts long enough for the slowest remedy to act: WithRequireLeader
+// timedFault is a fault of the comparison. It lasts long enough for the slowest remedy to act: WithRequireLeader
 // ends a watch within 6 s, and keepalive detects a frozen member after 11 s.
-type fault struct {
-	name     string
-	onLeader bool
-	lasts    time.Duration
-	inject   func(*testbed, *cluster.Member) error
+type timedFault struct {
+	fault.Fault
+	lasts time.Duration
 }
 
-func (f fault) String() string { return f.name }
-
-var faults = []fault{
-	{name: "follower-cut", lasts: 8 * time.Second, inject: isolate},
-	{name: "leader-cut", onLeader: true, lasts: 8 * time.Second, inject: isolate},
-	{name: "follower-frozen", lasts: 13 * time.Second, inject: freeze},
+var faults = []timedFault{
+	{fault.Cut.At(fault.Follower), 8 * time.Second},
+	{fault.Cut.At(fault.Leader), 8 * time.Second},
+	{fault.Frozen.At(fault.Follower), 13 * time.Second},
 }
-
-func isolate(b *testbed, victim *cluster.Member) error {
-	return b.SetPeerFault(victim, cluster.Fault{Drop: true})
-}
-
-func freeze(_ *testbed, victim *cluster.Member) error { return victim.Etcd().Freeze() }
 
 // Alternatives compares quorumwise with the best that a user can do without it. All contenders share one
 // cluster in each run, so they see the same fault and the same election.
@@ -71,7 +62,7 @@ func installedContenders(c Config) (present []contender) {
 	return present
 }
 
-func (f fault) run(ctx context.Context, dir string, contenders []contender) (load.Play, error) {
+func (f timedFault) run(ctx context.Context, dir string, contenders []contender) (load.Play, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.lasts+time.Minute)
 	defer cancel()
 	p := load.Play{Apps: map[string][]load.Record{}}
@@ -83,7 +74,7 @@ func (f fault) run(ctx context.Context, dir string, contenders []contender) (loa
 	// The victim is the first member, because that is the one that the proxies prefer.
 	victim, survivor := b.Members()[0], b.Members()[1]
 	leader := survivor
-	if f.onLeader {
+	if f.Role == fault.Leader {
 		leader = victim
 	}
 	if err := b.Transfer(ctx, leader); err != nil {
@@ -108,7 +99,7 @@ func (f fault) run(ctx context.Context, dir string, contenders []contender) (loa
 	// A random part keeps the fault out of phase with the contenders' periodic checks.
 	clock.Sleep(ctx, time.Second+rand.N(500*time.Millisecond))
 	p.Fault = time.Now()
-	if err := f.inject(b, victim); err != nil {
+	if _, err := f.Kind.Inject(b.Cluster, victim); err != nil {
 		return p, err
 	}
 	clock.Sleep(ctx, f.lasts)

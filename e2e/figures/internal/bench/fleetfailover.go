@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // aftermath is how long ejections are still counted once the last watch has delivered.
@@ -162,7 +163,7 @@ func (run *fleetRun) partition(ctx context.Context, b *testbed, p *runningFleet)
 		return err
 	}
 	began, ticks := time.Now(), readMachineTicks()
-	if err := isolate(b, victim); err != nil {
+	if _, err := fault.Cut.Inject(b.Cluster, victim); err != nil {
 		return err
 	}
 	if _, err := leader.Client().Put(ctx, quietKey, ""); err != nil {

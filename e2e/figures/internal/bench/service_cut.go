@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 const (
@@ -86,7 +87,7 @@ func (serviceCutRow) run(ctx context.Context, dir string) (cutRun, error) {
 		return cutRun{}, err
 	}
 	began, ticks := time.Now(), readMachineTicks()
-	if err := isolate(b, victim); err != nil {
+	if _, err := fault.Cut.Inject(b.Cluster, victim); err != nil {
 		return cutRun{}, err
 	}
 	put, err := leader.Client().Put(ctx, quietKey, "")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // route is what the API server is given as --etcd-servers.
@@ -23,18 +24,18 @@ const (
 	viaGRPC    route = "gateway --grpc"
 )
 
-// fault is what happens to the first member, which is a follower.
-type fault string
+// disruption is what happens to the first member, which is a follower.
+type disruption string
 
 const (
-	noFault   fault = "none"
-	partition fault = "cut off for 10 s"
-	restart   fault = "restart"
+	noFault   disruption = "none"
+	partition disruption = "cut off for 10 s"
+	restart   disruption = "restart"
 )
 
 type trial struct {
-	route route
-	fault fault
+	route      route
+	disruption disruption
 }
 
 var trials = []trial{
@@ -56,14 +57,14 @@ func Measure(ctx context.Context, program, dir string, out io.Writer) error {
 	for i, t := range trials {
 		u, err := t.run(ctx, program, filepath.Join(dir, fmt.Sprint("kubernetes-", i)))
 		if err != nil {
-			return fmt.Errorf("%s, %s: %w", t.route, t.fault, err)
+			return fmt.Errorf("%s, %s: %w", t.route, t.disruption, err)
 		}
-		fmt.Fprintf(out, "| %s | %s | %d | %d | %.1f s | %.1f s | %d |\n", t.route, t.fault, u.answers, u.failed, u.longest.Seconds(), u.silent.Seconds(), u.missing)
+		fmt.Fprintf(out, "| %s | %s | %d | %d | %.1f s | %.1f s | %d |\n", t.route, t.disruption, u.answers, u.failed, u.longest.Seconds(), u.silent.Seconds(), u.missing)
 		if u.missing > 0 {
-			return fmt.Errorf("%s, %s: %d acknowledged writes are missing", t.route, t.fault, u.missing)
+			return fmt.Errorf("%s, %s: %d acknowledged writes are missing", t.route, t.disruption, u.missing)
 		}
 		if t.route == viaGRPC && u.failed > 0 {
-			return fmt.Errorf("%s, %s: %d requests failed, although the leader stayed", t.route, t.fault, u.failed)
+			return fmt.Errorf("%s, %s: %d requests failed, although the leader stayed", t.route, t.disruption, u.failed)
 		}
 	}
 	return nil
@@ -127,21 +128,16 @@ func (t trial) run(ctx context.Context, program, dir string) (*user, error) {
 		return nil, err
 	}
 	defer server.Kill()
-	cut := func(f cluster.Fault) {
-		for _, m := range members[1:] {
-			n.Set(members[0].Name, m.Name, f)
-			n.Set(m.Name, members[0].Name, f)
-		}
-	}
-	switch t.fault {
+	switch t.disruption {
 	case restart:
 		defer time.AfterFunc(5*time.Second, func() {
 			members[0].Etcd().Stop(10 * time.Second)
 			members[0].Start() // if it does not, the figures show it
 		}).Stop()
 	case partition:
-		defer time.AfterFunc(5*time.Second, func() { cut(cluster.Fault{Drop: true}) }).Stop()
-		defer time.AfterFunc(15*time.Second, func() { cut(cluster.Fault{}) }).Stop()
+		ctx, heal := context.WithCancel(ctx)
+		defer heal()
+		defer time.AfterFunc(5*time.Second, func() { fault.Cut.InjectFor(ctx, c, members[0], 10*time.Second) }).Stop()
 	}
 	return u, u.work(ctx, 30*time.Second)
 }
