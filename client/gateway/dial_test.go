@@ -9,6 +9,8 @@ import (
 )
 
 func TestNameOfTheGatewayItselfIsNotDialled(t *testing.T) {
+	t.Setenv("HTTPS_PROXY", "") // A proxy would be asked if the direct connection is slow.
+	t.Setenv("https_proxy", "")
 	testdns.Use(t, func() []string { return nil })
 	g := newGateway(Config{}, listenOnLoopback(t))
 	_, port, _ := net.SplitHostPort(g.listener.Addr().String())

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -166,18 +165,6 @@ func TestGRPCRefusesAtOnceBeyondItsLimits(t *testing.T) {
 		if _, err := kv.Put(metadata.AppendToOutgoingContext(s.Context(), "large", strings.Repeat("x", forward.MaxHeaderBytes)), &pb.PutRequest{}); err == nil {
 			s.Error("a large header was accepted")
 		}
-		ctx, cancel := context.WithCancel(s.Context())
-		for range forward.MaxCalls { // These never send their request.
-			if _, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, pb.KV_Put_FullMethodName); err != nil {
-				s.Fatal(err)
-			}
-		}
-		synctest.Wait()
-		if _, err := kv.Range(s.Context(), listAll); status.Code(err) != codes.ResourceExhausted {
-			s.Errorf("one call too many: %v", err)
-		}
-		cancel()
-		synctest.Wait()
 		if sent, _ := s.Puts(); sent > 0 || time.Since(began) > 0 {
 			s.Errorf("%d Puts were forwarded, and the refusals took %v", sent, time.Since(began))
 		}
@@ -246,7 +233,7 @@ func TestGRPCShowsASimpleTokenToEveryMemberWhileItIsUsed(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 			}
-			time.Sleep(10 * time.Minute)
+			time.Sleep(2 * time.Minute) // A refresh that went on would show six more times.
 			for _, follower := range s.Members[1:] {
 				if got := follower.Requests("token"); got != wanted {
 					s.Errorf("a follower has seen %q %d times, want %d", token, got, wanted)

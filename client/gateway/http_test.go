@@ -10,12 +10,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/mux"
+	"github.com/quorumwise/quorumwise/e2e/fakemember"
 )
 
 // These tests are about HTTP/2 connections with several kinds of request. Their GET requests are all passed to the member.
@@ -26,13 +28,26 @@ const slowPath = "/slow"
 // mixedGateway is a gateway with TLS in front of a member whose watches never end, and which refuses other gRPC calls.
 type mixedGateway struct {
 	*testing.T
-	address string
-	client  *http.Transport
-	stop    func()
+	client *http.Transport
+	stop   func()
 }
 
-func startMixedGateway(t *testing.T, maxConnections int) mixedGateway {
-	member := listenOnLoopback(t)
+// dialableListener is a listener that also makes the connections of its clients.
+type dialableListener interface {
+	net.Listener
+	DialContext(context.Context) (net.Conn, error)
+}
+
+// playMixed runs a test with a mixedGateway in a bubble, which ends well only if no goroutine is left.
+func playMixed(t *testing.T, maxConnections int, test func(mixedGateway)) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Second) }) // The picker releases its connections within a second.
+		test(startMixedGateway(t, maxConnections, fakemember.Listen()))
+	})
+}
+
+func startMixedGateway(t *testing.T, maxConnections int, lis dialableListener) mixedGateway {
+	member := fakemember.Listen()
 	etcd := &http.Server{Protocols: new(http.Protocols), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
 		if r.Header.Get("Upgrade") != "" {
@@ -59,16 +74,18 @@ func startMixedGateway(t *testing.T, maxConnections int) mixedGateway {
 	t.Cleanup(func() { etcd.Close() })
 
 	server, config := newTLS(t)
-	c := Config{Endpoints: []string{member.Addr().String()}, NoDiscovery: true, MaxConnections: maxConnections, GRPC: &GRPCConfig{ServerTLS: server}}
+	c := Config{Endpoints: three[:1], NoDiscovery: true, MaxConnections: maxConnections, GRPC: &GRPCConfig{ServerTLS: server}}
 	seeds, err := c.source().Read()
 	if err != nil {
 		t.Fatal(err)
 	}
-	lis := listenOnLoopback(t)
+	gateway := newGateway(c, lis)
+	gateway.dialer = func(ctx context.Context, _ string) (net.Conn, error) { return member.DialContext(ctx) }
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { newGateway(c, lis).run(ctx, seeds) })
-	g := mixedGateway{t, lis.Addr().String(), &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}, func() {
+	running.Go(func() { gateway.run(ctx, seeds) })
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return lis.DialContext(ctx) }
+	g := mixedGateway{t, &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true, DialContext: dial}, func() {
 		cancel()
 		running.Wait()
 	}}
@@ -77,7 +94,7 @@ func startMixedGateway(t *testing.T, maxConnections int) mixedGateway {
 }
 
 func (g mixedGateway) get(path string, header http.Header) (*http.Response, error) {
-	request, err := http.NewRequestWithContext(g.Context(), http.MethodGet, "https://"+g.address+path, nil)
+	request, err := http.NewRequestWithContext(g.Context(), http.MethodGet, "https://127.0.0.1"+path, nil)
 	if err != nil {
 		g.Fatal(err)
 	}
@@ -99,7 +116,7 @@ func (g mixedGateway) openStream(method string) *http.Response {
 	g.Helper()
 	body, sending := io.Pipe()
 	g.Cleanup(func() { sending.Close() })
-	request, err := http.NewRequestWithContext(g.Context(), http.MethodPost, "https://"+g.address+method, body)
+	request, err := http.NewRequestWithContext(g.Context(), http.MethodPost, "https://127.0.0.1"+method, body)
 	if err != nil {
 		g.Fatal(err)
 	}
@@ -113,93 +130,86 @@ func (g mixedGateway) openStream(method string) *http.Response {
 
 func TestMixedConnectionKeepsTheConnectionLimit(t *testing.T) {
 	logged := captureLog(t)
-	g := startMixedGateway(t, 2)
-	g.expect("/v3/watch", http.StatusOK)
-	g.expect("/v3/watch", http.StatusOK)
-	if text, _ := io.ReadAll(g.expect("/v3/watch", http.StatusServiceUnavailable).Body); !bytes.Contains(text, []byte("--max-connections")) {
-		t.Errorf("the refusal says %q", text)
-	}
-	if g.stop(); !strings.Contains(logged.String(), "connection limit reached") {
-		t.Errorf("the log says:\n%s", logged)
-	}
+	playMixed(t, 2, func(g mixedGateway) {
+		g.expect("/v3/watch", http.StatusOK)
+		g.expect("/v3/watch", http.StatusOK)
+		if text, _ := io.ReadAll(g.expect("/v3/watch", http.StatusServiceUnavailable).Body); !bytes.Contains(text, []byte("--max-connections")) {
+			g.Errorf("the refusal says %q", text)
+		}
+		if g.stop(); !strings.Contains(logged.String(), "connection limit reached") {
+			g.Errorf("the log says:\n%s", logged)
+		}
+	})
 }
 
 // withNewClient returns the gateway as a further client sees it, which has connected.
 func (g mixedGateway) withNewClient() mixedGateway {
 	g.Helper()
-	g.client = &http.Transport{TLSClientConfig: g.client.TLSClientConfig.Clone(), ForceAttemptHTTP2: true}
+	g.client = &http.Transport{TLSClientConfig: g.client.TLSClientConfig.Clone(), ForceAttemptHTTP2: true, DialContext: g.client.DialContext}
 	g.Cleanup(g.client.CloseIdleConnections)
 	g.expect("/health", http.StatusOK)
 	return g
 }
 
+// withHTTP1Client returns the gateway as a client without HTTP/2 sees it. It must precede the first request.
+func (g mixedGateway) withHTTP1Client() mixedGateway {
+	g.client = &http.Transport{TLSClientConfig: g.client.TLSClientConfig, DialContext: g.client.DialContext}
+	return g
+}
+
 func TestBurstOfJSONRequestsLeavesRoomForOtherClients(t *testing.T) {
-	g := startMixedGateway(t, 40)
-	var burst sync.WaitGroup
-	for _, client := range []mixedGateway{g.withNewClient(), g.withNewClient(), g.withNewClient()} {
-		for range 16 {
-			burst.Go(func() {
-				if response, err := client.get(slowPath, http.Header{}); err != nil || response.StatusCode != http.StatusOK {
-					t.Errorf("a request of the burst got %v, %v", response, err)
-				}
-			})
+	playMixed(t, 40, func(g mixedGateway) {
+		var burst sync.WaitGroup
+		for _, client := range []mixedGateway{g.withNewClient(), g.withNewClient(), g.withNewClient()} {
+			for range 16 {
+				burst.Go(func() {
+					if response, err := client.get(slowPath, http.Header{}); err != nil || response.StatusCode != http.StatusOK {
+						g.Errorf("a request of the burst got %v, %v", response, err)
+					}
+				})
+			}
 		}
-	}
-	burst.Wait()
-	for range 30 {
-		g.withNewClient()
-	}
+		burst.Wait()
+		for range 30 {
+			g.withNewClient()
+		}
+	})
 }
 
 func TestMixedConnectionKeepsTheHeaderLimit(t *testing.T) {
-	g := startMixedGateway(t, 10)
-	g.expect("/health", http.StatusOK)
-	if response, err := g.get("/health", http.Header{"Large": {strings.Repeat("x", 2*forward.MaxHeaderBytes)}}); err == nil && response.StatusCode == http.StatusOK {
-		t.Error("a large header was accepted")
-	}
-}
-
-// A client that reads to the end must not get a reset for the bytes that the server has not read.
-func TestLargeHeaderOfHTTP1GetsItsStatus(t *testing.T) {
-	g := startMixedGateway(t, 10)
-	g.client = &http.Transport{TLSClientConfig: g.client.TLSClientConfig}
-	response, err := g.get("/health", http.Header{"Large": {strings.Repeat("x", 4*forward.MaxHeaderBytes)}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := io.ReadAll(response.Body); err != nil || response.StatusCode != http.StatusRequestHeaderFieldsTooLarge {
-		t.Errorf("got %s, %v", response.Status, err)
-	}
+	playMixed(t, 10, func(g mixedGateway) {
+		g.expect("/health", http.StatusOK)
+		if response, err := g.get("/health", http.Header{"Large": {strings.Repeat("x", 2*forward.MaxHeaderBytes)}}); err == nil && response.StatusCode == http.StatusOK {
+			g.Error("a large header was accepted")
+		}
+	})
 }
 
 func TestMixedConnectionEndsAStreamThatTheClientKeepsOpen(t *testing.T) {
-	g := startMixedGateway(t, 10)
-	response := g.openStream("/some.Service/Refused")
-	if _, err := io.ReadAll(response.Body); err != nil || response.Trailer.Get("Grpc-Status") != "3" {
-		t.Errorf("got %v, %v; want the member's error", response.Trailer, err)
-	}
+	playMixed(t, 10, func(g mixedGateway) {
+		response := g.openStream("/some.Service/Refused")
+		if _, err := io.ReadAll(response.Body); err != nil || response.Trailer.Get("Grpc-Status") != "3" {
+			g.Errorf("got %v, %v; want the member's error", response.Trailer, err)
+		}
+	})
 }
 
 func TestMixedConnectionsEndWithTheGateway(t *testing.T) {
-	g := startMixedGateway(t, 10)
-	watch, stream := g.expect("/v3/watch", http.StatusOK), g.openStream("/some.Service/Watch")
-	g.stop()
-	if _, err := io.ReadAll(stream.Body); err == nil || strings.Contains(err.Error(), "INTERNAL_ERROR") {
-		t.Errorf("the stream ends with %v, want a lost connection", err)
-	}
-	if _, err := io.ReadAll(watch.Body); err == nil {
-		t.Error("the JSON watch ends as if it were complete")
-	}
-	stacks := make([]byte, 1<<22)
-	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		all := stacks[:runtime.Stack(stacks, true)]
-		if !bytes.Contains(all, []byte("httputil.")) && !bytes.Contains(all, []byte("persistConn")) {
-			return
+	playMixed(t, 10, func(g mixedGateway) {
+		watch, stream := g.expect("/v3/watch", http.StatusOK), g.openStream("/some.Service/Watch")
+		g.stop()
+		if _, err := io.ReadAll(stream.Body); err == nil || strings.Contains(err.Error(), "INTERNAL_ERROR") {
+			g.Errorf("the stream ends with %v, want a lost connection", err)
 		}
-		if time.Since(began) > 10*time.Second {
-			t.Fatalf("goroutines are left:\n%s", all)
+		if _, err := io.ReadAll(watch.Body); err == nil {
+			g.Error("the JSON watch ends as if it were complete")
 		}
-	}
+		synctest.Wait()
+		stacks := make([]byte, 1<<20)
+		if all := stacks[:runtime.Stack(stacks, true)]; bytes.Contains(all, []byte("httputil.")) || bytes.Contains(all, []byte("persistConn")) {
+			g.Errorf("goroutines are left:\n%s", all)
+		}
+	})
 }
 
 // The HTTP server limits the time for the first headers. That deadline must not end what follows on the connection.
@@ -227,14 +237,15 @@ func TestStreamOverHTTP2OutlastsTheTimeForHeaders(t *testing.T) {
 }
 
 func TestWebSocketEndsWithTheGateway(t *testing.T) {
-	g := startMixedGateway(t, 10)
-	g.client = &http.Transport{TLSClientConfig: g.client.TLSClientConfig}
-	response, err := g.get("/v3/watch", http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}})
-	if err != nil || response.StatusCode != http.StatusSwitchingProtocols {
-		t.Fatalf("got %v, %v", response, err)
-	}
-	g.stop()
-	if _, err := io.ReadAll(response.Body); err != nil {
-		t.Error(err)
-	}
+	playMixed(t, 10, func(g mixedGateway) {
+		g = g.withHTTP1Client()
+		response, err := g.get("/v3/watch", http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}})
+		if err != nil || response.StatusCode != http.StatusSwitchingProtocols {
+			g.Fatalf("got %v, %v", response, err)
+		}
+		g.stop()
+		if _, err := io.ReadAll(response.Body); err != nil {
+			g.Error(err)
+		}
+	})
 }

@@ -262,12 +262,12 @@ func TestBusyClientNeverWaitsForAProbe(t *testing.T) {
 		for _, c := range []conduct{admits, freezes, isDown, hangsUp} {
 			s.set(c, c)
 			before := s.probes.Load()
-			for range 600 {
+			for range 300 {
 				time.Sleep(time.Second)
 				s.expectPut(fmt.Sprint("with conduct ", c), http.StatusOK, 0)
 			}
-			if n := s.probes.Load() - before; n < 30 || n > 240 {
-				s.Errorf("the members were probed %d times in ten minutes", n)
+			if n := s.probes.Load() - before; n < 15 || n > 120 {
+				s.Errorf("the members were probed %d times in five minutes", n)
 			}
 		}
 	})
