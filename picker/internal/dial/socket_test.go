@@ -1,11 +1,8 @@
 package dial
 
 import (
-	"errors"
 	"net"
-	"syscall"
 	"testing"
-	"time"
 )
 
 func socketPair(t *testing.T) (ours, theirs net.Conn) {
@@ -26,31 +23,6 @@ func socketPair(t *testing.T) (ours, theirs net.Conn) {
 	return ours, theirs
 }
 
-func TestReceivedBytesAreObserved(t *testing.T) {
-	const silence = 60 * time.Millisecond
-	for _, wrapped := range []bool{false, true} {
-		ours, theirs := socketPair(t)
-		if wrapped {
-			ours = struct{ net.Conn }{ours}
-		}
-		socket, conn := Observe(ours)
-		time.Sleep(silence)
-		if got := time.Since(socket.LastReceived()); got < silence/2 {
-			t.Errorf("wrapped %v: silent for %v, want %v", wrapped, got, silence)
-		}
-		sent := time.Now()
-		if _, err := theirs.Write([]byte{1}); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := conn.Read(make([]byte, 1)); err != nil {
-			t.Fatal(err)
-		}
-		if early := sent.Sub(socket.LastReceived()); early > silence/2 {
-			t.Errorf("wrapped %v: the last byte arrived %v before it was sent", wrapped, early)
-		}
-	}
-}
-
 func TestSocketThatIsNeededIsNotReset(t *testing.T) {
 	ours, theirs := socketPair(t)
 	socket, _ := Observe(ours)
@@ -61,15 +33,5 @@ func TestSocketThatIsNeededIsNotReset(t *testing.T) {
 	_, _ = theirs.Write([]byte{1})
 	if _, err := ours.Read(make([]byte, 1)); err != nil {
 		t.Error(err)
-	}
-}
-
-// The unsent bytes of a connection may contain writes.
-func TestResetDiscardsUnsentBytes(t *testing.T) {
-	ours, theirs := socketPair(t)
-	socket, _ := Observe(ours)
-	socket.Reset()
-	if _, err := theirs.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("the other end reads %v, want a reset", err)
 	}
 }

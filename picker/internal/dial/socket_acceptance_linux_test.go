@@ -1,3 +1,5 @@
+//go:build acceptance
+
 package dial
 
 import (
@@ -8,6 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 )
+
+// This test waits for the kernel's retransmissions in real time.
 
 // deafen makes the kernel discard every packet that arrives for a connection.
 func deafen(t *testing.T, conn net.Conn) {
