@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -61,34 +62,37 @@ func TestWhoMayDrainAMember(t *testing.T) {
 }
 
 func TestDrainingOutlastsARestartOfTheShim(t *testing.T) {
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := lis.Addr().String()
-	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	ctx, cancel := context.WithCancel(t.Context())
-	began, ended := make(chan struct{}), make(chan error)
-	go func() { ended <- HoldDrain(ctx, conn, func() { began <- struct{}{} }) }()
-	for range 2 {
-		srv, health := grpc.NewServer(), NewServer()
-		health.Publish(State{Report: membership.Report{Draining: true}})
-		health.published = health.published.Add(time.Hour) // or it is forgotten if the client comes late
-		healthpb.RegisterHealthServer(srv, health)
-		go srv.Serve(lis)
-		<-began
-		srv.Stop()
-		if lis, err = net.Listen("tcp", address); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		var lis atomic.Pointer[pipeListener]
+		lis.Store(newPipeListener())
+		conn, err := grpc.NewClient("passthrough:", grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return lis.Load().dial(ctx, address) }))
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	lis.Close()
-	cancel()
-	if err := <-ended; err != nil {
-		t.Error(err)
-	}
+		defer conn.Close()
+		ctx, cancel := context.WithCancel(t.Context())
+		var confirmed atomic.Bool
+		ended := make(chan error)
+		go func() { ended <- HoldDrain(ctx, conn, func() { confirmed.Store(true) }) }()
+		for run := range 2 {
+			srv, health := grpc.NewServer(), NewServer()
+			health.Publish(State{Report: membership.Report{Draining: true}})
+			health.published = health.published.Add(time.Hour) // or it is forgotten if the client comes late
+			healthpb.RegisterHealthServer(srv, health)
+			go srv.Serve(localListener{lis.Load()})
+			time.Sleep(5 * time.Second) // This covers the backoff of gRPC and of HoldDrain.
+			if !confirmed.Load() || !health.Draining() {
+				t.Errorf("run %d of the shim: the drain is confirmed: %v, and held: %v", run+1, confirmed.Load(), health.Draining())
+			}
+			srv.Stop()
+			time.Sleep(time.Second)
+			confirmed.Store(false)
+			lis.Store(newPipeListener())
+		}
+		cancel()
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -3,7 +3,6 @@ package healthsvc
 import (
 	"context"
 	"errors"
-	"net"
 	"reflect"
 	"testing"
 	"testing/synctest"
@@ -16,19 +15,17 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/quorumwise/quorumwise/membership"
 )
 
 // serve runs a gRPC server until the test ends, and returns a connection to it.
 func serve(t *testing.T, srv healthpb.HealthServer, opts ...grpc.ServerOption) *grpc.ClientConn {
-	lis := bufconn.Listen(1 << 16)
+	lis := newPipeListener()
 	gs := grpc.NewServer(opts...)
 	healthpb.RegisterHealthServer(gs, srv)
 	go gs.Serve(lis)
-	conn, err := grpc.NewClient("passthrough:", grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return lis.DialContext(ctx) }))
+	conn, err := grpc.NewClient("passthrough:", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(lis.dial))
 	if err != nil {
 		t.Fatal(err)
 	}
