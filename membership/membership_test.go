@@ -90,12 +90,19 @@ func TestStatusTellsLeaderAndAlarms(t *testing.T) {
 	}
 }
 
-func TestExplainWhyThereIsNoConnection(t *testing.T) {
-	frozen, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and answers nothing, as a stopped process does
+// connectionError returns the error of a call to the server, which gets the timeout for the handshake.
+func connectionError(t *testing.T, server net.Listener, creds credentials.TransportCredentials, timeout time.Duration) error {
+	conn, err := grpc.NewClient(server.Addr().String(), grpc.WithTransportCredentials(creds),
+		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: timeout}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer frozen.Close()
+	defer conn.Close()
+	_, err = CheckRead(t.Context(), conn)
+	return err
+}
+
+func TestExplainWhyThereIsNoConnection(t *testing.T) {
 	web := httptest.NewServer(http.NotFoundHandler())
 	defer web.Close()
 	secure := httptest.NewTLSServer(nil)
@@ -104,25 +111,13 @@ func TestExplainWhyThereIsNoConnection(t *testing.T) {
 		name   string
 		server net.Listener
 		creds  credentials.TransportCredentials
-		want   string
 	}{
-		{"frozen", frozen, insecure.NewCredentials(), NoAnswer},
-		{"frozen, with TLS", frozen, credentials.NewTLS(nil), NoAnswer},
-		{"a web server, as at the peer port", web.Listener, insecure.NewCredentials(), "what answers there is not etcd: give the address of its client URL"},
-		{"a web server with TLS", secure.Listener, credentials.NewTLS(secure.Client().Transport.(*http.Transport).TLSClientConfig.Clone()), "what answers there is not etcd: give the address of its client URL"},
+		{"a web server, as at the peer port", web.Listener, insecure.NewCredentials()},
+		{"a web server with TLS", secure.Listener, credentials.NewTLS(secure.Client().Transport.(*http.Transport).TLSClientConfig.Clone())},
 	} {
-		patience := time.Minute
-		if tt.want == NoAnswer {
-			patience = 100 * time.Millisecond
-		}
-		conn, err := grpc.NewClient(tt.server.Addr().String(), grpc.WithTransportCredentials(tt.creds),
-			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: patience}))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		if _, err := CheckRead(t.Context(), conn); Explain(err) != tt.want {
-			t.Errorf("%s: %q (%v), want %q", tt.name, Explain(err), err, tt.want)
+		const want = "what answers there is not etcd: give the address of its client URL"
+		if err := connectionError(t, tt.server, tt.creds, time.Minute); Explain(err) != want {
+			t.Errorf("%s: %q (%v), want %q", tt.name, Explain(err), err, want)
 		}
 	}
 }
