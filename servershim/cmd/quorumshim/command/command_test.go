@@ -38,7 +38,7 @@ func TestBadInput(t *testing.T) {
 		"serve there":                                                            `unexpected argument "there": name members with --etcd-endpoint`,
 		"status a:2379":                                                          `unexpected argument "a:2379": name members with --endpoints`,
 	} {
-		cmd := newCommand()
+		cmd := newCommandWithLongTimeouts(t)
 		cmd.SetArgs(strings.Fields(args))
 		cmd.SetIn(strings.NewReader(""))
 		cmd.SetOut(io.Discard)

@@ -1,8 +1,8 @@
 package command
 
 import (
-	"io"
-	"net/http"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -161,27 +161,28 @@ func TestImageHoldsWhatIsBuilt(t *testing.T) {
 
 func TestDeployedMetricsExist(t *testing.T) {
 	member, shim, gateway := listen(t, "", "", nil), testport.Free(t), testport.Free(t)
-	shimLog, _ := start(t, "serve", "--etcd-endpoint", member, "--listen", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+shim, "--drain-time", "0")
-	gatewayLog, _ := start(t, "gateway", "--endpoints", member, "--listen-addr", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+gateway)
-	says(t, shimLog, "msg=listening")
-	says(t, gatewayLog, "etcd member is healthy")
-	exported := new(output)
-	for _, port := range []string{shim, gateway} {
-		resp, err := http.Get("http://127.0.0.1:" + port + "/metrics")
-		if err != nil {
-			t.Fatal(err)
+	start(t, "serve", "--etcd-endpoint", member, "--listen", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+shim, "--drain-time", "0")
+	start(t, "gateway", "--endpoints", member, "--listen-addr", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+gateway)
+	files, ofClient := deployed(t), describeClientMetrics()
+	eventually(t, func() error { // Some series exist only after the first check.
+		var exported []byte
+		for _, port := range []string{shim, gateway} {
+			page, err := readPage("http://127.0.0.1:" + port + "/metrics")
+			if err != nil {
+				return err
+			}
+			exported = append(exported, page...)
 		}
-		io.Copy(exported, resp.Body)
-		resp.Body.Close()
-	}
-	for name, text := range deployed(t) {
-		for _, metric := range regexp.MustCompile(`quorum(shim|wise)_\w+`).FindAllString(text, -1) {
-			ofClient := strings.Contains(describeClientMetrics(), `"`+metric+`"`)
-			if !ofClient && !regexp.MustCompile(`(?m)^`+metric+`[ {]`).MatchString(exported.String()) {
-				t.Errorf("%s: nothing exports %s", name, metric)
+		var missing []error
+		for name, text := range files {
+			for _, metric := range regexp.MustCompile(`quorum(shim|wise)_\w+`).FindAllString(text, -1) {
+				if !strings.Contains(ofClient, `"`+metric+`"`) && !regexp.MustCompile(`(?m)^`+metric+`[ {]`).Match(exported) {
+					missing = append(missing, fmt.Errorf("%s: nothing exports %s", name, metric))
+				}
 			}
 		}
-	}
+		return errors.Join(missing...)
+	})
 }
 
 // For the tag latest, Kubernetes would otherwise ignore the image that the user has built.

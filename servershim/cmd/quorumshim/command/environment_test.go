@@ -2,6 +2,7 @@ package command
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -10,10 +11,11 @@ import (
 	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
-// The tests must not pick up the cluster or the credentials in the developer's shell.
+// The tests must not pick up the cluster, the credentials, the proxy or systemd's sockets in the developer's shell.
 func init() {
+	foreign := regexp.MustCompile(`^(ETCDCTL_|QUORUMSHIM_|LISTEN_|NOTIFY_SOCKET$|(?i:https?_proxy)$)`)
 	for _, entry := range os.Environ() {
-		if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "ETCDCTL_") || strings.HasPrefix(name, "QUORUMSHIM_") {
+		if name, _, _ := strings.Cut(entry, "="); foreign.MatchString(name) {
 			os.Unsetenv(name)
 		}
 	}

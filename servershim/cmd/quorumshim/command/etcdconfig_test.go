@@ -55,14 +55,7 @@ func serveArgsFor(t *testing.T, config string, flags ...string) []string {
 // startFromConfig returns the address of a shim that runs with this configuration of etcd.
 func startFromConfig(t *testing.T, config string, flags ...string) string {
 	log, _ := start(t, serveArgsFor(t, config, flags...)...)
-	listening := regexp.MustCompile(`listening address=(\S+)`)
-	for began := time.Now(); time.Since(began) < 10*time.Second; time.Sleep(5 * time.Millisecond) {
-		if match := listening.FindStringSubmatch(log.String()); match != nil {
-			return match[1]
-		}
-	}
-	t.Fatalf("the shim does not listen: %s", log)
-	return ""
+	return says(t, log, `listening address=(\S+)`)[1]
 }
 
 type tlsClient struct {
@@ -154,10 +147,10 @@ func TestClearedCATurnsCertificateChecksOff(t *testing.T) {
 
 // startupError returns the message with which serve refuses this configuration of etcd.
 func startupError(t *testing.T, config string, flags ...string) string {
-	cmd := newCommand()
+	cmd := newCommandWithLongTimeouts(t)
 	cmd.SetArgs(serveArgsFor(t, config, flags...))
 	cmd.SetErr(io.Discard)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), eventTimeout)
 	defer cancel()
 	if err := cmd.ExecuteContext(ctx); err != nil {
 		return err.Error()

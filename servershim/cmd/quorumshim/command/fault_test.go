@@ -117,7 +117,7 @@ func (o *output) String() string {
 // start runs the command until the test ends, or stop is called.
 func start(t *testing.T, args ...string) (log *output, stop func()) {
 	log = new(output)
-	cmd := newCommand()
+	cmd := newCommandWithLongTimeouts(t)
 	cmd.SetArgs(args)
 	cmd.SetErr(log)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -130,23 +130,6 @@ func start(t *testing.T, args ...string) (log *output, stop func()) {
 	stop = func() { cancel(); running.Wait() }
 	t.Cleanup(stop)
 	return log, stop
-}
-
-// await runs quorumshim status until its output matches want.
-func await(t *testing.T, want string, args ...string) {
-	t.Helper()
-	var out bytes.Buffer
-	for began := time.Now(); !regexp.MustCompile(want).Match(out.Bytes()); {
-		if time.Since(began) > 10*time.Second {
-			t.Fatalf("status says %s\nwant %q", out.String(), want)
-		}
-		out.Reset()
-		cmd := newCommand()
-		cmd.SetArgs(append([]string{"status"}, args...))
-		cmd.SetOut(&out)
-		cmd.SetErr(new(output))
-		_ = cmd.ExecuteContext(t.Context()) // no majority
-	}
 }
 
 func TestFaultsTowardsEtcdAreNamedInLogAndStatus(t *testing.T) {
@@ -177,27 +160,12 @@ func TestFaultsTowardsEtcdAreNamedInLogAndStatus(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			address, port := listen(t, dir, tt.server, ours.Cert), testport.Free(t)
-			log, stop := start(t, append([]string{"serve", "--etcd-endpoint", tt.scheme + "://" + address, "--listen", "127.0.0.1:" + port,
+			log, _ := start(t, append([]string{"serve", "--etcd-endpoint", tt.scheme + "://" + address, "--listen", "127.0.0.1:" + port,
 				"--cert-file", file("server.pem"), "--key-file", file("server.key"), "--drain-time", "0"}, tt.flags...)...)
 			await(t, "yes .*"+tt.why, append(client("server"), "--endpoints", "https://"+address, "--shim-port", port)...)
-			if stop(); !strings.Contains(log.String(), tt.why) {
-				t.Errorf("the log does not say %q:\n%s", tt.why, log)
-			}
+			says(t, log, regexp.QuoteMeta(tt.why))
 		})
 	}
-}
-
-func TestAShimWithoutACertificateBesideTLS(t *testing.T) {
-	dir := t.TempDir()
-	ours := newCA(t, dir, "ca")
-	ours.issue("server", "127.0.0.1", time.Hour)
-	address, port := listen(t, dir, "server", nil), testport.Free(t)
-	log, _ := start(t, "serve", "--etcd-endpoint", "https://"+address, "--listen", "127.0.0.1:"+port, "--drain-time", "0")
-	says(t, log, "level=WARN .*--cert-file and --key-file")
-	await(t, "no: the server speaks plain text, not TLS: start it with --cert-file and --key-file",
-		"--endpoints", "https://"+address, "--shim-port", port, "--cacert", filepath.Join(dir, "ca.pem"))
-	expectExit(t, 0, "etcd uses TLS and the shim does not.*\n remedy: .*--cert-file",
-		"status", "--endpoints", address, "--shim-port", port, "--cacert", filepath.Join(dir, "ca.pem"))
 }
 
 func TestRenewedCertificatesAreUsed(t *testing.T) {

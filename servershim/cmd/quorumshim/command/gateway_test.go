@@ -2,12 +2,9 @@ package command
 
 import (
 	"context"
-	"io"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -59,10 +56,10 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 		if !strings.Contains(args, "--listen-addr") {
 			args += " --listen-addr 127.0.0.1:0"
 		}
-		cmd := newCommand()
+		cmd := newCommandWithLongTimeouts(t)
 		cmd.SetArgs(append([]string{"gateway"}, strings.Fields(args)...))
 		cmd.SetErr(new(output))
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), eventTimeout)
 		if err := cmd.ExecuteContext(ctx); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("gateway %s: %v, want %q", args, err, want)
 		}
@@ -127,48 +124,18 @@ func TestGatewayCAFlagWinsOverBothVariables(t *testing.T) {
 	}
 }
 
-// says waits until the log matches.
-func says(t *testing.T, log *output, want string) {
-	t.Helper()
-	for range 1000 {
-		if regexp.MustCompile(want).MatchString(log.String()) {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Fatalf("the log does not say %q:\n%s", want, log)
-}
-
 func TestGatewayTellsItsHealth(t *testing.T) {
 	member, metrics := listen(t, "", "", nil), testport.Free(t)
 	log, _ := start(t, "gateway", "--listen-addr", "127.0.0.1:0", "--endpoints", member, "--metrics-listen", "127.0.0.1:"+metrics)
 	says(t, log, "etcd member is healthy")
-	says(t, log, "msg=listening") // The gateway verifies its endpoints beside the first check.
-	client, err := net.Dial("tcp", regexp.MustCompile(`address=(\S+)`).FindStringSubmatch(log.String())[1])
+	client, err := net.Dial("tcp", says(t, log, `msg=listening address=(\S+)`)[1])
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	for path, want := range map[string]string{
-		"health":  "^" + member + " healthy",
-		"metrics": `quorumwise_gateway_connections{endpoint="` + member + `"} 1\n(.*\n)*quorumwise_gateway_members{endpoint="` + member + `",state="healthy"} 1`,
-	} {
-		var text []byte
-		for range 100 { // until the connection is relayed
-			resp, err := http.Get("http://127.0.0.1:" + metrics + "/" + path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if text, _ = io.ReadAll(resp.Body); resp.StatusCode == http.StatusOK && regexp.MustCompile(want).Match(text) {
-				break
-			}
-			text = append(text, resp.Status...)
-			time.Sleep(10 * time.Millisecond)
-		}
-		if !regexp.MustCompile(want).Match(text) {
-			t.Errorf("/%s says %s, want %s", path, text, want)
-		}
-	}
+	awaitPage(t, "http://127.0.0.1:"+metrics+"/health", `\A`+member+" healthy")
+	awaitPage(t, "http://127.0.0.1:"+metrics+"/metrics",
+		`quorumwise_gateway_connections{endpoint="`+member+`"} 1\n(.*\n)*quorumwise_gateway_members{endpoint="`+member+`",state="healthy"} 1`)
 }
 
 func TestGatewayWarnsAndRunsWithDoubtfulInput(t *testing.T) {

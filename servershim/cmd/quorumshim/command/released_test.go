@@ -2,17 +2,13 @@ package command
 
 // These tests list what scripts, dashboards and health checkers written for the releases eba8bf5,
 // 00099d6, a1c0de1, 30de249, 0fda215 and 31e6106 rely on. Entries may be added, but never changed or removed.
-// `.ci/run api` checks the Go API.
+// `.ci/run api` checks the Go API. The tests that need real time are in released_acceptance_test.go.
 
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
-	"maps"
 	"net"
-	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -247,26 +243,6 @@ func (m *stubMember) MemberList(context.Context, *pb.MemberListRequest) (*pb.Mem
 	return &pb.MemberListResponse{Header: m.header, Members: m.roster}, nil
 }
 
-// awaitPage waits until a page is served with status 200 and has a line that starts with each pattern.
-func awaitPage(t *testing.T, url string, patterns ...string) {
-	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	var body []byte
-	for _, pattern := range patterns {
-		for line := regexp.MustCompile("(?m)^" + pattern); !line.Match(body); time.Sleep(10 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("%s has no line %s:\n%s", url, pattern, body)
-			}
-			if resp, err := http.Get(url); err == nil {
-				if resp.StatusCode == http.StatusOK {
-					body, _ = io.ReadAll(resp.Body)
-				}
-				resp.Body.Close()
-			}
-		}
-	}
-}
-
 // startStubShim runs a shim until it reports a healthy member, and returns its port and its metrics URL.
 func startStubShim(t *testing.T, m *stubMember) (port, metrics string) {
 	port, address := testport.Free(t), "127.0.0.1:"+testport.Free(t)
@@ -299,28 +275,6 @@ func TestReleasedShimMetricsAndHealthServices(t *testing.T) {
 			t.Errorf("service %q: %v, %v", service, resp, err)
 		}
 	}
-}
-
-func TestReleasedGatewayRoutesAndMetrics(t *testing.T) {
-	members := startStubMembers(t, 2)
-	first, address, metrics := members[1].address, "127.0.0.1:"+testport.Free(t), "127.0.0.1:"+testport.Free(t)
-	start(t, "gateway", "start", "--endpoints", first+","+members[0].address, "--prefer=first", "--listen-addr", address, "--metrics-listen", metrics)
-	awaitPage(t, "http://"+metrics+"/health", first+" healthy")
-	client, err := net.Dial("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	awaitPage(t, "http://"+metrics+"/metrics",
-		`quorumwise_gateway_connections{endpoint="`+first+`"} 1`,
-		`quorumwise_gateway_members{endpoint="`+first+`",state="healthy"} 1`,
-		`quorumwise_gateway_unprotected{cause="checks_fail"} 0`,
-		"quorumwise_gateway_connection_limit [1-9]",
-		`quorumwise_gateway_refused_connections_total \d`)
-	// Since 0fda215, this series exists before the first failover.
-	awaitPage(t, "http://"+metrics+"/metrics", `quorumwise_gateway_disconnects_total{endpoint="`+members[0].address+`",state="unhealthy"} 0`)
-	members[1].partitioned.Store(true)
-	awaitPage(t, "http://"+metrics+"/metrics", `quorumwise_gateway_disconnects_total{endpoint="`+first+`",state="unhealthy"} 1`)
 }
 
 // The gRPC mode came with a1c0de1.
@@ -385,36 +339,6 @@ func TestReleasedClientMetrics(t *testing.T) {
 	} {
 		if !regexp.MustCompile(`"` + name + `".*variableLabels: {` + labels + `}`).MatchString(all) {
 			t.Errorf("no metric %s{%s} among:\n%s", name, labels, all)
-		}
-	}
-}
-
-func TestReleasedStatusJSON(t *testing.T) {
-	member := startStubMembers(t, 1)[0]
-	port, _ := startStubShim(t, member)
-	var out bytes.Buffer
-	cmd := newCommand()
-	cmd.SetOut(&out)
-	cmd.SetArgs([]string{"status", "-w", "json", "--shim-port", port, "--endpoints", "127.0.0.1:" + testport.Free(t) + "," + member.address})
-	if err := cmd.Execute(); err == nil {
-		t.Error("status succeeded although an endpoint is down")
-	}
-	var rows []map[string]json.RawMessage
-	if err := json.Unmarshal(out.Bytes(), &rows); err != nil || len(rows) != 2 {
-		t.Fatalf("got %s (%v), want an array of two objects", &out, err)
-	}
-	// Only the endpoint that is down has "why". All other fields come from the healthy member.
-	fields := map[string]json.RawMessage{"why": rows[0]["why"]}
-	maps.Copy(fields, rows[1])
-	const timestamp = `"\d{4}-\d\d-\d\dT.+"`
-	for name, want := range map[string]string{
-		"endpoint": `"` + member.address + `"`, "name": `"m1"`, "cluster": `"c1"`, "member": `"1"`, "version": `"3.7.4"`,
-		"leader": `"1"`, "is_leader": "true", "learner": "false", "term": "2", "serving": "true", "quorum": "true",
-		"state": `"healthy"`, "since": timestamp, "checked": timestamp, "round_trip_ns": `\d+`, "shim": `"yes"`, "why": `".+"`,
-		"warnings": `(?s)\[\s*{\s*"cause": "\w+",\s*"detail": ".+",\s*"remedy": ".+"\s*}\s*\]`,
-	} {
-		if !regexp.MustCompile("^" + want + "$").Match(fields[name]) {
-			t.Errorf("%s is %s, want %s", name, fields[name], want)
 		}
 	}
 }

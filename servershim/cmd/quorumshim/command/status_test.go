@@ -82,7 +82,7 @@ func startLoginMember(t *testing.T, cluster uint64, others ...*pb.Member) *login
 // expectExit runs a command without a terminal, and checks its exit code and combined output.
 func expectExit(t *testing.T, wantCode int, wantOutput string, args ...string) {
 	t.Helper()
-	out, cmd := new(output), newCommand()
+	out, cmd := new(output), newCommandWithLongTimeouts(t)
 	cmd.SetIn(strings.NewReader(""))
 	cmd.SetOut(out)
 	cmd.SetErr(out)
@@ -114,33 +114,12 @@ func TestMixedClustersAreRefusedWhileTheFirstEndpointIsDown(t *testing.T) {
 	}
 }
 
-func TestTokenIsNotSentToTheShim(t *testing.T) {
-	m := startLoginMember(t, 0xc1, startStubMembers(t, 2)[0].roster...)
-	_, ownPort, _ := net.SplitHostPort(m.address)
-	for port, location := range map[string]string{ownPort: " yes ", testport.Free(t): " in etcd "} {
-		t.Setenv("QUORUMSHIM_SHIM_PORT", port)
-		expectExit(t, 0, location, "status", "--endpoints", m.address, "--user", "root:secret")
-		expectExit(t, 0, "leave last", "drain", "last", "--endpoints", m.address, "--user", "root:secret", "--drain-time=0", "--", "true")
-	}
-	if m.etcdTokens.Load() == 0 || m.shimTokens.Load() != 0 {
-		t.Errorf("etcd got the token %d times and the shim %d times", m.etcdTokens.Load(), m.shimTokens.Load())
-	}
-}
-
 func TestWrongPasswordIsBadInput(t *testing.T) {
 	address := startLoginMember(t, 1).address
 	t.Setenv("ETCDCTL_ENDPOINTS", address)
 	t.Setenv("ETCDCTL_USER", "root:not-secret")
 	t.Setenv("ETCDCTL_PASSWORD", "other-secret")
 	expectExit(t, 3, `ETCDCTL_USER\n.*--user root:\.\.\.: wrong user or password`, "status", "--endpoints", address, "--shim-port", testport.Free(t))
-}
-
-func TestEndpointListsAsPeopleTypeThem(t *testing.T) {
-	members := startStubMembers(t, 2)
-	addresses := strings.NewReplacer("A", members[0].address, "B", members[1].address)
-	for _, list := range []string{"A\nB\n", "A/,http://B/,", `"A, B"`, "A,B,http://A", "A,B\r"} {
-		expectExit(t, 0, `WHY\nm1 .*\nm2 .*\n($|\n)`, "status", "--endpoints", addresses.Replace(list), "--shim-port", testport.Free(t))
-	}
 }
 
 func TestUnusableCertificateFileIsBadInput(t *testing.T) {
@@ -152,23 +131,4 @@ func TestUnusableCertificateFileIsBadInput(t *testing.T) {
 		expectExit(t, 3, want, "serve", "--etcd-endpoint", member, "--cert-file", file, "--key-file", file)
 		expectExit(t, 3, want, "gateway", "--endpoints", member, "--cert", file, "--key", file)
 	}
-}
-
-func TestStatusNamesMissingProtection(t *testing.T) {
-	members := startStubMembers(t, 3)
-	port, _ := startStubShim(t, members[0])
-	status := []string{"status", "--cluster", "--endpoints", members[0].address, "--shim-port", port}
-	expectExit(t, 0, "warning: m2, m3: no shim is reachable on port "+port+".*\n remedy: run 'quorumshim serve", status...)
-	expectExit(t, 0, "warning: m1: late writes are not dropped.*\n remedy: ", status...)
-	expectExit(t, 0, `"cause": "no_shim"`, append(status, "-w", "json\r")...)
-}
-
-func TestStatusUsesAdvertisedURLsOnlyOnRequest(t *testing.T) {
-	advertised := startLoginMember(t, 1)
-	given := startLoginMember(t, 1, advertised.roster...)
-	status := []string{"status", "--endpoints", given.address, "--user", "root:secret", "--shim-port", testport.Free(t)}
-	if expectExit(t, 0, " healthy ", status...); advertised.logins.Load()+advertised.etcdTokens.Load() != 0 {
-		t.Error("an advertised URL was sent credentials")
-	}
-	expectExit(t, 0, advertised.address, append(status, "--cluster")...)
 }

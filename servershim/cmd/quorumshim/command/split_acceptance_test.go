@@ -1,3 +1,5 @@
+//go:build acceptance
+
 package command
 
 import (
@@ -6,6 +8,8 @@ import (
 
 	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
+
+// This test starts child processes.
 
 func TestForcedNewClusterIsOutvoted(t *testing.T) {
 	members := startStubMembers(t, 3)

@@ -1,3 +1,5 @@
+//go:build acceptance
+
 package command
 
 import (
@@ -11,6 +13,8 @@ import (
 
 	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
+
+// This test starts a child process with fewer capabilities.
 
 // The unit has NoNewPrivileges, so a capability of the program file is not granted. The shim has to say so while
 // the cluster is still healthy, and name a remedy that works there.

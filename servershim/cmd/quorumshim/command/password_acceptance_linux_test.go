@@ -1,3 +1,5 @@
+//go:build acceptance
+
 package command
 
 import (
@@ -11,6 +13,8 @@ import (
 
 	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
+
+// This test needs the kernel's pseudo-terminals.
 
 func openPseudoTerminal(t *testing.T) (keyboard, terminal *os.File) {
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
@@ -54,7 +58,7 @@ func TestPasswordPrompt(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			keyboard, terminal := openPseudoTerminal(t)
-			screen, cmd := new(output), newCommand()
+			screen, cmd := new(output), newCommandWithLongTimeouts(t)
 			cmd.SetIn(terminal)
 			cmd.SetOut(screen)
 			cmd.SetErr(screen)

@@ -1,3 +1,5 @@
+//go:build acceptance
+
 package command
 
 import (
@@ -17,6 +19,8 @@ import (
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/servershim"
 )
+
+// These tests need port 2378 on several loopback addresses, and their clients have one second to connect.
 
 // loopbackPair returns two addresses of this process alone, so that their port 2378 is free.
 func loopbackPair(t *testing.T) (first, second string) {
@@ -53,7 +57,7 @@ func checkLive(t *testing.T, conn *grpc.ClientConn) error {
 
 // tryDrain returns nil if the shim confirms a drain, which then ends.
 func tryDrain(t *testing.T, conn *grpc.ClientConn) error {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), eventTimeout)
 	defer cancel()
 	if err := healthsvc.HoldDrain(ctx, conn, cancel); err != nil || ctx.Err() == context.Canceled {
 		return err

@@ -1,3 +1,5 @@
+//go:build acceptance
+
 package command
 
 import (
@@ -8,6 +10,8 @@ import (
 
 	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
+
+// These tests start child processes, or need a quorum check to pass within its timeout of one second.
 
 func TestEtcdctlPasswordForTLSIsNeverSentInPlainText(t *testing.T) {
 	dir := t.TempDir()

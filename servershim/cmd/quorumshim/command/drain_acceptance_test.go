@@ -1,3 +1,5 @@
+//go:build acceptance
+
 package command
 
 import (
@@ -13,6 +15,8 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
 	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
+
+// This test starts a child process.
 
 func TestAFailedCommandTellsWhetherTheMemberIsBack(t *testing.T) {
 	var listeners []net.Listener
@@ -33,7 +37,7 @@ func TestAFailedCommandTellsWhetherTheMemberIsBack(t *testing.T) {
 		go srv.Serve(listeners[i])
 	}
 	log := new(output)
-	cmd := newCommand()
+	cmd := newCommandWithLongTimeouts(t)
 	cmd.SetArgs([]string{"drain", "2", "--endpoints", addresses[0], "--shim-port", testport.Free(t), "--", "sh", "-c", "exit 7"})
 	cmd.SetErr(log)
 	var failed *exec.ExitError
