@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/quorumwise/quorumwise/e2e/fakemember"
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/servershim/internal/connlimit"
 )
@@ -37,7 +37,7 @@ func (localConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv6loopbac
 func TestFullShimAnswersChecksAndDrains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		lis, health, registry := bufconn.Listen(1<<16), healthsvc.NewServer(), prometheus.NewRegistry()
+		lis, health, registry := fakemember.Listen(), healthsvc.NewServer(), prometheus.NewRegistry()
 		limited := limitConnections(connlimit.Limits{Connections: 1, Guests: 3}, slog.New(slog.NewTextHandler(&log, nil)), registry)
 		server := newServer(grpc.Creds(insecure.NewCredentials()))
 		healthpb.RegisterHealthServer(server, limitedHealth{health, limited})
@@ -68,7 +68,7 @@ func TestFullShimAnswersChecksAndDrains(t *testing.T) {
 		watch(dial(), healthsvc.Quorum, codes.ResourceExhausted)
 		watch(dial(), healthsvc.Drain, codes.OK)
 		for range 20 {
-			idle, err := lis.Dial()
+			idle, err := lis.DialContext(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}

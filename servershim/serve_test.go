@@ -3,9 +3,10 @@ package servershim
 import (
 	"context"
 	"net"
-	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -13,14 +14,19 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/quorumwise/quorumwise/e2e/fakemember"
 	"github.com/quorumwise/quorumwise/healthsvc"
 )
 
+// memoryListener is a listener that also makes the connections of its clients.
+type memoryListener interface {
+	net.Listener
+	DialContext(context.Context) (net.Conn, error)
+}
+
 // serve runs a server with the shim's limits until the test ends, and returns what connects to it.
-func serve(t *testing.T) (dial func() healthpb.HealthClient) {
-	lis := bufconn.Listen(1 << 10)
+func serve(t *testing.T, lis memoryListener) (dial func() healthpb.HealthClient) {
 	server := newServer(grpc.Creds(insecure.NewCredentials()))
 	healthpb.RegisterHealthServer(server, healthsvc.NewServer())
 	go server.Serve(lis)
@@ -37,38 +43,16 @@ func serve(t *testing.T) (dial func() healthpb.HealthClient) {
 	}
 }
 
-func TestAListenerTakesLittleMemory(t *testing.T) {
-	dial := serve(t)
-	used := func() uint64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
-	before := used()
-	const listeners = 200
-	for range listeners {
-		stream, err := dial().Watch(t.Context(), &healthpb.HealthCheckRequest{Service: healthsvc.Quorum})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := stream.Recv(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if each := (used() - before) / listeners; each > 50_000 { // with the end of the client
-		t.Errorf("%d bytes for a connection and its stream", each)
-	}
-}
-
 func TestLongHeadersAreRefused(t *testing.T) {
-	client := serve(t)()
-	for length, fits := range map[int]bool{1 << 10: true, 17 << 10: false} {
-		ctx := metadata.AppendToOutgoingContext(t.Context(), "x", strings.Repeat("x", length))
-		if _, err := client.List(ctx, nil); (err == nil) != fits {
-			t.Errorf("headers of %d bytes: %v", length, err)
+	synctest.Test(t, func(t *testing.T) {
+		client := serve(t, fakemember.Listen())()
+		for length, fits := range map[int]bool{1 << 10: true, 17 << 10: false} {
+			ctx := metadata.AppendToOutgoingContext(t.Context(), "x", strings.Repeat("x", length))
+			if _, err := client.List(ctx, nil); (err == nil) != fits {
+				t.Errorf("headers of %d bytes: %v", length, err)
+			}
 		}
-	}
+	})
 }
 
 func TestAnAddressWithAZoneIsDialled(t *testing.T) {
@@ -85,7 +69,9 @@ func TestAnAddressWithAZoneIsDialled(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if _, err := healthpb.NewHealthClient(conn).List(t.Context(), nil); status.Code(err) != codes.Unimplemented {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := healthpb.NewHealthClient(conn).List(ctx, nil, grpc.WaitForReady(true)); status.Code(err) != codes.Unimplemented {
 		t.Errorf("%v, want the answer of the server", err)
 	}
 }

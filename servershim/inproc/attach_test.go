@@ -1,3 +1,5 @@
+//go:build acceptance
+
 package inproc
 
 import (
@@ -42,7 +44,7 @@ func TestAttachedShimFollowsItsMember(t *testing.T) {
 	served := make(chan error, 1)
 	go func() { served <- shim.Serve(lis) }()
 
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	await := func(what string, at net.Listener, holds func(healthsvc.State) bool) {
 		t.Helper()

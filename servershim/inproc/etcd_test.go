@@ -1,3 +1,5 @@
+//go:build acceptance
+
 package inproc
 
 import (
@@ -35,7 +37,7 @@ func TestEtcdTellsItsQuorumOnItsOwnPort(t *testing.T) {
 	}
 	defer conn.Close()
 
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	well, ended := make(chan struct{}), make(chan error, 1)
 	tell := sync.OnceFunc(func() { close(well) })

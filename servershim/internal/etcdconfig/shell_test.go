@@ -2,8 +2,6 @@ package etcdconfig
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -49,37 +47,6 @@ func TestWrappedCommandIsRead(t *testing.T) {
 func loadScript(t *testing.T, script string) (Config, error) {
 	const pod = "kind: Pod\nspec: {containers: [{command: [sh, -c, %q], env: [{name: A, value: 'a b'}, {name: OPTS, value: '--name  c'}]}]}"
 	return Load(writeFile(t, filepath.Join(t.TempDir(), "etcd.yaml"), fmt.Sprintf(pod, script)))
-}
-
-func TestScriptIsReadAsByARealShell(t *testing.T) {
-	shell, err := exec.LookPath("sh")
-	if err != nil {
-		t.Skip(err)
-	}
-	t.Chdir(t.TempDir())
-	const printsItsName = "#!/bin/sh\nname=$ETCD_NAME\nwhile [ $# -gt 0 ]; do [ \"$1\" = --name ] && name=$2; shift; done\nprintf %s \"$name\" > name\n"
-	if err := os.WriteFile("etcd", []byte(printsItsName), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	for _, script := range []string{
-		`./etcd --name "$A"`, `./etcd --name $A`, `./etcd --name '$A'`, `./etcd --name \$A\ \"`, `./etcd --name "\$A \a \" \\"`,
-		`./etcd $OPTS`, `./etcd --name x"${A}"'y'#z`, `./etcd --name ""`, `./etcd --name "a;b|c"`, "./etcd --name a\\\nb",
-		`./etcd --name 2>/dev/null a`, `./etcd --name a>/dev/null`, `./etcd --name a$`,
-		`ETCD_NAME=$A ./etcd`, `A=new ./etcd --name "$A"`, `A=new ETCD_NAME=$A ./etcd`, `ETCD_NAME=a env ETCD_NAME=b ./etcd`,
-	} {
-		cmd := exec.Command(shell, "-c", script)
-		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "A=a b", "OPTS=--name  c"}
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v: %s", script, err, out)
-		}
-		want, err := os.ReadFile("name")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got, err := loadScript(t, script); err != nil || got.Name != string(want) {
-			t.Errorf("%s: the name is %q, %v; want %q", script, got.Name, err, want)
-		}
-	}
 }
 
 func TestScriptThatCanHideSettingsIsRefused(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/quorumwise/quorumwise/e2e/fakemember"
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/membership/endpoint"
@@ -25,7 +25,7 @@ type fakeShims struct {
 func (fakeShims) ShimsOf(e endpoint.Endpoint) []endpoint.Endpoint { return []endpoint.Endpoint{e} }
 
 func (f fakeShims) DialShim(e endpoint.Endpoint) (*grpc.ClientConn, error) {
-	lis := bufconn.Listen(1 << 16)
+	lis := fakemember.Listen()
 	if state, ok := f.states[e.Host]; ok {
 		server, health := grpc.NewServer(), healthsvc.NewServer()
 		health.Publish(state)

@@ -1,3 +1,5 @@
+//go:build acceptance
+
 package sockdiag
 
 import (
@@ -6,6 +8,8 @@ import (
 
 	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
+
+// This test needs the kernel's socket diagnostics, which a sandbox may lack.
 
 func TestConnectionsAreFoundByPort(t *testing.T) {
 	for _, host := range []string{"127.0.0.1", "::1"} {
