@@ -1,9 +1,10 @@
-// Command doccheck checks the Markdown files of a Go module: Go snippets must compile, and relative
-// links and their anchors must resolve. It is a module of its own to keep the Markdown parser out of
-// the product's dependencies.
+// Command doccheck checks the Markdown files of a Go module: Go snippets must compile, relative links and their
+// anchors must resolve, and each guarantee must cite a check. It is a module of its own to keep the Markdown parser out
+// of the product's dependencies.
 package main
 
 import (
+	"flag"
 	"fmt"
 	"log"
 	"os"
@@ -11,10 +12,26 @@ import (
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) != 2 {
-		log.Fatal("usage: doccheck MODULE-DIRECTORY")
+	printsCited := flag.Bool("cited", false, "only check the guarantees, and print the checks that they cite")
+	if flag.Parse(); flag.NArg() != 1 {
+		log.Fatal("usage: doccheck [-cited] MODULE-DIRECTORY")
 	}
-	root := os.Args[1]
+	root := flag.Arg(0)
+	cited, err := citedChecks(os.DirFS(root))
+	if err != nil {
+		log.Fatal(err)
+	}
+	if !*printsCited {
+		checkPages(root)
+		return
+	}
+	for _, c := range cited {
+		fmt.Println(c)
+	}
+}
+
+// checkPages ends the program if a link or snippet is broken.
+func checkPages(root string) {
 	files := os.DirFS(root)
 	pages, err := readPages(files)
 	if err != nil {

@@ -23,14 +23,24 @@ type page struct {
 	snippets []snippet
 }
 
-func readPages(files fs.FS) (pages []*page, err error) {
-	err = fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
+// walkSources visits every file but those that git, npm and a release have written.
+func walkSources(files fs.FS, visit func(name string) error) error {
+	return fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && (name == "bin" || entry.Name() == ".git" || entry.Name() == "node_modules"):
+		case !entry.IsDir():
+			return visit(name)
+		case name == "bin" || entry.Name() == ".git" || entry.Name() == "node_modules":
 			return fs.SkipDir
-		case path.Ext(name) != ".md":
+		}
+		return nil
+	})
+}
+
+func readPages(files fs.FS) (pages []*page, err error) {
+	err = walkSources(files, func(name string) error {
+		if path.Ext(name) != ".md" {
 			return nil
 		}
 		p, err := readPage(files, name)

@@ -11,11 +11,14 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yaml
 
+  nightly:
+    uses: ./.github/workflows/nightly.yaml
+
   vulnerabilities:
     uses: ./.github/workflows/vulnerabilities.yaml
 
   publish:
-    needs: [ci, vulnerabilities]
+    needs: [ci, nightly, vulnerabilities]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:

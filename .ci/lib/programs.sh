@@ -1,0 +1,16 @@
+# test_programs FLAG... provides python3-etcd3gw, and Patroni with PostgreSQL, and runs the tests in e2e/programs.
+test_programs() {
+	local python=/usr/bin/python3 root=$work/patroni package
+	"$python" -c 'import etcd3gw' 2>/dev/null || install_missing "the Python module etcd3gw" python3-etcd3gw
+	"$python" -c 'import click, dateutil, etcd, prettytable, psutil, psycopg2, yaml' 2>/dev/null ||
+		install_missing "a Python module that Patroni needs" python3-{click,dateutil,etcd,prettytable,psutil,psycopg2,yaml}
+	if [ ! -d "$root" ]; then
+		for package in patroni postgresql-15 postgresql-client-15; do
+			unpack_package "$package" patroni
+		done
+		chmod a+x "$work" # Under root, Patroni runs as nobody.
+	fi
+	"$root/usr/lib/postgresql/15/bin/postgres" --version 2>/dev/null ||
+		install_missing "a library that PostgreSQL needs" libicu72 libldap-2.5-0 libxml2
+	QUORUMWISE_PYTHON=$python QUORUMWISE_PATRONI=$root run_tests e2e/programs -test.v "$@"
+}

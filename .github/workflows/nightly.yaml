@@ -1,0 +1,16 @@
+name: nightly
+
+on:
+  schedule:
+  - cron: 23 2 * * *
+  workflow_dispatch:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  second-tier:
+    uses: ./.github/workflows/tier.yaml
+    with:
+      name: nightly
