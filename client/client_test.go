@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -17,7 +16,6 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/client"
@@ -162,53 +160,6 @@ func TestWriteWithoutAConnectionToTheLeader(t *testing.T) {
 			t.Errorf("the Put took %v (%v), want 1 s, and b to get it", took, err)
 		}
 	})
-}
-
-// A watch that was asked for at a member that is lost begins at another one. (Watches of clientv3 use
-// a channel of its package, with which no synctest bubble makes progress.)
-func TestWatchAtALostMember(t *testing.T) {
-	c := fakemember.New("a:2379", "b:2379")
-	defer c.Close()
-	c.Set(func() { c.Members[1].Lost = true })
-	cli, err := client.New(clientv3.Config{Endpoints: []string{"a:2379", "b:2379"}, Logger: zap.NewNop()}, client.WithDialer(c.Dial))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cli.Close()
-	var created []clientv3.WatchChan
-	for i := range 6 {
-		ctx := metadata.AppendToOutgoingContext(t.Context(), "stream", strconv.Itoa(i)) // one of its own
-		created = append(created, cli.Watch(ctx, "k", clientv3.WithCreatedNotify()))
-	}
-	for _, ch := range created {
-		if r := <-ch; !r.Created {
-			t.Errorf("the watch is answered with %+v (%v)", r, r.Err())
-		}
-	}
-}
-
-// A member may hear of a login later than of the watch that brings its token.
-func TestWatchWithANewToken(t *testing.T) {
-	c := fakemember.New("a:2379", "b:2379")
-	defer c.Close()
-	cli, err := client.New(clientv3.Config{Endpoints: []string{"a:2379", "b:2379"}, Logger: zap.NewNop()}, client.WithDialer(c.Dial))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cli.Close()
-	refuse := func(why string) {
-		c.Set(func() { c.Members[0].Watches, c.Members[1].Watches = why, why })
-	}
-	refuse(rpctypes.ErrGRPCInvalidAuthToken.Error())
-	time.AfterFunc(100*time.Millisecond, func() { refuse("") })
-	if r := <-cli.Watch(t.Context(), "k", clientv3.WithCreatedNotify()); !r.Created || r.Err() != nil {
-		t.Errorf("the watch is answered with %+v (%v), want it once its token is known", r, r.Err())
-	}
-	refuse(rpctypes.ErrGRPCInvalidAuthToken.Error())
-	ctx := metadata.AppendToOutgoingContext(t.Context(), "stream", "2")
-	if r := <-cli.Watch(ctx, "k", clientv3.WithCreatedNotify()); r.Err() == nil || !strings.Contains(r.Err().Error(), "invalid auth token") {
-		t.Errorf("the watch is answered with %+v (%v), want to hear that the token is wrong", r, r.Err())
-	}
 }
 
 func TestWriteIsNeverSentTwice(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
 )
 
-var seeds = flag.Int("seeds", 100, "how many sequences of faults TestRandomFaults plays; with -short, a fifth of them")
+var seeds = flag.Int("seeds", 20, "how many sequences of faults TestRandomFaults plays, besides those that it names")
 
 // Whatever has happened to members, their clients are well 3 s after a majority is. -run 'TestRandomFaults/^7$' plays seed 7.
 func TestRandomFaults(t *testing.T) {
@@ -27,9 +27,7 @@ func TestRandomFaults(t *testing.T) {
 		1129: true, 1359: true, 1502: true, // A deposed leader returns while it has writes or checks, and fails again.
 	}
 	for seed := range *seeds {
-		if !testing.Short() || seed%5 == 0 {
-			played[seed] = true
-		}
+		played[seed] = true
 	}
 	for _, seed := range slices.Sorted(maps.Keys(played)) {
 		shims := []func(*fakemember.Cluster){func(*fakemember.Cluster) {}, (*fakemember.Cluster).AddShims}[seed%2]

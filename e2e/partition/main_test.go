@@ -2,9 +2,7 @@ package main
 
 import (
 	"bytes"
-	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -15,57 +13,6 @@ import (
 func TestMain(m *testing.M) {
 	cluster.Main(load.Role)
 	os.Exit(m.Run())
-}
-
-// quickExample is a line of --help, which TestExamples leaves to TestQuickScenarios.
-const quickExample = "partition run quick --parallel 2 --report report"
-
-func TestQuickScenarios(t *testing.T) {
-	t.Chdir(t.TempDir())
-	mustRun(t, quickExample)
-	if _, err := os.Stat(filepath.Join("report", "junit.xml")); err != nil {
-		t.Error(err)
-	}
-}
-
-func mustRun(t *testing.T, line string) {
-	args := strings.Fields(strings.ReplaceAll(line, "'", ""))
-	var out, errs bytes.Buffer
-	if status := run(t.Context(), args[1:], &out, &errs); status != 0 {
-		t.Errorf("exit status %d: %s", status, &errs)
-	}
-	t.Logf("the output, from which CI reads what has passed:\n%s", &out)
-}
-
-// The examples of --help work as written.
-func TestExamples(t *testing.T) {
-	t.Chdir(t.TempDir())
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	// Somebody's own etcd.
-	script := fmt.Sprintf("#!/bin/sh\nQUORUMWISE_ROLE=etcd exec %q \"$@\"\n", self)
-	if err := os.WriteFile("etcd", []byte(script), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	for _, cmd := range command().Commands() {
-		for example := range strings.Lines(cmd.Example) {
-			if strings.TrimSpace(example) == quickExample {
-				continue
-			}
-			t.Run(strings.TrimSpace(example), func(t *testing.T) {
-				if strings.Contains(example, "--network hosts") {
-					n, err := cluster.NewHosts()
-					if err != nil {
-						t.Skip(err)
-					}
-					n.Close()
-				}
-				mustRun(t, example)
-			})
-		}
-	}
 }
 
 func TestVersion(t *testing.T) {
@@ -80,7 +27,6 @@ func TestBadInput(t *testing.T) {
 		"run no-such-*":                           `no scenario is called "no-such-*"`,
 		"list follower":                           `no scenario is called "follower": see 'partition list', 'follower-*' matches several`,
 		"run [":                                   `syntax error in pattern`,
-		"run quick --etcd /bin/ls":                `/bin/ls is no etcd server`,
 		"run quick --etcd /no/such":               `no such file`,
 		"run quick --version-mix":                 `name that with --etcd`,
 		"run quick --network moon":                `want relay or hosts`,

@@ -1,3 +1,5 @@
+//go:build acceptance
+
 package partitiontest_test
 
 import (
@@ -14,7 +16,8 @@ import (
 // Two instances of an application elect a primary. The primary must keep its role and keep working while an
 // etcd member is partitioned, and the standby must take over when the primary resigns.
 //
-// Copy this file into your own module to start from. With clientv3.New in place of client.New, it fails.
+// Copy this file into your own module to start from, and delete its build constraint, or go test will ignore it.
+// With clientv3.New in place of client.New, it fails.
 func TestElectionSurvivesPartition(t *testing.T) {
 	t.Parallel()
 	c := partitiontest.NewCluster(t)

@@ -1,3 +1,5 @@
+//go:build acceptance
+
 package partitiontest_test
 
 import (
@@ -12,6 +14,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/partitiontest"
 )
 
+// If you copy this file, delete its build constraint, or go test will ignore it.
 func TestIsolatedPrimaryStepsDown(t *testing.T) {
 	t.Parallel()
 	c := partitiontest.NewCluster(t)

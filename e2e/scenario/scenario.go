@@ -21,7 +21,7 @@ type Scenario struct {
 	Act   Act           //
 	For   time.Duration // how long it lasts, unless Act takes its own time
 	After time.Duration // how long to look on after the repair; 0: two seconds
-	Quick bool          // also played by go test
+	Quick bool          // played by "partition run quick"
 
 	Members int // 0: three
 	Shims   int // how many members have one; all: every one

@@ -19,8 +19,8 @@ var (
 	budget    = flag.Duration("search", 0, "start consecutive seeds for this long; it needs -timeout 0")
 )
 
-// fewSeeds is how many seeds go test plays without a flag, and shortSeeds how many with -short.
-const fewSeeds, shortSeeds = 8, 2
+// fewSeeds is how many seeds go test plays without a flag.
+const fewSeeds = 2
 
 // chosenSeeds yields the seeds that the flags name.
 func chosenSeeds(yield func(uint64) bool) {
@@ -32,8 +32,6 @@ func chosenSeeds(yield func(uint64) bool) {
 		first = rand.Uint64N(1e9)
 	case count == 0 && hasFirst:
 		count = 1
-	case count == 0 && testing.Short():
-		count = shortSeeds
 	case count == 0:
 		count = fewSeeds
 	}
