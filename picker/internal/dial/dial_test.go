@@ -76,9 +76,16 @@ func TestFallback(t *testing.T) {
 	}
 }
 
+// setProxy also clears the variables in lower case, which would take precedence.
+func setProxy(t *testing.T, proxy, exceptions string) {
+	t.Setenv("https_proxy", "") // This comes first, because Windows ignores the case.
+	t.Setenv("no_proxy", "")
+	t.Setenv("HTTPS_PROXY", proxy)
+	t.Setenv("NO_PROXY", exceptions)
+}
+
 func TestProxyExceptions(t *testing.T) {
-	t.Setenv("HTTPS_PROXY", "127.0.0.1:3128")
-	t.Setenv("NO_PROXY", ".near.test")
+	setProxy(t, "127.0.0.1:3128", ".near.test")
 	for address, want := range map[string]bool{"far.test:1": true, "a.near.test:1": false, "127.0.0.1:1": false, "unix:etcd.sock": false} {
 		if got := proxyFor(address) != nil; got != want {
 			t.Errorf("%s has a proxy: %t, want %t", address, got, want)
@@ -105,8 +112,7 @@ func tunnel(t *testing.T, answer string) (net.Conn, error) {
 		}
 		io.WriteString(conn, answer)
 	}()
-	t.Setenv("HTTPS_PROXY", "http://me:secret@"+listener.Addr().String())
-	t.Setenv("NO_PROXY", "other.test")
+	setProxy(t, "http://me:secret@"+listener.Addr().String(), "other.test")
 	return proxyFor("etcd.test:2379").connect(t.Context(), "etcd.test:2379")
 }
 
