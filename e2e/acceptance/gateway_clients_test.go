@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
 var foreignGatewayFlags = flag.String("gateway-flags", "--grpc", "flags of the gateway in TestForeignClients; without --grpc they show what the relay costs")
@@ -31,12 +32,12 @@ const (
 // a client that is missing fails the test.
 var foreignClients = map[string]func(*testing.T) *exec.Cmd{
 	"npm": func(t *testing.T) *exec.Cmd {
-		cmd := exec.Command("node", "testdata/workload.js")
+		cmd := exec.Command("node", "../load/others.js")
 		cmd.Env = append(cmd.Environ(), "NODE_PATH="+foreignSetting(t, "QUORUMWISE_NODE_MODULES"))
 		return cmd
 	},
 	"python": func(t *testing.T) *exec.Cmd {
-		return exec.Command(foreignSetting(t, "QUORUMWISE_PYTHON"), "testdata/workload.py")
+		return exec.Command(foreignSetting(t, "QUORUMWISE_PYTHON"), "../load/others.py", "python3-etcd3")
 	},
 }
 
@@ -48,22 +49,12 @@ func foreignSetting(t *testing.T, variable string) string {
 	return value
 }
 
-// foreignReport is a line that a workload prints: the Unix time in milliseconds, a kind, and a detail.
-//
-//	put, get, renewed   A call has succeeded. Each put writes the key "busy".
-//	busy, quiet         The watch of that prefix has delivered an event. The detail is the key's version.
-//	failed              A call has failed, or a watch or the lease of the key "leased" is lost.
-type foreignReport struct {
-	at     time.Time
-	detail string
-}
-
-// foreignRun is a workload behind a gateway.
+// foreignRun is a workload behind a gateway. It is the writer that ../load/others.go describes.
 type foreignRun struct {
 	*testing.T
 	cluster  *cluster.Cluster
 	gateway  *gatewayRun
-	workload *cluster.Process
+	workload *load.App
 	quiet    int // How often the test has written the key "quiet".
 }
 
@@ -94,42 +85,37 @@ func TestForeignClientsLoseNothingBehindTheGateway(t *testing.T) {
 
 func startForeignRun(t *testing.T, cmd *exec.Cmd, cfg cluster.Config) *foreignRun {
 	c := start(t, cfg)
-	r := &foreignRun{T: t, cluster: c, gateway: gatewayStart(t, c, c.Endpoints(), strings.Fields(*foreignGatewayFlags)...)}
+	r := &foreignRun{T: t, cluster: c, workload: new(load.App), gateway: gatewayStart(t, c, c.Endpoints(), strings.Fields(*foreignGatewayFlags)...)}
 	r.gateway.awaitHealthy()
-	cmd.Args = append(cmd.Args, r.gateway.address, strconv.Itoa(int(foreignLeaseTTL.Seconds())))
-	cmd.Env = append(cmd.Environ(), "no_grpc_proxy=127.0.0.1") // Both clients would send loopback traffic to a proxy.
-	var err error
-	r.workload, err = cluster.Spawn(cmd, filepath.Join(t.TempDir(), "log"))
+	cmd.Args = append(cmd.Args, r.gateway.address)
+	cmd.Env = append(cmd.Environ(), "WRITER_LEASE_TTL="+strconv.Itoa(int(foreignLeaseTTL.Seconds())),
+		"no_grpc_proxy=127.0.0.1") // Both clients would send loopback traffic to a proxy.
+	cmd.Stdout = r.workload
+	_, err := cmd.StdinPipe() // The workload runs while this is open.
 	must(t, err)
-	t.Cleanup(r.workload.Kill)
+	r.workload.Process, err = cluster.Spawn(cmd, filepath.Join(t.TempDir(), "log"))
+	must(t, err)
+	t.Cleanup(r.workload.Process.Kill)
 	eventually(t, setupTimeout, "the workload runs", func() bool { return r.allReportedSince(time.Time{}) })
 	r.moveLeaderAwayFromStreams()
 	time.Sleep(time.Second) // Nobody is ejected just after an election.
 	return r
 }
 
-// reports returns those of one kind, and ends the test if the workload has exited.
-func (r *foreignRun) reports(kind string) (reports []foreignReport) {
+// reports returns the successful calls or the events of a worker, and ends the test if the workload has exited.
+func (r *foreignRun) reports(worker string) []load.Record {
 	select {
 	case <-r.workload.Done:
 		output := r.workload.Output()
 		r.Fatalf("the workload has exited:\n%s", output[max(0, len(output)-2000):])
 	default:
 	}
-	for line := range strings.Lines(r.workload.Output()) {
-		line, complete := strings.CutSuffix(line, "\n")
-		if fields := strings.SplitN(line, " ", 3); complete && len(fields) == 3 && fields[1] == kind {
-			milliseconds, err := strconv.ParseInt(fields[0], 10, 64)
-			must(r, err)
-			reports = append(reports, foreignReport{time.UnixMilli(milliseconds), fields[2]})
-		}
-	}
-	return reports
+	return slices.DeleteFunc(r.workload.Records(), func(record load.Record) bool { return record.Worker != worker || record.Err != "" })
 }
 
 func (r *foreignRun) allReportedSince(since time.Time) bool {
-	for _, kind := range []string{"put", "get", "busy", "renewed"} {
-		if reports := r.reports(kind); len(reports) == 0 || !reports[len(reports)-1].at.After(since) {
+	for _, worker := range []string{"put", "get", "busy", "lease"} {
+		if reports := r.reports(worker); len(reports) == 0 || !reports[len(reports)-1].End.After(since) {
 			return false
 		}
 	}
@@ -174,9 +160,9 @@ func (r *foreignRun) followers() []*cluster.Member {
 }
 
 func (r *foreignRun) writeQuiet() {
-	_, err := leaderOf(r, r.cluster).Client().Put(harnessContext(r.T, setupTimeout), "quiet", "")
-	must(r, err)
 	r.quiet++
+	_, err := leaderOf(r, r.cluster).Client().Put(harnessContext(r.T, setupTimeout), "quiet", strconv.Itoa(r.quiet))
+	must(r, err)
 }
 
 // stall compacts first, so that no other member can resume the quiet watch from the revision that the client knows.
@@ -231,8 +217,9 @@ func (r *foreignRun) verify(began time.Time) {
 	if !r.allReportedSince(ended) {
 		r.Error("the calls, the busy watch or the renewals have not resumed")
 	}
-	if failures := r.reports("failed"); len(failures) > 0 {
-		r.Errorf("%d failures, from %q to %q", len(failures), failures[0].detail, failures[len(failures)-1].detail)
+	if failed := slices.DeleteFunc(r.workload.Records(), func(record load.Record) bool { return record.Err == "" }); len(failed) > 0 {
+		first, last := failed[0], failed[len(failed)-1]
+		r.Errorf("%d failures, from %s: %q to %s: %q", len(failed), first.Worker, first.Err, last.Worker, last.Err)
 	}
 	r.verifyEvents()
 	leased, err := leaderOf(r, r.cluster).Client().Get(harnessContext(r.T, setupTimeout), "leased")
@@ -240,9 +227,9 @@ func (r *foreignRun) verify(began time.Time) {
 	if leased.Count != 1 {
 		r.Error("the lease has expired")
 	}
-	for _, kind := range []string{"put", "get", "busy"} {
-		silence := longestSilence(r.reports(kind), began, ended).Round(time.Millisecond)
-		r.Logf("longest silence of %s: %v", kind, silence)
+	for _, worker := range []string{"put", "get", "busy"} {
+		silence := longestSilence(r.reports(worker), began, ended).Round(time.Millisecond)
+		r.Logf("longest silence of %s: %v", worker, silence)
 		if silence >= foreignMaxSilence {
 			r.Errorf("want under %v", foreignMaxSilence)
 		}
@@ -250,10 +237,10 @@ func (r *foreignRun) verify(began time.Time) {
 }
 
 func (r *foreignRun) verifyEvents() {
-	for _, kind := range []string{"busy", "quiet"} {
-		for i, event := range r.reports(kind) {
-			if event.detail != strconv.Itoa(i+1) {
-				r.Errorf("event %d of the %s watch has version %s", i+1, kind, event.detail)
+	for _, worker := range []string{"busy", "quiet"} {
+		for i, event := range r.reports(worker) {
+			if event.Value != strconv.Itoa(i+1) {
+				r.Errorf("event %d of the %s watch has the value %q", i+1, worker, event.Value)
 				break
 			}
 		}
@@ -268,10 +255,10 @@ func (r *foreignRun) verifyEvents() {
 }
 
 // longestSilence returns the longest interval without a report that overlaps the given period.
-func longestSilence(reports []foreignReport, from, to time.Time) (longest time.Duration) {
-	for _, report := range append(reports, foreignReport{at: time.Now()}) {
-		if report.at.After(from) && from.Before(to) {
-			longest, from = max(longest, report.at.Sub(from)), report.at
+func longestSilence(reports []load.Record, from, to time.Time) (longest time.Duration) {
+	for _, report := range append(reports, load.Record{End: time.Now()}) {
+		if report.End.After(from) && from.Before(to) {
+			longest, from = max(longest, report.End.Sub(from)), report.End
 		}
 	}
 	return longest

@@ -8,6 +8,18 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
+// The scripts print a [Record] per line until their standard input ends. They start one of two sets of workers.
+//
+// The readers are for scenarios. Three clients read, and eight watch [BeatPrefix]. Clients choose a member by chance,
+// so with that many some watch is at the member that is lost.
+//
+// The writer is for the acceptance tests, which select it with the variable WRITER_LEASE_TTL, in seconds. It is one
+// client with the library's default settings, and has these workers:
+//
+//	put, get      write 1, 2, 3 and so on to the key "busy", and read it
+//	busy, quiet   watch that prefix
+//	lease         renews the lease of the key "leased"
+
 //go:embed others.js
 var javascript string
 

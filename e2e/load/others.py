@@ -1,5 +1,5 @@
-# An application like the one in Go, but it only watches and reads.
-import http.client, json, subprocess, sys, threading, time
+# The workload for python3-etcd3, JSON over HTTP and etcdctl. others.go describes it.
+import http.client, itertools, json, os, subprocess, sys, threading, time
 from base64 import b64decode, b64encode
 from datetime import datetime, timezone
 
@@ -14,17 +14,16 @@ def record(worker, what, begin=None, **more):
 
 
 class Python:
-    def __init__(self, i):
+    def __init__(self, i, timeout=5):
         import etcd3
         host, port = endpoints[i % len(endpoints)].split(":")
-        self.etcd = etcd3.client(host, int(port), timeout=5)
+        self.etcd = etcd3.client(host, int(port), timeout=timeout)
 
     def get(self):
         self.etcd.get("/")
 
-    def watch(self, since):
-        for e in self.etcd.watch_prefix("/beat/", start_revision=since)[0]:
-            yield e.mod_revision, e.key, e.value
+    def watch(self, since, prefix="/beat/"):  # The watch exists when this returns.
+        return ((e.mod_revision, e.key, e.value) for e in self.etcd.watch_prefix(prefix, start_revision=since)[0])
 
 
 def events(answer):
@@ -66,34 +65,83 @@ class Etcdctl:
 kind = {"python3-etcd3": Python, "JSON over HTTP": HTTP, "etcdctl": Etcdctl}[client]
 
 
-def get(i):
-    c = None
+def spawn(function, *args):
+    threading.Thread(target=function, args=args, daemon=True).start()
+
+
+def repeat(worker, what, call, pause):
     while True:
         begin, more = now(), {}
         try:
-            c = c or kind(i)
-            c.get()
+            call()
         except Exception as e:
-            c, more = None, {"err": repr(e)}
-        record(f"get {i}", "get", begin, **more)
-        time.sleep(1 if client == "etcdctl" else 0.3)  # that is a process each time
+            more = {"err": repr(e)}
+        record(worker, what, begin, **more)
+        time.sleep(pause)
 
 
-def watch(i):
+def follow(worker, watch):
+    """Records the events of a watch until it ends. Returns the revision after the last one, or None."""
+    since = None
+    try:
+        for rev, key, value in watch:
+            since = rev + 1
+            record(worker, "event", key=key.decode(), v=value.decode(), rev=rev)
+    except Exception as e:
+        record(worker, "event", err=repr(e))
+    return since
+
+
+def keep_reading(i):
+    working = None
+
+    def get():
+        nonlocal working
+        c, working = working or kind(i), None  # A failure discards the client.
+        c.get()
+        working = c
+
+    repeat(f"get {i}", "get", get, 1 if client == "etcdctl" else 0.3)  # that is a process each time
+
+
+def keep_watching(i):
+    def watch(since):  # As a generator, it leaves a failure to connect to follow.
+        yield from kind(i).watch(since)
+
     since = None
     while True:
-        try:
-            for rev, key, value in kind(i).watch(since):
-                since = rev + 1
-                record(f"watch {i}", "event", key=key.decode(), v=value.decode(), rev=rev)
-        except Exception as e:
-            record(f"watch {i}", "event", err=repr(e))
+        since = follow(f"watch {i}", watch(since)) or since
         time.sleep(0.1)
 
 
-for i in range(3):
-    threading.Thread(target=get, args=(i,), daemon=True).start()
-for i in range(8):  # clients choose a member by chance: some watch is at the one that is lost
-    threading.Thread(target=watch, args=(i,), daemon=True).start()
+def renew(lease):
+    """Renews once. python3-etcd3 opens a stream for each renewal, half-closes it, and reads to its end."""
+    ttls = [response.TTL for response in lease.refresh()]
+    if len(ttls) != 1 or ttls[0] <= 0:
+        raise RuntimeError(f"the renewal was answered with the TTLs {ttls}")
+
+
+def start_readers():
+    for i in range(3):
+        spawn(keep_reading, i)
+    for i in range(8):
+        spawn(keep_watching, i)
+
+
+def start_writer(lease_ttl):
+    c, puts = Python(0, timeout=None), itertools.count(1)
+    for prefix in "busy", "quiet":
+        spawn(follow, prefix, c.watch(None, prefix))
+    lease = c.etcd.lease(lease_ttl)
+    c.etcd.put("leased", "", lease=lease)
+    spawn(repeat, "lease", "renewed", lambda: renew(lease), lease_ttl / 3)
+    spawn(repeat, "put", "put", lambda: c.etcd.put("busy", str(next(puts))), 0.02)
+    spawn(repeat, "get", "get", lambda: c.etcd.get("busy"), 0.02)
+
+
+if "WRITER_LEASE_TTL" in os.environ:
+    start_writer(int(os.environ["WRITER_LEASE_TTL"]))
+else:
+    start_readers()
 sys.stdin.read()
 record("client", "closed")
