@@ -138,9 +138,7 @@ func TestAgedWatchesOfTwoUsersKeepTheirOwnPermissions(t *testing.T) {
 			t.Errorf("the revoked watch got %v (%v), want it to be denied", r.Events, r.Err())
 		}
 		for events, revision := range revisions {
-			if r := w.nextNews(events); len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
-				t.Errorf("a permitted watch got %v (%v), want the event of revision %d", r.Events, r.Err(), revision)
-			}
+			w.expectEvent(events, revision)
 		}
 	})
 }

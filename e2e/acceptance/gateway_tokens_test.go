@@ -33,10 +33,7 @@ func agedWatchLeavesACutOffFollower(t *testing.T, c *cluster.Cluster, beforeTheC
 
 	w.partition()
 	cut := time.Now()
-	revision := w.put("quiet", "after")
-	if r := w.nextNews(w.events); len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
-		t.Fatalf("got %v (%v), want the event of revision %d", r.Events, r.Err(), revision)
-	}
+	w.expectEvent(w.events, w.put("quiet", "after"))
 	silence := time.Since(cut)
 	if t.Logf("the watch was silent for %v", silence); silence >= limit {
 		t.Errorf("want less than %v", limit)

@@ -6,15 +6,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
@@ -48,18 +43,10 @@ func TestTokenInUseBehindTheGatewayOutlivesALeaderChange(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const ttl = 25
 		c := startWithTokenTTL(t, 3, ttl)
-		g := gatewayStart(t, c, c.Endpoints(), "--grpc")
-		g.awaitHealthy()
-		conn, err := grpc.NewClient(strings.TrimPrefix(g.address, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials()))
-		must(t, err)
-		defer conn.Close()
-		login, err := pb.NewAuthClient(conn).Authenticate(t.Context(), &pb.AuthenticateRequest{Name: cluster.AppUser, Password: cluster.AppPassword})
-		must(t, err)
-		ctx := metadata.AppendToOutgoingContext(t.Context(), "token", login.GetToken())
+		client := logInOnce(t, rawDial(t, grpcGatewayStart(t, c).address, nil), headerToken, cluster.AppUser, cluster.AppPassword)
 		writeFor := func(seconds int) {
 			for range seconds {
-				_, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("k")})
-				must(t, err)
+				must(t, client.put("k"))
 				time.Sleep(time.Second)
 			}
 		}
@@ -73,11 +60,7 @@ func TestTokenInUseBehindTheGatewayOutlivesALeaderChange(t *testing.T) {
 func TestWatchWithAnExpiredTokenBehindTheGatewayLeavesACrashedMemberAtOnce(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := startWithTokenTTL(t, 3, 3)
-		g := gatewayStart(t, c, c.Endpoints(), "--grpc")
-		g.awaitHealthy()
-		cfg := c.ClientConfig()
-		cfg.Endpoints = []string{g.address}
-		events := newOfficialClient(t, cfg).Watch(t.Context(), "quiet", clientv3.WithCreatedNotify())
+		events := newOfficialClient(t, gatewayClientConfig(t, c)).Watch(t.Context(), "quiet", clientv3.WithCreatedNotify())
 		serving := (<-events).Header.GetMemberId()
 		members := c.Members()
 		i := slices.IndexFunc(members, func(m *cluster.Member) bool { return m.ID() == serving })
