@@ -24,7 +24,7 @@ var (
 	plainMemberList = prober.Warning{
 		Cause:  causeMemberList,
 		Detail: "a client has listed the members, and bypasses the gateway if it follows their URLs",
-		Remedy: "give --advertise-client-url",
+		Remedy: "give --advertise-client-url, and then restart the clients that follow the member list",
 	}
 	relayedToBalancer = prober.Warning{
 		Cause:  discovery.CauseMembersUnreachable,
