@@ -50,7 +50,7 @@ var exceptions = []exception{
 	{name: "the gateway restarts", manual: "The gateway restarts", applies: trial.followsGatewayRestart, evenIfRepeated: true},
 	{name: "the gateway waits for a member", manual: "No reachable member has a quorum", applies: trial.waitedForAnyMember},
 	{name: "the gateway looks for a member that knows the token", manual: "The leader has restarted and forgotten your token", applies: trial.waitedForTokenSearch},
-	{name: "the gateway tries an expired JWT at each member", manual: "A client's token has expired", applies: trial.waitedForExpiredJWT, evenIfRepeated: true},
+	{name: "the gateway tries an invalid token at each member", manual: "A client's token has expired", applies: trial.waitedForEachRefusal, evenIfRepeated: true},
 	{name: "a NAT forgets the gateway's connections", manual: "A NAT or firewall forgets the gateway's connections", applies: trial.wouldHaveDialedAgain, evenIfRepeated: true},
 	{name: "the gateway hands a stream over", manual: "The gateway ends a watch stream", applies: trial.isFinalProgress},
 	{name: "the gateway reopens a stream for a refused watch", manual: "A watch of clientv3 has lost its permission", applies: trial.waitedForReopenedStream},
@@ -271,15 +271,36 @@ func (t trial) followsExpiredJWT(l loss.Loss) bool {
 	return t.Plan.JWT && l.End.Sub(t.play.Began) >= draw.TokenTTL-granularity
 }
 
-// waitedForExpiredJWT applies only where a round trip to each other member takes a second. It covers the waits that
-// span the expiry, and a short lease that expires before its client has logged in.
-func (t trial) waitedForExpiredJWT(l loss.Loss) bool {
-	isSlow := t.Plan.Entry == draw.GRPCGateway && time.Duration(t.Plan.Members-1)*t.Plan.RTT >= time.Second
-	if !isSlow || !t.followsExpiredJWT(l) {
+// waitedForEachRefusal applies only where a round trip to each other member takes a second. It covers the waits that
+// span the expiry of a JWT, a short lease that expires before its client has logged in, and a stub that keeps trying
+// its invalid token.
+func (t trial) waitedForEachRefusal(l loss.Loss) bool {
+	if isSlow := t.Plan.Entry == draw.GRPCGateway && time.Duration(t.Plan.Members-1)*t.Plan.RTT >= time.Second; !isSlow {
 		return false
 	}
-	atExpiry := l.Begin.Sub(t.play.Began) <= draw.TokenTTL+2*load.LeaseTTL
-	return atExpiry && (l.Is(loss.Time) || showsLostLease(l) && t.Plan.App.TTL <= load.LeaseTTL)
+	const aftermath = 2 * load.LeaseTTL
+	atExpiry := t.followsExpiredJWT(l) && l.Begin.Sub(t.play.Began) <= draw.TokenTTL+aftermath
+	// An outdated JWT has an error of its own, which no other member is asked to confirm.
+	atReset := !t.Plan.JWT && t.during(l, ofKind(draw.PasswordReset), aftermath)
+	if !l.Is(loss.Time) {
+		return (atExpiry || atReset) && showsLostLease(l) && t.Plan.App.TTL <= load.LeaseTTL
+	}
+	isUnknown := func(refused loss.Loss) bool { return says(refused, rpctypes.ErrInvalidAuthToken) }
+	isInvalid := t.followsExpiredJWT(l) || t.during(l, ofKind(draw.PasswordReset), forever)
+	return atExpiry || isInvalid && habit.IsOnStub(l.Worker) && t.keptFailing(l, isUnknown)
+}
+
+// keptFailing reports whether the worker of a wait had a matching loss in it, with no more than the time of one attempt
+// left. So a worker that hangs after such a loss does not count. Its rests do not count as time.
+func (t trial) keptFailing(wait loss.Loss, matches func(loss.Loss) bool) bool {
+	app := t.play.Apps[t.loser]
+	for _, l := range slices.Backward(loss.All(app, t.play)) {
+		if l.Worker == wait.Worker && l.End.After(wait.Begin) && !l.End.After(wait.End) {
+			left := wait.End.Sub(l.End) - restedIn(app, habit.Period{From: l.End, To: wait.End})
+			return matches(l) && left <= Patience+tripsOfMutex*t.Plan.RTT
+		}
+	}
+	return false
 }
 
 func (t trial) isLoginRace(l loss.Loss) bool {
@@ -346,7 +367,11 @@ func (t trial) isWatchWithoutLogin(l loss.Loss) bool {
 }
 
 // isLockOnStaleStream applies behind a gateway, where both applications are clientv3 and chance decides which has to wait.
+// It also covers the wait of a worker that finds the mutex taken, and is refused, again and again.
 func (t trial) isLockOnStaleStream(l loss.Loss) bool {
+	if l.Is(loss.Time) {
+		return isOf(l, habit.Mutex) && t.keptFailing(l, t.isLockOnStaleStream)
+	}
 	// A refused watch has the whole status as its text, and a refused call only the message.
 	isRefusedWatch := l.Is(loss.Locks) && isOf(l, habit.Mutex) && says(l, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision)
 	return isRefusedWatch && t.hasGateway() && t.Plan.OutlivesTokens()

@@ -78,6 +78,9 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	earlierRare := of(habit.Rare, failure(load.Put, -1, 0, context.DeadlineExceeded))
 	inFlight := failure(load.Put, 0, 2, io.EOF)
 	refusedConnection := load.Record{What: load.Disconnected, Begin: at(2), End: at(2)}
+	unknownToken := of(habit.StubWatch, failure(load.Event, 2, 2, rpctypes.ErrInvalidAuthToken))
+	staleStream := of(habit.Mutex, failure(load.Locked, 1, 2, rpctypes.ErrGRPCInvalidAuthToken))
+	rest := load.Record{Worker: "client", What: habit.Rested, Begin: at(2), End: at(20)}
 	declared := situationOf(Facts{}, loss.Locks, broken)
 	declared.Declared = []judge.Loss{judge.FailedWrites, judge.LostTime}
 	lockRPCs := []change{byRPC(habit.LockRPC, load.Locked), byRPC(habit.Campaign, load.Locked), byRPC(habit.LockRPC, load.Unlocked), byRPC(habit.Campaign, load.Unlocked)}
@@ -136,8 +139,15 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			muchLater, given(seed(gateway, draw.GatewayRestart, distant, longTTL)), given(seed(gateway, draw.GatewayRestart))}},
 		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart, longTTL), loss.Writes, failure(load.Renewed, 20, 20, io.EOF)), []change{
 			between(30, 30), given(seed(gateway, draw.GatewayRestart))}},
-		{"the gateway tries an expired JWT at each member", situationOf(seed(gateway, draw.Stall, jwt, distant), loss.Leases, failure(load.Lost, 302, 302, io.EOF)), []change{
+		{"the gateway tries an invalid token at each member", situationOf(seed(gateway, draw.Stall, jwt, distant), loss.Leases, failure(load.Lost, 302, 302, io.EOF)), []change{
 			muchLater, between(320, 320), being(loss.Reads), given(seed(gateway, draw.Stall, jwt)), given(seed(gateway, draw.Stall, jwt, distant, longTTL))}},
+		{"the gateway tries an invalid token at each member", situationOf(seed(gateway, draw.PasswordReset, passwords, distant), loss.Leases, broken), []change{
+			muchLater, being(loss.Reads), given(seed(gateway, draw.PasswordReset, passwords)), given(seed(gateway, draw.PasswordReset, jwt, distant)),
+			given(seed(library, draw.PasswordReset, passwords, distant)), given(seed(gateway, draw.PasswordReset, passwords, distant, longTTL))}},
+		{"the gateway tries an invalid token at each member", situationOf(seed(gateway, draw.PasswordReset, passwords, distant), loss.Time, wait(habit.StubWatch), unknownToken), []change{
+			between(1, 20), byWorker(habit.StubGet), beside(), beside(unknownToken, of(habit.StubWatch, failure(load.Event, 3, 3, io.EOF))),
+			func(s *situation) { byWorker(habit.Watch)(s); beside(of(habit.Watch, unknownToken))(s) },
+			given(seed(gateway, draw.PasswordReset, passwords)), given(seed(gateway, draw.Stall, passwords, distant))}},
 		{"a client of the gateway cannot log in again", situationOf(seed(gateway, draw.Stall, jwt), loss.Watches, of(habit.StubWatch, failure(load.Event, 320, 320, rpctypes.ErrInvalidAuthToken))), []change{
 			muchLater, given(seed(gateway, draw.Stall, passwords))}},
 		{"a NAT forgets the gateway's connections", situationOf(seed(gateway, draw.NATForgets, stubsOn(wire.HTTP11)), loss.Reads, of(habit.StubGet, givenUp)), []change{
@@ -156,6 +166,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			byWorker(habit.Watch), saying(io.EOF), given(seed(gateway, draw.RestartAndLead, passwords))}},
 		{"clientv3 waits for a mutex with an old token", situationOf(seed(gateway, draw.PasswordReset, passwords), loss.Locks, of(habit.Mutex, call(rpctypes.ErrGRPCInvalidAuthToken))), []change{
 			saying(rpctypes.ErrInvalidAuthToken), given(seed(library, draw.PasswordReset, passwords))}},
+		{"clientv3 waits for a mutex with an old token", situationOf(seed(gateway, draw.PasswordReset, passwords), loss.Time, of(habit.Mutex, load.Record{Begin: at(1), End: at(21)}), staleStream, rest), []change{
+			between(1, 23), between(3, 21), beside(staleStream), beside(of(habit.Mutex, broken), rest), byWorker(habit.Put), given(seed(library, draw.PasswordReset, passwords))}},
 		{"clientv3 hides an error from a slow reader", situationOf(seed(gateway, draw.Stall), loss.Watches, of(habit.SlowReader, call(errors.New(habit.ClosedSilently)))), []change{
 			saying(io.EOF), given(seed(library, draw.Stall))}},
 		{"the scenario declares it", declared, []change{being(loss.Reads), being(loss.Time)}},

@@ -115,3 +115,13 @@ func overlapsOutage(l loss.Loss, p load.Play) bool {
 		return habit.Period{From: outage[0], To: outage[1]}.Overlaps(l.Begin, l.End)
 	})
 }
+
+// restedIn is how much of a period the application was told to make no call.
+func restedIn(app []load.Record, p habit.Period) (sum time.Duration) {
+	for _, r := range app {
+		if r.What == habit.Rested {
+			sum += habit.Period{From: r.Begin, To: r.End}.Within(p).Length()
+		}
+	}
+	return sum
+}
