@@ -46,6 +46,7 @@ var exceptions = []exception{
 
 	{name: "the deadline has no room for a login", manual: "The leader has restarted and forgotten your token", applies: trial.hadNoTimeToLogIn},
 	{name: "a member does not know a new token yet", manual: "If a watch follows its login at once", applies: trial.isLoginRace, eitherClient: true},
+	{name: "clientv3 logs in for a watch during an election", manual: "If clientv3 logs in to resume its watches", applies: trial.isLoginInElection, eitherClient: true},
 
 	{name: "the gateway restarts", manual: "The gateway restarts", applies: trial.followsGatewayRestart, evenIfRepeated: true},
 	{name: "the gateway waits for a member", manual: "No reachable member has a quorum", applies: trial.waitedForAnyMember},
@@ -306,6 +307,13 @@ func (t trial) keptFailing(wait loss.Loss, matches func(loss.Loss) bool) bool {
 func (t trial) isLoginRace(l loss.Loss) bool {
 	opensWatch := l.Is(loss.Watches, loss.QuietWatches, loss.Locks)
 	return opensWatch && l.End.Before(t.play.Fault) && says(l, rpctypes.ErrInvalidAuthToken)
+}
+
+// isLoginInElection applies behind the relay, because the library and the gRPC mode repeat such a login. etcd never
+// gives this error to a watch stream itself.
+func (t trial) isLoginInElection(l loss.Loss) bool {
+	endsWatch := l.Is(loss.Watches, loss.QuietWatches) && says(l, rpctypes.ErrLeaderChanged)
+	return endsWatch && t.Relay && t.Plan.Auth && t.during(l, hitLeader, electionTime)
 }
 
 // followsGatewayRestart covers what was under way before the client could be back. clientv3 resumes its watches.

@@ -133,6 +133,9 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			between(1, 3), saying(io.EOF), given(seed(library, draw.Restart, jwt, distant))}},
 		{"a member does not know a new token yet", situationOf(seed(library, draw.Stall), loss.Watches, failure(load.Event, -1, -1, rpctypes.ErrInvalidAuthToken)), []change{
 			between(1, 1), being(loss.Writes), saying(io.EOF)}},
+		{"clientv3 logs in for a watch during an election", situationOf(seed(relay, draw.Restart, atLeader, passwords), loss.Watches, call(rpctypes.ErrLeaderChanged)), []change{
+			muchLater, being(loss.Reads), saying(io.EOF), given(seed(relay, draw.Restart, atLeader)), given(seed(relay, draw.Restart, passwords)),
+			given(seed(gateway, draw.Restart, atLeader, passwords)), given(seed(library, draw.Restart, atLeader, passwords))}},
 		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart), loss.Writes, broken), []change{
 			between(9, 10), being(loss.Watches), being(loss.QuietWatches)}},
 		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart, distant), loss.Leases, broken), []change{
