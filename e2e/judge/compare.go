@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -66,5 +67,23 @@ func Compare(p load.Play, excepted ...Loss) (findings []Finding) {
 
 func longestUnexceptedWait(app []load.Record, p load.Play) Wait {
 	excepted := loss.ExceptedWaitsOf(app)
-	return LongestWait(slices.DeleteFunc(Waits(app, p), func(w Wait) bool { return excepted.Cover(w.Worker, w.From) }), "")
+	waits := slices.DeleteFunc(Waits(app, p), func(w Wait) bool { return excepted.Cover(w.Worker, w.From) })
+	for i, w := range waits {
+		if habit.Kind(w.Kind) == habit.Mutex && w.From.Equal(p.Fault) {
+			waits[i].For += sinceLastTurn(app, w.Worker, p.Fault)
+		}
+	}
+	return LongestWait(waits, "")
+}
+
+// sinceLastTurn is the part of a wait for the mutex that lies before the fault, or zero if the worker has never held it.
+// Far from the members a turn comes only every few seconds, and each application is at another point of that cycle. So
+// their waits are comparable only in full.
+func sinceLastTurn(app []load.Record, worker string, fault time.Time) (since time.Duration) {
+	for _, r := range app {
+		if r.Worker == worker && r.What == load.Locked && r.Err == "" && !r.End.After(fault) {
+			since = fault.Sub(r.End)
+		}
+	}
+	return since
 }
