@@ -176,6 +176,23 @@ func TestHealthMatchesTheFaults(t *testing.T) {
 	})
 }
 
+func TestAMemberWithoutAConnectionMayBeUnhealthy(t *testing.T) {
+	answer := func(state string, warnedAt int) records {
+		worker := habit.Asker.Worker(0)
+		return records{
+			{Worker: worker, What: habit.Reported, Member: 2, Value: state, Begin: at(calmBefore), End: at(calmBefore)},
+			{Worker: worker, What: habit.Warned, Key: "members_unreachable", Begin: at(warnedAt), End: at(warnedAt)},
+		}
+	}
+	justified := []prober.Cause{"members_unreachable"}
+	checkHabits(t, map[string]habitCase{
+		"with its warning":       {ours: answer("unhealthy", calmBefore), justified: justified},
+		"with a later warning":   {ours: answer("unhealthy", calmBefore+1), justified: justified, want: []Rule{healthRule}},
+		"with a false warning":   {ours: answer("unhealthy", calmBefore), want: []Rule{healthRule, warningRule}},
+		"but it is not excluded": {ours: answer("excluded", calmBefore), justified: justified, want: []Rule{healthRule}},
+	})
+}
+
 func TestWarningsAreTrue(t *testing.T) {
 	warns := func(cause string, ms int) records {
 		return records{{Worker: habit.Asker.Worker(0), What: habit.Warned, Key: cause, Begin: at(ms), End: at(ms)}}

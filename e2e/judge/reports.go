@@ -41,7 +41,7 @@ func falseHealth(ours []load.Record, p load.Play, truth habit.Truth) []string {
 		case prober.Healthy:
 			return min(truth.ImpairedFor(r.Member, r.Begin), truth.ImpairedFor(r.Member, r.End)) > noticeTime(truth, r.End)
 		case prober.Unhealthy, prober.Excluded:
-			return truth.ImpairedFor(r.Member, r.End) == 0 && truth.Calm(during(r), forgiveTime)
+			return truth.ImpairedFor(r.Member, r.End) == 0 && truth.Calm(during(r), forgiveTime) && !isUnreachable(r, ours, truth)
 		}
 		return false
 	})
@@ -52,6 +52,16 @@ func falseHealth(ours []load.Record, p load.Play, truth habit.Truth) []string {
 		}
 		return fmt.Sprintf("Health called %s %s %s, although %s", r.Key, r.Value, when(p, r.End), reality)
 	})
+}
+
+// isUnreachable reports whether a member is unhealthy in an answer that also warns, with reason, that the client lacks a
+// connection to one.
+func isUnreachable(report load.Record, ours []load.Record, truth habit.Truth) bool {
+	const cause = "members_unreachable"
+	inSameAnswer := func(r load.Record) bool {
+		return r.What == habit.Warned && r.Key == cause && r.Begin.Equal(report.Begin)
+	}
+	return prober.State(report.Value) == prober.Unhealthy && slices.Contains(truth.Warnings, cause) && slices.ContainsFunc(ours, inSameAnswer)
 }
 
 // falseWarnings describes the warnings that neither the deployment nor a recent fault justifies.

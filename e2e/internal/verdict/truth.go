@@ -3,6 +3,7 @@ package verdict
 import (
 	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -60,8 +61,12 @@ func justifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
 	if plan.Auth && plan.Topology.Shared() && plan.RTT > maxDiscoveryRTT {
 		causes = append(causes, "discovery_failed")
 	}
-	if neverConnects(plan) {
+	if connectsLate(plan) && plan.Obstacle.PreventsConnections() {
 		causes = append(causes, prober.CauseChecksFail)
+	}
+	if connectsLate(plan) && plan.Topology == cluster.Balancer && plan.RTT > draw.MaxNearRTT {
+		// Each try to reach a member takes a few round trips, and the client reports it after 3 s without a connection.
+		causes = append(causes, "members_unreachable")
 	}
 	if plan.Has(draw.Replacement) {
 		causes = append(causes, prober.CauseLeaderNotListed) // The new member is among no client's endpoints.
@@ -69,9 +74,8 @@ func justifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
 	return causes
 }
 
-// neverConnects reports whether the client that is asked for its health first connects when that has become impossible.
+// connectsLate reports whether the client that is asked for its health first connects when the RTT and the obstacle apply.
 // With dial options, gRPC connects only for a login, a call or a question.
-func neverConnects(plan draw.Plan) bool {
-	connectsLate := plan.Habits.Health.Idle && plan.Entry == draw.DialOptions && !plan.Auth
-	return connectsLate && plan.Obstacle.PreventsConnections()
+func connectsLate(plan draw.Plan) bool {
+	return plan.Habits.Health.Idle && plan.Entry == draw.DialOptions && !plan.Auth
 }

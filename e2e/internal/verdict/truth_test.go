@@ -3,7 +3,9 @@ package verdict
 import (
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -59,6 +61,25 @@ func TestOnlyAClientThatNeverConnectsMayWarnOfFailingChecksWithoutAFault(t *test
 		plan.Habits.Health.Idle = true
 		c.change(&plan)
 		if got := slices.Contains(justifiedWarnings(plan), prober.CauseChecksFail); got != c.justified {
+			t.Errorf("%s: the warning is justified: %t, want %t", name, got, c.justified)
+		}
+	}
+}
+
+func TestOnlyALateSearchBehindADistantBalancerMayMissMembersWithoutAFault(t *testing.T) {
+	for name, c := range map[string]struct {
+		change    func(*draw.Plan)
+		justified bool
+	}{
+		"it searches from afar":  {func(*draw.Plan) {}, true},
+		"it is near":             {func(p *draw.Plan) { p.RTT = draw.MaxNearRTT }, false},
+		"it has a DNS name":      {func(p *draw.Plan) { p.Topology = cluster.DNS }, false},
+		"client.New connects it": {func(p *draw.Plan) { p.Entry = draw.New }, false},
+	} {
+		plan := draw.Plan{Members: 3, Entry: draw.DialOptions, Topology: cluster.Balancer, RTT: 600 * time.Millisecond}
+		plan.Habits.Health.Idle = true
+		c.change(&plan)
+		if got := slices.Contains(justifiedWarnings(plan), "members_unreachable"); got != c.justified {
 			t.Errorf("%s: the warning is justified: %t, want %t", name, got, c.justified)
 		}
 	}
