@@ -324,12 +324,22 @@ func (t trial) followsGatewayRestart(l loss.Loss) bool {
 		return t.during(l, restart, t.resumeTime())
 	case l.What == load.Renewed:
 		return t.during(l, restart, t.Plan.App.TTL/3+reconnectTime) // A stub notices the end of its stream at its next renewal.
+	case l.Is(loss.QuietWatches):
+		return says(l, rpctypes.ErrCompacted) && t.stoppedDuringCompaction() && t.during(l, restart, t.resumeTime())
 	case showsLostLease(l):
 		first := slices.IndexFunc(t.Incidents, restart)
 		isLongAway := t.Plan.RTT > draw.MaxNearRTT || slices.ContainsFunc(t.Incidents[first+1:], restart)
 		return isLongAway && t.Plan.App.TTL <= load.LeaseTTL && t.during(l, restart, t.Plan.App.TTL)
 	}
 	return (l.IsCall() || l.Is(loss.Watches) && habit.Adds(l.Worker)) && t.during(l, restart, reconnectTime)
+}
+
+// stoppedDuringCompaction reports whether the gateway was told to stop before the lagging follower had heard of the
+// compaction that precedes the faults. If it asks that member, it sees no need to tell its clients where to resume.
+func (t trial) stoppedDuringCompaction() bool {
+	return t.Plan.Compacted && slices.ContainsFunc(t.Incidents, func(i Incident) bool {
+		return i.Kind == draw.GatewayRestart && i.From.Sub(t.play.Fault) < t.Plan.Lag
+	})
 }
 
 // waitedForAnyMember covers the unary calls of raw stubs. A direct connection fails them at once.

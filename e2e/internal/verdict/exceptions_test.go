@@ -50,6 +50,7 @@ func byRPC(kind habit.Kind, what load.What) change {
 func given(facts Facts) change { return func(s *situation) { s.Facts = facts } }
 
 func distant(f *Facts)       { f.Plan.RTT = 600 * time.Millisecond }
+func lagging(f *Facts)       { f.Plan.Lag = 5 * time.Millisecond }
 func shims(f *Facts)         { f.Plan.Shims = true }
 func passwords(f *Facts)     { f.Plan.Auth = true }
 func jwt(f *Facts)           { f.Plan.Auth, f.Plan.JWT = true, true }
@@ -138,6 +139,9 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			given(seed(gateway, draw.Restart, atLeader, passwords)), given(seed(library, draw.Restart, atLeader, passwords))}},
 		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart), loss.Writes, broken), []change{
 			between(9, 10), being(loss.Watches), being(loss.QuietWatches)}},
+		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart, compacted, lagging), loss.QuietWatches, call(rpctypes.ErrCompacted)), []change{
+			muchLater, saying(io.EOF), being(loss.Watches), func(s *situation) { s.play.Fault = at(-1) },
+			given(seed(gateway, draw.GatewayRestart, compacted)), given(seed(gateway, draw.GatewayRestart, lagging))}},
 		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart, distant), loss.Leases, broken), []change{
 			muchLater, given(seed(gateway, draw.GatewayRestart, distant, longTTL)), given(seed(gateway, draw.GatewayRestart))}},
 		{"the gateway restarts", situationOf(seed(gateway, draw.GatewayRestart, longTTL), loss.Writes, failure(load.Renewed, 20, 20, io.EOF)), []change{
