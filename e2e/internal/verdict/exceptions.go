@@ -46,6 +46,7 @@ var exceptions = []exception{
 
 	{name: "the deadline has no room for a login", manual: "The leader has restarted and forgotten your token", applies: trial.hadNoTimeToLogIn},
 	{name: "a member does not know a new token yet", manual: "If a watch follows its login at once", applies: trial.isLoginRace, eitherClient: true},
+	{name: "a password is set between a login and its call", manual: "Setting a password ends", applies: trial.isOvertakenByPasswordReset, eitherClient: true},
 	{name: "clientv3 logs in for a watch during an election", manual: "If clientv3 logs in to resume its watches", applies: trial.isLoginInElection, eitherClient: true},
 
 	{name: "the gateway restarts", manual: "The gateway restarts", applies: trial.followsGatewayRestart, evenIfRepeated: true},
@@ -273,8 +274,8 @@ func (t trial) followsExpiredJWT(l loss.Loss) bool {
 }
 
 // waitedForEachRefusal applies only where a round trip to each other member takes a second. It covers the waits that
-// span the expiry of a JWT, a short lease that expires before its client has logged in, and a stub that keeps trying
-// its invalid token.
+// span the expiry of a JWT, a short lease that expires before its client has logged in, the wait for a mutex whose
+// session that was, and a stub that keeps trying its invalid token.
 func (t trial) waitedForEachRefusal(l loss.Loss) bool {
 	if isSlow := t.Plan.Entry == draw.GRPCGateway && time.Duration(t.Plan.Members-1)*t.Plan.RTT >= time.Second; !isSlow {
 		return false
@@ -288,7 +289,8 @@ func (t trial) waitedForEachRefusal(l loss.Loss) bool {
 	}
 	isUnknown := func(refused loss.Loss) bool { return says(refused, rpctypes.ErrInvalidAuthToken) }
 	isInvalid := t.followsExpiredJWT(l) || t.during(l, ofKind(draw.PasswordReset), forever)
-	return atExpiry || isInvalid && habit.IsOnStub(l.Worker) && t.keptFailing(l, isUnknown)
+	lostSession := isOf(l, habit.Mutex) && t.keptFailing(l, t.waitedForEachRefusal)
+	return atExpiry || lostSession || isInvalid && habit.IsOnStub(l.Worker) && t.keptFailing(l, isUnknown)
 }
 
 // keptFailing reports whether the worker of a wait had a matching loss in it, with no more than the time of one attempt
@@ -307,6 +309,12 @@ func (t trial) keptFailing(wait loss.Loss, matches func(loss.Loss) bool) bool {
 func (t trial) isLoginRace(l loss.Loss) bool {
 	opensWatch := l.Is(loss.Watches, loss.QuietWatches, loss.Locks)
 	return opensWatch && l.End.Before(t.play.Fault) && says(l, rpctypes.ErrInvalidAuthToken)
+}
+
+// isOvertakenByPasswordReset covers a stub that logs in before each call, and so does not repeat a refused one.
+func (t trial) isOvertakenByPasswordReset(l loss.Loss) bool {
+	hasLoggedIn := habit.IsOnStub(l.Worker) && t.Plan.Habits.Stubs.Wire.Usage.Login == wire.LoginPerCall
+	return l.IsCall() && hasLoggedIn && isRefusedToken(l) && t.during(l, ofKind(draw.PasswordReset), 0)
 }
 
 // isLoginInElection applies behind the relay, because the library and the gRPC mode repeat such a login. etcd never

@@ -64,6 +64,8 @@ func stubsOn(v wire.Version) func(*Facts) {
 	return func(f *Facts) { f.Plan.Habits.Stubs.Wire = wire.Habits{API: wire.JSON, Version: v} }
 }
 
+func loginPerCall(f *Facts) { f.Plan.Habits.Stubs.Wire.Usage.Login = wire.LoginPerCall }
+
 func transfers(f *Facts) { f.Transfers = []Transfer{{Period: habit.Period{From: at(1), To: at(1.1)}}} }
 
 func leaderStops(f *Facts) {
@@ -81,6 +83,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	refusedConnection := load.Record{What: load.Disconnected, Begin: at(2), End: at(2)}
 	unknownToken := of(habit.StubWatch, failure(load.Event, 2, 2, rpctypes.ErrInvalidAuthToken))
 	staleStream := of(habit.Mutex, failure(load.Locked, 1, 2, rpctypes.ErrGRPCInvalidAuthToken))
+	expiredSession := of(habit.Mutex, failure(load.Locked, 1, 2, concurrency.ErrSessionExpired))
 	rest := load.Record{Worker: "client", What: habit.Rested, Begin: at(2), End: at(20)}
 	declared := situationOf(Facts{}, loss.Locks, broken)
 	declared.Declared = []judge.Loss{judge.FailedWrites, judge.LostTime}
@@ -134,6 +137,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			between(1, 3), saying(io.EOF), given(seed(library, draw.Restart, jwt, distant))}},
 		{"a member does not know a new token yet", situationOf(seed(library, draw.Stall), loss.Watches, failure(load.Event, -1, -1, rpctypes.ErrInvalidAuthToken)), []change{
 			between(1, 1), being(loss.Writes), saying(io.EOF)}},
+		{"a password is set between a login and its call", situationOf(seed(gateway, draw.PasswordReset, jwt, loginPerCall), loss.Writes, of(habit.StubPut, call(rpctypes.ErrAuthOldRevision))), []change{
+			between(6.1, 7), saying(io.EOF), byWorker(habit.Put), given(seed(gateway, draw.PasswordReset, jwt)), given(seed(gateway, draw.Stall, jwt, loginPerCall))}},
 		{"clientv3 logs in for a watch during an election", situationOf(seed(relay, draw.Restart, atLeader, passwords), loss.Watches, call(rpctypes.ErrLeaderChanged)), []change{
 			muchLater, being(loss.Reads), saying(io.EOF), given(seed(relay, draw.Restart, atLeader)), given(seed(relay, draw.Restart, passwords)),
 			given(seed(gateway, draw.Restart, atLeader, passwords)), given(seed(library, draw.Restart, atLeader, passwords))}},
@@ -155,6 +160,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			between(1, 20), byWorker(habit.StubGet), beside(), beside(unknownToken, of(habit.StubWatch, failure(load.Event, 3, 3, io.EOF))),
 			func(s *situation) { byWorker(habit.Watch)(s); beside(of(habit.Watch, unknownToken))(s) },
 			given(seed(gateway, draw.PasswordReset, passwords)), given(seed(gateway, draw.Stall, passwords, distant))}},
+		{"the gateway tries an invalid token at each member", situationOf(seed(gateway, draw.PasswordReset, passwords, distant), loss.Time, wait(habit.Mutex), expiredSession), []change{
+			between(1, 20), beside(), beside(of(habit.Mutex, broken)), given(seed(gateway, draw.Stall, passwords, distant))}},
 		{"a client of the gateway cannot log in again", situationOf(seed(gateway, draw.Stall, jwt), loss.Watches, of(habit.StubWatch, failure(load.Event, 320, 320, rpctypes.ErrInvalidAuthToken))), []change{
 			muchLater, given(seed(gateway, draw.Stall, passwords))}},
 		{"a NAT forgets the gateway's connections", situationOf(seed(gateway, draw.NATForgets, stubsOn(wire.HTTP11)), loss.Reads, of(habit.StubGet, givenUp)), []change{
