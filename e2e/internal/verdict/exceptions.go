@@ -274,8 +274,8 @@ func (t trial) followsExpiredJWT(l loss.Loss) bool {
 }
 
 // waitedForEachRefusal applies only where a round trip to each other member takes a second. It covers the waits that
-// span the expiry of a JWT, a short lease that expires before its client has logged in, the wait for a mutex whose
-// session that was, and a stub that keeps trying its invalid token.
+// span the expiry of a JWT, a short lease that expires before its client has logged in, a mutex whose watch or session is
+// refused, and a stub that keeps trying its invalid token.
 func (t trial) waitedForEachRefusal(l loss.Loss) bool {
 	if isSlow := t.Plan.Entry == draw.GRPCGateway && time.Duration(t.Plan.Members-1)*t.Plan.RTT >= time.Second; !isSlow {
 		return false
@@ -289,14 +289,17 @@ func (t trial) waitedForEachRefusal(l loss.Loss) bool {
 	}
 	isUnknown := func(refused loss.Loss) bool { return says(refused, rpctypes.ErrInvalidAuthToken) }
 	isInvalid := t.followsExpiredJWT(l) || t.during(l, ofKind(draw.PasswordReset), forever)
-	lostSession := isOf(l, habit.Mutex) && t.keptFailing(l, t.waitedForEachRefusal)
-	return atExpiry || lostSession || isInvalid && habit.IsOnStub(l.Worker) && t.keptFailing(l, isUnknown)
+	beginsAgain := atReset && isOf(l, habit.Mutex) && l.End.Sub(l.Begin) <= 2*tripsOfMutex*t.Plan.RTT
+	return atExpiry || beginsAgain || isInvalid && habit.IsOnStub(l.Worker) && t.keptFailing(l, isUnknown)
 }
 
 // keptFailing reports whether the worker of a wait had a matching loss in it, with no more than the time of one attempt
 // left. So a worker that hangs after such a loss does not count. Its rests do not count as time.
 func (t trial) keptFailing(wait loss.Loss, matches func(loss.Loss) bool) bool {
 	app := t.play.Apps[t.loser]
+	if wait.End.After(t.play.Ended) {
+		wait.End = t.play.Ended // Later calls are no losses.
+	}
 	for _, l := range slices.Backward(loss.All(app, t.play)) {
 		if l.Worker == wait.Worker && l.End.After(wait.Begin) && !l.End.After(wait.End) {
 			left := wait.End.Sub(l.End) - restedIn(app, habit.Period{From: l.End, To: wait.End})

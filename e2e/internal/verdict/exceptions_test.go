@@ -83,7 +83,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	refusedConnection := load.Record{What: load.Disconnected, Begin: at(2), End: at(2)}
 	unknownToken := of(habit.StubWatch, failure(load.Event, 2, 2, rpctypes.ErrInvalidAuthToken))
 	staleStream := of(habit.Mutex, failure(load.Locked, 1, 2, rpctypes.ErrGRPCInvalidAuthToken))
-	expiredSession := of(habit.Mutex, failure(load.Locked, 1, 2, concurrency.ErrSessionExpired))
+	lastInTheRun := of(habit.Mutex, failure(load.Locked, 6, 7, rpctypes.ErrGRPCInvalidAuthToken))
 	rest := load.Record{Worker: "client", What: habit.Rested, Begin: at(2), End: at(20)}
 	declared := situationOf(Facts{}, loss.Locks, broken)
 	declared.Declared = []judge.Loss{judge.FailedWrites, judge.LostTime}
@@ -157,11 +157,11 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			muchLater, being(loss.Reads), given(seed(gateway, draw.PasswordReset, passwords)), given(seed(gateway, draw.PasswordReset, jwt, distant)),
 			given(seed(library, draw.PasswordReset, passwords, distant)), given(seed(gateway, draw.PasswordReset, passwords, distant, longTTL))}},
 		{"the gateway tries an invalid token at each member", situationOf(seed(gateway, draw.PasswordReset, passwords, distant), loss.Time, wait(habit.StubWatch), unknownToken), []change{
-			between(1, 20), byWorker(habit.StubGet), beside(), beside(unknownToken, of(habit.StubWatch, failure(load.Event, 3, 3, io.EOF))),
+			func(s *situation) { s.play.Ended, s.End = at(30), at(20) }, byWorker(habit.StubGet), beside(), beside(unknownToken, of(habit.StubWatch, failure(load.Event, 3, 3, io.EOF))),
 			func(s *situation) { byWorker(habit.Watch)(s); beside(of(habit.Watch, unknownToken))(s) },
 			given(seed(gateway, draw.PasswordReset, passwords)), given(seed(gateway, draw.Stall, passwords, distant))}},
-		{"the gateway tries an invalid token at each member", situationOf(seed(gateway, draw.PasswordReset, passwords, distant), loss.Time, wait(habit.Mutex), expiredSession), []change{
-			between(1, 20), beside(), beside(of(habit.Mutex, broken)), given(seed(gateway, draw.Stall, passwords, distant))}},
+		{"the gateway tries an invalid token at each member", situationOf(seed(gateway, draw.PasswordReset, passwords, distant), loss.Time, wait(habit.Mutex)), []change{
+			between(1, 16), muchLater, byWorker(habit.Put), given(seed(gateway, draw.PasswordReset, passwords)), given(seed(gateway, draw.Stall, passwords, distant))}},
 		{"a client of the gateway cannot log in again", situationOf(seed(gateway, draw.Stall, jwt), loss.Watches, of(habit.StubWatch, failure(load.Event, 320, 320, rpctypes.ErrInvalidAuthToken))), []change{
 			muchLater, given(seed(gateway, draw.Stall, passwords))}},
 		{"a NAT forgets the gateway's connections", situationOf(seed(gateway, draw.NATForgets, stubsOn(wire.HTTP11)), loss.Reads, of(habit.StubGet, givenUp)), []change{
@@ -181,7 +181,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		{"clientv3 waits for a mutex with an old token", situationOf(seed(gateway, draw.PasswordReset, passwords), loss.Locks, of(habit.Mutex, call(rpctypes.ErrGRPCInvalidAuthToken))), []change{
 			saying(rpctypes.ErrInvalidAuthToken), given(seed(library, draw.PasswordReset, passwords))}},
 		{"clientv3 waits for a mutex with an old token", situationOf(seed(gateway, draw.PasswordReset, passwords), loss.Time, of(habit.Mutex, load.Record{Begin: at(1), End: at(21)}), staleStream, rest), []change{
-			between(1, 23), between(3, 21), beside(staleStream), beside(of(habit.Mutex, broken), rest), byWorker(habit.Put), given(seed(library, draw.PasswordReset, passwords))}},
+			func(s *situation) { s.play.Ended, s.End = at(30), at(23) }, between(3, 21), beside(staleStream), beside(of(habit.Mutex, broken), rest), byWorker(habit.Put), given(seed(library, draw.PasswordReset, passwords))}},
+		{"clientv3 waits for a mutex with an old token", situationOf(seed(gateway, draw.PasswordReset, passwords), loss.Time, of(habit.Mutex, load.Record{Begin: at(1), End: at(12)}), lastInTheRun), nil},
 		{"clientv3 hides an error from a slow reader", situationOf(seed(gateway, draw.Stall), loss.Watches, of(habit.SlowReader, call(errors.New(habit.ClosedSilently)))), []change{
 			saying(io.EOF), given(seed(library, draw.Stall))}},
 		{"the scenario declares it", declared, []change{being(loss.Reads), being(loss.Time)}},
