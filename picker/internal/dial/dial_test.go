@@ -76,7 +76,7 @@ func TestFallback(t *testing.T) {
 	}
 }
 
-// setProxy also clears the variables in lower case, which would take precedence.
+// setProxy also clears the variables in lower case, which count where those in upper case are empty.
 func setProxy(t *testing.T, proxy, exceptions string) {
 	t.Setenv("https_proxy", "") // This comes first, because Windows ignores the case.
 	t.Setenv("no_proxy", "")
@@ -90,6 +90,16 @@ func TestProxyExceptions(t *testing.T) {
 		if got := proxyFor(address) != nil; got != want {
 			t.Errorf("%s has a proxy: %t, want %t", address, got, want)
 		}
+	}
+}
+
+func TestProxyVariablesInUpperCaseWinAsInGRPC(t *testing.T) {
+	t.Setenv("https_proxy", "lower.test:3128")
+	t.Setenv("no_proxy", "etcd.test")
+	t.Setenv("HTTPS_PROXY", "upper.test:3128")
+	t.Setenv("NO_PROXY", "other.test")
+	if p := proxyFor("etcd.test:2379"); p == nil || p.address != "upper.test:3128" {
+		t.Errorf("the proxy is %v, want upper.test:3128", p)
 	}
 }
 

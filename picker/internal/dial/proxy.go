@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 
 	"golang.org/x/net/http/httpproxy"
 
@@ -25,15 +26,23 @@ type proxy struct {
 	user    *url.Userinfo
 }
 
+// proxySettings reads the environment as net/http does for gRPC. The defaults of httpproxy would prefer the names in lower case.
+func proxySettings() *httpproxy.Config {
+	return &httpproxy.Config{
+		HTTPSProxy: cmp.Or(os.Getenv("HTTPS_PROXY"), os.Getenv("https_proxy")),
+		NoProxy:    cmp.Or(os.Getenv("NO_PROXY"), os.Getenv("no_proxy")),
+	}
+}
+
 // hasProxy reports whether the environment names a proxy for gRPC connections.
-func hasProxy() bool { return httpproxy.FromEnvironment().HTTPSProxy != "" }
+func hasProxy() bool { return proxySettings().HTTPSProxy != "" }
 
 // proxyFor applies HTTPS_PROXY and NO_PROXY. It returns nil if the address has no proxy.
 func proxyFor(address string) *proxy {
 	if network, _ := endpoint.Network(address); network != "tcp" || !hasProxy() {
 		return nil
 	}
-	u, err := httpproxy.FromEnvironment().ProxyFunc()(&url.URL{Scheme: "https", Host: address})
+	u, err := proxySettings().ProxyFunc()(&url.URL{Scheme: "https", Host: address})
 	if err != nil || u == nil {
 		return nil
 	}
