@@ -396,10 +396,11 @@ func (t trial) isWatchWithoutLogin(l loss.Loss) bool {
 }
 
 // isLockOnStaleStream applies behind a gateway, where both applications are clientv3 and chance decides which has to wait.
-// It also covers the wait of a worker that finds the mutex taken, and is refused, again and again.
+// It also covers the wait of a worker that finds the mutex taken, and is refused, again and again. Such a wait of the
+// official client stays, because it includes the waits for a fault that its other worker may have been spared.
 func (t trial) isLockOnStaleStream(l loss.Loss) bool {
 	if l.Is(loss.Time) {
-		return isOf(l, habit.Mutex) && t.keptFailing(l, t.isLockOnStaleStream)
+		return t.loser == load.Ours && isOf(l, habit.Mutex) && t.keptFailing(l, t.isLockOnStaleStream)
 	}
 	// A refused watch has the whole status as its text, and a refused call only the message.
 	isRefusedWatch := l.Is(loss.Locks) && isOf(l, habit.Mutex) && says(l, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision)

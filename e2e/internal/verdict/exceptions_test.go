@@ -218,6 +218,15 @@ func TestAWaitIsExceptedOnlyForAFailedCallOfItsOwnApplication(t *testing.T) {
 	}
 }
 
+func TestTheOfficialClientsWaitForARefusedMutexStillExcusesOurs(t *testing.T) {
+	refused := records{of(habit.Mutex, failure(load.Locked, 1, 2, rpctypes.ErrGRPCInvalidAuthToken))}
+	wait := loss.Loss{Kind: loss.Time, Record: of(habit.Mutex, load.Record{Begin: at(1), End: at(3)})}
+	s := trial{Facts: seed(draw.GRPCGateway, draw.PasswordReset, passwords), play: with(played(0, 0), refused, refused)}
+	if ours, official := s.exceptionFor(load.Ours, wait), s.exceptionFor(load.Official, wait); ours == "" || official != "" {
+		t.Errorf("got the exceptions %q and %q, want one for our wait only", ours, official)
+	}
+}
+
 func TestEachExceptionHasItsPlaceInTheManual(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/guarantees.md")
 	if err != nil {
