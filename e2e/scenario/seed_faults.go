@@ -34,6 +34,9 @@ func (r *run) injectDrawnFaults(ctx context.Context, _ *Stage) (func() error, er
 	var gap time.Duration
 	for _, f := range plan.Faults {
 		r.rest(ctx, f.Rest, f.AtRest)
+		if f.AtRest && f.Rest == 0 {
+			gap = faultGap // The workers finish their turns. Otherwise chance decides which application still has a call.
+		}
 		for _, act := range r.actsOf(f.Kind, plan.RTT) {
 			clock.Sleep(ctx, gap)
 			gap = faultGap
