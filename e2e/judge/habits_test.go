@@ -146,15 +146,16 @@ func TestCallsAndStreamsAnswerWhenTheirReferencesDo(t *testing.T) {
 	}
 	steady, silent, stuck := renewing(0, 0, 0, ""), renewing(1, 0, healedAt, ""), []Rule{progressRule}
 	checkHabits(t, map[string]habitCase{
-		"silent while the references progress":  {ours: silent, official: steady, want: stuck},
-		"silent while the references end":       {ours: silent, official: renewing(0, 0, healedAt, "unavailable"), want: stuck},
-		"silent as one reference is":            {ours: silent, official: slices.Concat(steady, silent)},
-		"silent for as long as it may hope":     {ours: renewing(0, 0, 7000, ""), official: steady},
-		"silent to the end":                     {ours: renewing(0, 0, endedAt, ""), official: steady, want: stuck},
-		"silent where lost time is excepted":    {ours: silent, official: steady, excepted: []Loss{LostTime}},
-		"a slow call without a fault":           {ours: calling(calmBefore, calmBefore+1, 3000), official: calling(calmBefore, calmBefore+3000, 100), excepted: []Loss{LostTime}, want: stuck},
-		"a slow call in a fault":                {ours: calling(0, 1, 3000), official: calling(0, 3000, 100)},
-		"a slow call while the references rest": {ours: calling(0, 1, 15_000), official: calling(-1000, 100, 100)},
+		"silent while the references progress":    {ours: silent, official: steady, want: stuck},
+		"silent while the references end":         {ours: silent, official: renewing(0, 0, healedAt, "unavailable"), want: stuck},
+		"silent as one reference is":              {ours: silent, official: slices.Concat(steady, silent)},
+		"silent for as long as it may hope":       {ours: renewing(0, 0, 7000, ""), official: steady},
+		"silent to the end":                       {ours: renewing(0, 0, endedAt, ""), official: steady, want: stuck},
+		"silent where lost time is excepted":      {ours: silent, official: steady, excepted: []Loss{LostTime}},
+		"a slow call without a fault":             {ours: calling(calmBefore, calmBefore+1, 3000), official: calling(calmBefore, calmBefore+3000, 100), excepted: []Loss{LostTime}, want: stuck},
+		"a slow call in a fault":                  {ours: calling(0, 1, 3000), official: calling(0, 3000, 100)},
+		"a slow call before the references start": {ours: calling(calmBefore, calmBefore+1, 3000), official: calling(calmBefore+2000, calmBefore+3000, 100)},
+		"a slow call while the references rest":   {ours: calling(0, 1, 15_000), official: calling(-1000, 100, 100)},
 	})
 }
 

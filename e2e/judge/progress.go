@@ -89,15 +89,16 @@ func stuckWorker(p load.Play, kind habit.Kind, truth habit.Truth, faultsExcepted
 	return ""
 }
 
-// longestSilence is the longest one that overlaps a time. It is known only if a reference has tried anything in the second
-// half of that time. That is not so in a rest, nor after the references have lost their streams for good.
+// longestSilence is the longest one that overlaps a time. It is known only if the references have tried something in each
+// half of that time. That is not so before they have started, in a rest, or after they have lost their streams for good.
 func longestSilence(references map[string]spans, from, to time.Time) (longest time.Duration, known bool) {
 	middle := from.Add(to.Sub(from) / 2)
+	var triedEarly, triedLate bool
 	for _, all := range references {
 		for _, silence := range all.overlapping(from, to) {
 			longest = max(longest, silence[1].Sub(silence[0]))
-			known = known || silence[1].After(middle)
+			triedEarly, triedLate = triedEarly || silence[0].Before(middle), triedLate || silence[1].After(middle)
 		}
 	}
-	return longest, known
+	return longest, triedEarly && triedLate
 }
