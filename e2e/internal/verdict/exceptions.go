@@ -47,6 +47,7 @@ var exceptions = []exception{
 	{name: "the deadline has no room for a login", manual: "The leader has restarted and forgotten your token", applies: trial.hadNoTimeToLogIn},
 	{name: "a member does not know a new token yet", manual: "If a watch follows its login at once", applies: trial.isLoginRace, eitherClient: true},
 	{name: "a password is set between a login and its call", manual: "Setting a password ends", applies: trial.isOvertakenByPasswordReset, eitherClient: true},
+	{name: "a change of roles costs a login", manual: "A change of users or roles", applies: trial.loggedInAfterRoleChange, eitherClient: true},
 	{name: "clientv3 logs in for a watch during an election", manual: "If clientv3 logs in to resume its watches", applies: trial.isLoginInElection, eitherClient: true},
 
 	{name: "the gateway restarts", manual: "The gateway restarts", applies: trial.followsGatewayRestart, evenIfRepeated: true},
@@ -318,6 +319,18 @@ func (t trial) isLoginRace(l loss.Loss) bool {
 func (t trial) isOvertakenByPasswordReset(l loss.Loss) bool {
 	hasLoggedIn := habit.IsOnStub(l.Worker) && t.Plan.Habits.Stubs.Wire.Usage.Login == wire.LoginPerCall
 	return l.IsCall() && hasLoggedIn && isRefusedToken(l) && t.during(l, ofKind(draw.PasswordReset), 0)
+}
+
+// loggedInAfterRoleChange covers the wait for a write that was in flight, and a short lease that a stalled leader then
+// keeps from being renewed in time. Chance decides which application has just sent the write or the renewal.
+func (t trial) loggedInAfterRoleChange(l loss.Loss) bool {
+	if l.Is(loss.Time) {
+		const trips = tripsWithForgottenToken + 2 // The wait also has the worker's pause, and the read before a transaction.
+		return isOf(l, habit.Put, habit.Txn) && t.Revocation.Overlaps(l.Begin, l.End) && l.End.Sub(l.Begin) <= trips*t.Plan.RTT
+	}
+	isTight := t.Plan.App.TTL <= load.LeaseTTL && tripsWithForgottenToken*t.Plan.RTT >= time.Second
+	isOutdated := t.Plan.JWT && t.during(l, ofKind(draw.UsersChange), load.LeaseTTL)
+	return showsLostLease(l) && isTight && isOutdated && t.during(l, hitLeader, electionTime)
 }
 
 // isLoginInElection applies behind the relay, because the library and the gRPC mode repeat such a login. etcd never

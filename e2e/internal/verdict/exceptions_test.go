@@ -66,6 +66,12 @@ func stubsOn(v wire.Version) func(*Facts) {
 
 func loginPerCall(f *Facts) { f.Plan.Habits.Stubs.Wire.Usage.Login = wire.LoginPerCall }
 
+func revokedInFlight(f *Facts) { f.Revocation = habit.Period{From: at(1.5), To: at(1.5)} }
+
+func leaderStalls(f *Facts) {
+	f.Incidents = append(f.Incidents, Incident{Kind: draw.Stall, HitLeader: true, Period: habit.Period{From: at(1), To: at(2)}})
+}
+
 func transfers(f *Facts) { f.Transfers = []Transfer{{Period: habit.Period{From: at(1), To: at(1.1)}}} }
 
 func leaderStops(f *Facts) {
@@ -139,6 +145,11 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			between(1, 1), being(loss.Writes), saying(io.EOF)}},
 		{"a password is set between a login and its call", situationOf(seed(gateway, draw.PasswordReset, jwt, loginPerCall), loss.Writes, of(habit.StubPut, call(rpctypes.ErrAuthOldRevision))), []change{
 			between(6.1, 7), saying(io.EOF), byWorker(habit.Put), given(seed(gateway, draw.PasswordReset, jwt)), given(seed(gateway, draw.Stall, jwt, loginPerCall))}},
+		{"a change of roles costs a login", situationOf(seed(library, draw.Stall, distant, revokedInFlight), loss.Time, wait(habit.Put)), []change{
+			between(1, 5), between(2, 4), byWorker(habit.Get), given(seed(library, draw.Stall, distant)), given(seed(library, draw.Stall, revokedInFlight))}},
+		{"a change of roles costs a login", situationOf(seed(library, draw.UsersChange, jwt, distant, leaderStalls), loss.Leases, broken), []change{
+			muchLater, being(loss.Reads), given(seed(library, draw.UsersChange, jwt, distant)), given(seed(library, draw.UsersChange, jwt, leaderStalls)),
+			given(seed(library, draw.UsersChange, passwords, distant, leaderStalls)), given(seed(library, draw.UsersChange, jwt, distant, leaderStalls, longTTL))}},
 		{"clientv3 logs in for a watch during an election", situationOf(seed(relay, draw.Restart, atLeader, passwords), loss.Watches, call(rpctypes.ErrLeaderChanged)), []change{
 			muchLater, being(loss.Reads), saying(io.EOF), given(seed(relay, draw.Restart, atLeader)), given(seed(relay, draw.Restart, passwords)),
 			given(seed(gateway, draw.Restart, atLeader, passwords)), given(seed(library, draw.Restart, atLeader, passwords))}},

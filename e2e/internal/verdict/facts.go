@@ -28,6 +28,8 @@ type Facts struct {
 	// Only a seed has these.
 	Plan   draw.Plan
 	Target uint64 // It is the ID of the member that the faults were aimed at.
+	// Revocation is when the permission for one watch was taken away, if the plan has that obstacle.
+	Revocation habit.Period
 	// PacketsDropped are the outages of the client's network that TCP could see. Relays hide them from it.
 	PacketsDropped []habit.Period
 }
