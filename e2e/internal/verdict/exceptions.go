@@ -50,6 +50,7 @@ var exceptions = []exception{
 	{name: "a change of roles costs a login", manual: "A change of users or roles", applies: trial.loggedInAfterRoleChange, eitherClient: true},
 	{name: "clientv3 logs in for a watch during an election", manual: "If clientv3 logs in to resume its watches", applies: trial.isLoginInElection, eitherClient: true},
 
+	{name: "a read's deadline ends just after an election", manual: "A read's deadline ends", applies: trial.hadNoTimeAfterElection},
 	{name: "the gateway restarts", manual: "The gateway restarts", applies: trial.followsGatewayRestart, evenIfRepeated: true},
 	{name: "the gateway waits for a member", manual: "No reachable member has a quorum", applies: trial.waitedForAnyMember},
 	{name: "the gateway looks for a member that knows the token", manual: "The leader has restarted and forgotten your token", applies: trial.waitedForTokenSearch},
@@ -338,6 +339,13 @@ func (t trial) loggedInAfterRoleChange(l loss.Loss) bool {
 func (t trial) isLoginInElection(l loss.Loss) bool {
 	endsWatch := l.Is(loss.Watches, loss.QuietWatches) && says(l, rpctypes.ErrLeaderChanged)
 	return endsWatch && t.Relay && t.Plan.Auth && t.during(l, hitLeader, electionTime)
+}
+
+// hadNoTimeAfterElection covers the reads of stubs, whose references at the other members have nothing to fail over from.
+func (t trial) hadNoTimeAfterElection(l loss.Loss) bool {
+	const failover = 500 * time.Millisecond
+	isRead := l.Is(loss.Reads) && isOf(l, habit.StubGet) && timedOut(l)
+	return isRead && t.play.Elections > 0 && overlapsOutage(l, t.play) && t.servedIn(habit.Period{From: l.Begin, To: l.End}) <= failover
 }
 
 // followsGatewayRestart covers what was under way before the client could be back. clientv3 resumes its watches.

@@ -150,6 +150,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		{"a change of roles costs a login", situationOf(seed(library, draw.UsersChange, jwt, distant, leaderStalls), loss.Leases, broken), []change{
 			muchLater, being(loss.Reads), given(seed(library, draw.UsersChange, jwt, distant)), given(seed(library, draw.UsersChange, jwt, leaderStalls)),
 			given(seed(library, draw.UsersChange, passwords, distant, leaderStalls)), given(seed(library, draw.UsersChange, jwt, distant, leaderStalls, longTTL))}},
+		{"a read's deadline ends just after an election", situationOf(seed(gateway, draw.Partition, atLeader), loss.Reads, of(habit.StubGet, failure(load.Get, 0, 1.3, context.DeadlineExceeded))), []change{
+			between(0, 1.6), between(2, 2.3), saying(io.EOF), byWorker(habit.Get), func(s *situation) { s.play.Elections = 0 }}},
 		{"clientv3 logs in for a watch during an election", situationOf(seed(relay, draw.Restart, atLeader, passwords), loss.Watches, call(rpctypes.ErrLeaderChanged)), []change{
 			muchLater, being(loss.Reads), saying(io.EOF), given(seed(relay, draw.Restart, atLeader)), given(seed(relay, draw.Restart, passwords)),
 			given(seed(gateway, draw.Restart, atLeader, passwords)), given(seed(library, draw.Restart, atLeader, passwords))}},
