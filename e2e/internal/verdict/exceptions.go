@@ -322,7 +322,7 @@ func (t trial) isOvertakenByPasswordReset(l loss.Loss) bool {
 	return l.IsCall() && hasLoggedIn && isRefusedToken(l) && t.during(l, ofKind(draw.PasswordReset), 0)
 }
 
-// loggedInAfterRoleChange covers the wait for a write that was in flight, and a short lease that a stalled leader then
+// loggedInAfterRoleChange covers the wait for a write that was in flight, and a short lease that a stall then
 // keeps from being renewed in time. Chance decides which application has just sent the write or the renewal.
 func (t trial) loggedInAfterRoleChange(l loss.Loss) bool {
 	if l.Is(loss.Time) {
@@ -331,7 +331,7 @@ func (t trial) loggedInAfterRoleChange(l loss.Loss) bool {
 	}
 	isTight := t.Plan.App.TTL <= load.LeaseTTL && tripsWithForgottenToken*t.Plan.RTT >= time.Second
 	isOutdated := t.Plan.JWT && t.during(l, ofKind(draw.UsersChange), load.LeaseTTL)
-	return showsLostLease(l) && isTight && isOutdated && t.during(l, hitLeader, electionTime)
+	return showsLostLease(l) && isTight && isOutdated && t.during(l, ofKind(draw.Stall, draw.StallInTurn), electionTime)
 }
 
 // isLoginInElection applies behind the relay, because the library and the gRPC mode repeat such a login. etcd never

@@ -68,8 +68,8 @@ func loginPerCall(f *Facts) { f.Plan.Habits.Stubs.Wire.Usage.Login = wire.LoginP
 
 func revokedInFlight(f *Facts) { f.Revocation = habit.Period{From: at(1.5), To: at(1.5)} }
 
-func leaderStalls(f *Facts) {
-	f.Incidents = append(f.Incidents, Incident{Kind: draw.Stall, HitLeader: true, Period: habit.Period{From: at(1), To: at(2)}})
+func thenStalls(f *Facts) {
+	f.Incidents = append(f.Incidents, Incident{Kind: draw.Stall, Period: habit.Period{From: at(1), To: at(2)}})
 }
 
 func transfers(f *Facts) { f.Transfers = []Transfer{{Period: habit.Period{From: at(1), To: at(1.1)}}} }
@@ -147,9 +147,9 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			between(6.1, 7), saying(io.EOF), byWorker(habit.Put), given(seed(gateway, draw.PasswordReset, jwt)), given(seed(gateway, draw.Stall, jwt, loginPerCall))}},
 		{"a change of roles costs a login", situationOf(seed(library, draw.Stall, distant, revokedInFlight), loss.Time, wait(habit.Put)), []change{
 			between(1, 5), between(2, 4), byWorker(habit.Get), given(seed(library, draw.Stall, distant)), given(seed(library, draw.Stall, revokedInFlight))}},
-		{"a change of roles costs a login", situationOf(seed(library, draw.UsersChange, jwt, distant, leaderStalls), loss.Leases, broken), []change{
-			muchLater, being(loss.Reads), given(seed(library, draw.UsersChange, jwt, distant)), given(seed(library, draw.UsersChange, jwt, leaderStalls)),
-			given(seed(library, draw.UsersChange, passwords, distant, leaderStalls)), given(seed(library, draw.UsersChange, jwt, distant, leaderStalls, longTTL))}},
+		{"a change of roles costs a login", situationOf(seed(library, draw.UsersChange, jwt, distant, thenStalls), loss.Leases, broken), []change{
+			muchLater, being(loss.Reads), given(seed(library, draw.UsersChange, jwt, distant)), given(seed(library, draw.UsersChange, jwt, thenStalls)),
+			given(seed(library, draw.UsersChange, passwords, distant, thenStalls)), given(seed(library, draw.UsersChange, jwt, distant, thenStalls, longTTL))}},
 		{"a read's deadline ends just after an election", situationOf(seed(gateway, draw.Partition, atLeader), loss.Reads, of(habit.StubGet, failure(load.Get, 0, 1.3, context.DeadlineExceeded))), []change{
 			between(0, 1.6), between(2, 2.3), saying(io.EOF), byWorker(habit.Get), func(s *situation) { s.play.Elections = 0 }}},
 		{"clientv3 logs in for a watch during an election", situationOf(seed(relay, draw.Restart, atLeader, passwords), loss.Watches, call(rpctypes.ErrLeaderChanged)), []change{
