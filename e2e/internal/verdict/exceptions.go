@@ -85,7 +85,7 @@ const (
 )
 
 // wasAtLostLeader covers the writes that a lost leader has not answered, and the wait for a mutex whose Lock or Unlock
-// was among them.
+// was among them. Far from the members, a rolling restart can fail the writes of a worker at one leader after another.
 func (t trial) wasAtLostLeader(l loss.Loss) bool {
 	if !t.leaderWasLost() || !t.during(l, hitLeader, electionTime) {
 		return false
@@ -95,6 +95,9 @@ func (t trial) wasAtLostLeader(l loss.Loss) bool {
 			endsSoon := l.End.Sub(call.End) <= Patience+tripsOfMutex*t.Plan.RTT
 			return endsSoon && isOf(call, habit.Mutex) && t.wasAtLostLeader(call)
 		})
+	}
+	if l.Is(loss.Time) && isOf(l, habit.Put, habit.Txn) {
+		return t.Plan.RTT > draw.MaxNearRTT && t.during(l, ofKind(draw.RollingRestart), 0) && t.keptFailing(l, t.wasAtLostLeader)
 	}
 	return l.Is(loss.Writes, loss.Locks) && !isRefusedToken(l) && t.mayHaveReachedLostLeader(l)
 }

@@ -114,6 +114,9 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		{"the leader is lost", situationOf(seed(library, draw.Partition, atLeader), loss.Time, wait(habit.Mutex), of(habit.Mutex, inFlight)), []change{
 			byWorker(habit.Put), beside(inFlight), beside(of(habit.Mutex, broken)), between(3, 5), between(1, 7)}},
 		{"the leader is lost", situationOf(seed(library, draw.RollingRestart, atLeader), loss.Writes, failure(load.Put, 4, 5, io.EOF)), []change{muchLater}},
+		{"the leader is lost", situationOf(seed(gateway, draw.RollingRestart, atLeader, distant), loss.Time, wait(habit.Txn), of(habit.Txn, broken)), []change{
+			beside(), beside(of(habit.Put, broken)), func(s *situation) { s.play.Ended, s.End = at(30), at(20) },
+			given(seed(gateway, draw.RollingRestart, atLeader)), given(seed(gateway, draw.Partition, atLeader, distant))}},
 		{"etcd drops a write in a leader transfer", situationOf(seed(relay, draw.LeaderMove, transfers), loss.Writes, call(raft.ErrProposalDropped)), []change{
 			being(loss.Reads), between(0.9, 2), between(1.2, 2), saying(io.EOF), given(seed(library, draw.LeaderMove, leaderStops))}},
 		{"etcd drops a write in a leader transfer", situationOf(seed(library, draw.LeaderMove, leaderStops), loss.Writes, givenUp), []change{
