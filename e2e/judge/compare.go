@@ -58,32 +58,42 @@ func Compare(p load.Play, excepted ...Loss) (findings []Finding) {
 	if behind := unfinishedWatches(ours, p); len(behind) > 0 && len(unfinishedWatches(official, p)) == 0 {
 		add(catchUpRule, behind[0])
 	}
-	ourWait, officialWait := longestUnexceptedWait(ours, p), longestUnexceptedWait(official, p)
+	ourWait, officialWait := longestComparableWaits(p)
 	if ourWait.For > officialWait.For+waitMargin {
 		add(waitRule, fmt.Sprintf("%s waited %v, the official client %v", ourWait.Worker, ourWait, officialWait))
 	}
 	return findings
 }
 
-func longestUnexceptedWait(app []load.Record, p load.Play) Wait {
-	excepted := loss.ExceptedWaitsOf(app)
-	waits := slices.DeleteFunc(Waits(app, p), func(w Wait) bool { return excepted.Cover(w.Worker, w.From) })
-	for i, w := range waits {
-		if habit.Kind(w.Kind) == habit.Mutex && w.From.Equal(p.Fault) {
-			waits[i].For += sinceLastTurn(app, w.Worker, p.Fault)
-		}
+// longestComparableWaits returns the longest unexcepted wait of each application. It leaves out our waits for the mutex
+// that, counted in full, are within the margin of one of the official client's.
+func longestComparableWaits(p load.Play) (ours, official Wait) {
+	ourApp, officialApp := p.Apps[load.Ours], p.Apps[load.Official]
+	officialWaits := unexceptedWaits(officialApp, p)
+	isMatched := func(w Wait) bool {
+		return habit.Kind(w.Kind) == habit.Mutex && slices.ContainsFunc(officialWaits, func(other Wait) bool {
+			return other.Kind == w.Kind && inFull(w, ourApp, p) <= inFull(other, officialApp, p)+waitMargin
+		})
 	}
-	return LongestWait(waits, "")
+	return LongestWait(slices.DeleteFunc(unexceptedWaits(ourApp, p), isMatched), ""), LongestWait(officialWaits, "")
 }
 
-// sinceLastTurn is the part of a wait for the mutex that lies before the fault, or zero if the worker has never held it.
-// Far from the members a turn comes only every few seconds, and each application is at another point of that cycle. So
-// their waits are comparable only in full.
-func sinceLastTurn(app []load.Record, worker string, fault time.Time) (since time.Duration) {
+func unexceptedWaits(app []load.Record, p load.Play) []Wait {
+	excepted := loss.ExceptedWaitsOf(app)
+	return slices.DeleteFunc(Waits(app, p), func(w Wait) bool { return excepted.Cover(w.Worker, w.From) })
+}
+
+// inFull returns the length of a wait for the mutex, with the part that lies before the fault. Far from the members a turn
+// comes only every few seconds, and each application is at another point of that cycle when the fault begins.
+func inFull(w Wait, app []load.Record, p load.Play) time.Duration {
+	if !w.From.Equal(p.Fault) {
+		return w.For
+	}
+	lastTurn := p.Fault
 	for _, r := range app {
-		if r.Worker == worker && r.What == load.Locked && r.Err == "" && !r.End.After(fault) {
-			since = fault.Sub(r.End)
+		if r.Worker == w.Worker && r.What == load.Locked && r.Err == "" && !r.End.After(p.Fault) {
+			lastTurn = r.End
 		}
 	}
-	return since
+	return w.For + p.Fault.Sub(lastTurn)
 }

@@ -14,14 +14,15 @@ func TestWaitsForTheMutexAreComparedInFull(t *testing.T) {
 		}
 		return app
 	}
+	gets := records{{Worker: "get 0", What: load.Get, Begin: at(2900), End: at(2900)}, {Worker: "get 0", What: load.Get, Begin: at(3000), End: at(10_500)}}
 	for name, c := range map[string]struct {
 		ours, official records
 		isWorse        bool
 	}{
-		"as long, but it began later":    {turns(2900, 10_500), turns(1000, 8600), false},
-		"longer":                         {turns(2900, 10_500), turns(2900, 8600), true},
-		"longer, though it ends as soon": {turns(1000, 8600), turns(2900, 8600), true},
-		"no turn before the fault":       {turns(10_500), turns(8600), true},
+		"as long, but it began later": {turns(2900, 10_500), turns(1000, 8600), false},
+		"longer":                      {turns(2900, 10_500), turns(2900, 8600), true},
+		"a Get waits as long":         {gets, turns(1000, 8600), true},
+		"no turn before the fault":    {turns(10_500), turns(8600), true},
 	} {
 		p := load.Play{Began: at(0), Fault: at(3000), Ended: at(11_000), Apps: map[string]records{load.Ours: c.ours, load.Official: c.official}}
 		if got := slices.ContainsFunc(Compare(p), func(f Finding) bool { return f.Rule == waitRule }); got != c.isWorse {

@@ -30,6 +30,7 @@ type habitCase struct {
 	excepted       []Loss
 	members        int // 0: three
 	justified      []prober.Cause
+	late           bool
 	want           []Rule
 }
 
@@ -37,7 +38,7 @@ func checkHabits(t *testing.T, cases map[string]habitCase) {
 	t.Helper()
 	for name, c := range cases {
 		fault := habit.Period{From: at(0), To: at(healedAt)}
-		truth := habit.Truth{Members: cmp.Or(c.members, 3), Disturbed: []habit.Period{fault}, Impaired: []habit.Impairment{{Member: 1, Period: fault}}, Warnings: c.justified}
+		truth := habit.Truth{Members: cmp.Or(c.members, 3), Disturbed: []habit.Period{fault}, Impaired: []habit.Impairment{{Member: 1, Period: fault}}, Warnings: c.justified, FindsMembersLate: c.late}
 		p := load.Play{Began: at(-endedAt), Fault: at(0), Healed: at(healedAt), Ended: at(endedAt), Apps: map[string]records{load.Ours: c.ours, load.Official: c.official}}
 		findings := Habits(p, truth, c.excepted...)
 		var got []Rule
@@ -187,10 +188,11 @@ func TestAMemberWithoutAConnectionMayBeUnhealthy(t *testing.T) {
 	}
 	justified := []prober.Cause{"members_unreachable"}
 	checkHabits(t, map[string]habitCase{
-		"with its warning":       {ours: answer("unhealthy", calmBefore), justified: justified},
-		"with a later warning":   {ours: answer("unhealthy", calmBefore+1), justified: justified, want: []Rule{healthRule}},
-		"with a false warning":   {ours: answer("unhealthy", calmBefore), want: []Rule{healthRule, warningRule}},
-		"but it is not excluded": {ours: answer("excluded", calmBefore), justified: justified, want: []Rule{healthRule}},
+		"with its warning":                  {ours: answer("unhealthy", calmBefore), justified: justified, late: true},
+		"with a warning for another reason": {ours: answer("unhealthy", calmBefore), justified: justified, want: []Rule{healthRule}},
+		"with a later warning":              {ours: answer("unhealthy", calmBefore+1), justified: justified, late: true, want: []Rule{healthRule}},
+		"with a false warning":              {ours: answer("unhealthy", calmBefore), want: []Rule{healthRule, warningRule}},
+		"but it is not excluded":            {ours: answer("excluded", calmBefore), justified: justified, late: true, want: []Rule{healthRule}},
 	})
 }
 

@@ -61,7 +61,7 @@ func isUnreachable(report load.Record, ours []load.Record, truth habit.Truth) bo
 	inSameAnswer := func(r load.Record) bool {
 		return r.What == habit.Warned && r.Key == cause && r.Begin.Equal(report.Begin)
 	}
-	return prober.State(report.Value) == prober.Unhealthy && slices.Contains(truth.Warnings, cause) && slices.ContainsFunc(ours, inSameAnswer)
+	return prober.State(report.Value) == prober.Unhealthy && truth.FindsMembersLate && slices.ContainsFunc(ours, inSameAnswer)
 }
 
 // falseWarnings describes the warnings that neither the deployment nor a recent fault justifies.

@@ -298,20 +298,29 @@ func (t trial) waitedForEachRefusal(l loss.Loss) bool {
 	return atExpiry || beginsAgain || isInvalid && habit.IsOnStub(l.Worker) && t.keptFailing(l, isUnknown)
 }
 
-// keptFailing reports whether the worker of a wait had a matching loss in it, with no more than the time of one attempt
-// left. So a worker that hangs after such a loss does not count. Its rests do not count as time.
+// keptFailing reports whether a wait consists of attempts that have each ended in a matching loss, and of one last attempt.
+// So a worker that hangs before, between or after such losses does not count. Its rests do not count as time, and nor do
+// the faults in which it reaches no member.
 func (t trial) keptFailing(wait loss.Loss, matches func(loss.Loss) bool) bool {
 	app := t.play.Apps[t.loser]
 	if wait.End.After(t.play.Ended) {
 		wait.End = t.play.Ended // Later calls are no losses.
 	}
-	for _, l := range slices.Backward(loss.All(app, t.play)) {
-		if l.Worker == wait.Worker && l.End.After(wait.Begin) && !l.End.After(wait.End) {
-			left := wait.End.Sub(l.End) - restedIn(app, habit.Period{From: l.End, To: wait.End})
-			return matches(l) && left <= Patience+tripsOfMutex*t.Plan.RTT
-		}
+	isOneAttempt := func(from, to time.Time) bool {
+		period := habit.Period{From: from, To: to}
+		return period.Length()-restedIn(app, period)-t.allImpairedIn(period) <= Patience+tripsOfMutex*t.Plan.RTT
 	}
-	return false
+	latest := wait.Begin
+	for _, l := range loss.All(app, t.play) {
+		if l.Worker != wait.Worker || !l.End.After(wait.Begin) || l.End.After(wait.End) {
+			continue
+		}
+		if !matches(l) || !isOneAttempt(latest, l.End) {
+			return false
+		}
+		latest = l.End
+	}
+	return latest.After(wait.Begin) && isOneAttempt(latest, wait.End)
 }
 
 func (t trial) isLoginRace(l loss.Loss) bool {

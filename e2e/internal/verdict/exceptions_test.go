@@ -72,6 +72,10 @@ func thenStalls(f *Facts) {
 	f.Incidents = append(f.Incidents, Incident{Kind: draw.Stall, Period: habit.Period{From: at(1), To: at(2)}})
 }
 
+func alsoResetsPassword(f *Facts) {
+	f.Plan.Faults = append(f.Plan.Faults, draw.Fault{Kind: draw.PasswordReset})
+}
+
 func transfers(f *Facts) { f.Transfers = []Transfer{{Period: habit.Period{From: at(1), To: at(1.1)}}} }
 
 func leaderStops(f *Facts) {
@@ -198,7 +202,10 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			saying(rpctypes.ErrInvalidAuthToken), given(seed(library, draw.PasswordReset, passwords))}},
 		{"clientv3 waits for a mutex with an old token", situationOf(seed(gateway, draw.PasswordReset, passwords), loss.Time, of(habit.Mutex, load.Record{Begin: at(1), End: at(21)}), staleStream, rest), []change{
 			func(s *situation) { s.play.Ended, s.End = at(30), at(23) }, between(3, 21), beside(staleStream), beside(of(habit.Mutex, broken), rest), byWorker(habit.Put), given(seed(library, draw.PasswordReset, passwords))}},
-		{"clientv3 waits for a mutex with an old token", situationOf(seed(gateway, draw.PasswordReset, passwords), loss.Time, of(habit.Mutex, load.Record{Begin: at(1), End: at(12)}), lastInTheRun), nil},
+		{"clientv3 waits for a mutex with an old token", situationOf(seed(gateway, draw.PasswordReset, passwords), loss.Time, of(habit.Mutex, load.Record{Begin: at(5.5), End: at(12)}), lastInTheRun), []change{
+			between(1, 12), beside(of(habit.Mutex, failure(load.Locked, 5.5, 6, io.EOF)), lastInTheRun)}},
+		{"clientv3 waits for a mutex with an old token", situationOf(seed(gateway, draw.NetworkGone, jwt, alsoResetsPassword), loss.Time, of(habit.Mutex, load.Record{Begin: at(1), End: at(12)}), lastInTheRun), []change{
+			given(seed(gateway, draw.Partition, jwt, alsoResetsPassword))}},
 		{"clientv3 hides an error from a slow reader", situationOf(seed(gateway, draw.Stall), loss.Watches, of(habit.SlowReader, call(errors.New(habit.ClosedSilently)))), []change{
 			saying(io.EOF), given(seed(library, draw.Stall))}},
 		{"the scenario declares it", declared, []change{being(loss.Reads), being(loss.Time)}},

@@ -127,3 +127,13 @@ func restedIn(app []load.Record, p habit.Period) (sum time.Duration) {
 	}
 	return sum
 }
+
+// allImpairedIn is how much of a period no member could serve a client, because all stalled or the client's network was gone.
+func (f Facts) allImpairedIn(p habit.Period) (sum time.Duration) {
+	for _, i := range f.Incidents {
+		if i.Kind == draw.StallAll || i.Kind == draw.NetworkGone {
+			sum += i.Within(p).Length()
+		}
+	}
+	return sum
+}

@@ -16,7 +16,7 @@ const readyLag = time.Second
 // truth says what the deployment and the faults of a seed really were.
 func (t trial) truth() habit.Truth {
 	plan, p := t.Plan, t.play
-	truth := habit.Truth{Members: plan.Members, RTT: plan.RTT, Warnings: justifiedWarnings(plan)}
+	truth := habit.Truth{Members: plan.Members, RTT: plan.RTT, Warnings: justifiedWarnings(plan), FindsMembersLate: findsMembersLate(plan)}
 	for _, i := range t.Incidents {
 		disturbed := i.Period
 		// A connection that cannot be made again stays lost, and one that a NAT has forgotten fails only when it is used.
@@ -64,14 +64,19 @@ func justifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
 	if connectsLate(plan) && plan.Obstacle.PreventsConnections() {
 		causes = append(causes, prober.CauseChecksFail)
 	}
-	if connectsLate(plan) && plan.Topology == cluster.Balancer && plan.RTT > draw.MaxNearRTT {
-		// Each try to reach a member takes a few round trips, and the client reports it after 3 s without a connection.
+	if findsMembersLate(plan) {
 		causes = append(causes, "members_unreachable")
 	}
 	if plan.Has(draw.Replacement) {
 		causes = append(causes, prober.CauseLeaderNotListed) // The new member is among no client's endpoints.
 	}
 	return causes
+}
+
+// findsMembersLate holds behind a distant load balancer. Each try to reach a member takes a few round trips, and the
+// client reports it after 3 s without a connection.
+func findsMembersLate(plan draw.Plan) bool {
+	return connectsLate(plan) && plan.Topology == cluster.Balancer && plan.RTT > draw.MaxNearRTT
 }
 
 // connectsLate reports whether the client that is asked for its health first connects when the RTT and the obstacle apply.
