@@ -96,7 +96,8 @@ func TestInterceptorsDoNotSeeTheCheckBeforeAWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := fakemember.New("a:2379", "b:2379", "c:2379")
 		defer c.Close()
-		c.AddShims()
+		// Without a round trip, the check can end while gRPC picks the write again, which then starts a second one.
+		withShimsAt(time.Millisecond)(c)
 		var seen []string
 		record := grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 			seen = append(seen, method)
