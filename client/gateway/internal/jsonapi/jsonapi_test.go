@@ -137,11 +137,28 @@ func (c confirmingStream) RecvMsg(m message) error {
 // version is that of HTTP.
 type version int
 
+// duplexConn is for an open stream, which the server can refuse and close while the client still sends. net/http then
+// reports the response or the failed write, whichever it sees first. So this connection hides that failure.
+type duplexConn struct{ net.Conn }
+
+// Write implements net.Conn.
+func (c duplexConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if err == io.ErrClosedPipe {
+		return len(p), nil
+	}
+	return n, err
+}
+
 // send makes a request on a new connection. A body of unknown length is sent as a stream.
 func (s *stage) send(v version, host, path string, body io.Reader) *http.Response {
 	s.Helper()
 	transport := &http.Transport{Protocols: new(http.Protocols), DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return s.listener.DialContext(ctx)
+		conn, err := s.listener.DialContext(ctx)
+		if err == nil && path == "/v3/watch" {
+			conn = duplexConn{conn}
+		}
+		return conn, err
 	}}
 	transport.Protocols.SetHTTP1(v == 1)
 	transport.Protocols.SetUnencryptedHTTP2(v == 2)
