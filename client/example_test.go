@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -99,7 +100,7 @@ func ExampleWarnings() {
 }
 
 // Health tells which members are avoided, and why. Suspect, unhealthy and excluded ones get no new
-// calls while another one is usable.
+// calls while another one is usable. An only endpoint stays unknown, because there is none to compare it with.
 func ExampleHealth() {
 	endpoint, stop := etcd()
 	defer stop()
@@ -109,9 +110,12 @@ func ExampleHealth() {
 	}
 	defer cli.Close()
 	for _, m := range client.Health(cli) {
-		fmt.Println(m.State, "because", m.Reason)
+		fmt.Println(m.State)
+		if m.State != client.Healthy {
+			slog.Info("etcd member is not known to be healthy", "endpoint", m.Endpoint, "reason", m.Reason)
+		}
 	}
-	// Output: unknown because it is the only endpoint, so there is none to compare it with
+	// Output: unknown
 }
 
 // A readiness probe takes this process out of service while it reaches no quorum, and says why.

@@ -1,0 +1,5 @@
+//go:build acceptance
+
+package client_test
+
+func init() { runsExamples = true }
