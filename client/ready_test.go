@@ -76,6 +76,22 @@ func TestReadyEndsWithItsContextOrItsClient(t *testing.T) {
 	})
 }
 
+func TestHealthSaysWhyAnOnlyMemberIsUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := fakemember.New("a:2379")
+		defer c.Close()
+		cli, err := client.New(clientv3.Config{Endpoints: []string{"a:2379"}, Logger: zap.NewNop()}, client.WithDialer(c.Dial))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cli.Close()
+		const want = "it is the only endpoint, so there is none to compare it with"
+		if got := client.Health(cli); len(got) != 1 || got[0].State != client.Unknown || got[0].Reason != want {
+			t.Errorf("got %+v, want one unknown member with the reason %q", got, want)
+		}
+	})
+}
+
 // An only endpoint is never called healthy, so a read has to tell.
 func TestReadyOfAnOnlyMember(t *testing.T) {
 	for name, tt := range map[string]struct {
