@@ -85,6 +85,8 @@ func TestHealthSaysWhyAnOnlyMemberIsUnknown(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer cli.Close()
+		client.Health(cli) // This starts the checks. While the first is under way, the reason says that it has no answer.
+		time.Sleep(time.Second)
 		const want = "it is the only endpoint, so there is none to compare it with"
 		if got := client.Health(cli); len(got) != 1 || got[0].State != client.Unknown || got[0].Reason != want {
 			t.Errorf("got %+v, want one unknown member with the reason %q", got, want)
