@@ -45,7 +45,7 @@ func (m *member) serveClientPort(lis net.Listener) *clientPort {
 		grpc.ChainStreamInterceptor(m.metrics.calls.StreamServerInterceptor()),
 	}
 	// etcd would log the orderly end of each server as an error, and send it on a channel unless stopc is closed.
-	*field[*zap.Logger](cfg, "logger"), *field[*sync.RWMutex](cfg, "loggerMu") = zap.NewNop(), new(sync.RWMutex)
+	*field[*zap.Logger](cfg, "logger"), *field[*sync.RWMutex](cfg, "loggerMu") = zap.NewNop().WithOptions(panicsOnFatal), new(sync.RWMutex)
 	stopped := make(chan struct{})
 	close(stopped)
 	*field[chan struct{}](e, "stopc") = stopped

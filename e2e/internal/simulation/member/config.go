@@ -110,7 +110,7 @@ func serverConfig(cfg *embed.Config, log io.Writer) (config.ServerConfig, error)
 		CorruptCheckTime: cfg.CorruptCheckTime, CompactHashCheckTime: cfg.CompactHashCheckTime, DowngradeCheckTime: cfg.DowngradeCheckTime,
 		V2Deprecation: cfg.V2DeprecationEffective(), ServerFeatureGate: cfg.ServerFeatureGate,
 
-		Logger:               zap.New(zapcore.NewCore(encoder, zapcore.AddSync(log), level)),
+		Logger:               zap.New(zapcore.NewCore(encoder, zapcore.AddSync(log), level), panicsOnFatal),
 		WarningApplyDuration: cfg.WarningApplyDuration, WarningUnaryRequestDuration: time.Hour,
 	}, nil
 }
@@ -126,3 +126,6 @@ func compactionRetention(cfg *embed.Config) (time.Duration, error) {
 	}
 	return time.Duration(number) * time.Hour, nil
 }
+
+// panicsOnFatal shows a fatal error of etcd, which would otherwise end the whole test program without a word.
+var panicsOnFatal = zap.WithFatalHook(zapcore.WriteThenPanic)
