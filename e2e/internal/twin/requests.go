@@ -104,7 +104,7 @@ func (d dice) operations() (ops []*pb.RequestOp) {
 		case 0:
 			op.Request = &pb.RequestOp_RequestTxn{RequestTxn: d.txn()}
 		case 1:
-			op.Request = &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: d.deleteRange()}
+			op.Request = &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: bounded(d.deleteRange())}
 		case 2, 3, 4:
 			op.Request = &pb.RequestOp_RequestRange{RequestRange: d.rangeRequest()}
 		default:
@@ -113,6 +113,15 @@ func (d dice) operations() (ops []*pb.RequestOp) {
 		ops = append(ops, op)
 	}
 	return ops
+}
+
+// bounded replaces an open end with one behind all keys. Only then does etcd refuse a transaction that deletes a key and
+// puts it too. It applies the other form, and after a compaction at that revision, a read of the key crashes the member.
+func bounded(r *pb.DeleteRangeRequest) *pb.DeleteRangeRequest {
+	if string(r.RangeEnd) == "\x00" {
+		r.RangeEnd = []byte("\xff\xff")
+	}
+	return r
 }
 
 func (d dice) keyValueRequest() request {
