@@ -49,6 +49,10 @@ func (c *HTTPClient) Close() { c.transport.CloseIdleConnections() }
 // keepRequest undoes what ReverseProxy changes by default. The host in the URL only names the transport's pool.
 func keepRequest(r *httputil.ProxyRequest) {
 	r.Out.URL.Scheme, r.Out.URL.Host, r.Out.URL.RawQuery = "http", "member", r.In.URL.RawQuery
+	if !r.In.ProtoAtLeast(1, 1) {
+		// etcd ignores this in HTTP/1.0. On our connection it would send status 100, which such a client takes for the response.
+		r.Out.Header.Del("Expect")
+	}
 }
 
 // reportFailure closes a connection of HTTP/1, as a member that fails does. Clients then try their next endpoint.
