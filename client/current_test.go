@@ -134,6 +134,7 @@ func TestClientThatIsPolledAnswersAtOnce(t *testing.T) {
 			s.expect(t, cli, want, 0)
 		}
 		s.ask(t, cli)
+		synctest.Wait() // With shims that has returned at once, and a heartbeat of the same instant could overtake its effect.
 		setLost(c, true, c.Members[1])
 		pollFor(time.Second+s.tolerance, "healthy unhealthy healthy")
 		setLost(c, false, c.Members[1])
