@@ -219,5 +219,5 @@ var List = []Scenario{
 		Act: staysBecause(noFasterVoter, both(slowDisks(mildSync), 0, addLearner)), For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderStays},
 	{Name: "slow-leader-others-drain", About: "The leader is slow, but both followers drain; --move-slow-leader keeps it.",
 		Hits: HitsLeader, Act: staysBecause(noFasterVoter, both(slowDisk(leader, slowSync), 0, both(drain(follower), 0, drain(lastFollower)))), ShimFlags: []string{"--drain-time", "1h"},
-		For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderStays},
+		For: pastRecovery, Shims: all, Grey: true, Needs: SlowDisks, SlowLeader: LeaderStays, followersDrain: true},
 }

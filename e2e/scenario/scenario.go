@@ -53,6 +53,8 @@ type Scenario struct {
 	LockRPCs     bool          // the workload also contends for locks by etcd's Lock and Campaign RPCs
 	lockDeadline time.Duration // see [load.Config.LockDeadline]
 
+	followersDrain bool // only the leader is left to get our calls, while the official client ignores a drain
+
 	unsimulated limitation // why it shows nothing in virtual time, if it does not
 
 	plan *draw.Plan // nil unless it comes from FromSeed

@@ -33,7 +33,7 @@ func (sc Scenario) expectation() verdict.Expectation {
 	e := verdict.Expectation{
 		Drained: sc.Drained, Calm: sc.Calm, Grey: sc.Grey, Apart: sc.Apart,
 		Dropped: sc.Dropped, WritesWait: sc.WritesWait, LockRPCs: sc.LockRPCs, MaxWait: sc.MaxWait, Revoked: sc.Revoked != "",
-		LeaderMoves: sc.SlowLeader == LeaderMoves, LeaderStays: sc.SlowLeader == LeaderStays,
+		LeaderMoves: sc.SlowLeader == LeaderMoves, LeaderStays: sc.SlowLeader == LeaderStays, FollowersDrain: sc.followersDrain,
 	}
 	for _, declared := range sc.Exceptions {
 		e.Declared = append(e.Declared, declared.Loss)

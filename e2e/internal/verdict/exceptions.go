@@ -43,6 +43,7 @@ var exceptions = []exception{
 	{name: "a connection is reset for an abandoned write", manual: "A write is abandoned during a network outage", applies: trial.followsReset},
 	{name: "the RTT has jumped", manual: "The RTT or the cluster's latency has just jumped", applies: trial.metRTTJump},
 	{name: "a distant member restarts", manual: "Any member crashes", applies: trial.waitedForDistantRestart},
+	{name: "only a slow leader is left", manual: "The leader's disk is slow", applies: trial.waitedAtLoneSlowLeader},
 
 	{name: "the deadline has no room for a login", manual: "The leader has restarted and forgotten your token", applies: trial.hadNoTimeToLogIn},
 	{name: "a member does not know a new token yet", manual: "If a watch follows its login at once", applies: trial.isLoginRace, eitherClient: true},
@@ -252,6 +253,16 @@ const tripsOfMutex = 12
 func (t trial) waitedForDistantRestart(l loss.Loss) bool {
 	isResume := l.Is(loss.Time) && isOf(l, habit.Mutex) && l.End.Sub(l.Begin) <= tripsOfMutex*t.Plan.RTT
 	return isResume && t.during(l, ofKind(draw.RestartAndLead), electionTime)
+}
+
+// waitedAtLoneSlowLeader covers a mutex that waits up to twice as long as the official client's. A slow leader answers
+// later than its followers, to which the official client still sends two calls in three, and a turn takes many calls.
+func (t trial) waitedAtLoneSlowLeader(l loss.Loss) bool {
+	if !t.FollowersDrain || !l.Is(loss.Time) || !isOf(l, habit.Mutex) {
+		return false
+	}
+	official := judge.LongestWait(t.waits(load.Official, t.play.Fault), string(habit.Mutex))
+	return l.End.Sub(l.Begin) <= 2*official.For
 }
 
 // followsForgottenToken reports whether a member has lost its simple tokens before the loss.

@@ -97,6 +97,11 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	rest := load.Record{Worker: "client", What: habit.Rested, Begin: at(2), End: at(20)}
 	declared := situationOf(Facts{}, loss.Locks, broken)
 	declared.Declared = []judge.Loss{judge.FailedWrites, judge.LostTime}
+	officialTurn := func(seconds float64) load.Record {
+		return of(habit.Mutex, load.Record{What: load.Locked, Begin: at(0), End: at(seconds)})
+	}
+	loneLeader := situationOf(Facts{}, loss.Time, of(habit.Mutex, load.Record{Begin: at(0), End: at(6)}))
+	loneLeader.FollowersDrain, loneLeader.play = true, with(played(0, 0), nil, records{officialTurn(-1), officialTurn(4), officialTurn(7)})
 	lockRPCs := []change{byRPC(habit.LockRPC, load.Locked), byRPC(habit.Campaign, load.Locked), byRPC(habit.LockRPC, load.Unlocked), byRPC(habit.Campaign, load.Unlocked)}
 	tested := map[Name]bool{}
 	for _, c := range []struct {
@@ -184,6 +189,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			between(1, 16), muchLater, byWorker(habit.Put), given(seed(gateway, draw.PasswordReset, passwords)), given(seed(gateway, draw.Stall, passwords, distant))}},
 		{"a client of the gateway cannot log in again", situationOf(seed(gateway, draw.Stall, jwt), loss.Watches, of(habit.StubWatch, failure(load.Event, 320, 320, rpctypes.ErrInvalidAuthToken))), []change{
 			muchLater, given(seed(gateway, draw.Stall, passwords))}},
+		{"only a slow leader is left", loneLeader, []change{
+			between(0, 8.5), byWorker(habit.Put), being(loss.Locks), func(s *situation) { s.FollowersDrain = false }}},
 		{"a NAT forgets the gateway's connections", situationOf(seed(gateway, draw.NATForgets, stubsOn(wire.HTTP11)), loss.Reads, of(habit.StubGet, givenUp)), []change{
 			muchLater, between(-2, -1), byWorker(habit.Get), given(seed(gateway, draw.NATForgets, stubsOn(wire.HTTP2))), given(seed(gateway, draw.Stall, stubsOn(wire.HTTP11)))}},
 		{"the gateway waits for a member", situationOf(seed(gateway, draw.Restart, oneMember), loss.Time, wait(habit.StubGet)), []change{

@@ -16,6 +16,7 @@ type Expectation struct {
 	MaxWait                                time.Duration
 
 	LeaderMoves, LeaderStays bool         // They say what --move-slow-leader must do.
+	FollowersDrain           bool         // Only the leader is left to get our calls.
 	Declared                 []judge.Loss // They are the losses that the scenario itself excepts.
 }
 
