@@ -19,10 +19,11 @@ func TestWaitsForTheMutexAreComparedInFull(t *testing.T) {
 		ours, official records
 		isWorse        bool
 	}{
-		"as long, but it began later": {turns(2900, 10_500), turns(1000, 8600), false},
-		"longer":                      {turns(2900, 10_500), turns(2900, 8600), true},
-		"a Get waits as long":         {gets, turns(1000, 8600), true},
-		"no turn before the fault":    {turns(10_500), turns(8600), true},
+		"as long, but it began later":  {turns(2900, 10_500), turns(1000, 8600), false},
+		"longer":                       {turns(2900, 10_500), turns(2900, 8600), true},
+		"longer only before the fault": {turns(1000, 8600), turns(2900, 8600), false},
+		"a Get waits as long":          {gets, turns(1000, 8600), true},
+		"no turn before the fault":     {turns(10_500), turns(8600), true},
 	} {
 		p := load.Play{Began: at(0), Fault: at(3000), Ended: at(11_000), Apps: map[string]records{load.Ours: c.ours, load.Official: c.official}}
 		if got := slices.ContainsFunc(Compare(p), func(f Finding) bool { return f.Rule == waitRule }); got != c.isWorse {
