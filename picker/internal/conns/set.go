@@ -76,8 +76,8 @@ func (set *Set) SetResolverError(err error) {
 	set.resolveErr = fmt.Errorf("name resolver error: %w", err)
 }
 
-// Observe takes in the current state of each subchannel, and decides whether the discovered members may be used.
-// discovered is the ID of their cluster, or zero if discovery has found none.
+// Observe takes in the current state of each subchannel, reconnects those that have lost their connection, and decides
+// whether the discovered members may be used. discovered is the ID of their cluster, or zero if discovery has found none.
 //
 // It reports whether the client has just turned out to be connected to another cluster, see [Set.Warnings].
 func (set *Set) Observe(discovered membership.ID, wake *schedule.Schedule) (newMismatch bool) {
@@ -85,6 +85,10 @@ func (set *Set) Observe(discovered membership.ID, wake *schedule.Schedule) (newM
 		state := *s.sub.state.Load()
 		if s.isReady() && state.Picker != s.state.Picker {
 			s.conn.Changes.OnClose()
+		}
+		if state == lostState {
+			set.reconnect(s)
+			continue
 		}
 		s.setState(state)
 		// Without discovered members, the given endpoints are used whoever answers there, so there is no need to ask.
@@ -177,6 +181,23 @@ func (set *Set) openSubConn(s *slot) {
 	s.setState(connectingState)
 	address := resolver.Address{Addr: s.endpoint.Address, ServerName: s.endpoint.ServerName, Attributes: set.attributes[s.endpoint.Address]}
 	s.sub = set.connector.open(address, s.conn)
+}
+
+// reconnect gives a slot its next connection. One that has to be verified gets a new subchannel. A picker can name nothing
+// finer than that, and gRPC looks up the connection some time after the pick. So a call that has picked the old
+// subchannel could otherwise find the new connection there, which may lead to another cluster.
+//
+// A given endpoint keeps its subchannel, as in the official client, because gRPC's ResetConnectBackoff is not safe while
+// subchannels come and go.
+func (set *Set) reconnect(s *slot) {
+	if s.origin != originGiven {
+		s.sub.shutdown()
+		set.openSubConn(s)
+		return
+	}
+	s.setState(connectingState)
+	s.sub.state.Store(&connectingState)
+	s.sub.sub.Connect()
 }
 
 // slotsAndReplacements returns the slots, followed by those that are being connected to replace a dead one.

@@ -24,7 +24,7 @@ const (
 	originDiscovered
 )
 
-// slot keeps one data connection to one endpoint. It outlasts the reconnects of its subchannel, but what it knows about
+// slot keeps one data connection to one endpoint. It outlasts its subchannels, but what it knows about
 // the peer applies only to the current connection.
 type slot struct {
 	endpoint prober.Endpoint

@@ -17,16 +17,19 @@ import (
 // connectingState makes calls wait for a connection.
 var connectingState = balancer.State{ConnectivityState: connectivity.Connecting, Picker: base.NewErrPicker(balancer.ErrNoSubConnAvailable)}
 
+// lostState is the state of a subchannel whose connection has ended. It lasts until [Set.reconnect].
+var lostState = balancer.State{ConnectivityState: connectivity.Idle}
+
 // failedState fails calls with err, unless they wait for ready.
 func failedState(err error) balancer.State {
 	return balancer.State{ConnectivityState: connectivity.TransientFailure, Picker: base.NewErrPicker(err)}
 }
 
-// subConn keeps one of gRPC's subchannels connected. Several can have the same address, which is how a client reaches
-// each member behind a load balancer.
+// subConn is one of gRPC's subchannels. Several can have the same address, which is how a client reaches each member
+// behind a load balancer.
 type subConn struct {
 	sub balancer.SubConn // It is nil if the channel was already closing.
-	// state is written only by gRPC's state listener. It has a new picker for each new connection.
+	// state is written by gRPC's state listener, except to leave lostState. It has a new picker for each new connection.
 	state atomic.Pointer[balancer.State]
 	// owner is the record that is given each socket of this subchannel. It is nil once the subchannel belongs to no slot,
 	// and is only held open by a pinSearch.
@@ -76,8 +79,8 @@ func (c connector) open(address resolver.Address, owner *inflight.Conn) *subConn
 }
 
 // onState is the state listener. A subchannel becomes idle when it has lost its connection, and at the end of gRPC's
-// backoff, and is then reconnected at once. After a failed attempt the state stays TransientFailure until one succeeds,
-// as in gRPC's own policies.
+// backoff. In the second case it tries again at once. After a failed attempt the state stays TransientFailure until one
+// succeeds, as in gRPC's own policies.
 func (s *subConn) onState(state balancer.SubConnState) {
 	switch state.ConnectivityState {
 	case connectivity.Ready:
@@ -86,9 +89,10 @@ func (s *subConn) onState(state balancer.SubConnState) {
 		s.state.Store(new(failedState(state.ConnectionError)))
 	case connectivity.Idle:
 		if s.state.Load().ConnectivityState == connectivity.Ready {
-			s.state.Store(&connectingState)
+			s.state.Store(&lostState)
+		} else {
+			s.sub.Connect()
 		}
-		s.sub.Connect()
 	}
 }
 
@@ -102,8 +106,8 @@ func (s *subConn) shutdown() {
 // readyPicker always picks one subchannel. A new one is made for each connection, so it also identifies that connection.
 type readyPicker struct{ of *subConn }
 
-// Pick implements balancer.Picker. The subchannel can reconnect before the policy has published new routes. A call then
-// waits for those, because the new connection has not been verified.
+// Pick implements balancer.Picker. If the connection has ended, a call waits for the policy's next routes, and so does
+// not count as sent.
 func (p *readyPicker) Pick(balancer.PickInfo) (balancer.PickResult, error) {
 	if p.of.state.Load().Picker != balancer.Picker(p) {
 		return balancer.PickResult{}, balancer.ErrNoSubConnAvailable
