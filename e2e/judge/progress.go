@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
@@ -72,7 +75,7 @@ func stuckWorker(p load.Play, kind habit.Kind, truth habit.Truth, faultsExcepted
 	for _, worker := range slices.Sorted(maps.Keys(ours)) {
 		for _, silence := range ours[worker] {
 			from, to, margin := silence[0], silence[1], waitMargin
-			if to.Sub(from) <= margin || excepted.Cover(worker, from) {
+			if to.Sub(from) <= margin || excepted.Cover(worker, from) || hadNothingToDeliver(p, kind, from, to) {
 				continue
 			}
 			if !truth.Calm(habit.Period{From: from, To: to}, settleTime) {
@@ -87,6 +90,22 @@ func stuckWorker(p load.Play, kind habit.Kind, truth habit.Truth, faultsExcepted
 		}
 	}
 	return ""
+}
+
+// hadNothingToDeliver reports whether a watch was silent in a rest in which nobody wrote, and no reference was told of a
+// lost leader. A reference that ends then has only lost its own connection, which is no news that our watch owes.
+func hadNothingToDeliver(p load.Play, kind habit.Kind, from, to time.Time) bool {
+	if kind != habit.Watch && kind != habit.StubWatch {
+		return false
+	}
+	from, to = from.Add(waitMargin), to.Add(-waitMargin)
+	isWithin := func(at time.Time) bool { return at.After(from) && at.Before(to) }
+	covers := func(rest [2]time.Time) bool { return !rest[0].After(from) && !rest[1].Before(to) }
+	saysNoLeader := func(r load.Record) bool {
+		return isWithin(r.End) && strings.Contains(r.Err, rpctypes.ErrNoLeader.Error())
+	}
+	return from.Before(to) && slices.ContainsFunc(rests(p.Apps[load.Ours]), covers) &&
+		!slices.ContainsFunc(p.Beats, isWithin) && !slices.ContainsFunc(p.Apps[load.Official], saysNoLeader)
 }
 
 // longestSilence is the longest one that overlaps a time. It is known only if the references have tried something in each
