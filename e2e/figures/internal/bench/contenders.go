@@ -79,7 +79,8 @@ func startGRPCGateway(ctx context.Context, b *testbed) (*cluster.Process, string
 	return cluster.Gateway(ctx, b.network, "grpc-gateway", "shim", b.endpoints, filepath.Join(b.dir, "grpc-gateway.log"), "--grpc")
 }
 
-// haproxyConfig is the configuration of docs/dev/measurements.md, except that it prefers the first member.
+// haproxyConfig makes HAProxy close a member's sessions after two failed checks of /health. It prefers the first
+// member, so that its client starts on the faulty one. With TLS, the checks would also need check-ssl, ca-file and crt.
 const haproxyConfig = `listen etcd
     bind %s
     mode tcp

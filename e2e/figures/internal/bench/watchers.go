@@ -16,7 +16,8 @@ type watchersRow struct {
 
 func (r watchersRow) String() string { return fmt.Sprint(r.client, ", ", r.shims) }
 
-// Watchers measures what clients with one quiet watch each cost etcd.
+// Watchers measures what clients with one quiet watch each cost etcd. Most of that is their progress requests, so
+// run it after changing the interval in picker/internal/stream/resume/progress.go.
 func Watchers(ctx context.Context, c Config) error {
 	rows, err := selectRows(c.Only, []watchersRow{{client: load.Official}, {client: load.Ours, shims: 3}, {client: load.Ours}})
 	if err != nil {
