@@ -8,15 +8,18 @@ import (
 
 func TestLinks(t *testing.T) {
 	for markdown, broken := range map[string]int{
-		"[a](../README.md) [b](../docs) [c](https://example.com/none)": 0,
-		"[a](../README.md#the---user-flag) [b](../README.md#tls-1)":    0,
-		"# Here\n[a](#here) `[code](none.md)`":                         0,
-		"[a](README.md) ![b](none.svg)":                                2,
-		"[a](../README.md#tls-2) [b](#tls)":                            2,
+		"[a](../README.md) [b](../docs) [c](https://example.com/none)":       0,
+		"[a](../README.md#the---user-flag) [b](../README.md#tls-1)":          0,
+		"# Here\n[a](#here) `[code](none.md)`":                               0,
+		"[a](README.md) ![b](none.svg)":                                      2,
+		"[a](../README.md#tls-2) [b](#tls)":                                  2,
+		"[`T.m`](../a.go) [`limit`](../a.go) [`a.go`](../a.go) [b](../a.go)": 0,
+		"[`called`](../a.go) [`T.gone`](../a.go) [`T`](../b.go)":             3,
 	} {
 		files := fstest.MapFS{
 			"README.md":    {Data: []byte("# The `--user` flag\n## TLS\n## TLS\n")},
 			"docs/page.md": {Data: []byte(markdown)},
+			"a.go":         {Data: []byte("package a\nconst limit = 1\ntype T int\nfunc (T) m() { called() }\n")},
 		}
 		p, err := readPage(files, "docs/page.md")
 		if err != nil {

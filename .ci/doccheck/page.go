@@ -19,8 +19,14 @@ import (
 type page struct {
 	name     string
 	anchors  map[string]bool
-	links    []string
+	links    []link
 	snippets []snippet
+}
+
+// link is a link or an image.
+type link struct {
+	destination string
+	symbol      string // It is the link's text if all of that is one Go name in backticks, such as Round.Counts.
 }
 
 // walkSources visits every file but those that git, npm and a release have written.
@@ -70,9 +76,9 @@ func (p *page) add(node ast.Node, source []byte) {
 	case *ast.Heading:
 		p.addAnchor(plainText(node, source))
 	case *ast.Link:
-		p.links = append(p.links, string(node.Destination))
+		p.links = append(p.links, link{destination: string(node.Destination), symbol: symbolOf(node, source)})
 	case *ast.Image:
-		p.links = append(p.links, string(node.Destination))
+		p.links = append(p.links, link{destination: string(node.Destination)})
 	case *ast.FencedCodeBlock:
 		if string(node.Language(source)) == "go" {
 			fence := 1 + bytes.Count(source[:node.Info.Segment.Start], []byte("\n"))
@@ -105,23 +111,26 @@ func (p *page) addAnchor(heading string) {
 }
 
 func brokenLinks(files fs.FS, p *page) (problems []string) {
-	for _, link := range p.links {
-		if err := resolve(files, p.name, link); err != nil {
-			problems = append(problems, fmt.Sprintf("%s: link %s: %v", p.name, link, err))
+	for _, l := range p.links {
+		if err := resolve(files, p.name, l); err != nil {
+			problems = append(problems, fmt.Sprintf("%s: link %s: %v", p.name, l.destination, err))
 		}
 	}
 	return problems
 }
 
 // resolve follows a link within the repository. External links are not fetched.
-func resolve(files fs.FS, from, link string) error {
-	u, err := url.Parse(link)
+func resolve(files fs.FS, from string, l link) error {
+	u, err := url.Parse(l.destination)
 	if err != nil || u.IsAbs() {
 		return err
 	}
 	name := from
 	if u.Path != "" {
 		name = path.Join(path.Dir(from), u.Path)
+	}
+	if l.symbol != "" && path.Ext(name) == ".go" {
+		return checkDeclared(files, name, l.symbol)
 	}
 	if u.Fragment == "" || path.Ext(name) != ".md" {
 		_, err := fs.Stat(files, name)
