@@ -12,6 +12,7 @@ const (
 )
 
 // connectionLimit returns the limit for --max-connections in a process that may open so many descriptors.
+// It reserves an eighth of them, and at least minReserve, so that checks and /health still work at the limit.
 func connectionLimit(wanted, descriptors int) (int, error) {
 	reserve := max(minReserve, descriptors/8)
 	fitting := (descriptors - reserve) / descriptorsPerConnection

@@ -48,6 +48,7 @@ func (v view) forRelay() relay.View {
 
 // byEndpoint merges the members behind a load balancer into one whose state is unknown. The picker keeps a connection to
 // each of them, but the relay can neither choose among them nor tell which one it has reached.
+// Relayed connections to that endpoint therefore stay in a failover, and the gateway warns of it ([relayedToBalancer]).
 func byEndpoint(members []prober.Member) (merged []prober.Member) {
 	for _, m := range members {
 		if i := slices.IndexFunc(merged, func(other prober.Member) bool { return other.Endpoint == m.Endpoint }); i >= 0 {
@@ -61,6 +62,9 @@ func byEndpoint(members []prober.Member) (merged []prober.Member) {
 
 // settled reports whether waiting would not improve the choice of a member. After a restart all
 // clients arrive at once, and they stay where they are sent first.
+//
+// The first clients thus wait, for at most startupWait, until discovery has found the members behind a single endpoint
+// and, with --prefer leader, until the leader is known.
 func (v view) settled(prefer Prefer) bool {
 	switch {
 	case len(v.warnings) > 0:

@@ -1,5 +1,8 @@
 // Package forward is a gRPC server that passes every call on to one channel. It has no failover rule:
 // those are the picker's, which is the channel's policy.
+//
+// It decodes only the requests that the picker classifies, logins, member lists, response headers, and the messages of
+// the streams that the picker moves (method.go). Everything else passes through as bytes.
 package forward
 
 import (
@@ -23,8 +26,9 @@ const (
 	// MaxHeaderBytes is needed because HPACK headers can expand several thousandfold.
 	MaxHeaderBytes = 16 << 10
 
-	// A client that stops reading costs one StreamWindow for each of its streams. gRPC frees the window
-	// of a connection as data arrives, whoever reads it, so such a client holds up no other.
+	// The windows are static, so a client that stops reading costs one StreamWindow for each of its streams, and one
+	// response for each of its calls. gRPC frees the window of a connection as data arrives, whoever reads it, so such
+	// a client holds up no other.
 	StreamWindow, ConnWindow = 256 << 10, 16 << 20
 
 	// readBuffer is small because each client connection keeps its own. Larger frames bypass it.

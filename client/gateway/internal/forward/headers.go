@@ -10,7 +10,8 @@ import (
 // callerHeaders returns the headers of a gRPC or JSON call that belong on our own connection to a member. It changes md.
 //
 // The picker sends these headers with every request that it makes for the call, such as the transactions of a lock or the
-// replacement of a watch stream. So they must describe only the caller, as a token or a trace context does.
+// replacement of a watch stream. So they must describe only the caller, as a token or a trace context does. A header such
+// as content-length would be wrong for those requests, and the member would reject them.
 //
 // gRPC refuses to send some headers that etcd accepts. Such a name is dropped, because it means nothing to etcd. Such a
 // value is escaped instead, so that an invalid token remains one, and does not turn into a call without a token.

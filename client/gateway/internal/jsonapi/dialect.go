@@ -20,6 +20,9 @@ import (
 
 // dialect is the form that the JSON API has in some releases of etcd. It comes from the version of grpc-gateway that
 // they are built with. Errors differ most.
+//
+// The types below give the fields of each dialect's errors, in their order. Only from 3.6 on does a newline follow the
+// error that ends a stream. Messages are decoded with jsonpb in 3.4 and 3.5, and with protojson from 3.6 on.
 type dialect int
 
 const (
@@ -80,7 +83,8 @@ func (d dialect) httpStatus(code codes.Code) int {
 	return runtime.HTTPStatusFromCode(code)
 }
 
-// statusOf takes a fault of the request's body. If the first message of a stream is malformed, etcd 3.6 never responds.
+// statusOf takes a fault of the request's body. If the first message of a stream is malformed, etcd 3.6 and later never
+// respond, so the gateway chooses status 400.
 func (d dialect) statusOf(fault error) *status.Status {
 	s, isStatus := status.FromError(fault)
 	if !isStatus && d == etcd36 {
@@ -142,6 +146,8 @@ func newMarshaler(d dialect) marshaler {
 
 // Marshal implements runtime.Marshaler. protojson puts spaces into a unary response, which the older library does not.
 // The messages of a stream come in a map, and are the same in every release.
+//
+// protojson varies its spaces with the program that it is built into, so ours can differ from those of a member.
 func (m marshaler) Marshal(v message) ([]byte, error) {
 	response, isUnary := v.(proto.Message)
 	if !isUnary || m.dialect == etcd36 {

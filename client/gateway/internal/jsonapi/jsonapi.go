@@ -1,8 +1,16 @@
 // Package jsonapi serves etcd's JSON API by translating it into gRPC calls, with the generated handlers that etcd uses
 // itself. It has no failover rule: the calls go to package forward, like those of a gRPC client.
 //
-// A client must not be able to tell the gateway from a member, so a member answers wherever we might differ: a request
-// that etcd does not admit (access.go), one that cannot be decoded, and a path that we do not know.
+// A client must not be able to tell the gateway from a member, so a member answers wherever we might differ. Its own
+// answer is always right, and gives no access that it would refuse. A member gets the request in these cases:
+//
+//   - etcd does not admit JSON for it (access.go), or the endpoints have never served gRPC ([Config.HasGRPC]).
+//   - The route is unknown, or is about one member ([Handler.routeOf]).
+//   - The body of a unary call cannot be decoded ([isLeftToMember]).
+//   - The call has failed without an effect, and with an error that differs between builds ([dependsOnMember]).
+//
+// The tests TestJSONParity* in e2e/acceptance compare the gateway with a member. They leave out the differences that
+// docs/gateway.md lists under "Differences from a member".
 package jsonapi
 
 import (
@@ -116,6 +124,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // translate serves a request that etcd would admit.
+//
+// Each message of a stream is one HTTP chunk, because the generated handlers flush after it. As with etcd, the newline
+// after a message above 2 KiB, the size of net/http's buffer, is a chunk of its own.
 func (h *Handler) translate(w http.ResponseWriter, r *http.Request, path string, a *access) {
 	d := a.dialect
 	ctx, cancel := context.WithCancel(r.Context())
@@ -177,8 +188,9 @@ func dependsOnMember(r *http.Request, a *access, failure *status.Status) bool {
 // forRoutes returns the request as the generated handlers get it. It has only the headers that mean something to etcd,
 // because the handlers would forward others too, and log those that they cannot parse.
 func forRoutes(ctx context.Context, r *http.Request, path string, body *requestBody) *http.Request {
-	// etcd recognizes a JSON call by this header. It then never takes the certificate of the connection, which is the
-	// gateway's, for the caller's.
+	// etcd recognizes a JSON call by this header, which becomes the metadata grpcgateway-accept. It then never takes the
+	// certificate of the connection, which is the gateway's, for the caller's. Every call has the header, so that this
+	// also holds before a probe has shown that authentication is on.
 	header := http.Header{"Accept": {"*/*"}}
 	for name, values := range r.Header {
 		if name == "Authorization" || strings.HasPrefix(name, "Grpc-") {

@@ -29,6 +29,8 @@ const (
 // accessProber finds out whether etcd admits JSON for a site. It sends a request whose body is not JSON, which passes
 // all of etcd's checks and fails in the generated handler. That needs no quorum and no login, and etcd logs nothing.
 // The form of the error also tells the dialect.
+//
+// Only that handler's error admits JSON, and its response also gives the CORS headers. See [accessOf].
 type accessProber struct {
 	members func() []string
 	dial    func(ctx context.Context, endpoint string) (net.Conn, error)

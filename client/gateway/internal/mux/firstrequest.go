@@ -40,8 +40,12 @@ type opening struct {
 	first        requestKind
 }
 
-// protocol leaves a connection to gRPC's own transport, which is the fastest but refuses other requests,
-// only if its client is unlikely to send any.
+// protocol leaves a connection to gRPC's own transport only if its client is unlikely to send anything but gRPC. That
+// transport is the fastest, but answers other requests with status 415. net/http serves both kinds, as on etcd's TLS port.
+//
+// ALPN cannot tell gRPC from JSON, because the gateway selects h2 whenever a client offers it, as etcd does. So the first
+// request decides. A connection that begins with a ping, or is idle for [FirstRequestWait], has none to go by. It goes to
+// net/http if its client has offered http/1.1, and otherwise to gRPC.
 func (o opening) protocol() Protocol {
 	switch {
 	case o.first == otherRequest:

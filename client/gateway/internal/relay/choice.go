@@ -69,8 +69,10 @@ type order struct {
 	load            map[string]int       // Connections, including those being dialled.
 	failed          map[string]time.Time // The latest dial, if it failed.
 
-	// retries is how many of the next connections go round robin: one for each brief TLS connection. A member that
-	// clients reject has the fewest connections, and would otherwise get every retry.
+	// retries is how many of the next connections go round robin among the equally preferred members: one for each brief
+	// TLS connection. A member that clients reject has the fewest connections, and would otherwise get every retry. This
+	// covers the causes that an inspection of the certificates cannot see, such as a client that dials an IP address in
+	// front of the gateway, or a member that refuses the certificates of clients.
 	retries  int
 	turn     int // How many connections have been placed.
 	lastTurn map[string]int
@@ -86,6 +88,9 @@ func (o *order) usage(endpoint string) float64 {
 	return (float64(o.load[endpoint]) + o.random()) / weight
 }
 
+// sort returns the members in the order in which a new connection tries them. Each criterion only breaks the ties of
+// those before it: a good certificate, no failed dial within --retry-delay, the rank, --prefer, the priority of the SRV
+// record, and the usage. So a draining member that has a quorum gets clients when no member is healthy.
 func (o *order) sort(now time.Time, members []prober.Member) []prober.Member {
 	usage := make(map[string]float64, len(members))
 	for _, m := range members {

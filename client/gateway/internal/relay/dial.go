@@ -24,7 +24,8 @@ const (
 
 var errNoMember = errors.New("no member accepts the connection")
 
-// connect tries one member after the other until one takes the connection.
+// connect tries one member after the other until one takes the connection. Each has the dial timeout to accept it, and
+// a shared endpoint is the last resort. If none accepts, connect holds the client and tries again until connectTimeout.
 func (r *Relay) connect(ctx context.Context, client net.Conn) (*connection, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()

@@ -38,6 +38,9 @@ type link struct {
 }
 
 // decide returns what to do with a connection, and because of which member.
+//
+// A connection is closed at once if its member is ejected, draining or removed, and a better member has a quorum. One to
+// an ejected member is spared while a reconnect would only do harm: see [isSlowLeader] and [link.isDownloading].
 func (v View) decide(now time.Time, l link) (action, prober.Member) {
 	result, cause := keep, prober.Member{}
 	for _, m := range v.possibleMembers(l) {
@@ -67,14 +70,15 @@ func (v View) possibleMembers(l link) []prober.Member {
 	return []prober.Member{{Endpoint: l.endpoint, State: stateGone}}
 }
 
-// isSlowLeader reports whether m still leads. It will then answer the writes in flight, and they
-// would wait for it through any other member too.
+// isSlowLeader reports whether m still leads, is reachable and completes quorum checks. It will then answer the writes
+// in flight, and they would wait for it through any other member too. Once it has lost the leadership, its connections
+// are closed at once, and the writes in flight there fail.
 func isSlowLeader(m prober.Member, stalled time.Duration) bool {
 	return m.Leads && !m.Unreachable && stalled < slowLeaderGrace
 }
 
-// isDownloading reports whether a large response has kept arriving since m began to miss checks.
-// It may be their cause, and would then get the next member ejected as well.
+// isDownloading reports whether a large response or a snapshot has kept arriving since m began to miss checks. It may
+// be their cause. After a reconnect it would start over, and get the next member ejected as well.
 func (l link) isDownloading(now time.Time, m prober.Member, stalled time.Duration) bool {
 	return l.progress.After(m.Since) && now.Sub(l.progress) < downloadIdle && stalled < downloadGrace
 }

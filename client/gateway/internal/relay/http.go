@@ -65,7 +65,8 @@ func reportFailure(w http.ResponseWriter, r *http.Request, err error) {
 }
 
 // dialForHTTP returns a connection to a member, which is closed when that member is ejected. It counts against the limit,
-// because a client of HTTP/2 needs one for each concurrent request.
+// because a client of HTTP/2 needs one for each concurrent request. While --max-connections of them are open, a further
+// request waits for slotWait, and then fails as [reportFailure] says: with status 503 in HTTP/2.
 func (r *Relay) dialForHTTP(ctx context.Context) (net.Conn, error) {
 	waiting, cancel := context.WithTimeout(ctx, slotWait)
 	defer cancel()

@@ -42,6 +42,9 @@ func (r *Relay) requestInspection(host string) {
 
 // inspectCertificates judges the members' certificates after each request, and goes on while one is bad. Quorum checks
 // cannot tell that: they keep their connections beyond an expiry, and dial another name than the clients.
+//
+// Nor can the relay read why a client's handshake has failed. If it blamed the member, one misconfigured client could move
+// all others off the leader. So it fetches the certificates itself.
 func (r *Relay) inspectCertificates(ctx context.Context) {
 	var certificates []certificate
 	var bad badCertificates
