@@ -113,6 +113,12 @@ const (
 )
 
 // interval is the shortest time between two heartbeats to one listener that stays within the budget.
+// It is never longer than 1 s. These are the most listeners for each interval:
+//
+//	interval  regularBudget  fleetBudget
+//	100 ms    250            100
+//	200 ms    500            200
+//	500 ms    1,250          500
 func (b budget) interval(listeners int) time.Duration {
 	for _, d := range []time.Duration{ShortestInterval, 200 * time.Millisecond, 500 * time.Millisecond} {
 		if time.Duration(listeners) <= time.Duration(b)*d/time.Second {

@@ -35,6 +35,10 @@ type drainWatch struct {
 
 // holds reports whether the stream drains the member. That of a monitor, which watches whatever is
 // listed, does not: otherwise a drain would never end.
+//
+// A monitor comes to watch [Drain] when a drain has it listed. Its stream is authorized and logged like any other. A stream
+// with headerHoldDrain always holds the drain. Another one that began during a drain holds it unless its host watches all
+// seven other services, and one that began at any other time unless its own connection does.
 func (d *drainWatch) holds(watches watchCounts) bool {
 	switch {
 	case d.caller.declaresDrain:

@@ -110,6 +110,8 @@ func (r *remote) CheckPermission(ctx context.Context) error {
 	return err
 }
 
+// ShimsOf returns where the shim of another member may listen: on the host of its client URL, at this shim's own port,
+// at 2378, and at the client port, which an embedded shim uses.
 func (r *remote) ShimsOf(clientURL endpoint.Endpoint) []endpoint.Endpoint {
 	return slices.Compact([]endpoint.Endpoint{clientURL.WithPort(r.shimPort), clientURL.WithPort(endpoint.ShimPort), clientURL})
 }

@@ -44,6 +44,9 @@ func (s *Shim) firstCheck(ctx context.Context, src identifier, due time.Time) {
 
 // identify compares the metrics with the member's ID, because --etcd-metrics-url may lead to another member.
 // With authentication, the read has no ID before the first login, and a check does not wait for that.
+//
+// So with passwords the metrics are skipped, and the first check is an ordinary one, as it is without metrics. etcd can
+// then log it as slow, and a learner counts it as a failed call. Otherwise the first check is a quiet one.
 func (r *remote) identify(ctx context.Context) (etcdmetrics.Reading, error) {
 	read, err := r.CheckRead(ctx)
 	if err != nil || read.Member == 0 {

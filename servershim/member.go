@@ -136,6 +136,9 @@ func (m *member) answers(now time.Time) bool {
 
 // window is how old the newest quorum check may be. It grows with the way to the other members, so
 // that a cluster across regions is not called lost.
+//
+// It is three round trips of a check, but at most one election timeout and at least the floor, by default 250 ms. Distant
+// members get the pause between their checks on top, by default 400 ms, and a slow leader its allowance.
 func (m *member) window() time.Duration {
 	return max(m.windowFloor(), min(3*m.roundTrip, m.election)) + m.distantPause() + m.slowLeaderAllowance()
 }
@@ -146,6 +149,8 @@ const syncsPerCheck = 4
 // slowLeaderAllowance keeps a leader with a slow disk from being reported as lost. Clients gain
 // nothing by leaving it, and the writes that they would send through followers are silently
 // dropped during a leadership transfer. A slow follower gets no allowance.
+//
+// The allowance is syncsPerCheck times the disk latency, up to one election timeout.
 func (m *member) slowLeaderAllowance() time.Duration {
 	if m.said.Leader != m.said.Member || m.said.Leader == 0 || !slowleader.CouldBeSlow(m.diskLatency) {
 		return 0

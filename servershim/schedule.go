@@ -16,8 +16,9 @@ const (
 	askInterval   = 450 * time.Millisecond // least time between two looks at the member's status
 	readInterval  = 500 * time.Millisecond // between two reads that need no other member
 
-	// etcd logs each read that takes over 100 ms. From distantRoundTrip on, a check gets there
-	// as soon as it queues behind another one.
+	// etcd logs each read that takes over 100 ms, and a follower's check takes two round trips between members. From
+	// distantRoundTrip on, a check gets there as soon as it queues behind another one. Such a member is checked only
+	// every distantInterval, and with [quietChecks].
 	distantRoundTrip = 50 * time.Millisecond
 	distantInterval  = 500 * time.Millisecond
 

@@ -26,7 +26,8 @@ func (c Config) Endpoint() (endpoint.Endpoint, error) {
 	return c.reach(listeners), nil
 }
 
-// MetricsURL returns where the member serves its metrics, or "" if it does so at its client URLs.
+// MetricsURL returns where the member serves its metrics: at listen-metrics-urls, or else at listen-client-http-urls.
+// It returns "" if the member does so at its client URLs.
 func (c Config) MetricsURL() (string, error) {
 	setting, urls := "listen-metrics-urls", c.ListenMetricsURLs
 	if urls == "" {
@@ -54,6 +55,9 @@ func (c Config) publicListener(listeners []endpoint.Endpoint) endpoint.Endpoint 
 
 // reach chooses how to connect to one of the listeners. With TLS the certificate has to be valid
 // for the address. Advertised URLs come last, because one may be a load balancer.
+//
+// It prefers TCP to a Unix socket and https to http, and turns a wildcard address into loopback. If the certificate covers
+// none of those addresses, it takes the first advertised host that the certificate covers.
 func (c Config) reach(listeners []endpoint.Endpoint) endpoint.Endpoint {
 	listeners = prefer(listeners, func(e endpoint.Endpoint) bool { return !e.IsSocket() })
 	listeners = prefer(listeners, usesTLS)

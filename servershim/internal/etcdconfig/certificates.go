@@ -47,6 +47,9 @@ func (c Config) ServerFiles(given connect.Files) (connect.Files, error) {
 var ErrPlainText = errors.New("for the shim to serve TLS too, give --cert-file and --key-file")
 
 // ClientFiles completes the files that the user has given for a TLS connection to the member.
+//
+// If etcd requires client certificates, the shim presents client-cert-file and client-key-file, or else cert-file and
+// key-file. A certificate that is valid only for servers is an error.
 func (c Config) ClientFiles(given connect.Files) (connect.Files, error) {
 	var pairErr, caErr error
 	if given.CA == "" {
@@ -99,6 +102,7 @@ func allowsClientAuth(certificate *x509.Certificate) bool {
 // trustAnchor returns the file that verifies the member's certificate. etcd's configuration names
 // only the CA of its clients. If neither that nor a CA of the system is the issuer, the
 // certificate itself is trusted.
+// That verifies no other member's shim, so --move-slow-leader then needs the real CA as --cacert.
 func (c Config) trustAnchor() (string, error) {
 	if c.Security.CertFile == "" {
 		return "", errors.New("etcd serves TLS without a cert-file, as with auto-tls")

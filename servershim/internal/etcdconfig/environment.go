@@ -29,8 +29,8 @@ func parseEnvironment(text string) (Config, error) {
 	return p.config()
 }
 
-// addVariables reads a file as systemd's EnvironmentFile or a shell would. Its errors do not
-// quote the file, which may contain passwords.
+// addVariables reads a file as systemd's EnvironmentFile or a shell would, so a value can refer to earlier variables.
+// Its errors do not quote the file, which may contain passwords.
 func (p *process) addVariables(text string) error {
 	parser := environmentParser{process: p, rest: text}
 	for parser.rest != "" {

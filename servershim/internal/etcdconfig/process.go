@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// flagVariableNames matches the variables from which unit files and init scripts take etcd's flags.
+// flagVariableNames matches the variables from which unit files and init scripts take etcd's flags, such as ETCD_ARGS,
+// ETCD_OPTS and DAEMON_ARGS.
 const flagVariableNames = `(ETCD_\w*|DAEMON_|EXTRA_)?(ARGS|FLAGS|OPTS|OPTIONS)`
 
 var flagVariable = regexp.MustCompile("^" + flagVariableNames + "$")

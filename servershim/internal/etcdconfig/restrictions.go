@@ -15,6 +15,15 @@ import (
 
 // Restrictions returns what etcd demands of TLS clients besides a trusted CA, or nil if there is
 // nothing. Names and the CRL matter only to a server that asks for client certificates.
+//
+// The restrictions have these names as etcd's flags and in its YAML:
+//
+//	revoked certificates  --client-crl-file               ClientTLSInfo: {CRLFile: PATH}
+//	host names            --client-cert-allowed-hostname  allowed-hostname in client-transport-security
+//	common names          no flag                         allowed-cn in client-transport-security
+//	cipher suites         --cipher-suites                 cipher-suites
+//	TLS versions          --tls-min-version               tls-min-version
+//	                      --tls-max-version               tls-max-version
 func (c Config) Restrictions(asksForCertificates bool) (*tls.Config, error) {
 	suites, err := tlsutil.GetCipherSuites(c.CipherSuites)
 	if err != nil {

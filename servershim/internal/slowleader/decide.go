@@ -38,6 +38,19 @@ type Facts struct {
 }
 
 // Decide returns whether to transfer the leadership and, with [Transfer], to which peer.
+//
+// It transfers only if all of these conditions hold:
+//
+//   - The latest four samples are all from the current term, and at least 25 ms. That rules out a spike, and a cluster
+//     that is settling after an election.
+//   - The leader answers a ping, which needs no disk, in a quarter of that time. That rules out a CPU overload, which
+//     inflates fsync times too.
+//   - No shim knows of an attempt within [CoolDown]. Shims pass that time on to each other, so only a restart of all
+//     at once ends the wait early.
+//   - A peer is a voter, serves, and has just passed a quorum check under this leader. That rules out a learner, and a
+//     draining, corrupt or lagging member.
+//   - That peer's disk is at least four times as fast, which rules out that all members are slow. The fastest such peer
+//     is chosen.
 func Decide(now time.Time, f Facts) (Verdict, healthsvc.State) {
 	var none healthsvc.State
 	latency := f.sustainedLatency()
