@@ -1,8 +1,3 @@
-// Package judge says what a play has shown: which promises of safety were broken, how long an
-// application was interrupted, and which writes came back over newer ones.
-//
-// It knows nothing but what applications recorded and the store's own history. No application
-// writes keys of another one.
 package judge
 
 import (

@@ -1,6 +1,3 @@
-// Package load is an application that uses etcd: it reads, writes, watches, keeps leases and
-// takes a lock, through our client or the official one, and records what it sees. Every
-// application is a process of its own, except on a simulated network.
 package load
 
 import (

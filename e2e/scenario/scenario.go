@@ -1,5 +1,3 @@
-// Package scenario plays what happens to etcd clusters in operation, with an application that uses
-// our client and one that uses the official client, both under the same load.
 package scenario
 
 import (

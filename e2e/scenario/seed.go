@@ -9,7 +9,7 @@ import (
 )
 
 // FromSeed returns the scenario that a seed draws, for [Run] and [Once]. It brings its own deployment,
-// which replaces TLS, Auth and Topology of the [Options]. See docs/dev/testing.md.
+// which replaces TLS, Auth and Topology of the [Options]. Package draw says what a seed can draw.
 func FromSeed(seed uint) Scenario { return fromPlan(seed, draw.From(seed)) }
 
 func fromPlan(seed uint, plan draw.Plan) Scenario {

@@ -1,6 +1,3 @@
-// Package draw turns a seed into a deployment, an application, latent conditions and faults. It does no I/O.
-//
-// The names of dimensions and the values of choices are hashed, so renaming one changes what seeds draw.
 package draw
 
 import (

@@ -1,5 +1,7 @@
 // Package habit describes what the workload of a simulated seed does besides its standard work, and what the judge
 // has to know about that. Package load acts on it, and package judge checks the outcome.
+//
+// The habits of a client on the wire, which the twin test draws too, are in package wire.
 package habit
 
 import (

@@ -1,8 +1,3 @@
-// Package simulation runs unmodified etcd servers, shims, gateways and clients in the virtual time of
-// testing/synctest. Its [Network] is a cluster.Network, so packages cluster, load and scenario work on it as on
-// real processes. See docs/dev/testing.md.
-//
-// Only one simulation runs in a program at a time, and from its first one on the program has no real sockets.
 package simulation
 
 import (

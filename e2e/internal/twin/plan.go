@@ -1,18 +1,3 @@
-// Package twin plays one generated program against two fresh, healthy clusters in virtual time: on a connection to one
-// member, and through quorumwise. etcd is the oracle, so the comparison needs no list of right answers.
-//
-// A seed draws a deployment, the habits of a client (package wire) and a program. Both clusters start empty and get the
-// same writes, so even the revisions have to match.
-//
-//	plan.go         what a seed draws
-//	steps.go        the steps of a program
-//	requests.go     the requests in those steps
-//	side.go         starts one cluster, and plays the program on it
-//	calls.go        the client's calls and logins
-//	watches.go      its watches and observers; followed.go reads their streams
-//	observation.go  what is recorded, and which values are normalized
-//	compare.go      finds the first difference, and allows time for the hop
-//	allowed.go      the table of the differences that the manual admits
 package twin
 
 import (

@@ -1,10 +1,3 @@
-// Package verdict decides whether a scenario or a seed has passed, on real processes and in the simulation alike.
-// It does no I/O.
-//
-//   - [Judge] judges one attempt. It marks the losses that have an exception (exceptions.go), and applies the rules
-//     (rules.go, timing.go, lockrpcs.go, and those of package judge) to the rest.
-//   - A [Policy] says what several attempts amount to.
-//   - [Totals] judge a whole run, for what depends on chance.
 package verdict
 
 import (

@@ -87,6 +87,10 @@ var addedByAPI = map[API][]Header{
 const variation = 0.2
 
 // Draw returns the habits of a real client, varied by what HTTP and gRPC allow.
+//
+// All habits come from one random stream, so a new draw changes the later ones for every seed, and so does a new added
+// header. A new draw at the very end keeps the other habits of the twin test's seeds. It still changes those of many
+// simulated seeds, because package draw calls Draw again and again on one stream until the habits suit its plan.
 func Draw(r *rand.Rand, hasTLS bool) Habits {
 	h := realClients[r.IntN(len(realClients))]
 	h.Connections, h.Version = OneConnection, HTTP2

@@ -1,7 +1,18 @@
-// Package search plays seeds and named scenarios in the simulation, and repeats those that fail. Its test is the
-// command line, because only a test can make a bubble. See docs/dev/testing.md.
+// Package search plays seeds and named scenarios in the simulation, and repeats those that fail. The scenarios, the
+// workload and the judge are those of "partition run". Its test is the command line, because only a test can make a
+// bubble. main_test.go has the flags, and docs/dev/testing.md has examples.
 //
 // The attempts run in copies of the test program. A bubble that panics or stands still then ends only its copy.
+//
+// [verdict.Simulation] decides what the attempts of a seed or scenario amount to:
+//
+//   - "failed" fails the test. An attempt has violated safety, failed a call where a failover was possible, leaked
+//     goroutines, panicked or stopped virtual time, or three quarters of the repeats have broken the same rule.
+//   - "rare" means that fewer repeats have broken the rule. That can be bad luck, as when an election drops a write of
+//     only one client, so it fails the test only by way of the [verdict.Totals].
+//   - "inconclusive" means that three attempts could not be judged. It fails the test for a named scenario, but not for
+//     a seed.
+//   - "skipped" means that the scenario needs real processes.
 package search
 
 import (

@@ -1,0 +1,38 @@
+// Package twin plays one generated program against two fresh, healthy clusters in virtual time: on a connection to one
+// member, and through quorumwise. etcd is the oracle, so the comparison needs no list of right answers.
+//
+// A seed draws a deployment, the habits of a client (package wire) and a program. Both clusters start empty and get the
+// same writes, so even the revisions have to match. Nine seeds in ten go through the gateway with --grpc. The tenth
+// compares the library with clientv3, and takes only the [wire.Usage] of its habits, because grpc-go decides what is on
+// the wire.
+//
+// The deployment, the habits and the program each have a random stream of their own. So a new draw in one of them
+// leaves the streams of the others as they were, but shifts all later draws in its own.
+//
+// # What is compared
+//
+// The test compares statuses, errors, messages, headers, events, times and what is left in the cluster, and prints the
+// first step that differs. allowed.go has the differences that the manual admits.
+//
+// A call may take 3 ms and one round trip longer than at a member, for the hop and for the check before a write. A
+// whole program may take half of that for each call. Large messages and replayed events get more time (compare.go).
+//
+// Where etcd itself fails a call with a broken connection or a timeout, we need not, and the comparison ends. We must
+// still not hang, or grant an access that etcd denies.
+//
+// The simulation has only the built-in etcd. So the acceptance tests whose names begin with TestJSONParity and
+// TestLockRPCs compare fixed requests on older releases. They also cover malformed requests and the chunks of a JSON
+// stream.
+//
+// # Files
+//
+//	plan.go         what a seed draws
+//	steps.go        the steps of a program
+//	requests.go     the requests in those steps
+//	side.go         starts one cluster, and plays the program on it
+//	calls.go        the client's calls and logins
+//	watches.go      its watches and observers; followed.go reads their streams
+//	observation.go  what is recorded, and which values are normalized
+//	compare.go      finds the first difference, and allows time for the hop
+//	allowed.go      the table of the differences that the manual admits
+package twin

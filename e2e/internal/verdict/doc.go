@@ -1,0 +1,102 @@
+// Package verdict decides whether a scenario or a seed has passed, on real processes and in the simulation alike. It
+// does no I/O.
+//
+//   - [Judge] judges one attempt. It marks the losses that have an exception (exceptions.go), and applies the rules
+//     (rules.go, timing.go, lockrpcs.go, and those of package judge) to the rest.
+//   - A [Policy] says what several attempts amount to.
+//   - [Totals] judge a whole run, for what depends on chance.
+//
+// # The rules of a named scenario
+//
+// The rules apply to our application only, so two holders of a lock in the official client's application do not affect
+// the result. The scenario's [Expectation] says which of them apply. Leaderless time is that in which no member
+// committed a write.
+//
+// [judge.SafetyRule] requires that reads and writes are linearizable, that no write is applied twice, that every event
+// arrives once and in order, that no lock has two holders, and that a closed client leaves no goroutine.
+//
+// [GuaranteeRule] requires the following (checkGuarantees):
+//
+//   - No abandoned write overwrites newer data.
+//   - Where the official client fails no call, or loses no watch or lease, neither does ours. Quiet watches survive a
+//     compaction whatever the official client's do.
+//   - No lease is lost that its owner could have renewed.
+//   - No call fails during a drain, or while a shim replaces a slow leader.
+//   - With --move-slow-leader, the leadership moves once or stays, as the scenario says.
+//
+// [FailoverRule] requires that no call fails which another member could have served, whatever the official client does
+// (needlessFailures). No member can serve in an election, so a read may reach its deadline there, and other calls may
+// fail if the leader was hit. The RPCs Lock, Campaign, Unlock and Resign must survive a lost leader too, because the
+// library and the gateway's gRPC mode repeat their requests. Only the exceptions with evenIfRepeated apply to them,
+// such as a lost lease or a restart of the gateway.
+//
+// [TimingRule] requires the following (checkTiming):
+//
+//   - No worker waits for longer than [Patience], which is 2 s, not counting leaderless time. Where a failover cannot
+//     help, the official client's longest wait is added to that limit. If the mutex is always contended, the other
+//     waits are also compared without it.
+//   - With the Lock and Campaign RPCs, no lock stays free for over 2 s while a contender waits, not counting leaderless
+//     time.
+//   - Where no member has to be ejected, our client closes no more connections than the official client.
+//   - Puts are fast again within [RecoveryTime] if a shim has to replace a slow leader.
+//
+// An attempt that breaks no rule is still inconclusive if the fault should have stalled the official client and did
+// not, or if the cluster was leaderless for over 10 s (missingEvidence). On real processes, it is also inconclusive if
+// calls failed as they do on a busy machine: they timed out, or there was an unplanned election (machineMayExplain).
+//
+// # The rules of a seed
+//
+// No client survives some of the combinations that a seed draws, so the official client is the measure: see
+// [judge.Compare]. The 2 s limit, and the survival of all watches and leases, are required only for a single stall or
+// partition in which nothing hinders a failover, at an RTT of up to 20 ms ([CanFailOver]). In a single partition at
+// such an RTT, calls must fail over within 2 s even if the watches cannot, as long as new connections can be made. The
+// gateway with --grpc is judged as the library is.
+//
+// The comparison needs equal exposure. So unless it violates safety, an attempt is inconclusive if the watches had left
+// the target, or the official client had failed, before the fault (unequalExposure).
+//
+// A simulated seed has further workers, which [judge.Habits] judges. Their losses never excuse those of the standard
+// workload, and [FailoverRule] applies to their lock RPCs. Two of those calls with one lease can overlap. If the
+// clean-up of one deletes their key, the error of the other is no loss for either client (markDisplaced). Also, reads
+// and watches must leave a connection that a NAT has forgotten within 15 s (checkDeadConnections).
+//
+// # Exceptions
+//
+// An exception is a documented case in which a loss does not count against our client. A loss is a failed call, a lost
+// watch or lease, or a wait of over a second. exceptions.go has the only table of them, so a case that the manual
+// admits and that table lacks is reported as a failure.
+//
+// An exception drops no record. It sets [load.Record.Excepted], which play.json and the timeline show, so safety is
+// judged on everything. No exception lifts the 2 s limit of a failover.
+//
+// The scenarios leader-cut, leaders-killed and leader-replaced show the exception for a lost leader, and
+// gateway-elections and rolling-restart that for a leader transfer. gateway-follower-cut shows the TCP relay's, and
+// leader-frozen and rolling-defragmentation that for leases.
+//
+// # Repeats
+//
+// One violation of safety is a failure everywhere. Other findings can come from chance or from a busy machine, so the
+// scenario or seed is run again:
+//
+//   - A named scenario on real processes fails at once by [GuaranteeRule]. It is run again if it was inconclusive, or
+//     broke only [FailoverRule] or [TimingRule], and fails if two attempts break either ([RealScenario]).
+//   - A seed on real processes fails if three attempts break the same rule, and passes as soon as one attempt passes.
+//     It is inconclusive if the attempts break different rules, or if two cannot be judged. If the harness could not
+//     finish the second of those two, it is broken ([RealSeed]).
+//   - In the simulation, [FailoverRule], [LeakRule] and [CrashRule] fail at once. Any other rule must be broken again
+//     by three quarters of the repeats, or the outcome is [Rare]. Three attempts that cannot be judged are inconclusive
+//     ([Simulation]).
+//
+// # Totals
+//
+// In one attempt, chance can decide which client has a call at the faulty member. So [Totals] compare the losses of a
+// whole run, by kind, in the first judged attempt of each scenario or seed. In each attempt, they take the difference
+// between our losses without an exception and the official client's. The run fails if the sum of these differences
+// exceeds three times the root of the sum of their squares, which is three standard deviations between equal clients.
+// That takes at least ten attempts.
+//
+// Losses whose exception applies to either client are compared in the same way, in a row of their own. Two rows are
+// only reported: the writes that failed in elections, and the locks that stayed held after a failed Unlock or Resign.
+//
+// A fault that costs the official client much can hide one that costs us a little, so repeat a suspect seed by itself.
+package verdict
