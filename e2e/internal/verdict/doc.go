@@ -8,7 +8,7 @@
 //
 // # The rules of a named scenario
 //
-// The rules apply to our application only, so two holders of a lock in the official client's application do not affect
+// The rules are about our application, so two holders of a lock in the official client's application do not affect
 // the result. The scenario's [Expectation] says which of them apply. Leaderless time is that in which no member
 // committed a write.
 //
@@ -17,7 +17,7 @@
 //
 // [GuaranteeRule] requires the following (checkGuarantees):
 //
-//   - No abandoned write overwrites newer data.
+//   - No abandoned write overwrites newer data. Where shims drop late writes, that holds for the official client too.
 //   - Where the official client fails no call, or loses no watch or lease, neither does ours. Quiet watches survive a
 //     compaction whatever the official client's do.
 //   - No lease is lost that its owner could have renewed.
