@@ -7,10 +7,16 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
-// Evidence is what the answers on one connection say about the quorum of its member.
+// Evidence is what the responses on one connection say about the quorum of its member. The gate for writes in package route
+// decides from it whether a write needs a check.
+//
+// Latency is normally that of the member's last write. A slower check since then counts instead, and so does a write that
+// has timed out after waiting at the gate for a twentieth of its timeout. Otherwise writes that all miss their deadlines
+// because of their checks would never turn the checks off. A check that has spanned a leader change does not count, nor
+// does a write that has spanned an election.
 type Evidence struct {
-	Shown   time.Time     // When it last answered a write or a linearizable read.
-	Latency time.Duration // Of its last write, or of a slower check or unanswered write since. Zero before the first.
+	Shown   time.Time     // When the member last answered a write, a check or a linearizable read of one key.
+	Latency time.Duration // How long a write takes there. It is zero before the first write or check.
 }
 
 // Refusal is an answer to a check that shows no quorum.

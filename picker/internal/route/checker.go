@@ -36,8 +36,10 @@ func newChecker(check Check) *checker {
 	return k
 }
 
-// request starts a check of the member, unless there is one to share. leaderChanged reports whether the leader
-// has changed since m was described.
+// request starts a check of the member, unless one that began within checkSharedFor is still in flight. Writes that wait at
+// the same time thus share one check. Its end wakes them without a step of the policy, see [Loop.WakeWrites].
+//
+// leaderChanged reports whether the leader has changed since m was described.
 func (k *checker) request(now time.Time, m *candidate, mode rpc.LeaderMode, leaderChanged func() bool) {
 	if !m.conn.Quorum.ClaimCheck(now, mode, checkSharedFor) {
 		return
@@ -53,7 +55,8 @@ func (k *checker) request(now time.Time, m *candidate, mode rpc.LeaderMode, lead
 	}
 }
 
-// run lists the check as a call in flight. That wakes the prober, and has a silent connection pinged.
+// run makes one check, and records the result in the member's [inflight.Quorum]. The check is listed as a call in flight,
+// so that a late one has the prober check all members, and has a silent connection pinged.
 func (k *checker) run(m *candidate, mode rpc.LeaderMode, leaderChanged func() bool) {
 	ctx, cancel := context.WithTimeout(mode.ApplyTo(k.ctx), checkTimeout)
 	defer cancel()

@@ -11,25 +11,34 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 )
 
-// gRPC wakes all waiting calls at once, and etcd runs each call in a goroutine of its own. So writes that the gate has
-// held would reach the log in any order, while one connection keeps that of writes which are a moment apart. Programs
-// with an event loop rely on this. The types in this file release the held writes of a caller in their order of arrival,
-// and a moment apart.
+// This file keeps the writes that the gate has held in the order in which their caller has made them.
+//
+// A program with an event loop starts a write without waiting for the response to the previous one. On one connection,
+// writes that are a moment apart reach the raft log in that order, and such programs rely on it. The gate would break this:
+// when a check passes, gRPC wakes all waiting calls at once, and etcd runs each in a goroutine of its own.
+//
+// So each caller has a queue of its held writes, and of those that arrive behind them. For example, two writes arrive at
+// 0 ms and 1 ms, and their check passes at 5 ms. They are then released at 5 ms and 6 ms.
+//
+// The order is given up for a write that is short of time ([gate.isHurried]), when a queue has maxQueued writes, and when
+// releasing the writes has taken 200 ms longer than they were held (see catchUpAfter).
 
 const (
-	// Writes that arrive within simultaneous of each other have no order on one connection either, and leave together.
+	// simultaneous is the gap below which two writes have no order on one connection either. Such writes form a *batch*,
+	// and are released together.
 	simultaneous = 50 * time.Microsecond
-	// maxSpacing is the longest pause between two writes that are released. It is enough for a busy member to propose the
-	// first. While a queue catches up, it is catchUpSpacing.
+	// maxSpacing is the longest pause between the release of two batches. It is enough for a busy member to propose the
+	// first before the second arrives. While a queue catches up, catchUpSpacing is the longest pause instead.
 	maxSpacing, catchUpSpacing = 5 * time.Millisecond, time.Millisecond
-	// For catchUpAfter, writes leave with the pauses with which they arrived. The pauses are then halved, so that the queue
-	// catches up with a caller that keeps writing. That takes as long as the writes were held. If it has failed after
-	// another catchUpAfter, because the caller writes faster than timers fire, the rest leaves at once.
+	// catchUpAfter is how long writes are released with the pauses with which they arrived. The pauses are then halved, so
+	// that the queue catches up with a caller that keeps writing. Catching up takes as long as the writes were held. If the
+	// queue is not empty another catchUpAfter later, the caller writes faster than timers fire, and the remaining writes
+	// are released at once.
 	catchUpAfter = 100 * time.Millisecond
-	// maxTimerLag is how far a queue may fall behind because timers fire late, which is by up to a millisecond each.
+	// maxTimerLag is how much delay late timers may add to a queue in total. Each timer can fire up to a millisecond late.
 	maxTimerLag = 5 * time.Millisecond
-	// maxQueued is the length at which a queue is released at once. gRPC picks every waiting write again for each that
-	// leaves, so the work grows with its square.
+	// maxQueued is the length at which a whole queue is released at once. gRPC picks every waiting write again each time
+	// that one is released, so the work grows with the square of the length.
 	maxQueued = 256
 )
 
@@ -46,15 +55,15 @@ type queuedWrite struct {
 // writeQueue holds the waiting writes of one caller, in their order of arrival.
 type writeQueue struct {
 	writes     []queuedWrite
-	last       queuedWrite // The one that was released last. Its call is nil before the first.
-	releasedAt time.Time   // When the first of its batch was.
-	plannedAt  time.Time   // When that would have been with punctual timers.
+	last       queuedWrite // The write that was released last. Its call is nil before the first.
+	releasedAt time.Time   // When the first write of that batch was released.
+	plannedAt  time.Time   // When that batch would have been released if no timer had fired late.
 	catchUpAt  time.Time   // When the pauses are halved. Zero before the gate has admitted a write.
-	emptyBy    time.Time   // When the order is given up.
+	emptyBy    time.Time   // When the order is given up, and the remaining writes are released at once.
 }
 
-// isOver reports whether the queue has nothing left to keep in order. It first removes the writes at the front that
-// have been given up.
+// isOver reports whether the queue has nothing left to keep in order: it is empty, and a new write could not overtake the
+// one that was released last. It first removes the writes at the front that their callers have given up.
 func (q *writeQueue) isOver(now time.Time) bool {
 	for len(q.writes) > 0 && q.writes[0].call.Err() != nil {
 		q.writes = q.writes[1:]
@@ -64,7 +73,7 @@ func (q *writeQueue) isOver(now time.Time) bool {
 	return len(q.writes) == 0 && !mayBeOvertaken
 }
 
-// place returns the index of a write, and appends it if it has none.
+// place returns the index of a write in the queue, and appends the write if it is not there yet.
 func (q *writeQueue) place(c *inflight.Call, arrived time.Time) int {
 	if i := slices.IndexFunc(q.writes, func(w queuedWrite) bool { return w.call == c }); i >= 0 {
 		return i
@@ -81,7 +90,8 @@ func (q *writeQueue) place(c *inflight.Call, arrived time.Time) int {
 	return len(q.writes) - 1
 }
 
-// admit takes in that the gate admits the write at index i.
+// admit records that the gate has admitted the write at index i. If that write was held, it also sets the times at which
+// the queue begins to catch up and gives up the order.
 func (q *writeQueue) admit(now time.Time, i int) {
 	w := &q.writes[i]
 	if w.held || w.admitted.IsZero() {
@@ -93,7 +103,8 @@ func (q *writeQueue) admit(now time.Time, i int) {
 	}
 }
 
-// dueAt returns when the write at index i is to be released or, if others are ahead of it, looked at again.
+// dueAt returns when the write at index i is to be released. If an earlier batch is still waiting, it returns when to look
+// at the write again.
 func (q *writeQueue) dueAt(now time.Time, i int) time.Time {
 	switch w := q.writes[i]; {
 	case !w.batch.Equal(q.writes[0].batch):
@@ -105,6 +116,7 @@ func (q *writeQueue) dueAt(now time.Time, i int) time.Time {
 	}
 }
 
+// pauseBefore returns the pause between the release of the previous batch and that of w.
 func (q *writeQueue) pauseBefore(w queuedWrite) time.Duration {
 	if q.releasedAt.Before(q.catchUpAt) {
 		return w.spacing
@@ -131,7 +143,7 @@ type writeOrder struct {
 	wakeAt time.Time
 }
 
-// hold keeps the place of a write that the gate does not admit.
+// hold gives a write that the gate does not admit yet a place in the queue of its caller.
 func (o *writeOrder) hold(now time.Time, c *inflight.Call, arrived time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -150,8 +162,8 @@ func (o *writeOrder) hold(now time.Time, c *inflight.Call, arrived time.Time) {
 	}
 }
 
-// release reports whether a write that the gate admits may be sent now. Otherwise it is picked again when that can have
-// changed. One that is hurried does not wait for those before it.
+// release reports whether a write that the gate admits may be sent now. If not, a timer has gRPC pick it again when its
+// turn may have come. A hurried write does not wait for those before it.
 func (o *writeOrder) release(now time.Time, c *inflight.Call, arrived time.Time, hurried bool) bool {
 	if o.queued.Load() == 0 {
 		return true
@@ -202,7 +214,7 @@ func (o *writeOrder) remove(caller inflight.CallerKey) {
 	o.queued.Add(-1)
 }
 
-// wakeBy requires the lock.
+// wakeBy makes sure that gRPC picks the waiting writes again at the given time or earlier. It requires the lock.
 func (o *writeOrder) wakeBy(now, at time.Time) {
 	switch {
 	case o.wakeAt.After(now) && !o.wakeAt.After(at):
