@@ -59,13 +59,24 @@
 //
 // # Goroutines
 //
-// Each channel has one policy with one goroutine, which works in steps. It owns the route.Loop, and shares the
-// connections and the monitor with gRPC's resolver updates, under one lock. The checks that writes wait for, the pings
-// and the identification of connections run in goroutines that the policy waits for when it is closed.
+// Each channel has one policy with one goroutine, which works in steps. A step combines the prober's snapshot with the
+// state of the connections. It then publishes new routes, ends the calls that cannot finish, and advises streams to move.
+// The rules that it applies are pure functions, which also return when their result expires.
 //
-// The interceptors and Pick run in the caller's goroutine. Pick reads immutable routes. It locks only the record of one
-// connection, and the queue of writes while some are waiting.
+// That goroutine owns the route.Loop, and shares the connections and the monitor with gRPC's resolver updates, under one
+// lock. The checks that writes wait for, the pings and the identification of connections run in goroutines that the policy
+// waits for when it is closed.
+//
+// The interceptors and Pick run in the caller's goroutine. An interceptor gives each call a context that the policy can
+// cancel, and Pick links the call into the list of its connection. Pick reads immutable routes. It locks only the record of
+// one connection, and the queue of writes while some are waiting.
 //
 // Each watch or keepalive stream has one lock, which the policy takes to advise it, and its own goroutines for
 // everything that blocks.
+//
+// # The application's interceptors
+//
+// They can come before or after ours. One that follows ours can send a call several times, so package inflight tracks each
+// send. One that precedes ours can time a write out, which clientv3 would then resend, so package send refuses that second
+// attempt.
 package picker

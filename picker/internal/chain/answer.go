@@ -48,7 +48,8 @@ func (c Call) PassOn(ctx context.Context) error {
 	return c.Next(ctx, c.Method, c.Request, c.Reply, c.Channel, c.Options...)
 }
 
-// Answer passes the call through the remaining interceptors, and then to the handler.
+// Answer passes the call through the remaining interceptors, and then to the handler. With client.New no interceptor
+// remains, because picker.LastOptions puts ours last. Any that follow client.DialOptions need [Call.answerAsServer].
 func (c Call) Answer(ctx context.Context, handle Handler) error {
 	if codec := codecOf(c.Options); codec != nil && isLast(c.Next) {
 		err := c.answerDirectly(ctx, codec, handle)

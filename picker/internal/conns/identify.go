@@ -37,6 +37,9 @@ type identification struct {
 }
 
 // startIdentifying begins the identification of a slot's current connection, which must be ready.
+//
+// clientv3 adds its token to every call on a connection. So if an advertised address has passed to another server, that
+// server sees the client's token in the call that detects this.
 func (set *Set) startIdentifying(s *slot) {
 	ctx, cancel := context.WithCancel(context.Background())
 	identity, ready := &identification{cancel: cancel}, s.state.Picker

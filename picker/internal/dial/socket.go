@@ -59,6 +59,10 @@ func (s *Socket) LastReceived() time.Time {
 
 // AbandonWrite says that the caller of a write has given up. TCP would go on retransmitting it for
 // minutes, and etcd would apply it over newer data. So the socket is reset if the bytes written so far get stuck.
+//
+// The bytes are stuck after stuckAfter retransmissions. The reset waits while the socket is Needed. Where the kernel does
+// not show this state, the policy resets the socket when its member is ejected and answers no ping, see
+// [Socket.MayHideAbandonedWrite].
 func (s *Socket) AbandonWrite() {
 	s.DiscardOnClose()
 	state, _ := readTCPState(s.conn)

@@ -147,7 +147,9 @@ func (m *Conn) Traffic() Traffic {
 	return t
 }
 
-// isNeeded reports whether a reset would fail a call that somebody waits for, and that cannot be repeated.
+// isNeeded reports whether a reset of the socket would fail a call that somebody waits for, and that cannot be repeated.
+// Stopping a late write is not worth another caller's call. A watch does not hold the reset back, because it can stay on
+// its member for as long as the outage lasts.
 func (m *Conn) isNeeded() bool {
 	return slices.ContainsFunc(m.calls(), func(c CallState) bool {
 		continuesElsewhere := c.Reopenable() || c.Mover != nil && m.IsEjected.Load()

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// A write is slow if a check of that length would have missed its deadline. The answer then vouches
-// for the leader for twice its latency, by when the next is due, but at most for MaxSlowCredit.
+// A write that takes SlowWrite or more is slow, because a check of that length would miss the prober's deadline. After its
+// response, the leader counts as slow instead of lost for twice that latency, by when the next response is due, but at most
+// for MaxSlowCredit.
 const (
 	SlowWrite     = 100 * time.Millisecond
 	MaxSlowCredit = 2 * time.Second

@@ -53,12 +53,12 @@ func (c candidate) mayHaveQuorum() bool { return c.connected() && c.rank() <= ra
 type rank int
 
 const (
-	rankUsable   rank = iota
-	rankDraining      // asked to be left, but it has quorum
-	rankFallback      // leads to some member, in an unknown state
-	rankFailing       // may have no quorum, but serves history and gives etcd's own errors
-	rankSilent        // its connection answers no ping
-	rankExcluded      // refuses calls or gives wrong answers
+	rankUsable   rank = iota // The member is healthy or unknown.
+	rankDraining             // The member has asked to be left, but still has a quorum.
+	rankFallback             // A shared endpoint leads to some member, whose state is not known.
+	rankFailing              // A suspect or unhealthy member still serves history, and gives etcd's own errors.
+	rankSilent               // The connection answers no ping.
+	rankExcluded             // An excluded member refuses calls, or gives wrong answers.
 )
 
 func (c candidate) rank() rank {
@@ -99,6 +99,7 @@ func filter(all []candidate, keep func(candidate) bool) []candidate {
 	return kept
 }
 
+// bestRanked returns the connected members that have the best rank. New calls go to those.
 func bestRanked(all []candidate) []candidate {
 	connected := filter(all, candidate.connected)
 	best := rankExcluded

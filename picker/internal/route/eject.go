@@ -59,8 +59,12 @@ func judge(c candidate, all []candidate, wake *schedule.Schedule) verdict {
 	return eject
 }
 
-// judgeConnection prefers a connection that answers to one that does not, with or without a quorum. The silent one
-// may just be later to recover, so it keeps its writes until their deadline, or for as long as etcd would.
+// judgeConnection applies when no member with a better state is known to have a quorum. It still moves the reads and
+// streams off a connection that answers no ping, if another connection does answer. The client may be cut off from the
+// others together with one member.
+//
+// The silent connection may only be slower to recover from a stall, so it keeps its writes until their deadline. Without a
+// quorum, a write that has no deadline ends after etcd's request timeout of 7 s.
 func judgeConnection(c candidate, all []candidate, wake *schedule.Schedule) verdict {
 	i := slices.IndexFunc(all, func(o candidate) bool { return !o.answered.IsZero() && o.rank() < c.rank() })
 	switch {
@@ -131,6 +135,16 @@ func newSituation(v verdict, health prober.Member, t inflight.Traffic, l leaders
 	return s
 }
 
+// stuckAt returns when to end a call because of the verdict on its member:
+//
+//   - A watch stream that cannot move by itself ends as soon as the member is ejected or drains. Its caller resumes it.
+//   - A read, a login and a download without a response are repeated elsewhere, see [situation.repeatAt].
+//   - A write at an ejected member ends after a grace, see [situation.abandonWriteAt]. At a removed endpoint it ends
+//     abandonAfter after its start, and at a draining member it may finish.
+//   - A download that is under way and a job such as Defragment never end, because they cannot be resumed.
+//   - Any other call ends after abandonAfter on an ejected member, and the application has to start it again.
+//
+// A leader that is only slow keeps the calls that cannot be repeated, see slow.go.
 func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 	switch {
 	case s.verdict == keep, s.health.State == StateFallback:
@@ -157,6 +171,11 @@ func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 
 // repeatAt moves a read or login once its connection is silent, because a response that is still
 // arriving would have to start again elsewhere.
+//
+// On a suspect member, a cheap read moves after firstSilence without a byte on the connection. Costly reads, logins and
+// downloads move likewise, but only once the member is ejected. A call that has been repeated before moves only off an
+// ejected member, after repeatSilence for each repetition. On a draining member or a removed endpoint, the silence has to
+// last for abandonAfter.
 func (s situation) repeatAt(c inflight.CallState) (time.Time, bool) {
 	silentSince := schedule.Later(c.Started, s.lastReceived)
 	switch {
@@ -178,6 +197,9 @@ func (s situation) isCostlyToRepeat(c inflight.CallState) bool {
 	return c.Kind != rpc.Read || c.Ranged && s.ranges > 1
 }
 
+// abandonWriteAt returns when to give up a write at an ejected member. From its start, the write gets writeGrace plus the
+// allowance for large writes and a slow disk. A leader that does not even answer a ping gets no writeGrace: its writes end
+// once the allowance is over and the connection has been silent for firstSilence.
 func (s situation) abandonWriteAt(c inflight.CallState) time.Time {
 	expected := c.Started.Add(s.allowance)
 	if s.health.Unreachable {
@@ -188,6 +210,10 @@ func (s situation) abandonWriteAt(c inflight.CallState) time.Time {
 
 // orphanedAt ends what was sent or forwarded to a previous leader. If that leader is lost, even a
 // healthy member never answers it.
+//
+// A write ends abandonAfter plus its allowance after the leader change, or after the end of the outage if that is later. A
+// login can be repeated, but each costs a bcrypt. It ends when it has had no response for forwardTimeout, and not before
+// leaderNewsDelay after the change.
 func (s situation) orphanedAt(c inflight.CallState) (time.Time, bool) {
 	l := s.leadership
 	switch c.Kind {

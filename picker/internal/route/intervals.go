@@ -8,9 +8,9 @@ import (
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-// Checks cost etcd CPU, and most tell nothing. A write checks for itself, and a linearizable read that is answered has
-// passed a check. So a member is checked often only while something is late or broken, or while it carries what would not
-// be late if it failed.
+// A check costs etcd about 0.4 ms of CPU, and most checks tell nothing new. The gate checks before a write, and a
+// linearizable read that is answered has passed a check itself. So a member is checked often only while something is late
+// or broken, or while it carries something, such as a watch, that would not show its failure by being late.
 
 // These are the times between two checks of a member.
 const (
@@ -48,7 +48,12 @@ type MemberUse struct {
 	State    prober.State
 }
 
-// Intervals returns the arguments for [prober.Handle.SetIntervals].
+// Intervals returns the arguments for [prober.Handle.SetIntervals]. Each member is checked at the shorter of
+// [Demand.commonInterval] and [Demand.ownInterval]. A client "has calls" if it has made one in the last 5 s, and is "busy"
+// if a connection has had three in a second, see [inflight.Use].
+//
+// Unless it has a stream anyway, the gateway also has one healthy member checked at currentInterval. Its TCP relay sets no
+// intervals without --grpc, and so has all members checked in every round.
 func (d Demand) Intervals() (all time.Duration, members map[prober.Endpoint]time.Duration) {
 	all, members = d.commonInterval(), make(map[prober.Endpoint]time.Duration)
 	for _, m := range d.Members {
@@ -66,7 +71,10 @@ func (d Demand) Intervals() (all time.Duration, members map[prober.Endpoint]time
 	return all, members
 }
 
-// commonInterval is for every member, because a call can move to any.
+// commonInterval returns the interval for all members, because a call can move to any of them. It is everyRound while a
+// call is late, for a second after a serializable read, and while a client with calls awaits a verdict. It is
+// currentInterval while the application reads the client's health. Otherwise it is callInterval if the client has calls,
+// and idleInterval if it has none.
 func (d Demand) commonInterval() time.Duration {
 	hasCalls := d.any(isCalled)
 	switch {
@@ -88,7 +96,15 @@ func (d Demand) awaitsVerdict() bool {
 	return !s.Lost.IsZero() || awaitsLeader || d.any(func(m MemberUse) bool { return m.State == prober.Suspect })
 }
 
-// ownInterval is for what one member carries.
+// ownInterval returns the interval that one member needs for what its connection carries:
+//
+//   - A read that needs no quorum, or a write that skips its check, calls for everyRound for the next 5 s. A member that is
+//     cut off answers such a read at once, and such a write relies on the prober.
+//   - A watch, another stream or a long call is silent whether or not its member works. It calls for everyRound if the
+//     client is busy, for streamInterval if it has calls, and otherwise for [Demand.quietInterval].
+//   - A keepalive stream calls for slowInterval if a watch has another member checked often. An isolated leader still
+//     answers renewals, but the checks of any member show its loss. Without such a watch, it calls for quietInterval.
+//   - An ejected member is checked in every round if the client has calls, and otherwise at slowInterval.
 func (d Demand) ownInterval(m MemberUse) time.Duration {
 	hasCalls := d.any(isCalled)
 	switch {

@@ -43,7 +43,9 @@ func (r *connRecord) update(now time.Time, s balancer.State, socket *dial.Socket
 	}
 }
 
-// judgeRemoved gives a removed endpoint some grace, and keeps its calls until another one is connected.
+// judgeRemoved returns the verdict on a connection that is no longer one of the client's endpoints. Its calls stay for
+// abandonAfter, and in any case until another endpoint is connected. They leave sooner if the connection is dead, or if its
+// member is ejected at another endpoint.
 func (r *connRecord) judgeRemoved(all []candidate, busy bool, wake *schedule.Schedule) verdict {
 	replaced := slices.ContainsFunc(all, candidate.connected) || !busy
 	switch {

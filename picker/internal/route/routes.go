@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// startupWait bounds two waits of a new client. Streams and logins wait for all connections,
-	// or they would pile up on the fastest member. Writes wait for the first round of checks.
+	// startupWait bounds two waits of a new client. Streams and logins wait for all connections, or they would pile up on
+	// the member that connects first. Writes wait for the first round of checks, see [awaitsFirstRound].
 	startupWait = 200 * time.Millisecond
-	// connectWait is how long the streams that fail without members wait for one. That spares
-	// them a quick restart, and their clients hear of a longer one within etcd's request timeout.
+	// connectWait is how long a stream of the gateway waits while no member can be connected, before it fails. The stream
+	// thus survives a quick restart of the cluster, and its client hears of a longer outage within etcd's request timeout.
 	connectWait = rpc.RequestTimeout - time.Second
 )
 

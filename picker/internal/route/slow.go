@@ -14,6 +14,10 @@ import (
 
 // slowLeader returns the leader if it still commits, so that it keeps the writes. Holding them would add to its
 // latency, and raft silently drops forwarded writes while a slow leader is being replaced.
+//
+// A leader commits slowly if it has just taken 100 ms or more for a write, or for the check before one. See
+// [inflight.SlowWrite] for how long that counts. A response that has spanned an election does not count, because it has
+// waited for the network and not for the disk.
 func slowLeader(now time.Time, leaders []candidate) *candidate {
 	for i := range leaders {
 		if c := &leaders[i]; c.health.State != prober.Excluded && c.conn.Writes.CommitsSlowly(now) {
@@ -23,8 +27,8 @@ func slowLeader(now time.Time, leaders []candidate) *candidate {
 	return nil
 }
 
-// leaderIsOnlySlow reports whether the member will still answer. Another member passes quorum
-// checks in its term, which is impossible without it, and this client can reach it.
+// leaderIsOnlySlow reports whether an ejected member is a leader that will still answer its writes. It is alive, because
+// other members pass quorum checks in its term, and this client can reach it, because it answers the prober's pings.
 func leaderIsOnlySlow(m prober.Member) bool { return m.Leads && !m.Unreachable }
 
 // steppedDownSlowly reports whether the member handed its leadership over and is still answering.

@@ -37,7 +37,8 @@ const (
 	repeatAtOtherMember
 )
 
-// decide repeats reads and logins, and writes only if they are certainly in no raft log.
+// decide says what follows a failed attempt. It repeats reads and logins, and writes only if they are certainly in no raft
+// log. [Pauses] has the backoff, and the limit for a call without a deadline.
 func decide(f failure, o Options) nextStep {
 	switch {
 	case f.callerGaveUp:
@@ -54,7 +55,9 @@ func decide(f failure, o Options) nextStep {
 	return returnError
 }
 
-// mayBeAheadOfMember reports whether a read was refused for a revision that its caller may have from another member.
+// mayBeAheadOfMember reports whether a serializable read was refused for a future revision. Its caller may have that
+// revision from the leader, as in an STM, while this member lags. The read is then repeated once, at the member that has
+// shown the newest revision.
 func (f failure) mayBeAheadOfMember() bool {
 	return f.sent && f.Serializable && !f.AtNewest && errors.Is(f.err, rpctypes.ErrGRPCFutureRev)
 }

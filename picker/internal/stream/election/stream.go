@@ -5,6 +5,8 @@
 // linearizable read of the current value, so a new stream can continue any other. While there are two attempts, each value
 // comes from the one that has it first. etcd promises only the newest value, so missed ones are not replayed.
 //
+// The stream has to move, because some clients, such as jetcd, never reopen it.
+//
 // The Campaign and Resign RPCs are in package lock.
 package election
 
