@@ -27,10 +27,13 @@ const (
 	firstHeartbeatTimeout = 15 * time.Second
 )
 
-// headerFleet lets a shim lengthen the interval sooner as listeners are added. See docs/health-protocol.md.
+// headerFleet asks a shim to lengthen its interval, up to 1 s, so that it sends at most 1,000 heartbeats a second. The
+// interval then tells a client how many others there are. See docs/health-protocol.md.
 const headerFleet = "etcd-fleet-heartbeats"
 
-// shimAddresses returns where a member's shim may be: beside it, or inside it on the client port.
+// shimAddresses returns where to look for a member's shim, in order. A configured address is the only one. Otherwise the
+// shim may be beside the member on port 2378, or embedded in it on the client port. Through a load balancer, only the
+// member itself is asked.
 func shimAddresses(e Endpoint) []string {
 	switch {
 	case e.Shim != "":

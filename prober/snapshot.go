@@ -72,6 +72,9 @@ func (s *Snapshot) reportsOutage() bool {
 }
 
 // emitSnapshot adds the snapshot to the output if it has changed, together with the changes to log.
+//
+// An outage is logged once, as the warning checks_fail, and so is its end. The changes of state that only follow from it
+// are debug messages, because one line per member would read like a fault of each.
 func (m *machine) emitSnapshot(now time.Time, out *output) {
 	s := m.snapshot(now)
 	if s.equal(m.emitted) {
@@ -134,7 +137,8 @@ func steadied(shown, measured time.Duration) time.Duration {
 	return measured
 }
 
-// reason says why a member is not healthy. It is derived from the current evidence, so it cannot outlive its cause.
+// reason says why a member is not healthy. It is derived from the current evidence for each snapshot. A stored reason could
+// still name a drain, for example, when that has ended and the member fails for another cause.
 func (m *machine) reason(now time.Time, i int, found finding.Member) string {
 	switch {
 	case found.Excluded:

@@ -254,6 +254,9 @@ func (f *findings) looksShared(e prober.Endpoint) bool {
 
 // isShared reports whether a given endpoint stands for the cluster instead of one member. It stays
 // so, because a Service can be down to one ready member for a while.
+//
+// Only such an endpoint turns discovery on by default. An application that names one member, as in a health check of that
+// member, must not get answers from another.
 func (f *findings) isShared(e prober.Endpoint) bool {
 	if slices.Contains(f.previous.shared, e.Address) {
 		return true

@@ -42,7 +42,9 @@ func newPace() *pace {
 	return &pace{active: doubling(minInterval, maxInterval), idle: doubling(minInterval, idleInterval), listed: doubling(idleInterval, idleInterval)}
 }
 
-// onSurvey returns the time until the next survey.
+// onSurvey returns the time until the next survey: up to maxInterval while discovered members are in use or no endpoint
+// answers, and otherwise up to idleInterval. After a complete survey, the next one ends after one connection per endpoint
+// if nothing has changed.
 func (p *pace) onSurvey(f *findings) time.Duration {
 	p.surveys++
 	p.settled = nil

@@ -124,8 +124,11 @@ func (f *findings) members() []membership.ID {
 	return ids[:min(len(ids), maxMembers)]
 }
 
-// routeTo prefers a direct route to a pinned one. A silent member keeps its route, since judging its
-// health is the prober's job, unless something else now answers at its address.
+// routeTo returns the route to a member. It prefers an address of the member's own, see [findings.directRoute], to a
+// connection that is pinned through a load balancer.
+//
+// A silent member keeps its route, because judging its health is the prober's job. It loses the route when something else
+// answers at its address, or when it is no longer among [findings.members].
 func (f *findings) routeTo(id membership.ID) (route, bool) {
 	if e, ok := f.directRoute(id); ok {
 		return route{Endpoint: e}, true

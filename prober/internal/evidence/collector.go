@@ -29,8 +29,9 @@ type Collector struct {
 	lag      lagState
 	// followsIntervals is set if every user of the prober has said how often it wants the members checked.
 	followsIntervals bool
-	// doubtsHeartbeats is set if most members have missed the latest round while heartbeats are rare. One is then no
-	// witness: it can be the last of a leader whose host is lost, and with it the quorum of the others.
+	// doubtsHeartbeats is set if most members have missed the latest round while the shims have lengthened their interval.
+	// A heartbeat then makes no round count, and its member is checked instead. It could be the last heartbeat of a leader
+	// whose host is lost, and the misses of the others would then only be the election.
 	doubtsHeartbeats bool
 }
 

@@ -15,9 +15,12 @@ const (
 	minCheckTimeout, maxCheckTimeout = timing.ElectionTimeout, timing.Memory
 )
 
-// checkDeadline is how long a member may take to pass a check. It follows the member's own RTT, within limits. It also
-// follows the fastest member, so that a general overload ejects nobody, and the number of clients, which may all send
-// their checks at once.
+// checkDeadline is how long a member may take to pass a check. It is the longest of three times:
+//
+//   - The member's mean RTT plus four deviations, within 100 to 500 ms, so that distance ejects nobody.
+//   - Twice that estimate for the fastest member, so that a general overload ejects nobody. With shims, the estimate counts
+//     with at most three times the best of that member's last three answers, see [rttEstimator.usualBound].
+//   - One heartbeat interval. That grows with the number of clients, which may all send their checks at once.
 func (c *Collector) checkDeadline(now time.Time, cluster finding.Cluster, mem *member) time.Duration {
 	own := min(max(mem.rtt.upperBound(), timing.Deadline), maxOwnDeadline)
 	bound := (*rttEstimator).upperBound

@@ -23,8 +23,8 @@ type lagState struct {
 	catchUpUntil time.Time
 }
 
-// mayCatchUp reports whether rounds can wait for the process. They cannot for a user who wants every round, and a
-// shim's report needs no patience.
+// mayCatchUp reports whether rounds may wait for the process. They may not if a member has to be checked in every round, or
+// if the shim of a member in use reports that it has no quorum, which no lag of ours explains.
 func (c *Collector) mayCatchUp(now time.Time, cluster finding.Cluster) bool {
 	reported := func(mem *member, found finding.Member) bool {
 		return !mem.demand.isIdle() && found.State != finding.Unhealthy && mem.shim.reportsNoQuorum(now)

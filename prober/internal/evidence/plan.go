@@ -48,8 +48,8 @@ func (c *Collector) planCheck(now time.Time, cluster finding.Cluster, i int, t t
 	return Routine
 }
 
-// planLearnerCheck spares a learner, whose refusals count as failed requests in etcd's standard alerts. Status shows
-// its promotion; only where that is refused does an occasional check have to.
+// planLearnerCheck gives a learner no check, because its refusals count as failed requests in etcd's standard alerts.
+// Status shows when it is promoted. Only if etcd refuses Status does the learner get a check, every 5 s.
 func planLearnerCheck(now time.Time, mem *member, role finding.Role) CheckCause {
 	if role.RefusesStatus && now.Sub(mem.checks.lastSent) >= timing.Memory {
 		return Routine
@@ -68,8 +68,9 @@ func (c *Collector) remeasures(now time.Time, cluster finding.Cluster, mem *memb
 	return !mem.demand.isIdle() && !cluster.AnyVoter(isSuspect) && mem.rtt.needsRemeasuring(now.Sub(mem.checks.lastSent))
 }
 
-// reusesCheck reports whether a round waits for the check in flight instead of sending another. Unless a user wants every
-// round and there is no shim, a member that answers late is good enough, and more checks from a whole fleet would only make it slower.
+// reusesCheck reports whether a round waits for the member's check in flight instead of sending another. It does for a
+// member that has a shim, or that no user wants checked in every round. A late answer is good enough there, and more checks
+// from a whole fleet would only make the member slower.
 func (c *Collector) reusesCheck(now time.Time, mem *member) bool {
 	return (mem.demand.interval > 0 || mem.shim.present(now)) && mem.checks.inFlight()
 }

@@ -140,7 +140,8 @@ func (c *Collector) EndRound(now time.Time, cluster finding.Cluster) (ended find
 	return ended, true
 }
 
-// earlierMisses counts those that precede a member's miss in this round.
+// earlierMisses returns how many misses a member is taken to have had before its miss in this round. An overdue heartbeat
+// thus counts as two misses in all, and a bad heartbeat as three.
 func earlierMisses(mem *member, t turn) int {
 	switch {
 	case t.lapsed && !mem.shim.quorum:

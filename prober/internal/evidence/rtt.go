@@ -53,7 +53,9 @@ func (e *rttEstimator) record(now time.Time, a answer) {
 	}
 }
 
-// isSample reports whether an answer tells how long the member normally takes.
+// isSample reports whether an answer tells how long the member normally takes. A late answer does so only if the member or
+// the whole cluster has become slower. One from a stall would lengthen the deadline, and the next loss would be found later
+// than the first.
 func (e *rttEstimator) isSample(a answer) bool {
 	switch {
 	case !e.connected:
@@ -85,6 +87,9 @@ func (e *rttEstimator) commitSample() {
 
 // needsRemeasuring reports whether a check is due although a shim vouches. Heartbeats leave the estimate as it was,
 // and one from an overload, as when a fleet starts, would delay every later ejection.
+//
+// An estimate that is missing or above 100 ms is measured again after minRemeasureInterval. That time doubles with each
+// such check, up to maxRemeasureInterval, because the member may really be far away.
 func (e *rttEstimator) needsRemeasuring(sinceCheck time.Duration) bool {
 	doubtful := !e.known() || e.upperBound() > timing.Deadline
 	return doubtful && sinceCheck >= max(e.remeasureInterval, minRemeasureInterval)

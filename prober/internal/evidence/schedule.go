@@ -57,7 +57,9 @@ func (c *Collector) nextRoundAt() time.Time {
 	return c.schedule.lastStart.Add(max(wait, timing.MinRound))
 }
 
-// nextInterval is short while a verdict is pending, and long where checks are expensive or futile.
+// nextInterval returns the time from the start of this round to that of the next. It is 80 ms while a member is suspect, so
+// that its verdict comes soon. Otherwise it is 250 ms, and up to 1 s where checks are expensive or futile: rounds are
+// rttsPerRound RTTs apart in a cluster without shims, and slow down as an outage goes on.
 func (c *Collector) nextInterval(now time.Time, cluster finding.Cluster) time.Duration {
 	if cluster.AnyVoter(isSuspect) {
 		return timing.MinRound

@@ -40,7 +40,11 @@ func (s shimState) present(now time.Time) bool { return now.Sub(s.lastHeartbeat)
 
 func (s shimState) reportsNoQuorum(now time.Time) bool { return s.present(now) && !s.quorum }
 
-// vouches reports whether a good heartbeat lets the member pass a round without a check.
+// vouches reports whether a good heartbeat lets the member pass a round without a check. It does so for one and a half
+// heartbeat intervals, and for at least one interval plus 100 ms, unless a bad heartbeat follows.
+//
+// The end of that time is a *lapse*, which starts a round. The member is then checked like one without a shim, with at most
+// one check in flight. So no member is ejected on the word of its shim alone.
 func (s shimState) vouches(now time.Time) bool { return now.Before(s.vouchesUntil) }
 
 // lapsedSince reports whether the shim has ceased to vouch after t, by a bad heartbeat or by silence.

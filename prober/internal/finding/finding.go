@@ -31,7 +31,12 @@ type Result struct {
 	CheckInterval time.Duration
 }
 
-// Counts reports whether misses are held against members, which takes a witness.
+// Counts reports whether the misses of this round are held against their members. That takes a *witness*: a voting member
+// that has passed this very round. An election, a general overload or a pause of this process makes all members miss, and
+// so ejects none.
+//
+// A member is no witness if it passes only through the check of an earlier round, or through a heartbeat that its shim has
+// taken back before the end of the round.
 func (r Round) Counts(roles []Role) bool {
 	for i, result := range r.Results {
 		if result.Witness && roles[i].Votes {

@@ -48,8 +48,9 @@ type slowCheckState struct {
 	passed   time.Time
 }
 
-// StartSlowChecks returns the members that get a check with a long timeout. That tells a slow member from one without a
-// quorum, for users that cannot see the application's calls.
+// StartSlowChecks returns the ejected members that get a check with a timeout of 10 s, one at a time. That tells a slow
+// member from one without a quorum. The gateway's relay needs this to spare the connections to a slow member, because it
+// cannot see whether the application's calls are answered.
 func (j *Judge) StartSlowChecks(roles []finding.Role) (members []int) {
 	for i := range j.members {
 		switch mem := &j.members[i]; {

@@ -90,13 +90,18 @@ func (j *Judge) found(i int, roles []finding.Role) finding.Member {
 	return finding.Member{Role: roles[i], Verdict: j.Verdict(i)}
 }
 
-// electionExcuses reports whether a recent election explains a member's miss. It never excuses the previous leader.
+// electionExcuses reports whether a recent election explains a member's miss, which then does not add up with others. That
+// holds for 500 ms after a leader change, because etcd retries a pending read only after that time. It never excuses the
+// previous leader.
 func electionExcuses(roundStart time.Time, leader finding.Tenure, role finding.Role) bool {
 	return roundStart.Sub(leader.Since) < timing.ReadRetry && !role.LedBefore
 }
 
 // mayBeReconnecting reports whether a member has not answered since an outage that has just ended under the
 // same leader. That was probably this host's network, and TCP's backoff brings the members back one by one.
+//
+// It applies after an outage of more than minNetworkOutage, for as long again as that has lasted, and at most for 5 s. The
+// member stays suspect meanwhile, unless it answers a ping, which shows that its connection is back.
 func (j *Judge) mayBeReconnecting(now time.Time, mem *member, leader finding.Tenure) bool {
 	q := j.quorum
 	sameLeader := leader.Since.Before(q.lost) && !leader.Confirmed.Before(q.regained)

@@ -69,7 +69,8 @@ func (j *Judge) UpdateQuorum(round finding.Round, roles []finding.Role) {
 	}
 }
 
-// ForgetAfterOutage makes members unknown in a long outage: one that was lost before it may lead after it.
+// ForgetAfterOutage makes the members that are not excluded unknown after 5 s without a quorum. A member that was lost
+// before the outage may be the leader after it.
 func (j *Judge) ForgetAfterOutage(now time.Time, roles []finding.Role) {
 	if j.quorum.outage(now) <= timing.Memory {
 		return

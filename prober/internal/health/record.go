@@ -74,6 +74,8 @@ func (r *record) miss(now time.Time, earlierMisses int, excused bool) {
 	}
 }
 
+// eject makes the member unhealthy. After a relapse it sets a hold-down, so that calls do not keep returning to a flapping
+// member.
 func (r *record) eject(now time.Time) {
 	r.state, r.ejected = finding.Unhealthy, now
 	if now.Sub(r.readmitted) <= relapseWindow {
@@ -110,11 +112,15 @@ func (p *ejectionPolicy) apply(now time.Time, r *record) {
 	r.eject(now)
 }
 
+// missesLeft returns how many more misses eject a member. The default stall tolerance of 400 ms takes four in a row, and a
+// lower one takes fewer, but at least two.
 func (p *ejectionPolicy) missesLeft(r record) int {
 	return min(max(int(p.tolerance/timing.Deadline), minMissesToEject), maxMissesToEject) - r.misses
 }
 
-// minSuspicion is how long a member stays suspect whatever its misses. Up to the default tolerance, they alone decide.
+// minSuspicion is how long a member stays suspect however many rounds it misses. Up to the default stall tolerance it is
+// zero, and the misses alone decide. A higher tolerance thus delays only the ejection: avoiding a suspect member costs
+// nothing, while an ejection ends its writes.
 func (p *ejectionPolicy) minSuspicion(r record) time.Duration {
 	tolerance := p.tolerance
 	if p.followsEjection(r) {
@@ -126,6 +132,8 @@ func (p *ejectionPolicy) minSuspicion(r record) time.Duration {
 	return tolerance - timing.Deadline // It had stalled for that long when it became suspect.
 }
 
+// followsEjection reports whether the member became suspect within cascadeWindow of the latest ejection. The work that has
+// moved may then be what stalls it, and would never finish if it were moved on each time.
 func (p *ejectionPolicy) followsEjection(r record) bool {
 	return r.since.After(p.lastEjection) && r.since.Sub(p.lastEjection) <= cascadeWindow
 }

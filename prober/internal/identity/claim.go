@@ -106,6 +106,10 @@ func (c claim) confirmedAgainst(other claim) time.Time {
 
 // contradicts reports whether two members disagree in a way that no election explains. One cluster has one leader per
 // term, and a quorum in one term at a time. For a newcomer one round shows that, as avoiding it costs nothing.
+//
+// Two members with an admitted claim must disagree for termOverlap. Comparing cluster IDs would not be enough, because
+// --force-new-cluster keeps the ID. Leaders and terms show the split without the member list, and so without a login or a
+// call after each election.
 func (mem *member) contradicts(other *member) bool {
 	a, b := mem.claim, other.claim
 	// The overlap lasts from when the later claim began until the earlier of their latest confirmations. It is slightly

@@ -67,7 +67,8 @@ func (mem *member) hasRival(other *member) bool {
 	return other.roll.answered && (differ(mem.facts.cluster, other.facts.cluster) || mem.claim.standing == outvoted)
 }
 
-// isForeign reports whether a majority has shown a member to be in another cluster.
+// isForeign reports whether a majority of the endpoints has a quorum in another cluster than this member, which is then
+// excluded. Only live claims count, so a member has no vote after its ejection, or claimLifetime after its last quorum.
 func (t *Tracker) isForeign(mem *member) bool {
 	outvotes := func(other *member) bool { return mem.contradicts(other) && t.hasMajority(other) }
 	return t.anyMember(outvotes) && !t.hasMajority(mem)

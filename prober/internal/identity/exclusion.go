@@ -25,10 +25,14 @@ type Exclusion struct {
 	Since time.Time
 }
 
+// votes reports whether a member takes part in rounds. A draining member does, so that stopping all shims at once does not
+// look like an outage.
 func (mem *member) votes() bool {
 	return mem.exclusion.Cause != Foreign && mem.exclusion.Cause != Learner
 }
 
+// exclusionCause returns why a member must get no calls. Its checks would not show these causes: a corrupt member, for
+// example, keeps answering reads.
 func (t *Tracker) exclusionCause(mem *member, verdict finding.Verdict) ExclusionCause {
 	switch {
 	case t.isForeign(mem):

@@ -47,6 +47,9 @@ func (t *Tracker) lookUpLearners(now time.Time) {
 
 // lookUpMembers fetches the member list when a member is ejected, and then less and less often: operators usually stop
 // a member first and remove it later.
+//
+// The first call is made when the ejected member's next check is due. The pauses then grow from minListInterval to
+// maxListInterval.
 func (t *Tracker) lookUpMembers(now time.Time, round finding.Round, verdicts []finding.Verdict) {
 	source, due := -1, false
 	for i, v := range verdicts {

@@ -103,7 +103,8 @@ func (t *Tracker) requestStatus(i int) {
 	t.news.Lookups = append(t.news.Lookups, Lookup{Member: i, Question: AskStatus})
 }
 
-// factsAreStale reports whether a member's ID, role and alarms should be read again.
+// factsAreStale reports whether a member's ID, role and alarms should be read again with Status. Unless its shim relays
+// them and reports no CORRUPT alarm, that is every 5 s, and for a voting member only after a check.
 func factsAreStale(now time.Time, mem *member) bool {
 	if mem.status.isRelayed(now) && !mem.facts.alarmed {
 		return false
