@@ -91,7 +91,8 @@ func resolverState(given seeds.List) (state resolver.State) {
 	return state
 }
 
-// newChannel has no credentials per call, so a forwarded call can carry no token but its caller's.
+// newChannel has no credentials per call, so a forwarded call can carry no token but its caller's. Its
+// flow-control windows are static, so a stream that its client does not read takes a fixed amount of memory.
 func (m *grpcMode) newChannel() (*grpc.ClientConn, error) {
 	policy := picker.Config{Discovery: m.config.discoveryMode(), StallTolerance: m.config.StallTolerance}
 	options := policy.BindProxy(m.parts.log, m.config.User, m.config.Password)

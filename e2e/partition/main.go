@@ -62,9 +62,12 @@ and one with the official client, and judges the result:
 
   passed         quorumwise kept its guarantees, and waited at most 2 s while the cluster had a leader
   failed         quorumwise violated a guarantee, waited longer, or did worse than the official client
-  inconclusive   the fault did not stall the official client, so the run shows nothing
+  inconclusive   the fault did not stall the official client, or the machine was too busy, so the run shows nothing
+  skipped        the scenario needs another network, topology or operating system
+  broken         the harness could not finish the scenario
 
-Exit status of 'run': 0 on success, 1 if a scenario failed or none passed, 2 if it could not run.`,
+Exit status of 'run': 0 on success. 1 if a scenario failed or was broken, none passed, or the totals of
+quorumwise's losses were worse than the official client's. 2 if it could not run or was interrupted.`,
 		Version:       versions(nil),
 		SilenceErrors: true, SilenceUsage: true,
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
