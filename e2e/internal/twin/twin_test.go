@@ -54,6 +54,7 @@ func TestTwin(t *testing.T) {
 	for seed := range chosenSeeds {
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
 			p := drawPlan(seed)
+			t.Log(p.habits)
 			defer func() {
 				if t.Failed() {
 					t.Logf("%vTo repeat it: go test ./e2e/internal/twin -v -seed %d", p, seed)
