@@ -31,8 +31,11 @@ func (m *machine) advance(now time.Time) output {
 	return out
 }
 
-// admitFirstMajority lets a new client's writes begin before a host that is down has missed the first round.
-// Users that place whole connections wait for the round, or those would stay away from a preferred member that is slower.
+// admitFirstMajority makes members healthy before the first round has ended, once a majority of the endpoints has passed it
+// and no member disagrees with them. A new client's writes then need not wait for a host that is down.
+//
+// It applies only if every user of the prober has set intervals. The gateway's TCP relay sets none, and so waits for the
+// whole round. It places whole connections, which would otherwise stay away from a preferred member that answers later.
 func (m *machine) admitFirstMajority(now time.Time) {
 	if m.health.HasQuorum() || !m.evidence.FollowsIntervals() {
 		return

@@ -29,7 +29,8 @@ const (
 	// identifyTimeout starts when TCP has connected. It ends an attempt that has reached a frozen member. A connection to a
 	// wrong member also stays open until then, so that a least-connections load balancer moves on.
 	identifyTimeout = 2 * time.Second
-	// hedgeAfter is when the next attempt starts beside such a one.
+	// hedgeAfter is how long the search waits for a connection to identify its member. It then goes on to the next attempt,
+	// and leaves that connection open in case it still answers.
 	hedgeAfter = timing.Deadline
 )
 
@@ -131,6 +132,9 @@ func (c *memberConn) offer(l *link.Link, until <-chan struct{}) {
 }
 
 // search dials until the right member answers. It returns nil only when ctx has ended.
+//
+// The pause between attempts grows from minRedialInterval to maxRedialInterval. Each connection has identifyTimeout to name
+// its member, but holds up the next attempt only for hedgeAfter.
 func (c *memberConn) search(ctx context.Context) *link.Link {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

@@ -163,8 +163,8 @@ func (p *Prober) updatePeers(ctx context.Context, peers map[serial]*peer, endpoi
 	}
 }
 
-// awaitQuorum holds back the search for shims. Their heartbeats are of no use before checks have been answered, and
-// would take the CPU from those where a fleet is starting.
+// awaitQuorum holds back the search for shims until the snapshot shows a quorum. Heartbeats are of no use before checks
+// have been answered, and would take the CPU from the checks of a fleet that is starting.
 func (p *Prober) awaitQuorum(ctx context.Context) {
 	for snapshot, changed := p.Snapshot(); !snapshot.Lost.IsZero(); snapshot, changed = p.Snapshot() {
 		select {

@@ -51,6 +51,8 @@ type pendingWarning struct {
 
 // updateWarnings notes which causes have begun or ended, and marks the snapshot as stale if that changes its warnings. It
 // belongs to every step, because a cause can begin or become due between rounds, which can be 20 s apart.
+//
+// A cause becomes a warning once it has lasted for warningDelay.
 func (m *machine) updateWarnings(now time.Time) {
 	current := make(map[Cause]pendingWarning)
 	for _, w := range []*Warning{m.checksFail(now), m.sameMember(), m.leaderUnknown(), m.leaderNotListed(), m.unknownUser(now), m.mixedClusters(), m.proxied(now)} {

@@ -252,8 +252,10 @@ func (f *findings) looksShared(e prober.Endpoint) bool {
 	return !isLocal(e.Address) && len(f.roster().advertisers(e.Address)) > 1
 }
 
-// isShared reports whether a given endpoint stands for the cluster instead of one member. It stays
-// so, because a Service can be down to one ready member for a while.
+// isShared reports whether a given endpoint stands for the cluster instead of one member. That takes several members that
+// answer at it or advertise it ([findings.looksShared]), and a test that shows it to be no proxy
+// ([surveyor.ruleOutProxies]). The endpoint then stays shared, because a Service can be down to one ready member for a
+// while.
 //
 // Only such an endpoint turns discovery on by default. An application that names one member, as in a health check of that
 // member, must not get answers from another.

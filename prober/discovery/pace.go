@@ -42,9 +42,12 @@ func newPace() *pace {
 	return &pace{active: doubling(minInterval, maxInterval), idle: doubling(minInterval, idleInterval), listed: doubling(idleInterval, idleInterval)}
 }
 
-// onSurvey returns the time until the next survey: up to maxInterval while discovered members are in use or no endpoint
-// answers, and otherwise up to idleInterval. After a complete survey, the next one ends after one connection per endpoint
-// if nothing has changed.
+// onSurvey returns the time until the next survey: up to maxInterval once discovered members have been in use or while no
+// endpoint answers, and otherwise up to idleInterval. A failure shortens it at most once per restartEvery, see
+// [pace.onFailure].
+//
+// After a complete survey, the next one ends after one connection per endpoint if nothing has changed. One survey in
+// fullSurveyEvery runs to its end regardless.
 func (p *pace) onSurvey(f *findings) time.Duration {
 	p.surveys++
 	p.settled = nil
@@ -86,8 +89,9 @@ func hasNewFailure(before, after *prober.Snapshot) bool {
 	})
 }
 
-// firstDelay postpones the survey of a list, which is usually protected without one. That spares a client that lives for
-// one call the connections, and a fleet that is starting their load.
+// firstDelay returns the time until the first survey. For a list of endpoints in the mode [Auto], that is minInterval plus
+// a random part of listSpread, unless discovered members are already in use. A list is usually protected without a survey.
+// The delay spares a short-lived client the connections, and the members the load of a fleet that is starting.
 func (c Config) firstDelay(p plan) time.Duration {
 	if len(c.Endpoints) == 1 || c.Mode != Auto || p.inUse() {
 		return 0

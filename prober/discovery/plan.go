@@ -144,6 +144,9 @@ func (f *findings) routeTo(id membership.ID) (route, bool) {
 
 // directRoute returns an address at which only this member has answered. It prefers a given
 // endpoint, then the address in use, then an advertised one, then a confirmed DNS record.
+//
+// Advertised addresses are used only in the mode [Always], see [findings.advertised]. A DNS record of a shared endpoint is
+// confirmed if only this member advertises it, or if it has given sharingSamples answers.
 func (f *findings) directRoute(id membership.ID) (prober.Endpoint, bool) {
 	shared := f.shared()
 	confirmed := filter(f.recordsOf(shared...), func(e prober.Endpoint) bool {

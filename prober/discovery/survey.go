@@ -138,8 +138,9 @@ func (s surveyor) resolve(ctx context.Context) {
 	}
 }
 
-// ruleOutProxies tests the endpoints that newly appear to be shared. A proxy that balances calls
-// must not be bypassed: it may add a namespace to every key.
+// ruleOutProxies tests the endpoints that newly appear to be shared. An endpoint is a gRPC proxy if proxyCalls calls on one
+// connection reach more than one member, see [detectProxy]. It then does not count as shared, so discovery does not bypass
+// it by default: it may add a namespace to every key.
 func (s surveyor) ruleOutProxies(ctx context.Context) {
 	s.step(s.found.possibleProxies(), func(target prober.Endpoint) site {
 		found := s.asker.sample(ctx, target, detectProxy, sharingSamples, atLeast(1))

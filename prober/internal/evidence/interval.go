@@ -55,6 +55,8 @@ func (c *Collector) shortestInterval() time.Duration {
 }
 
 // isSpared reports whether a member's latest check stands for the round that starts now, because its interval is not over.
+// The prober's users set that interval, see [Collector.SetIntervals]. No member is spared while [Collector.needsAllMembers]
+// holds.
 func (c *Collector) isSpared(now time.Time, cluster finding.Cluster, i int) bool {
 	mem := &c.members[i]
 	latest := mem.checks.lastSuccess
@@ -88,7 +90,9 @@ func (c *Collector) IsOutdated(now time.Time, cluster finding.Cluster, i int) bo
 	}
 }
 
-// IsResting reports whether a write could go to a member that was lost unnoticed.
+// IsResting reports whether a write could go to a member that was lost unnoticed. That member is the healthy leader or,
+// without one, any healthy voter. It has no good heartbeat, and either its check interval is longer than [timing.Current]
+// or its latest check is outdated. The picker's gate then does not rely on the prober in place of its own check.
 func (c *Collector) IsResting(now time.Time, cluster finding.Cluster) bool {
 	hasLeader := cluster.AnyVoter(finding.Member.IsHealthyLeader)
 	return cluster.Quorum && c.anyVoter(cluster, func(mem *member, found finding.Member) bool {

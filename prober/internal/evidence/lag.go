@@ -51,6 +51,9 @@ func (c *Collector) NoteLag(now time.Time, cluster finding.Cluster) {
 
 // awaitsCatchUp reports whether rounds stand still because this process is short of CPU. Answers and heartbeats may
 // then be waiting unread, and more checks would only add to its work.
+//
+// A wait begins when the collector is run more than minLag late. It lasts catchUpFactor times that delay, up to maxCatchUp.
+// [Collector.mayCatchUp] and [Collector.mayBeginCatchUp] have the exceptions.
 func (c *Collector) awaitsCatchUp(now time.Time, cluster finding.Cluster) bool {
 	return now.Before(c.lag.catchUpUntil) && c.mayCatchUp(now, cluster)
 }

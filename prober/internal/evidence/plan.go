@@ -49,7 +49,8 @@ func (c *Collector) planCheck(now time.Time, cluster finding.Cluster, i int, t t
 }
 
 // planLearnerCheck gives a learner no check, because its refusals count as failed requests in etcd's standard alerts.
-// Status shows when it is promoted. Only if etcd refuses Status does the learner get a check, every 5 s.
+// Package identity excludes the learner, and calls Status every [timing.Memory] to see its promotion. Only if etcd refuses
+// Status does the learner get a check, at the same interval.
 func planLearnerCheck(now time.Time, mem *member, role finding.Role) CheckCause {
 	if role.RefusesStatus && now.Sub(mem.checks.lastSent) >= timing.Memory {
 		return Routine

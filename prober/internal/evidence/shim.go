@@ -86,6 +86,9 @@ func (c *Collector) awaitsRTT(now time.Time, mem *member) bool {
 
 // speaksFor reports whether a heartbeat is about this member. Several members can run on one host, where port 2378
 // leads to the shim of only one of them.
+//
+// A heartbeat with a member ID must have this member's. One without an ID counts only if no other member has the same shim
+// address, and only if it is good or an earlier heartbeat has counted within [timing.Memory].
 func (c *Collector) speaksFor(now time.Time, i int, id membership.ID, beat Heartbeat) bool {
 	switch {
 	case beat.Report.Member != 0:

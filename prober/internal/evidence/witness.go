@@ -44,7 +44,9 @@ func (c *Collector) witnessesDue(cluster finding.Cluster) (at time.Time, needed 
 
 func mayWitness(found finding.Member) bool { return found.Votes && found.State != finding.Unhealthy }
 
-// CallWitnesses returns the checks of the spared members, if they are due.
+// CallWitnesses returns checks for the voting members that the round has spared, except ejected ones. They are due when a
+// check has failed or is late ([lateAfter]), or a shim has ceased to vouch, and no member has passed the round yet. These
+// witnesses get at least minWitnessTime for their answer.
 func (c *Collector) CallWitnesses(now time.Time, cluster finding.Cluster) (checks []Check) {
 	if at, needed := c.witnessesDue(cluster); !needed || now.Before(at) || c.awaitsCatchUp(now, cluster) {
 		return nil

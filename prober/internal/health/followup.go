@@ -13,8 +13,11 @@ type pingState struct {
 	unanswered bool
 }
 
-// StartPings returns the members to ping. That tells a slow leader, which will still answer its writes, from one that
-// we cannot reach. After an outage, it tells a member without a quorum from one whose connection has yet to return.
+// StartPings returns the members to ping, each at most once per [timing.Ping]:
+//
+//   - An ejected leader is pinged to tell a slow one, which will still answer its writes, from one that we cannot reach.
+//   - A suspect member for which [Judge.mayBeReconnecting] holds is pinged to tell whether it lacks a quorum, or whether
+//     its connection has yet to return.
 func (j *Judge) StartPings(now time.Time, roles []finding.Role, leader finding.Tenure) (members []int) {
 	for i := range j.members {
 		mem := &j.members[i]

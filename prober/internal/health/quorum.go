@@ -70,7 +70,7 @@ func (j *Judge) UpdateQuorum(round finding.Round, roles []finding.Role) {
 }
 
 // ForgetAfterOutage makes the members that are not excluded unknown after 5 s without a quorum. A member that was lost
-// before the outage may be the leader after it.
+// before the outage may be the leader after it. Rounds also slow down in an outage, see nextInterval in package evidence.
 func (j *Judge) ForgetAfterOutage(now time.Time, roles []finding.Role) {
 	if j.quorum.outage(now) <= timing.Memory {
 		return

@@ -74,8 +74,12 @@ func (r *record) miss(now time.Time, earlierMisses int, excused bool) {
 	}
 }
 
-// eject makes the member unhealthy. After a relapse it sets a hold-down, so that calls do not keep returning to a flapping
-// member.
+// eject makes the member unhealthy. An ejection within relapseWindow of the member's readmission is a relapse, and sets a
+// hold-down: the time for which the member must pass without a break before it is readmitted. Calls then do not keep
+// returning to a flapping member.
+//
+// The hold-down begins at minHoldDown, and doubles with each further relapse up to maxHoldDown. Any other ejection clears
+// it. [record.pass] waives it if no other usable member has passed the round.
 func (r *record) eject(now time.Time) {
 	r.state, r.ejected = finding.Unhealthy, now
 	if now.Sub(r.readmitted) <= relapseWindow {
@@ -98,7 +102,8 @@ type ejectionPolicy struct {
 	cascadeTolerance time.Duration // For a member whose stall follows lastEjection.
 }
 
-// apply ejects a member that has missed enough rounds, over a long enough time.
+// apply ejects a suspect member once it has missed enough rounds in a row ([ejectionPolicy.missesLeft]) and has been
+// suspect for long enough ([ejectionPolicy.minSuspicion]). Its first miss has made it suspect, see [record.miss].
 func (p *ejectionPolicy) apply(now time.Time, r *record) {
 	if r.state != finding.Suspect || p.missesLeft(*r) > 0 || now.Sub(r.since) <= p.minSuspicion(*r) {
 		return
@@ -118,9 +123,10 @@ func (p *ejectionPolicy) missesLeft(r record) int {
 	return min(max(int(p.tolerance/timing.Deadline), minMissesToEject), maxMissesToEject) - r.misses
 }
 
-// minSuspicion is how long a member stays suspect however many rounds it misses. Up to the default stall tolerance it is
-// zero, and the misses alone decide. A higher tolerance thus delays only the ejection: avoiding a suspect member costs
-// nothing, while an ejection ends its writes.
+// minSuspicion is how long a member stays suspect however many rounds it misses. Up to the default stall tolerance
+// ([timing.StallTolerance]) it is zero, and the misses alone decide. Above that, it is the tolerance less one
+// [timing.Deadline]. A higher tolerance thus delays only the ejection: avoiding a suspect member costs nothing, while an
+// ejection ends its writes.
 func (p *ejectionPolicy) minSuspicion(r record) time.Duration {
 	tolerance := p.tolerance
 	if p.followsEjection(r) {
@@ -134,6 +140,9 @@ func (p *ejectionPolicy) minSuspicion(r record) time.Duration {
 
 // followsEjection reports whether the member became suspect within cascadeWindow of the latest ejection. The work that has
 // moved may then be what stalls it, and would never finish if it were moved on each time.
+//
+// Once such a member has been ejected too, the next one gets a stall tolerance of at least minCascadeTolerance. That
+// doubles with each further ejection in the series, up to maxCascadeTolerance. See [ejectionPolicy.apply].
 func (p *ejectionPolicy) followsEjection(r record) bool {
 	return r.since.After(p.lastEjection) && r.since.Sub(p.lastEjection) <= cascadeWindow
 }

@@ -82,8 +82,9 @@ func (mem *member) mayDisagree(other *member) bool {
 	return mem.disagrees(other) || leaderUnknown && differ(a.term, b.term)
 }
 
-// disputes reports whether two claims are about different leaders. Terms only stand in for leaders that are not known: a
-// member that has caught up by snapshot reports its old term until the next write, so while the revisions are equal.
+// disputes reports whether two claims are about different leaders. If both name a leader, their terms do not matter.
+// Otherwise different terms stand for different leaders, unless both claims have the same revision: a member that has
+// caught up by snapshot reports its old term until the next write.
 func (c claim) disputes(other claim) bool {
 	switch {
 	case c.leader != 0 && other.leader != 0:

@@ -109,7 +109,9 @@ func (t *Tracker) AgreeingMajority(passed func(i int) bool) (majority []int) {
 	return majority
 }
 
-// FindProxy returns the address of an endpoint that balances single calls. If it is the only one, discovery reports it.
+// FindProxy returns the address of an endpoint that balances single calls: its member has changed proxyChanges times, each
+// within proxyWindow of the last, and the latest change is as recent. That causes a warning, and [Tracker.resolveConflicts]
+// decides whether to abstain. A client's only endpoint is left to discovery, which reports a proxy there itself.
 func (t *Tracker) FindProxy(now time.Time) (address string, found bool) {
 	for _, mem := range t.members {
 		if len(t.members) > 1 && mem.idChanges.showProxy(now) {
@@ -120,6 +122,9 @@ func (t *Tracker) FindProxy(now time.Time) (address string, found bool) {
 }
 
 // resolveConflicts decides whether to abstain, and gives up a leader that the majority does not have.
+//
+// The prober abstains if the endpoints lead to several clusters and none has a majority. It also does if an endpoint is a
+// proxy ([Tracker.FindProxy]), unless most endpoints are not. All members and the leader are then unknown.
 func (t *Tracker) resolveConflicts(now time.Time, verdicts []finding.Verdict) {
 	split := t.HasRivals() && !t.anyMember(t.hasMajority)
 	_, hasProxy := t.FindProxy(now)

@@ -25,14 +25,17 @@ type Exclusion struct {
 	Since time.Time
 }
 
-// votes reports whether a member takes part in rounds. A draining member does, so that stopping all shims at once does not
-// look like an outage.
+// votes reports whether a member takes part in rounds, as all do but learners and members of another cluster. A draining
+// member is excluded but still takes part, so that stopping all shims at once does not look like an outage.
 func (mem *member) votes() bool {
 	return mem.exclusion.Cause != Foreign && mem.exclusion.Cause != Learner
 }
 
 // exclusionCause returns why a member must get no calls. Its checks would not show these causes: a corrupt member, for
 // example, keeps answering reads.
+//
+// A member is corrupt while a CORRUPT alarm names it. That is learned from its heartbeats or from Status, see
+// [factsAreStale].
 func (t *Tracker) exclusionCause(mem *member, verdict finding.Verdict) ExclusionCause {
 	switch {
 	case t.isForeign(mem):

@@ -70,6 +70,10 @@ func (t *Tracker) followsInOldTerm(mem *member) bool {
 }
 
 // onLeaderReport takes in whom a member names as the leader, in a good heartbeat or a Status response.
+//
+// The report is ignored unless [Tracker.speaksForCluster] holds for the member. It replaces the known leader if it has a
+// higher term or another cluster ID. A lower term does so only if the member is healthy, and the known term has not been
+// confirmed for restoreAfter.
 func (t *Tracker) onLeaderReport(now time.Time, mem *member, verdict finding.Verdict, leader membership.ID, term uint64) {
 	reported := Leader{Cluster: mem.facts.cluster, ID: leader, Term: term}
 	current := t.leader.isCurrent(reported.Cluster, term)
@@ -92,8 +96,8 @@ func (t *Tracker) confirmLeader(now time.Time, mem *member, term uint64) {
 	}
 }
 
-// ExpireLeader forgets a leader that nobody has confirmed, because etcd no longer tells us. In an outage it is kept, so
-// that the next one is recognised as its successor.
+// ExpireLeader forgets the leader if no member has confirmed it for leaderExpiry, and etcd refuses Status for lack of a
+// login or role. In an outage the leader is kept, so that the next one is recognised as its successor.
 func (t *Tracker) ExpireLeader(now time.Time) {
 	if now.Sub(t.leader.confirmed) > leaderExpiry && t.StatusRefusal() != "" {
 		t.leader = leaderTracker{}

@@ -49,7 +49,7 @@ func (t *Tracker) lookUpLearners(now time.Time) {
 // a member first and remove it later.
 //
 // The first call is made when the ejected member's next check is due. The pauses then grow from minListInterval to
-// maxListInterval.
+// maxListInterval. [roster.showsRemoval] decides whether the list excludes the member.
 func (t *Tracker) lookUpMembers(now time.Time, round finding.Round, verdicts []finding.Verdict) {
 	source, due := -1, false
 	for i, v := range verdicts {

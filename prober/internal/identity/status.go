@@ -33,6 +33,9 @@ type statusState struct {
 	unknownUser bool
 }
 
+// record takes in the end of a Status call. After a failure, the next call waits for a delay that doubles from
+// minStatusRetry to maxStatusRetry. While the application's first login is pending, the delay grows only to
+// leaderPollInterval, and a refusal is not recorded.
 func (s *statusState) record(now time.Time, status Status) {
 	next := statusState{lastResult: now, lastRelayed: s.lastRelayed, unknownUser: status.UnknownUser}
 	switch {
@@ -112,7 +115,11 @@ func factsAreStale(now time.Time, mem *member) bool {
 	return now.Sub(mem.status.lastResult) >= timing.Memory
 }
 
-// leaderIsStale reports whether a member should be asked for the leader.
+// leaderIsStale reports whether a member that has just shown a quorum should be asked for the leader. term is that of its
+// check, and the member is asked if that is not the known leader's term.
+//
+// A check that etcd has denied shows no term, so term is zero. One member is then asked whenever the leader has not been
+// confirmed for leaderPollInterval.
 func (t *Tracker) leaderIsStale(now time.Time, mem *member, term uint64) bool {
 	switch {
 	case !t.speaksForCluster(mem), t.followsInOldTerm(mem):
