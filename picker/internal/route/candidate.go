@@ -99,7 +99,8 @@ func filter(all []candidate, keep func(candidate) bool) []candidate {
 	return kept
 }
 
-// bestRanked returns the connected members that have the best rank. New calls go to those.
+// bestRanked returns the connected members that have the best rank. New calls go to those. The constants of [rank] give the
+// order.
 func bestRanked(all []candidate) []candidate {
 	connected := filter(all, candidate.connected)
 	best := rankExcluded

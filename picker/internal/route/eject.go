@@ -45,7 +45,12 @@ const (
 	eject             // it has failed
 )
 
-// judge returns the verdict on c. No call leaves a member unless a better one is known to work.
+// judge returns the verdict on the calls at c. They leave because of their member's state only if a member with a better
+// [rank] is connected and known to have a quorum. The verdict is then moveReads for a suspect member, vacate for a draining
+// one or a fallback, and eject for one that is unhealthy or otherwise excluded. Without a better member, [judgeConnection]
+// decides.
+//
+// A verdict only ends calls, and leaves the connection open. [situation.stuckAt] says which calls it ends, and when.
 func judge(c candidate, all []candidate, wake *schedule.Schedule) verdict {
 	better := func(o candidate) bool { return o.hasQuorum() && o.rank() < c.memberRank() }
 	switch {
@@ -169,13 +174,17 @@ func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 	return schedule.Later(c.Started, s.health.Since).Add(abandonAfter), true
 }
 
-// repeatAt moves a read or login once its connection is silent, because a response that is still
-// arriving would have to start again elsewhere.
+// repeatAt returns when to move a read, a login or a download that has had no response. It waits until the connection is
+// silent, because a response that is still arriving would have to start again elsewhere.
 //
-// On a suspect member, a cheap read moves after firstSilence without a byte on the connection. Costly reads, logins and
-// downloads move likewise, but only once the member is ejected. A call that has been repeated before moves only off an
-// ejected member, after repeatSilence for each repetition. On a draining member or a removed endpoint, the silence has to
-// last for abandonAfter.
+//   - On a draining member, a removed endpoint or a connection that [judgeConnection] vacates, any such call moves after
+//     a silence of abandonAfter, even if it has been repeated before.
+//   - On an ejected member, a call moves after firstSilence. One that has been repeated before needs repeatSilence for each
+//     repetition instead.
+//   - On a suspect member, only the first attempt of a cheap read moves, after firstSilence. See
+//     [situation.isCostlyToRepeat].
+//
+// A call does not wait for firstSilence while a download accounts for the bytes that arrive.
 func (s situation) repeatAt(c inflight.CallState) (time.Time, bool) {
 	silentSince := schedule.Later(c.Started, s.lastReceived)
 	switch {
@@ -211,9 +220,9 @@ func (s situation) abandonWriteAt(c inflight.CallState) time.Time {
 // orphanedAt ends what was sent or forwarded to a previous leader. If that leader is lost, even a
 // healthy member never answers it.
 //
-// A write ends abandonAfter plus its allowance after the leader change, or after the end of the outage if that is later. A
-// login can be repeated, but each costs a bcrypt. It ends when it has had no response for forwardTimeout, and not before
-// leaderNewsDelay after the change.
+// A write ends abandonAfter plus the allowance for large writes and a slow disk ([newSituation]) after the leader change,
+// or after the end of the outage if that is later. A login can be repeated, but each costs a bcrypt. It ends when it has
+// had no response for forwardTimeout, and not before leaderNewsDelay after the change.
 func (s situation) orphanedAt(c inflight.CallState) (time.Time, bool) {
 	l := s.leadership
 	switch c.Kind {

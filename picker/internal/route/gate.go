@@ -23,7 +23,7 @@ import (
 // So every write passes the gate. Unless its member has just shown that it has a quorum, the write waits for a *check*,
 // which is a linearizable read on the connection that the write would use. A working leader answers the check, even if it
 // is slow, and the write follows. A lost leader does not answer. The write has then not been sent yet, and can safely go to
-// the next leader. Nothing is ever resent, so this works for every kind of write.
+// the next leader. The gate only delays a write and never resends one, so this works for every kind of write.
 //
 // A check costs the write one round trip. A busy client rarely pays that, because the responses to its other calls show the
 // quorum. The check is skipped where it would cost too much, see [gate.admit].
@@ -45,7 +45,8 @@ const (
 	slowCommit = 30 * time.Millisecond
 	// leaderWait is how long a leader that is in doubt stays the only member for writes, see [leaderInDoubt]. It is etcd's
 	// default election timeout, so the followers do not replace a lost leader sooner. A leader that has closed its
-	// connections may be handing over, and etcd drops the writes that followers forward meanwhile.
+	// connections may be handing over, and etcd drops the writes that followers forward meanwhile. A write that has no time
+	// for a check does not wait, see [planGate].
 	leaderWait = time.Second
 	// checkSharedFor is how long new writes share a check that is in flight. After that they start another, because a
 	// member holds on to a read that it has accepted, even if it finds out a moment later that it has no leader. Only a new
@@ -66,7 +67,7 @@ type gate struct {
 	resting    bool          // The prober checks the member for writes so rarely that it would not have noticed its loss.
 	lastResort bool          // No member passes the prober's checks, so there is no better one to wait for.
 	unprobed   bool          // The client has only one connection, and so no prober that could end a wait.
-	checkTime  time.Duration // The leader's fastest time in its last three checks by the prober, or zero.
+	checkTime  time.Duration // How long the leader takes for the prober's checks, or else the fastest member, or zero.
 }
 
 // planGate chooses the members that may get writes. It prefers the leader, because a follower that is cut off forwards its
@@ -77,6 +78,10 @@ type gate struct {
 //  3. If no member passes the prober's checks after that time, all are checked, and the first to pass gets the write.
 //  4. A leader that has the best rank gets the writes. This is the normal case.
 //  5. Otherwise the members with the best rank take turns.
+//
+// A write that has no time for a check (see [gate.admit]) waits in none of these cases. It goes at once to a member with
+// the best rank. While the leader is suspect, that is a follower, unless the leader commits slowly or has just shown a
+// quorum.
 func planGate(r *routes, expiry *schedule.Schedule) gate {
 	s := r.snapshot
 	g := gate{members: r.calls, leaders: r.leaders, resting: s.Resting, unprobed: len(r.all) == 1, checkTime: s.CheckTime}

@@ -13,6 +13,8 @@ import (
 // memberAhead returns the member that has shown the newest revision or has answered a write, or nil if the others have had
 // [inflight.MaxLag] to catch up. This needs no knowledge of the leader. A leader that misses its checks counts only for
 // firstSilence after its response, so a slow one keeps these reads and a lost one does not.
+//
+// It applies to the reads that have [rpc.Request.AtNewest].
 func (r *routes) memberAhead(now time.Time, seen *inflight.Sighting) *candidate {
 	if seen == nil || now.Sub(seen.At) >= inflight.MaxLag {
 		return nil

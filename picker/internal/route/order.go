@@ -11,7 +11,9 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 )
 
-// This file keeps the writes that the gate has held in the order in which their caller has made them.
+// This file keeps the writes that the gate has held in the order in which their caller has made them. In the library, all
+// goroutines that use one client are a single *caller*. In the gateway, each of its clients is a caller. See
+// [inflight.CallerKey].
 //
 // A program with an event loop starts a write without waiting for the response to the previous one. On one connection,
 // writes that are a moment apart reach the raft log in that order, and such programs rely on it. The gate would break this:
@@ -162,8 +164,9 @@ func (o *writeOrder) hold(now time.Time, c *inflight.Call, arrived time.Time) {
 	}
 }
 
-// release reports whether a write that the gate admits may be sent now. If not, a timer has gRPC pick it again when its
-// turn may have come. A hurried write does not wait for those before it.
+// release reports whether a write that the gate admits may be sent now. It has to wait for its turn if its caller has a
+// queue of earlier writes, see [writeQueue.dueAt]. A timer then has gRPC pick it again. A hurried write ([gate.isHurried])
+// does not wait, and a queue that has reached maxQueued is released at once.
 func (o *writeOrder) release(now time.Time, c *inflight.Call, arrived time.Time, hurried bool) bool {
 	if o.queued.Load() == 0 {
 		return true

@@ -59,8 +59,9 @@ func (r *connRecord) judgeRemoved(all []candidate, busy bool, wake *schedule.Sch
 	return keep
 }
 
-// isDead reports whether a replaced connection has stayed silent for as long again as before. TCP doubles
-// its pauses, so until then a retransmission can still bring it back, with the writes that wait on it.
+// isDead reports whether a connection that was replaced as unresponsive may be closed although it still has calls. That is
+// so once it has been silent for as long after its replacement as before it. TCP doubles its pauses, so until then a
+// retransmission can still bring it back, with the writes that wait on it.
 func (r *connRecord) isDead(lastReceived time.Time, wake *schedule.Schedule) bool {
 	silence := r.removed.Sub(lastReceived)
 	return r.unresponsive && silence > 0 && !wake.WakeIfPending(r.removed.Add(silence))

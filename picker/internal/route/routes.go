@@ -35,6 +35,9 @@ type routes struct {
 }
 
 // planRoutes returns the routes and the time at which they expire.
+//
+// Streams and logins wait while the first attempt to connect to some member has not ended. They do so for at most
+// startupWait, and for less once another member is connected, see [connectionWait].
 func planRoutes(now time.Time, s *prober.Snapshot, all []candidate, nearestOnly bool) (routes, time.Time) {
 	expiry := schedule.New(now)
 	r := routes{snapshot: s, all: all, calls: bestRanked(all), leaders: bestRanked(filter(all, leads))}
@@ -65,8 +68,11 @@ func connectionWait(pending candidate, connected []candidate) time.Duration {
 	return wait
 }
 
-// isStranded is for a policy without a connection. It waits for an attempt to fail, because we may have reset the
-// last one ourselves, in an outage that the client's own would have survived.
+// isStranded reports whether a policy without a connection has had none for connectWait, and its latest attempt at some
+// member has failed. Streams with [inflight.StreamInfo.FailWithoutMembers] then stop waiting, and fail.
+//
+// It takes a failed attempt because we may have reset the last connection ourselves, in an outage that the client's own
+// would have survived.
 func isStranded(all []candidate, expiry *schedule.Schedule) bool {
 	var lastConnected time.Time
 	for _, c := range all {

@@ -31,19 +31,29 @@ func slowLeader(now time.Time, leaders []candidate) *candidate {
 // other members pass quorum checks in its term, and this client can reach it, because it answers the prober's pings.
 func leaderIsOnlySlow(m prober.Member) bool { return m.Leads && !m.Unreachable }
 
-// steppedDownSlowly reports whether the member handed its leadership over and is still answering.
-// An election that fits into one long round of checks looks like a handover too, but a leader whose
-// writes were fast would have answered by now.
+// steppedDownSlowly reports whether an ejected member keeps a write because it may still answer it. That is so if the
+// leader has changed without an outage since the write was sent, which means a handover.
+//
+// An election that fits into one long round of checks looks like a handover too. So the member does not keep the write if
+// its last one took less than [inflight.SlowWrite], because it would then have answered by now.
 func steppedDownSlowly(c inflight.CallState, writeLatency time.Duration, l leadership) bool {
 	wasFast := writeLatency > 0 && writeLatency < inflight.SlowWrite
 	return !wasFast && l.handedOverSince(c.Routed)
 }
 
-// A leader gets slowFactor times the latency of its last write on top, up to
-// maxSlowness. A leader that steps down syncs its disk a few more times before it answers.
+// slowFactor is how many times its last write latency a leader gets as extra time, because one that steps down syncs its
+// disk a few more times before it answers. maxSlowness limits that time. See [slowLeaderAllowance].
 const slowFactor, maxSlowness = 3, 4 * time.Second
 
-// slowLeaderAllowance is the extra time for the writes on a member that got some as the leader.
+// slowLeaderAllowance returns the extra time for the writes in flight at a member: slowFactor times its latest write
+// latency as the leader, up to maxSlowness. It is zero unless one of those writes was sent to the member as the leader, or
+// began within abandonAfter after the latest leader change.
+//
+// The time is added to three limits:
+//
+//   - writeGrace at an ejected member, see [situation.abandonWriteAt].
+//   - abandonAfter at a removed endpoint, see [situation.stuckAt].
+//   - abandonAfter for a write from a previous term, see [situation.orphanedAt].
 func slowLeaderAllowance(t inflight.Traffic, l leadership) time.Duration {
 	atLeader := func(c inflight.CallState) bool {
 		// Until its successor is readmitted, a slow leader can get writes even after the change.

@@ -17,7 +17,8 @@ const (
 )
 
 // spreading moves the watch streams that were placed while a member was missing. Each is placed
-// again among all members, which evens out the load without any coordination between clients.
+// again among all members, which evens out the load without any coordination between clients. That happens spreadAfter plus
+// a random part of spreadJitter after the latest return of a member.
 type spreading struct {
 	jitter  time.Duration // this client's share of spreadJitter
 	members int           // how many were available at the last step
