@@ -33,6 +33,7 @@ func (m Move) Next(now time.Time) Move {
 func (m Move) IsFirstAttempt() bool { return m.began.Equal(m.latest) }
 
 // AwaitsLeader reports whether an attempt that has failed with err should be retried because a leader may be elected soon.
+// That is so for the error "no leader", until noLeaderGrace after the start of the move.
 //
 // A member without a leader rejects new streams that require one, even in the few milliseconds of a leader transfer. But
 // the caller has not opened a new stream, so it must not get that error sooner than it would on its established one.

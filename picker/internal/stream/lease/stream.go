@@ -125,7 +125,9 @@ func (s *stream) restartHedgeTimer() {
 	}
 }
 
-// onHedgeTimer opens a replacement because a renewal is overdue.
+// onHedgeTimer opens a replacement because a renewal has had no response for hedgeDelay. That delay begins at
+// minHedgeDelay, and doubles up to maxHedgeDelay if the previous replacement is open and has not responded either. The
+// pending renewals are sent on the replacement too, and the attempt that responds first stays.
 func (s *stream) onHedgeTimer() {
 	if len(s.pending) == 0 || s.err != nil {
 		return

@@ -52,6 +52,8 @@ func (sub *subscription) leavesGap() bool { return sub.dropBelow > sub.watch.nex
 
 // reconcile brings the subscriptions of a watch in line with its state. It creates the watch again on each stream where it
 // has passed a compaction or would leave a gap. It ends the watch if that has finally failed on all streams.
+//
+// A stream on an ejected member keeps a watch alive only until package watch closes it, see maxEjectedStay there.
 func (s *Session) reconcile(w *watch) {
 	var newest *subscription
 	lost := 0

@@ -94,7 +94,8 @@ type KeyRead struct {
 }
 
 // planKeyRead queues a [KeyRead] for a compacted subscription. It does nothing for a watch of a range, because a read cannot
-// show that a key in the range was created and deleted again.
+// show that a key in the range was created and deleted again. [watch.advanceIfUnchanged] decides whether the result lets
+// the watch continue.
 func (st *Stream) planKeyRead(sub *subscription) {
 	if len(sub.watch.request.GetRangeEnd()) > 0 {
 		return
@@ -133,7 +134,7 @@ func (st *Stream) OnKeyRead(read KeyRead, r *pb.RangeResponse, keptRunning bool)
 // if the key has not changed since the watch's resume revision.
 //
 // After a restore, a key can have an older value and so look unchanged too. So unless the cluster has kept running, the mod
-// revision must be exactly that of the watch's last event.
+// revision must be exactly that of the watch's last event. A watch never skips more than maxKeyGap revisions.
 func (w *watch) advanceIfUnchanged(modified, revision int64, keptRunning bool) {
 	restored := modified < w.lastEvent || revision-w.next > maxKeyGap
 	unchanged := modified == w.lastEvent || (keptRunning && modified < w.next)

@@ -45,7 +45,8 @@ func (st *Stream) observeRevision(h *pb.ResponseHeader) {
 	}
 }
 
-// skipSeenRevisions makes a new watch begin as it would on a member that does not lag. It raises the revision in the header
+// skipSeenRevisions makes a new watch begin as it would on a member that does not lag: after the revision from
+// [Session.NotBefore], or after the newest that its member has shown if that is lower. It raises the revision in the header
 // of the creation response accordingly.
 func (st *Stream) skipSeenRevisions(w *watch, created *pb.ResponseHeader) {
 	st.observeRevision(created)
@@ -59,8 +60,8 @@ func (st *Stream) skipSeenRevisions(w *watch, created *pb.ResponseHeader) {
 	}
 }
 
-// needsLaterReply reports whether a progress reply is older than what the client has seen, so that its request should be
-// repeated.
+// needsLaterReply reports whether the client's progress request should be repeated, because the reply is older than the
+// revision from [Session.NotBefore]. The repetitions end after maxProgressRetries replies.
 func (st *Stream) needsLaterReply(revision int64) bool {
 	return revision < st.session.notBefore && st.progress.clientReplies < maxProgressRetries
 }

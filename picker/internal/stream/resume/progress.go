@@ -51,6 +51,9 @@ type progress struct {
 
 // Tick requests progress if a reply could advance a watch, and returns when to call it again. memberRevision is the revision
 // in a recent progress reply on another stream of the same connection, or zero.
+//
+// Ticks are catchUpInterval apart until the stream has caught up. The interval then grows in steps of minInterval, up to
+// maxInterval. [Stream.RequestProgress] says when no request is sent, and [progress] which replies reach the client.
 func (st *Stream) Tick(now time.Time, memberRevision int64) time.Duration {
 	p := &st.progress
 	p.stalled = p.awaitsReply && p.caughtUp && st.session.Undelivered() == 0 && !st.startsInTheFuture()

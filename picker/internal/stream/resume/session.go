@@ -125,7 +125,9 @@ func (s *Session) HasWatches() bool {
 	return len(s.pending) > 0
 }
 
-// OnRequest takes a request from the client.
+// OnRequest takes a request from the client. One that may concern a watch which is still being created waits for that
+// creation, so that requests take effect in their order. See [Session.mayConcernPendingWatches], and [Session.chooseID] for
+// the watch IDs that the client sees on every stream.
 func (s *Session) OnRequest(now time.Time, r *pb.WatchRequest) {
 	if len(s.pending) > 0 && s.mayConcernPendingWatches(r) {
 		last := s.pending[len(s.pending)-1]

@@ -26,7 +26,8 @@ func (s *Session) SplitResponses(sizes PartSizes) { s.partSizes = sizes }
 // would advance by only one revision each time.
 func (sub *subscription) splitsEveryRevision() bool { return sub.resumed }
 
-// respondInParts queues a response for the client, split as [Session.SplitResponses] has asked.
+// respondInParts queues a response for the client, split as [Session.SplitResponses] has asked. The sizes are maxGRPCBatch
+// and maxPart in package watch. After a move, each revision is a part of its own, see [subscription.splitsEveryRevision].
 func (s *Session) respondInParts(sub *subscription, r *pb.WatchResponse) {
 	for s.partSizes != (PartSizes{}) {
 		n := s.firstPart(sub, r.GetEvents())

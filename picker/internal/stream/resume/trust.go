@@ -26,7 +26,8 @@ func HasReliableProgress(version string) bool {
 
 // proxyProbe is an invalid create request, for an empty range, that tells a member from a grpc-proxy. A member rejects it
 // with its member ID in the header, and the proxy without one. The version cannot tell them apart, because the proxy
-// forwards Status although it does not support progress requests.
+// forwards Status although it does not support progress requests. The stream sends a proxy no progress request, see
+// [peer.isTrusted].
 var proxyProbe = &pb.WatchCreateRequest{Key: []byte{1}, RangeEnd: []byte{1}}
 
 // peer is what is known about the other end of a stream.

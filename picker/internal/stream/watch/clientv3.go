@@ -76,6 +76,9 @@ func (c *clientv3) receive(message *pb.WatchResponse) error {
 
 // renewToken has clientv3 log in, in the background, and then opens a replacement with the new token. The member's
 // rejections are held back meanwhile. If the login fails, the client gets them.
+//
+// It is called after a rejection for which [tokenState.loginMayHelp], and when a reused token gets no response for
+// staleTokenAfter.
 func (a *attempt) renewToken() {
 	s := a.owner
 	a.token.renewing = true

@@ -205,7 +205,7 @@ func (g *gatewayClient) isJSON() bool {
 
 // isForClientToRecreate reports whether a response rejects a watch that the client should create again by itself. That helps
 // in two cases: only the client can log in, and clientv3 reports the reason for a rejection only if it has sent the request
-// itself.
+// itself. The stream then ends after progress notifications, see [gatewayClient.endWithProgress].
 func (g *gatewayClient) isForClientToRecreate(r resume.Response) bool {
 	isForToken := r.GetCanceled() && tokenFault(r.WatchResponse) != token.NotAtFault
 	if r.Kind == resume.Rejection {

@@ -77,7 +77,9 @@ func (o *optionalMoves) latest(current attemptStatus) *time.Time {
 	return &o.suspicion
 }
 
-// planWithoutReplacement decides whether to open a replacement for a stream that has none.
+// planWithoutReplacement decides whether to open a replacement for a stream that has none. The stream gets one at once if
+// it has to move ([attemptStatus.mustMove]), and an optional one at most every optionalInterval. It gets none while its
+// client has a backlog of unread responses.
 func planWithoutReplacement(now time.Time, current attemptStatus, optional optionalMoves) action {
 	switch {
 	case current.backlogged:
@@ -92,6 +94,9 @@ func planWithoutReplacement(now time.Time, current attemptStatus, optional optio
 
 // planWithReplacement decides what becomes of next, the replacement of the current attempt. It is promoted when it is
 // complete, and dropped when it is no longer useful. If its own member fails, another one is opened.
+//
+// An incomplete replacement is promoted too once the current member has been ejected for ejectedStayLimit, which is
+// normally maxEjectedStay. One that is not needed is dropped when its reason has ended, or after optionalLifetime.
 func planWithReplacement(now time.Time, current, next attemptStatus) action {
 	stillUseful := (current.mayMove() || next.purpose == forToken) && now.Sub(next.began) < optionalLifetime
 	needed := current.mustMove() || !current.complete

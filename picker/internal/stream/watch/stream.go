@@ -194,6 +194,9 @@ func (s *stream) openReplacement(why purpose, t tokenState) {
 
 // onEnd handles an attempt that has failed with err. Unless the client has to see that error, the stream continues on the
 // other attempt, or on a new one.
+//
+// A new attempt is opened only after an error for which [send.CanReopen] or [handover.Move.AwaitsLeader] holds. If the
+// member rejects its token, see [attempt.renewToken] for clientv3 and [gatewayClient.nextToken] for the gateway.
 func (s *stream) onEnd(a *attempt, err error) {
 	reopens := send.CanReopen(err) || a.move.AwaitsLeader(time.Now(), err)
 	isForClient := err == errResumeInClient || rpc.IsNoLeader(err) && !reopens
