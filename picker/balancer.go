@@ -29,6 +29,9 @@ type builder struct{}
 func (builder) Name() string { return Name }
 
 // ParseConfig implements balancer.ConfigParser.
+//
+// It also marks a channel of clientv3's Dial, as for Status and Defragment, as targeted. The calls of such a channel are
+// meant for one endpoint, so it starts no discovery.
 func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfig, error) {
 	// Dial uses the target and the options of the client's main channel, possibly with the same
 	// endpoint, and either channel may connect first. Only the call stack tells them apart.

@@ -50,6 +50,8 @@ func (c Call) PassOn(ctx context.Context) error {
 
 // Answer passes the call through the remaining interceptors, and then to the handler. With client.New no interceptor
 // remains, because picker.LastOptions puts ours last. Any that follow client.DialOptions need [Call.answerAsServer].
+//
+// The interceptors see only this call, because the handler makes its own requests with [Invoke], which bypasses them.
 func (c Call) Answer(ctx context.Context, handle Handler) error {
 	if codec := codecOf(c.Options); codec != nil && isLast(c.Next) {
 		err := c.answerDirectly(ctx, codec, handle)

@@ -49,6 +49,9 @@ func (b Broken) AllowsDiscovery() bool { return !slices.Contains(b, DialMakesIts
 
 // Check tries each assumption on the clientv3 that the program was built with, once and without a network.
 // Users upgrade it without running our tests.
+//
+// [Broken.AllowsMovingWatches] and [Broken.AllowsDiscovery] say which features a broken assumption turns off. Package
+// report has the warning.
 func Check() Broken {
 	if isChecking() {
 		return nil // A patched clientv3 gives our options to every client, also to that of the check.

@@ -31,6 +31,10 @@ type adoption struct {
 
 // next returns the adoption that follows from discovery's latest cluster ID and from the identities of the connections.
 // Only the connections to the client's own endpoints count. One that reports the discovered cluster is enough to accept it.
+//
+// Otherwise the members are refused if such a connection has reported another cluster, and wait for at most adoptionWait
+// while one has yet to report. Accepted members are judged again only when discovery finds another cluster, or when
+// [fallbackHasLeft].
 func (a adoption) next(now time.Time, discovered membership.ID, slots []*slot, wake *schedule.Schedule) adoption {
 	if discovered != a.cluster {
 		a = adoption{cluster: discovered, discoveredAt: now}

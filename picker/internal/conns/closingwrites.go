@@ -17,7 +17,8 @@ import (
 const closingWritesTimeout = 400 * time.Millisecond
 
 // SendClosingWrites deletes the keys of the Lock and Campaign calls that were still waiting when the client was closed. It
-// makes one attempt for each, on the connection that ready picks, and does nothing if ready is nil.
+// makes one attempt for each, on the connection that ready picks, and does nothing if ready is nil. It waits for at most
+// closingWritesTimeout.
 //
 // The policy has to send these writes itself. When gRPC closes it, the channel takes no more calls, but the connections
 // are still open.

@@ -111,6 +111,9 @@ func (l *liveness) observe(now time.Time, conn *inflight.Conn, wake *schedule.Sc
 }
 
 // advance takes in the current reasons, and reports whether the caller has to send a ping now, with the context l.ping.
+//
+// A ping is due if the connection owes a response and has been silent for pingAfter, or if one of the [pingReasons] is new.
+// An outage is such a reason after pingInOutageAfter. Only one ping is in flight at a time.
 func (l *liveness) advance(now time.Time, conn *inflight.Conn, reasons pingReasons, wake *schedule.Schedule) (sendPing bool) {
 	hasNewReason := reasons.hasNew(l.reasons)
 	l.reasons, l.wasEjected = reasons, reasons.ejected || l.wasEjected && l.isPingInFlight()

@@ -43,6 +43,9 @@ type pinSearch struct {
 
 // redialPinned replaces the connection of each pinned slot that has not reached its member. Such a connection carries no
 // calls. There is no search for a failing member: the prober, which clients can share, finds out when that is back.
+//
+// The pause between connections grows from firstRedialDelay to maxRedialDelay. A connection whose member does not identify
+// itself is replaced after a timeout that doubles from minPinTimeout to maxPinTimeout.
 func (set *Set) redialPinned(now time.Time, snapshot *prober.Snapshot, wake *schedule.Schedule) {
 	for _, s := range set.slotsAndReplacements() {
 		if !s.isPinned() || s.isVerified(set.adoption.cluster) || isFailing(s.health(snapshot)) {

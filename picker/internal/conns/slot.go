@@ -78,6 +78,9 @@ func (s *slot) isUsable(cluster membership.ID) bool { return s.isReady() && s.is
 
 // isVerified reports whether the connection may carry calls that are meant for the given cluster. That depends on the IDs
 // that its peer has reported and not on the address, which may have passed to another cluster since it was discovered.
+//
+// A discovered endpoint must have reported that cluster and, if it is pinned, its member. A given endpoint needs no
+// verification.
 func (s *slot) isVerified(cluster membership.ID) bool {
 	peer, attempted := s.identity.result()
 	switch {

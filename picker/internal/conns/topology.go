@@ -96,8 +96,12 @@ func (s *slot) health(snapshot *prober.Snapshot) prober.Member {
 	return prober.Member{Endpoint: s.endpoint.Address, ID: s.endpoint.Member, State: prober.Unknown}
 }
 
-// healthOfPeer is like health, but also covers a fallback slot, whose shared endpoint the prober does not check. If the
-// member that its connection has reached is failing, the slot gets that member's health, so that its calls fail over too.
+// healthOfPeer returns the health of the member that the slot's connection has reached. For most slots, that is what the
+// snapshot says about their endpoint.
+//
+// A fallback slot (see [originFallback]) has an endpoint that several members share, which the prober does not check. If
+// its connection has reached a member that [isFailing] at another slot, it gets that member's health, so that its calls
+// fail over too. Otherwise its state is [route.StateFallback].
 func (s *slot) healthOfPeer(slots []*slot, snapshot *prober.Snapshot) prober.Member {
 	if s.origin != originFallback {
 		return s.health(snapshot)

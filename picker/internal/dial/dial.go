@@ -21,7 +21,8 @@ const (
 // Func is a dialer as gRPC takes it.
 type Func func(ctx context.Context, address string) (net.Conn, error)
 
-// Redialing calls f again in parallel while no call has returned, and returns the first result.
+// Redialing calls f, and again in parallel every redialAfter while no call has returned. It returns the first result, even
+// an error, and gives up when ctx ends.
 func (f Func) Redialing(ctx context.Context, address string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -37,8 +37,8 @@ type Socket struct {
 	polling      bool
 }
 
-// Observe returns the socket of a connection, and the connection for gRPC to use. It prefers to ask the
-// kernel, because gRPC needs 32 kB more for a wrapped connection.
+// Observe returns a [Socket] that tells when conn last received bytes, and the connection for gRPC to use. The socket asks
+// the kernel where it can. Only otherwise is conn wrapped, because gRPC needs 32 kB more for a wrapped connection.
 func Observe(conn net.Conn) (*Socket, net.Conn) {
 	s := &Socket{Dialed: time.Now(), conn: conn}
 	if _, ok := readTCPState(conn); ok {

@@ -19,6 +19,10 @@ const (
 
 // lateness finds out when a connection has unary calls in flight and answers none. While it answers some, its member
 // works, however long the others take. It has one timer, so that a call needs none.
+//
+// The calls are late after twice their usual latency, within minPatience and maxPatience. The connection then counts as
+// late for lateFor, as it does when a call fails as unavailable or times out. Package route has all members checked
+// meanwhile.
 type lateness struct {
 	awaited [rpc.Kinds]int           // How many calls are in flight.
 	usual   [rpc.Kinds]time.Duration // Their smoothed latency.

@@ -118,8 +118,12 @@ func request[Response any](ctx context.Context, c *call, method string, req prot
 	}
 }
 
-// mayRepeat reports whether a request that has failed is sent again. Three transient failures end the call, because they would
-// also end etcd's own RPC.
+// mayRepeat reports whether a request that has failed is sent again, as it normally is after a transient error. There are
+// three exceptions, in which etcd's own RPC would fail too:
+//
+//   - No request of the call has reached a member.
+//   - A learner has refused maxLearnerRefusals requests.
+//   - The request has timed out, and the call has neither queued nor a deadline, see [call.waitsThroughOutage].
 func (c *call) mayRepeat(ctx context.Context, err error) bool {
 	switch {
 	case !c.hasReachedMember(): // No member could be reached when the call began.

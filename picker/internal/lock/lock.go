@@ -42,7 +42,9 @@ func serviceOf(method string) service {
 // Answers reports whether the calls of a method are for [Answer].
 func Answers(method string) bool { return serviceOf(method) != nil }
 
-// Answer does the work of an interceptor for one call. It sends only the metadata and the credentials of that call.
+// Answer serves one call of Lock, Unlock, Campaign or Resign in place of a member, by running its recipe. Behind a
+// grpc-proxy with a namespace, it passes the call on instead, see [call.hasNamespace]. Its requests carry only the metadata
+// and the credentials of that call.
 func Answer(ctx context.Context, outer chain.Call) error {
 	return outer.Answer(ctx, func(ctx context.Context, request []byte) (chain.Response, error) {
 		c := newCall(ctx, outer, request)

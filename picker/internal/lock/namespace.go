@@ -20,8 +20,11 @@ const namespaceRecheck = time.Minute
 // With a namespace before it, the key is no longer empty.
 var namespaceProbe = &pb.TxnRequest{Compare: []*pb.Compare{{}}}
 
-// hasNamespace costs the first call of a channel one round trip. An error that says nothing about a namespace fails the call,
-// and the next call probes again. A guess would either let a lock have two queues, or cost all later calls their failover.
+// hasNamespace reports whether a grpc-proxy adds a namespace to the keys of this channel. The first call of a channel finds
+// that out with [namespaceProbe], and a channel with a namespace is probed again after namespaceRecheck.
+//
+// An error that says nothing about a namespace fails the call, and the next call probes again. A guess would either let a
+// lock have two queues, or cost all later calls their failover.
 func (c *call) hasNamespace(ctx context.Context) (bool, error) {
 	if known := c.state.namespaceFinding(); !known.at.IsZero() && (!known.exists || time.Since(known.at) < namespaceRecheck) {
 		return known.exists, nil

@@ -35,7 +35,8 @@ var (
 // requestedKey is the context key that marks the Authenticate call which clientv3 makes for [requestOwnCall].
 type requestedKey struct{}
 
-// Intercept sends an Authenticate call by calling invoke, which has to fill reply.
+// Intercept sends an Authenticate call by calling invoke, which has to fill reply. If it is the client's own login, as in
+// clientv3.New, checks and discovery get its credentials and token, see [sendOwnCall].
 //
 // The call stack normally shows whether the call is that of clientv3.New. It does not if an interceptor of the application
 // has passed the call on from another goroutine. So before any unrecognized call may start the policy of an idle channel,

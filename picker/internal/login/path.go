@@ -19,11 +19,13 @@ type Path string
 // lastUniquePath numbers the channels whose transport credentials cannot be compared. Each of them gets a path of its own.
 var lastUniquePath atomic.Int64
 
-// NewPath returns the path of a channel. Give it the dialer and the credentials that gRPC has passed to the policy, because
-// a later dial option can replace those that package client has chosen.
+// NewPath returns the [Path] of a channel. Give it the dialer and the credentials that gRPC has passed to the policy,
+// because a later dial option can replace those that package client has chosen.
 //
 // tlsIdentity is picker.Config.Identity, and may be empty. It stands for the TLS settings where the credentials cannot:
 // clientv3 creates new credentials for each client, even from the same settings.
+//
+// An equal path is not enough to share a login: the endpoints and the user's credentials must be equal too, see [shareKey].
 func NewPath(dialer dial.Func, creds credentials.TransportCredentials, tlsIdentity string) Path {
 	var security string
 	switch {

@@ -101,7 +101,9 @@ func (a *Acquisition) OnWrite(r *pb.TxnResponse) {
 // OnRead implements [Machine].
 func (a *Acquisition) OnRead(r *pb.RangeResponse) { a.onQueue(r, r.GetHeader().GetRevision()) }
 
-// onQueue takes the result of [Acquisition.readQueue] at a revision.
+// onQueue takes the result of [Acquisition.readQueue] at a revision. The call gets the lock if its key has kept its create
+// revision, no key is ahead, and the last write of the key is the call's own. If only the last condition fails, it writes
+// the key again. The package comment gives the reasons.
 func (a *Acquisition) onQueue(queue *pb.RangeResponse, revision int64) {
 	own, ahead := keyAt(queue, 0), keyAt(queue, 1)
 	switch {

@@ -34,7 +34,7 @@ func writeIDOf(request, reply any) (writeID, bool) {
 
 // resendGuard keeps clientv3 from resending a write after the timeout of an interceptor before ours.
 // We cannot tell that timeout from the caller's own, which must keep its status code, so it is the
-// second attempt that is refused.
+// second attempt that is refused. The write is remembered for resendWindow.
 type resendGuard struct {
 	mu     sync.Mutex
 	writes map[writeID]struct{} // A sync.Map would allocate for each write.

@@ -62,8 +62,10 @@ func (f failure) mayBeAheadOfMember() bool {
 	return f.sent && f.Serializable && !f.AtNewest && errors.Is(f.err, rpctypes.ErrGRPCFutureRev)
 }
 
-// isLeftOutByClientv3 reports whether it is safe to resend a request that clientv3 would not. That treats every Txn
-// and login as a write.
+// isLeftOutByClientv3 reports whether it is safe to resend a request that clientv3 would not resend. There are two cases:
+//
+//   - Raft has dropped the proposal of a write, a login or a compaction, which is then in no log.
+//   - A login or a read-only Txn has failed as unavailable ([rpc.IsTransient]). clientv3 treats both as writes.
 func (f failure) isLeftOutByClientv3() bool {
 	switch {
 	case !f.sent:

@@ -64,7 +64,8 @@ func (s renewalStream) RecvMsg(m any) error {
 	return err
 }
 
-// noteUse shows the token of an answered call to all usable members, unless that was done lately.
+// noteUse shows the token of an answered call to all usable members, with a serializable read at each. It does so only for
+// a simple token, and at most once per tokenRefreshInterval for each.
 func (r *Refresher) noteUse(ctx context.Context, cc *grpc.ClientConn) {
 	used := token.Of(ctx)
 	if !isSimpleToken(used) || !r.claim(used) {
