@@ -20,7 +20,8 @@ const (
 	keepAliveTimeout = 2 * time.Minute
 )
 
-// withDefaultKeepAlive enables HTTP/2 keepalive unless the application has set its interval.
+// withDefaultKeepAlive enables HTTP/2 keepalive unless the application has set its interval. It pings after keepAliveTime,
+// and by default closes the connection after keepAliveTimeout.
 func withDefaultKeepAlive(cfg clientv3.Config) clientv3.Config {
 	if cfg.DialKeepAliveTime == 0 {
 		cfg.DialKeepAliveTime = keepAliveTime

@@ -61,6 +61,8 @@ type localCall struct {
 	err                 error // The result of the handler. It is set before responses is closed.
 }
 
+// newCall prepares a call. If its token came from a JSON login at this gateway, the call's connection shares the logins of
+// the connection that made that login from now on, see [tokenIndex].
 func (l localChannel) newCall(ctx context.Context) *localCall {
 	md, _ := metadata.FromOutgoingContext(ctx)
 	ctx = peer.NewContext(metadata.NewIncomingContext(ctx, md), &peer.Peer{LocalAddr: ctx.Value(http.LocalAddrContextKey).(net.Addr)})

@@ -61,8 +61,9 @@ type (
 	}
 )
 
-// dialectOf takes a member's response to a request that is not JSON. It reports false if that is not the error of a
-// generated handler.
+// dialectOf returns the [dialect] of a member, given its response to the probe, whose body is not JSON. The gateway then
+// uses that dialect for its own responses and errors. It reports false if the response is not the error of a generated
+// handler.
 func dialectOf(body []byte) (_ dialect, isEtcds bool) {
 	var e error35
 	switch {

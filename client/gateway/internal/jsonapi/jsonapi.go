@@ -160,7 +160,8 @@ func (h *Handler) translate(w http.ResponseWriter, r *http.Request, path string,
 	}
 }
 
-// isLeftToMember reports whether a member has to answer a request that the generated handlers have failed.
+// isLeftToMember reports whether a member has to answer a request that the generated handlers have failed. That is so if
+// they have made no call for it, or if a unary call has failed with an error that [dependsOnMember].
 func isLeftToMember(r *http.Request, a *access, x *exchange) bool {
 	switch {
 	case x.err == nil:

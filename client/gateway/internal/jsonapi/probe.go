@@ -43,7 +43,9 @@ type probeResult struct {
 	err    error
 }
 
-// probe hedges its request over the members. It returns the first response of any, or why there is none.
+// probe finds out whether etcd admits JSON for a site, see [accessProber]. Only then are the site's requests translated. It
+// asks the next member after a failure or after hedgeDelay, and returns the first response of any, or why there is none.
+// [accessCache] keeps the result, and probes again after refreshAfter.
 func (p accessProber) probe(ctx context.Context, s site) (*access, error) {
 	var attempts sync.WaitGroup
 	defer attempts.Wait()

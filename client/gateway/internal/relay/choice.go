@@ -78,7 +78,9 @@ type order struct {
 	lastTurn map[string]int
 }
 
-// usage is lowest for the member that is due for a connection.
+// usage is lowest for the member that is due for a connection. That is normally the one with the fewest connections for its
+// SRV weight. While o.retries is positive, it is the one whose last turn is longest ago, weighted likewise. [Relay.finish]
+// adds one retry for each TLS connection that ends within briefConnection.
 func (o *order) usage(endpoint string) float64 {
 	weight := max(float64(o.shares[endpoint].Weight), zeroWeight)
 	// The random fraction breaks ties, so that many gateways with one client each spread as well.

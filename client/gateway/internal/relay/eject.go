@@ -70,15 +70,18 @@ func (v View) possibleMembers(l link) []prober.Member {
 	return []prober.Member{{Endpoint: l.endpoint, State: stateGone}}
 }
 
-// isSlowLeader reports whether m still leads, is reachable and completes quorum checks. It will then answer the writes
-// in flight, and they would wait for it through any other member too. Once it has lost the leadership, its connections
-// are closed at once, and the writes in flight there fail.
+// isSlowLeader reports whether m still leads, is reachable and has been stalled, without completing a quorum check, for
+// less than slowLeaderGrace. It will then answer the writes in flight, and they would wait for it through any other member
+// too. Once it has lost the leadership, its connections are closed at once, and the writes in flight there fail.
 func isSlowLeader(m prober.Member, stalled time.Duration) bool {
 	return m.Leads && !m.Unreachable && stalled < slowLeaderGrace
 }
 
 // isDownloading reports whether a large response or a snapshot has kept arriving since m began to miss checks. It may
 // be their cause. After a reconnect it would start over, and get the next member ejected as well.
+//
+// A download counts until it pauses for downloadIdle, or until m has completed no quorum check for downloadGrace. See
+// downloadStep for what counts as its progress.
 func (l link) isDownloading(now time.Time, m prober.Member, stalled time.Duration) bool {
 	return l.progress.After(m.Since) && now.Sub(l.progress) < downloadIdle && stalled < downloadGrace
 }

@@ -28,7 +28,9 @@ type HTTPClient struct {
 	proxy     *httputil.ReverseProxy
 }
 
-// NewHTTPClient returns a handler that has to be closed. It connects with its first request.
+// NewHTTPClient returns the handler for one client's connection, which has to be closed. It has its own connections to
+// members, and makes the first with its first request. The connections of all such handlers together are limited, see
+// [Relay.dialForHTTP].
 func (r *Relay) NewHTTPClient() *HTTPClient {
 	transport := &http.Transport{
 		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return r.dialForHTTP(ctx) },

@@ -40,8 +40,10 @@ func (r *Relay) requestInspection(host string) {
 	signal(r.inspection)
 }
 
-// inspectCertificates judges the members' certificates after each request, and goes on while one is bad. Quorum checks
-// cannot tell that: they keep their connections beyond an expiry, and dial another name than the clients.
+// inspectCertificates judges the members' certificates after a TLS connection has ended within briefConnection, and goes on
+// while one is bad. Inspections are at least inspectInterval apart. New connections try a member with a bad certificate
+// last. Quorum checks cannot find such a certificate: they keep their connections beyond an expiry, and dial another name
+// than the clients.
 //
 // Nor can the relay read why a client's handshake has failed. If it blamed the member, one misconfigured client could move
 // all others off the leader. So it fetches the certificates itself.

@@ -11,7 +11,8 @@ import (
 // their own connections, and would not notice that. It outlasts five retransmissions.
 const deadAfter = 14 * time.Second
 
-// limitRetransmissions leaves other kinds of connection alone.
+// limitRetransmissions has the kernel close a TCP connection to a member when sent bytes stay unacknowledged for deadAfter.
+// It leaves other kinds of connection alone.
 func limitRetransmissions(conn net.Conn) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
