@@ -72,8 +72,10 @@ func (s *Server) Listeners() int {
 	return len(s.listeners)
 }
 
-// Publish replaces the state and tells the listeners: what has changed, at once if they are few, and
-// the heartbeats that are due. It waits for no client.
+// Publish replaces the state, and sends the heartbeats that are due. It waits for no client.
+//
+// Each call also tells a change to at most maxChanges other listeners, the sparse ones last. The rest learn of it in the
+// following calls, which are a [Beat] apart.
 func (s *Server) Publish(state State) {
 	now := time.Now()
 	heartbeat := string(encode(state.Report))

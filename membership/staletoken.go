@@ -14,6 +14,10 @@ const (
 )
 
 // callWith makes a call with a token, and has the token discarded if it keeps etcd from answering.
+//
+// Once the token has had no answer for doubtTokenAfter, the call is first made without it. If etcd refuses that for lack of
+// a login, the member does answer. The token is then discarded unless a call with it is answered within staleTokenWait,
+// plus staleTokenFactor times the latency of the refusal.
 func (l *Login) callWith(token string, invoke func(token string) error) error {
 	if token == "" {
 		return invoke("")

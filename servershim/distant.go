@@ -45,6 +45,9 @@ func (q *quietChecks) check(ctx context.Context, conn grpc.ClientConnInterface) 
 	return report, err
 }
 
+// checkInTwoHalves makes a quorum check that etcd does not log as slow: a linearizable MemberList, and then a serializable
+// read. [quietChecks] uses it from etcd 3.5 on, after a check that has passed in distantRoundTrip or more, and while the
+// member is presumed to be distant.
 func checkInTwoHalves(ctx context.Context, conn grpc.ClientConnInterface) (membership.Report, error) {
 	withLeader := metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
 	_, err := pb.NewClusterClient(conn).MemberList(withLeader, &pb.MemberListRequest{Linearizable: true})

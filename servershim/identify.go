@@ -29,6 +29,8 @@ func (s *Shim) nextCheck(identified bool) func(context.Context, time.Time) {
 	return func(ctx context.Context, due time.Time) { s.firstCheck(ctx, src, due) }
 }
 
+// firstCheck identifies the member, and then makes the first quorum check unless the member is a learner. [remote.identify]
+// says when the member cannot be identified, and waits for its metrics for at most identifyTimeout.
 func (s *Shim) firstCheck(ctx context.Context, src identifier, due time.Time) {
 	s.update(func(m *member) { m.firstIsOut = true })
 	own, err := src.identify(ctx)

@@ -42,6 +42,8 @@ type limitedHealth struct {
 	connections *connlimit.Limiter
 }
 
+// Watch refuses a stream on a connection beyond the limit (--max-connections), unless it is for a drain. Such a connection
+// still gets answers to Check until package connlimit closes it, see guestLifetime there. A drain keeps it open.
 func (h limitedHealth) Watch(req *healthpb.HealthCheckRequest, stream healthpb.Health_WatchServer) error {
 	if req.GetService() == healthsvc.Drain {
 		release := h.connections.Hold(stream.Context())

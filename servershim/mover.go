@@ -139,7 +139,8 @@ func (m *mover) findPeers(ctx context.Context) error {
 	return err
 }
 
-// survey asks the other voters' shims, and adopts their cool-down.
+// survey asks the other voters' shims for their states, at --peer-shims or else where [remote.ShimsOf] says. It adopts the
+// latest transfer that any of them knows of, so that [slowleader.CoolDown] outlasts the restart of a shim.
 func (m *mover) survey(ctx context.Context) ([]healthsvc.State, error) {
 	peers, err := slowleader.Survey(ctx, m.etcd, m.roster, m.peerShims)
 	m.setLastTransfer(slowleader.Facts{Self: m.shim.state(), Peers: peers}.LastTransfer())

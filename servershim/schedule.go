@@ -40,8 +40,9 @@ func (m *member) baseInterval() time.Duration {
 	return cmp.Or(m.fixedInterval, min(checkInterval, m.windowFloor()/2))
 }
 
-// distantPause is added to the interval and to the window where members are far apart. It follows
-// the fastest recent check, because distance delays every check and a stall only some.
+// distantPause is added to the check interval and to the window of a distant member, which is then checked every
+// distantInterval. It is zero if the interval is configured. A member is distant if its fastest recent check took
+// distantRoundTrip or more, because distance delays every check and a stall only some.
 func (m *member) distantPause() time.Duration {
 	if m.fixedInterval != 0 || m.fastestTrip() < distantRoundTrip {
 		return 0

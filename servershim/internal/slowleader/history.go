@@ -62,7 +62,8 @@ func (h *History) SetPing(ping time.Duration) { h.samples[len(h.samples)-1].Ping
 // Samples returns the latest samples, oldest first.
 func (h *History) Samples() []Sample { return slices.Clone(h.samples) }
 
-// Latency returns the member's disk latency, or zero while there are too few samples.
+// Latency returns the member's disk latency: the median of the last latencySamples samples, each of which is the mean fsync
+// time in one [SampleInterval]. It is zero while there are fewer.
 func (h *History) Latency() time.Duration {
 	if len(h.samples) < latencySamples {
 		return 0
