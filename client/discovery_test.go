@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -366,6 +367,34 @@ func TestGivenEndpointServesWhenMembersBecomeUnreachable(t *testing.T) {
 		expectAnswers(t, cli, put)
 		time.Sleep(time.Minute)
 		expectAnswers(t, cli, put, 1)
+	})
+}
+
+// No new connection can be made, so only the one that has stayed open can serve.
+func TestGivenEndpointStaysConnectedAfterDiscovery(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		var direct []net.Conn
+		dial := func(ctx context.Context, address string) (net.Conn, error) {
+			conn, err := n.Dial(ctx, address)
+			if err == nil && address != service {
+				n.Set(func() { direct = append(direct, conn) })
+			}
+			return conn, err
+		}
+		options := client.DialOptions(client.WithDiscovery(), client.WithDialer(dial), client.WithLogger(n.logger))
+		cli := n.connect(t, clientv3.Config{DialOptions: options})
+		expectAnswers(t, cli, put)
+		time.Sleep(10 * time.Second)
+		expectAnswers(t, cli, localGet, 1, 2, 3)
+		n.Set(func() {
+			clear(n.Routes)
+			for _, conn := range direct {
+				conn.Close()
+			}
+		})
+		time.Sleep(time.Second)
+		expectAnswers(t, cli, localGet)
+		expectAnswers(t, cli, put)
 	})
 }
 

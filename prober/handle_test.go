@@ -164,6 +164,7 @@ func TestShimIsSoughtOnItsPortAndThenOnTheClientPort(t *testing.T) {
 		{Address: "a:2379"}:              {"a:2378", "a:2379"},
 		{Address: "[fe80::1%eth0]:2379"}: {"[fe80::1%eth0]:2378", "[fe80::1%eth0]:2379"},
 		{Address: "a:2379", Shim: "s:1"}: {"s:1"},
+		{Address: "lb:2379", Member: 1}:  {"lb:2379"},
 		{Address: "unix:/run/etcd"}:      {"unix:/run/etcd"},
 		{Address: "a:b:c"}:               {"a:b:c"},
 	} {

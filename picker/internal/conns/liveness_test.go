@@ -163,3 +163,25 @@ func TestNewConnectionDoesNotReplaceADeadOneAtOnce(t *testing.T) {
 		}
 	}
 }
+
+// A frozen member answers on neither connection, and will answer the calls on the old one when it resumes.
+func TestDeadConnectionStaysWhileTheNewOneDoesNotWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		set := NewSet(&recordingChannel{}, balancer.BuildOptions{}, func() {})
+		old := set.newSlot(prober.Endpoint{Address: "m1:2379"}, originGiven)
+		replace := func() *slot {
+			time.Sleep(replacementWait)
+			return set.replace(time.Now(), old, new(schedule.New(time.Now())))
+		}
+		for range 10 {
+			if replace() != old {
+				t.Fatal("it is replaced by a connection that is not ready")
+			}
+		}
+		next := old.replacement
+		next.state = readyState
+		if replace(); replace() != next {
+			t.Error("it is not replaced by a connection that is ready")
+		}
+	})
+}
