@@ -94,6 +94,31 @@ func TestHealthSaysWhyAnOnlyMemberIsUnknown(t *testing.T) {
 	})
 }
 
+func TestOnlyMemberIsCheckedJustForHealthReports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := fakemember.New("a:2379")
+		defer c.Close()
+		config := clientv3.Config{Endpoints: []string{"a:2379"}, Logger: zap.NewNop()}
+		cli, err := client.New(config, client.WithDialer(c.Dial), client.WithoutDiscovery())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cli.Close()
+		if _, err := cli.Put(t.Context(), "key", "value"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if checks := c.Members[0].Requests("Range"); checks != 0 {
+			t.Errorf("the member got %d checks before any health report, want none", checks)
+		}
+		client.Health(cli)
+		time.Sleep(time.Second)
+		if c.Members[0].Requests("Range") == 0 {
+			t.Error("the member got no check for a health report")
+		}
+	})
+}
+
 // An only endpoint is never called healthy, so a read has to tell.
 func TestReadyOfAnOnlyMember(t *testing.T) {
 	for name, tt := range map[string]struct {

@@ -29,6 +29,16 @@ func TestFirstRelayedClientOfGRPCModeAvoidsAPartitionedMember(t *testing.T) {
 	})
 }
 
+// Without clients, the picker checks so rarely that it has not found the partition yet.
+func TestFirstRelayedClientOfGRPCModeWaitsForACurrentView(t *testing.T) {
+	play(t, Config{Endpoints: []string{three[1], three[0]}, GRPC: &GRPCConfig{}}, "", func(s *story) {
+		time.Sleep(30 * time.Second)
+		s.Set(func() { s.Members[1].CutOff = true })
+		s.connectsWithoutGRPC()
+		s.after(time.Second, "b has just been cut off", "a")
+	})
+}
+
 func TestFirstRelayedClientOfGRPCModeOutlivesTheOnlySeed(t *testing.T) {
 	play(t, Config{Endpoints: three[1:2], Cluster: true, Prefer: Leader, GRPC: &GRPCConfig{}}, "", func(s *story) {
 		time.Sleep(10 * time.Second)

@@ -170,6 +170,8 @@ func TestGRPCGatewayLimitsTheBytesOfAStreamThatIsNotRead(t *testing.T) {
 			maxMegabytes = 4.5
 		)
 		c := start(t, cluster.Config{Members: 1})
+		// gRPC widens a dynamic window only on a path with latency.
+		must(t, c.SetClientFault(c.Members()[0], cluster.Fault{Delay: 20 * time.Millisecond}))
 		unread := openUnreadWatches(t, grpcGatewayStart(t, c).address, streams)
 		before := megabytesSentByEtcd(t, c)
 		unread.write(t, c, events, valueBytes)

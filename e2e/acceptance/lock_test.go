@@ -240,6 +240,25 @@ func TestLockIsSharedWithTheOtherClientsOfAGRPCProxy(t *testing.T) {
 	}
 }
 
+func TestWaiterDoesNotPollTheQueue(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const maxReads = 5 // Discovery may read meanwhile.
+		c := startWatchCluster(t, cluster.Config{Members: 1})
+		conn := newClient(t, c.ClientConfig()).ActiveConnection()
+		var queue []*contender
+		for range 2 {
+			queue = append(queue, contender{rpc: lockCall, conn: conn, lock: lockName}.queue(t, c))
+		}
+		time.Sleep(time.Second)
+		ranges := pickerCount(t, c, "Range")
+		time.Sleep(10 * time.Second)
+		if reads := ranges()[0]; reads > maxReads {
+			t.Errorf("the member got %d reads while a call waited for 10 s, want at most %d", reads, maxReads)
+		}
+		expectTurnsInOrder(t, queue)
+	})
+}
+
 func TestWaiterOutlastsCompactionsAndAWaiterAheadThatLeaves(t *testing.T) {
 	simulateWithEachEntry(t, func(t *testing.T, via entry) {
 		c := startWatchCluster(t, cluster.Config{})

@@ -16,7 +16,8 @@
 //     creation can pass again, once the key is gone. An abandoned call deletes its key only if its own last write found a
 //     key ahead. If that write found the key oldest, another call with the same lease may already hold the lock under it.
 //
-// TestEveryInterleavingHasOneHolder checks these rules against a model of etcd.
+// TestEveryInterleavingHasOneHolder checks these rules against a model of etcd. A key that is deleted and created again has
+// its own test, TestWaiterWhoseKeyIsDeletedLosesItsPlace.
 package recipe
 
 import (
