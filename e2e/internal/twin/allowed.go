@@ -100,6 +100,12 @@ var allowedDifferences = []allowedDifference{
 		applies: func(p pair) bool { return p.ours.mayBeLateReply },
 	},
 	{
+		// A reply does not name its request, so the client also gets the reply to one of ours that was in flight.
+		name: "a progress request gets a second reply",
+		page: "gateway.md", line: "A progress request can get the same response twice.",
+		applies: func(p pair) bool { return p.isAbout(notification) && p.ours.text == p.direct.text+twice },
+	},
+	{
 		name: "a response without keys has an older revision",
 		page: "gateway.md", line: "A response without keys, such as a lease renewal or the cancellation of a watch, can have an older revision",
 		applies: func(p pair) bool { return p.needsNoQuorum() && p.hasOnlyAnOlderRevision() && p.isInTime(0) },
@@ -112,6 +118,13 @@ var allowedDifferences = []allowedDifference{
 			p.ours.took -= time.Duration(2*p.ours.size/partSize) * (catchUpPeriod + p.rtt) // A part can be half empty.
 			return p.isAbout(replayedEvent) && p.habits.Usage.Watches == wire.StreamPerResponse && p.isLateByAtMost(0)
 		},
+	},
+	{
+		// If the gateway has sent the first request before it has read the others, those wait for its response, and then
+		// for the probe which shows that the peer is no grpc-proxy. They are then answered together.
+		name: "watches that are requested together wait for a probe",
+		page: "gateway.md", line: "Watches that are requested together on a new stream can take two more round trips to create.",
+		applies: func(p pair) bool { return p.entry != viaLibrary && p.ours.isSecondOfMany && p.isLateByAtMost(1) },
 	},
 	{
 		name: "a half-closed watch stream ends",

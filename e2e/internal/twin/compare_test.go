@@ -22,6 +22,9 @@ func TestWhatCountsAsADifference(t *testing.T) {
 	renewal := func(revision int64) observation {
 		return responded(pb.Lease_LeaseKeepAlive_FullMethodName, revision, 0)
 	}
+	creation := func(isSecondOfMany bool, took time.Duration) observation {
+		return observation{subject: watchCreation, isSecondOfMany: isSecondOfMany, took: took}
+	}
 	failed := func(code codes.Code) observation { return observation{subject: pb.KV_Put_FullMethodName, code: code} }
 	type transcript = []observation
 	for name, tt := range map[string]struct {
@@ -31,6 +34,9 @@ func TestWhatCountsAsADifference(t *testing.T) {
 		"a check before one write":     {transcript{put(2, ms), put(3, ms)}, transcript{put(2, 5*ms), put(3, ms)}, ""},
 		"a slow call":                  {transcript{put(2, ms)}, transcript{put(2, 10*ms)}, "step 0 is too slow"},
 		"all calls a little slow":      {transcript{put(2, ms), put(3, ms)}, transcript{put(2, 5*ms), put(3, 5*ms)}, "the program is too slow"},
+		"a watch behind a probe":       {transcript{creation(true, 0)}, transcript{creation(true, 7*ms)}, ""},
+		"a watch that is slower still": {transcript{creation(true, 0)}, transcript{creation(true, 8*ms)}, "step 0 is too slow"},
+		"a slow watch without a probe": {transcript{creation(false, 0)}, transcript{creation(false, 7*ms)}, "step 0 is too slow"},
 		"an older write":               {transcript{put(3, 0)}, transcript{put(2, 0)}, "step 0 differs"},
 		"an older renewal":             {transcript{renewal(3)}, transcript{renewal(2)}, ""},
 		"a newer renewal":              {transcript{renewal(3)}, transcript{renewal(4)}, "step 0 differs"},
@@ -43,6 +49,28 @@ func TestWhatCountsAsADifference(t *testing.T) {
 		got := compare(plan{habits: wire.Habits{API: wire.GRPC}, steps: []step{{}}}, tt.direct, tt.ours).difference
 		if (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)
+		}
+	}
+}
+
+func TestOnlyOneImmediateRepetitionOfAProgressReplyIsMerged(t *testing.T) {
+	response := func(watchID, revision int64, at time.Duration) delivery {
+		return delivery{message: &pb.WatchResponse{Header: &pb.ResponseHeader{Revision: revision}, WatchId: watchID}, at: time.Time{}.Add(at)}
+	}
+	reply := response(-1, 5, 0)
+	for name, tt := range map[string]struct {
+		deliveries []delivery
+		want       int
+	}{
+		"twice":                    {[]delivery{reply, reply}, 1},
+		"three times":              {[]delivery{reply, reply, reply}, 2},
+		"another revision":         {[]delivery{reply, response(-1, 6, 0)}, 2},
+		"for the next request":     {[]delivery{reply, response(-1, 5, quietTime)}, 2},
+		"notifications of a watch": {[]delivery{response(0, 5, 0), response(0, 5, 0)}, 2},
+	} {
+		merged := mergeRepeatedReplies(tt.deliveries)
+		if isMerged := tt.want < len(tt.deliveries); len(merged) != tt.want || merged[0].isTwice != isMerged {
+			t.Errorf("%s: got %v, want %d deliveries", name, merged, tt.want)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -54,6 +55,26 @@ type followedStream struct {
 type delivery struct {
 	message proto.Message
 	at      time.Time
+	isTwice bool // It is a reply to a progress request, and the same reply has followed it at once.
+}
+
+func (d delivery) isProgressReply() bool {
+	return d.watchID() == clientv3.InvalidWatchID && !d.isCancellation()
+}
+
+// mergeRepeatedReplies takes deliveries that are sorted by their watch, and marks a progress reply instead of keeping its
+// repetition. The program's progress requests are over quietTime apart, so closer replies belong to one request.
+func mergeRepeatedReplies(deliveries []delivery) (merged []delivery) {
+	for _, d := range deliveries {
+		if n := len(merged); n > 0 && d.isProgressReply() {
+			if previous := &merged[n-1]; !previous.isTwice && proto.Equal(previous.message, d.message) && d.at.Sub(previous.at) < quietTime {
+				previous.isTwice = true
+				continue
+			}
+		}
+		merged = append(merged, d)
+	}
+	return merged
 }
 
 func (d delivery) watchID() int64 {
@@ -111,7 +132,7 @@ func (f *followedStream) read(first proto.Message) {
 			r.Header = nil // Its revision depends on how soon the client has come back.
 			fallthrough
 		default:
-			f.deliveries = append(f.deliveries, delivery{message, time.Now()})
+			f.deliveries = append(f.deliveries, delivery{message: message, at: time.Now()})
 			if n := len(r.GetEvents()); f.reopens && n > 0 && !r.GetFragment() {
 				next := proto.CloneOf(first.(*pb.WatchRequest))
 				next.GetCreateRequest().StartRevision = r.Events[n-1].Kv.ModRevision + 1

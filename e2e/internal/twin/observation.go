@@ -43,6 +43,7 @@ type observation struct {
 	lacksToken       bool // It is a call without a token to a cluster with passwords.
 	isRepetition     bool // It is a Lock or Campaign by the holder.
 	hasStartRevision bool // It is the creation of a watch that names its first revision.
+	isSecondOfMany   bool // It is the creation of the second of three or more watches that were requested together.
 	mayBeLateReply   bool // It is a reply to a progress request, on a stream that has had a watch from a future or compacted revision.
 	isSpent          bool // It is the end of a stream that was half-closed, and had no watch left.
 }
@@ -78,6 +79,9 @@ const (
 	stillOpen  = "the stream is open"
 	emptyQueue = "0 keys"
 )
+
+// twice ends the text of a progress reply that has arrived twice for one request.
+const twice = ", twice"
 
 // sizeError is gRPC's own. Its details depend on whether the message has arrived compressed.
 var sizeError = regexp.MustCompile(`^(grpc: received message) .*larger than max.*`)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"google.golang.org/protobuf/proto"
 
@@ -77,10 +76,10 @@ func (s *side) createWatches(plans []watchPlan) (failure string) {
 	if s.habits.Usage.Watches == wire.SharedStream {
 		s.shared = f
 	}
-	for _, w := range plans {
+	for i, w := range plans {
 		created, err := f.awaitCreation()
 		o := observeCall(watchCreation, created, err, began)
-		o.hasStartRevision = w.hasStart
+		o.hasStartRevision, o.isSecondOfMany = w.hasStart, i == 1 && len(plans) > 2
 		if s.record(o); err != nil || created.GetCanceled() {
 			failure = o.text
 		} else {
@@ -183,6 +182,7 @@ func (s *side) endStream(f *followedStream) {
 		deliveries = nil // Which watch has come how far by then is a matter of timing too.
 	}
 	slices.SortStableFunc(deliveries, func(a, b delivery) int { return cmp.Compare(a.watchID(), b.watchID()) })
+	deliveries = mergeRepeatedReplies(deliveries)
 	size, complete := 0, map[int64]int64{} // The latest revision that each watch has had whole.
 	for _, d := range deliveries {
 		size += proto.Size(d.message)
@@ -191,7 +191,10 @@ func (s *side) endStream(f *followedStream) {
 		r, _ := d.message.(*pb.WatchResponse)
 		if len(r.GetEvents()) == 0 {
 			o := observation{subject: notification, text: textOf(d.message)}
-			if isReply := r.GetWatchId() == clientv3.InvalidWatchID && !r.GetCanceled(); isReply {
+			if d.isTwice {
+				o.text += twice
+			}
+			if d.isProgressReply() {
 				o.mayBeLateReply = (f.hasFutureWatch || slices.ContainsFunc(deliveries, delivery.isCompaction)) && f.progressRequests > 0
 				f.progressRequests--
 			}
