@@ -244,6 +244,9 @@ func (a *app) hold(worker string, s *concurrency.Session) {
 	}
 	timeout, hold := a.lockTimes()
 	for alive() && a.pause(a.stop, a.callInterval()) {
+		if !alive() {
+			return // The pause can be a long rest. A Lock with the ended session would count that loss a second time.
+		}
 		r.What = Locked
 		err := a.callWithin(timeout, r, func(ctx context.Context, _ *Record) error { return m.Lock(ctx) })
 		if errors.Is(err, rpctypes.ErrLeaseNotFound) {
