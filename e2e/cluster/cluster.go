@@ -14,6 +14,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
@@ -194,6 +197,7 @@ func (c *Cluster) Add(ctx context.Context, learner bool) (*Member, error) {
 	if err := again(ctx, func() error { _, err := add(ctx, []string{m.peerURL}); return err }); err != nil {
 		return nil, fmt.Errorf("add %s: %w", m.Name, err)
 	}
+	c.awaitListing(ctx, m)
 	m.initial, m.joins = c.initial(), true
 	if err := m.Start(); err != nil {
 		return nil, err
@@ -207,6 +211,25 @@ func (c *Cluster) Add(ctx context.Context, learner bool) (*Member, error) {
 		return m, err
 	}
 	return m, c.SetTargets(c.members...)
+}
+
+// listingWait bounds the wait for the members to hear of a newcomer, because one of them may be down or cut off.
+const listingWait = 2 * time.Second
+
+// awaitListing waits until the other members list a newcomer. The newcomer asks one of them for the member list when it
+// starts, and exits if that member has not applied the addition yet.
+func (c *Cluster) awaitListing(ctx context.Context, newcomer *Member) {
+	ctx, cancel := context.WithTimeout(ctx, listingWait)
+	defer cancel()
+	isNewcomer := func(listed *pb.Member) bool { return slices.Contains(listed.PeerURLs, newcomer.peerURL) }
+	for _, m := range c.members {
+		for m != newcomer {
+			list, err := m.client.MemberList(ctx, clientv3.WithSerializable())
+			if err != nil || slices.ContainsFunc(list.Members, isNewcomer) || !clock.Sleep(ctx, 10*time.Millisecond) {
+				break
+			}
+		}
+	}
 }
 
 // Promote gives a learner its vote, as soon as it has caught up.
