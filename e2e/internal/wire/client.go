@@ -23,11 +23,10 @@ type message = any
 // Client makes calls to one address. It repeats nothing. Its errors have a gRPC status, also with JSON, and that is
 // Unavailable if the connection has failed.
 type Client struct {
-	habits     Habits
-	encoding   encoding
-	url        string
-	transports []http.RoundTripper
-	requests   atomic.Uint64 // The transports take turns.
+	habits    Habits
+	encoding  encoding
+	url       string
+	transport func() http.RoundTripper // It returns the one for the next request.
 
 	open  context.Context // It ends with Close.
 	close context.CancelFunc
@@ -56,11 +55,22 @@ func New(h Habits, address string, config *tls.Config, dial virtual.Dial) *Clien
 	if config != nil {
 		c.url = "https://" + address
 	}
-	c.transports = append(c.transports, c.newTransport(config, dial))
-	for h.Connections == PoolOfConnections && len(c.transports) < poolSize {
-		c.transports = append(c.transports, c.newTransport(config, dial))
-	}
+	c.transport = chooseTransports(h.Connections, func() http.RoundTripper { return c.newTransport(config, dial) })
 	return c
+}
+
+// chooseTransports returns a function that gives each request its transport. Those of a pool take turns.
+func chooseTransports(connections Connections, create func() http.RoundTripper) func() http.RoundTripper {
+	if connections == ConnectionPerCall {
+		// In one transport, a concurrent request can take the new HTTP/2 connection of another, which then fails.
+		return create
+	}
+	pool := []http.RoundTripper{create()}
+	for connections == PoolOfConnections && len(pool) < poolSize {
+		pool = append(pool, create())
+	}
+	var requests atomic.Uint64
+	return func() http.RoundTripper { return pool[requests.Add(1)%uint64(len(pool))] }
 }
 
 func (c *Client) newTransport(config *tls.Config, dial virtual.Dial) http.RoundTripper {
@@ -155,5 +165,5 @@ func (c *Client) roundTrip(ctx context.Context, verb, path string, body io.ReadC
 		request.Header.Set("User-Agent", "") // Otherwise net/http would add its own.
 	}
 	c.encoding.addHeaders(ctx, request.Header)
-	return c.transports[c.requests.Add(1)%uint64(len(c.transports))].RoundTrip(request)
+	return c.transport().RoundTrip(request)
 }
