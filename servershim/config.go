@@ -3,6 +3,7 @@ package servershim
 import (
 	"crypto/tls"
 	"log/slog"
+	"os"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -14,7 +15,7 @@ import (
 type Config struct {
 	EtcdEndpoint string // client URL of the member beside us
 	Client       TLS    // towards etcd; files as etcdctl's --cacert, --cert, --key
-	User         string // of etcd's authentication; it needs no role, except root for MoveSlowLeader
+	User         string // of etcd's authentication; it needs no role, except root for Handover and MoveSlowLeader
 	Password     string
 
 	// Listen is a host:port, which further ones may follow after commas. If one of those is taken,
@@ -38,7 +39,7 @@ type Config struct {
 	// MoveSlowLeader transfers the leadership away from this member when its disk is persistently
 	// slower than that of a healthy voter.
 	MoveSlowLeader bool
-	// PeerShims is a comma-separated list of the other members' shims, for MoveSlowLeader. By
+	// PeerShims is a comma-separated list of the other members' shims, for Handover and MoveSlowLeader. By
 	// default they are sought on the hosts of the members' client URLs, at port 2378 and that of Listen.
 	PeerShims string
 
@@ -61,4 +62,11 @@ type Config struct {
 	// Registerer receives the metrics of a shim made by inproc.Attach. [Serve] ignores it, and
 	// serves its metrics at MetricsListen.
 	Registerer prometheus.Registerer
+
+	// Handover transfers the leadership away from this member when the context ends, so that no write is
+	// dropped when etcd stops afterwards. It takes at most 2.5 s, and at most half of a non-zero DrainTime.
+	Handover bool
+	// HandoverSignal, unless it is nil, limits Handover to a stop before which the process has received
+	// this signal. Use it if the shim can also stop while etcd keeps running.
+	HandoverSignal os.Signal
 }

@@ -23,7 +23,8 @@ const (
 )
 
 // capabilityRemedy advises against setcap, because a unit with NoNewPrivileges, such as ours, ignores the capabilities of a file.
-const capabilityRemedy = "run the shim on Linux with CAP_NET_ADMIN (in a systemd unit, with AmbientCapabilities=CAP_NET_ADMIN instead of setcap), or give --drop-late-writes=false"
+const capabilityRemedy = "run the shim on Linux with CAP_NET_ADMIN (in a systemd unit, with AmbientCapabilities=CAP_NET_ADMIN instead of setcap) " +
+	"and a kernel with CONFIG_INET_DIAG_DESTROY, or give --drop-late-writes=false"
 
 // errNoPeers means that the member has peers, but the shim does not see their connections.
 var errNoPeers = errors.New("no peer is connected here")

@@ -24,6 +24,12 @@ const (
 	maxPingGap      = 40 * time.Millisecond
 )
 
+// These are the remedies for what prevents a leadership transfer.
+const (
+	rootRemedy  = "give the shim the --user or the client certificate of a user with the root role"
+	peersRemedy = "run a shim beside every member and let the shims reach each other; if their ports differ, list them in --peer-shims"
+)
+
 // mover carries out the decisions of package slowleader. It runs on the sampler's goroutine.
 type mover struct {
 	shim      *Shim
@@ -102,11 +108,9 @@ func (m *mover) prepare(ctx context.Context) {
 	switch {
 	case ctx.Err() != nil:
 	case membership.IsAuthError(permissionErr):
-		m.shim.warnings.set(transferWarning(fmt.Errorf("etcd refuses MoveLeader: %w", rpctypes.Error(permissionErr)),
-			"give the shim the --user or the client certificate of a user with the root role"))
+		m.shim.warnings.set(transferWarning(fmt.Errorf("etcd refuses MoveLeader: %w", rpctypes.Error(permissionErr)), rootRemedy))
 	case surveyErr != nil:
-		m.shim.warnings.set(transferWarning(surveyErr,
-			"run a shim beside every member and let the shims reach each other; if their ports differ, list them in --peer-shims"))
+		m.shim.warnings.set(transferWarning(surveyErr, peersRemedy))
 	case permissionErr == nil:
 		m.shim.warnings.clear(healthsvc.CauseLeaderTransfer)
 	}

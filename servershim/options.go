@@ -28,7 +28,7 @@ type Options struct {
 	// MoveSlowLeader transfers the leadership away from this member when its disk is persistently
 	// slower than that of a healthy voter. It works in [Serve] and package inproc, not with other sources.
 	MoveSlowLeader bool
-	// PeerShims is a comma-separated list of the other members' shims, for MoveSlowLeader. It is
+	// PeerShims is a comma-separated list of the other members' shims, for Handover and MoveSlowLeader. It is
 	// needed only if they do not answer at the members' client URLs.
 	PeerShims string
 	// AllowDrain says which clients may drain the member. It replaces the health server's policy.
@@ -40,6 +40,11 @@ type Options struct {
 	// WindowFloor is the least time for which a quorum check stays valid, at most ElectionTimeout.
 	// Default: 250 ms, or 2.5 intervals if that is longer.
 	WindowFloor time.Duration
+
+	// Handover makes [Shim.Drain] first transfer the leadership, if this member has it, so that no write is
+	// dropped when etcd stops. Like MoveSlowLeader, it needs shims at the other members, and does not
+	// work with a [Source] of your own.
+	Handover bool
 }
 
 // Validate returns an error if a field is out of range. The error names the corresponding flag.

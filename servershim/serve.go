@@ -37,6 +37,8 @@ func Serve(ctx context.Context, cfg Config) error {
 	if err := opts.Validate(); err != nil {
 		return err
 	}
+	isHandoverDue, stopWatching := watchHandover(cfg)
+	defer stopWatching()
 	limits, err := connlimit.Fit(cfg.MaxConnections, connlimit.Descriptors())
 	if err != nil {
 		return fmt.Errorf("--max-connections %d: %w", cfg.MaxConnections, err)
@@ -68,8 +70,12 @@ func Serve(ctx context.Context, cfg Config) error {
 	stop := shim.startBeside(context.WithoutCancel(ctx), etcd, cfg)
 	defer stop()
 	defer context.AfterFunc(ctx, func() {
+		end := time.Now().Add(cfg.DrainTime)
+		if isHandoverDue() {
+			shim.handOver(handoverTimeout(cfg.DrainTime))
+		}
 		log.Info("draining", "for", cfg.DrainTime)
-		shim.drainFor(cfg.DrainTime)
+		shim.drainFor(time.Until(end))
 		health.Stop()
 		defer time.AfterFunc(time.Second, all.stop).Stop() // for clients that do not leave
 		all.stopGracefully()

@@ -3,7 +3,7 @@
 // server; package inproc puts a [Shim] into a program that embeds etcd.
 //
 // It reports facts, and leaves it to clients to compare members. It changes the cluster only on
-// request: see [Options.MoveSlowLeader].
+// request: see [Options.Handover] and [Options.MoveSlowLeader].
 package servershim
 
 import (
@@ -36,6 +36,7 @@ type Shim struct {
 	metrics  *metrics
 	warnings warnings
 	told     healthsvc.State // newest; owned by Run
+	handover sync.Once       // Only the first Drain attempts a handover.
 
 	mu     sync.Mutex
 	member member
@@ -54,8 +55,14 @@ func New(src Source, health *healthsvc.Server, opts Options) *Shim {
 	}
 }
 
-// Drain says from now on that the member is about to stop.
-func (s *Shim) Drain() { s.update(func(m *member) { m.draining = true }) }
+// Drain says from now on that the member is about to stop. With [Options.Handover] it first transfers
+// the leadership, which takes at most 2.5 s, or logs why it cannot.
+func (s *Shim) Drain() {
+	if s.opts.Handover {
+		s.handover.Do(func() { s.handOver(maxHandoverTime) })
+	}
+	s.update(func(m *member) { m.draining = true })
+}
 
 // drainFor drains for that long, but only while there may be clients to leave: not where 'quorumshim drain' has sent them
 // away, nor where the member answers nothing. systemd starts an etcd that has crashed only after its shim has ended.

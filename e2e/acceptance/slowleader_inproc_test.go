@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -34,11 +35,14 @@ func slowLeaderRunEmbedded() {
 	}
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = urls("listen-client-urls"), urls("advertise-client-urls")
 	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = urls("listen-peer-urls"), urls("initial-advertise-peer-urls")
-	etcd, err := inproc.StartEtcd(cfg, servershim.Options{MoveSlowLeader: true})
+	etcd, err := inproc.StartEtcd(cfg, servershim.Options{MoveSlowLeader: true, Handover: true})
 	if err != nil {
 		log.Fatal(err)
 	}
-	<-etcd.Server.StopNotify()
+	interrupted := make(chan os.Signal, 1)
+	signal.Notify(interrupted, os.Interrupt)
+	<-interrupted
+	etcd.Close()
 }
 
 // slowLeaderEmbeddedProgram returns a script that runs this test binary in that role.

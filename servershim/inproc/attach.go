@@ -41,7 +41,7 @@ func Attach(cfg *embed.Config, sc servershim.Config) (*Shim, error) {
 	opts := servershim.Options{
 		ElectionTimeout: sc.ElectionTimeout, Interval: sc.Interval, WindowFloor: sc.WindowFloor,
 		MoveSlowLeader: sc.MoveSlowLeader, PeerShims: sc.PeerShims, AllowDrain: sc.AllowDrain,
-		Logger: sc.Logger, Registerer: sc.Registerer,
+		Handover: sc.Handover, Logger: sc.Logger, Registerer: sc.Registerer,
 	}
 	health, err := addHealth(cfg, &opts)
 	if err != nil {

@@ -20,6 +20,8 @@ type Etcd struct {
 	shim   *servershim.Shim
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
+
+	handsOver bool
 }
 
 // StartEtcd is embed.StartEtcd with a shim. etcd's port then answers for the services of package
@@ -55,7 +57,7 @@ func addHealth(cfg *embed.Config, opts *servershim.Options) (*healthsvc.Server, 
 func startShim(etcd *embed.Etcd, health *healthsvc.Server, opts servershim.Options) *Etcd {
 	ctx, cancel := context.WithCancel(context.Background())
 	src := source{EtcdServer: etcd.Server, tls: etcd.Config().ClientTLSInfo}
-	e := &Etcd{Etcd: etcd, shim: servershim.New(src, health, opts), cancel: cancel}
+	e := &Etcd{Etcd: etcd, shim: servershim.New(src, health, opts), cancel: cancel, handsOver: opts.Handover}
 	e.wg.Go(func() {
 		select {
 		case <-etcd.Server.ReadyNotify():
@@ -75,15 +77,20 @@ func startShim(etcd *embed.Etcd, health *healthsvc.Server, opts servershim.Optio
 }
 
 // Drain says from now on that the member is about to stop. Give clients some seconds before Close.
+// With [servershim.Options.Handover], Drain first transfers the leadership, which takes at most 2.5 s.
 func (e *Etcd) Drain() { e.shim.Drain() }
 
 // Close ends the shim, and then etcd, which would wait for the shim's streams otherwise.
+// With [servershim.Options.Handover], it calls Drain first.
 func (e *Etcd) Close() {
 	e.stopShim()
 	e.Etcd.Close()
 }
 
 func (e *Etcd) stopShim() {
+	if e.handsOver {
+		e.Drain()
+	}
 	e.cancel()
 	e.wg.Wait()
 }

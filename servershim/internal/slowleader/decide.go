@@ -1,5 +1,6 @@
 // Package slowleader decides when a leader with a slow disk should hand over its leadership, and
 // to which member. [History] and [Decide] are pure; [Survey] asks the other members' shims.
+// A leader that is about to stop chooses among the same [Facts.Successors].
 package slowleader
 
 import (
@@ -55,7 +56,7 @@ func Decide(now time.Time, f Facts) (Verdict, healthsvc.State) {
 	var none healthsvc.State
 	latency := f.sustainedLatency()
 	switch {
-	case f.follows():
+	case f.Follows():
 		return NotLeader, none
 	case !CouldBeSlow(latency):
 		return NotSlow, none
@@ -64,16 +65,19 @@ func Decide(now time.Time, f Facts) (Verdict, healthsvc.State) {
 	case now.Sub(f.LastTransfer()) < CoolDown:
 		return CoolingDown, none
 	}
-	var targets []healthsvc.State
-	for _, peer := range f.Peers {
-		if isHealthyVoter(peer) && f.isUpToDate(peer) && healthsvc.SlowDisk(latency, peer.DiskLatency) {
-			targets = append(targets, peer)
+	for _, peer := range f.Successors() {
+		if healthsvc.SlowDisk(latency, peer.DiskLatency) {
+			return Transfer, peer
 		}
 	}
-	if len(targets) == 0 {
-		return NoTarget, none
-	}
-	return Transfer, slices.MinFunc(targets, func(a, b healthsvc.State) int { return cmp.Compare(a.DiskLatency, b.DiskLatency) })
+	return NoTarget, none
+}
+
+// Successors returns the peers that are fit to take over the leadership, by rising disk latency.
+func (f Facts) Successors() []healthsvc.State {
+	fit := slices.DeleteFunc(slices.Clone(f.Peers), func(peer healthsvc.State) bool { return !isHealthyVoter(peer) || !f.isUpToDate(peer) })
+	slices.SortStableFunc(fit, func(a, b healthsvc.State) int { return cmp.Compare(a.DiskLatency, b.DiskLatency) })
+	return fit
 }
 
 // LastTransfer returns the time of the latest attempt that any shim knows of.
@@ -87,9 +91,9 @@ func (f Facts) LastTransfer() time.Time {
 	return latest
 }
 
-// follows reports whether another member is known to lead. A slow disk can make the Status call
+// Follows reports whether another member is known to lead. A slow disk can make the Status call
 // time out, so an unknown leader is left for the target to confirm.
-func (f Facts) follows() bool { return f.Self.Leader != 0 && f.Self.Leader != f.Self.Member }
+func (f Facts) Follows() bool { return f.Self.Leader != 0 && f.Self.Leader != f.Self.Member }
 
 // sustainedLatency is the lowest of the latest samples, so that a spike does not count. It is zero
 // until there are enough samples from the current term, which lets a cluster settle after an election.

@@ -24,6 +24,7 @@ type serveOptions struct {
 	etcdConfig      string
 	electionTimeout string
 	clientCertAuth  bool
+	handover        handoverMode
 }
 
 func newServeCommand() *cobra.Command {
@@ -39,10 +40,14 @@ override it. It also applies etcd's CRL, allowed names, cipher suites and TLS ve
 The file is etcd's YAML, an environment file, a systemd unit or drop-in, or a pod manifest.
 
 If etcd has authentication enabled, give --user so that the shim can learn the leader, the members and
-alarms. The user needs no role, except root for --move-slow-leader.
+alarms. The user needs no role, except root for --handover and --move-slow-leader.
 
 After SIGTERM the shim reports the member as draining for --drain-time, so that clients move away.
 Stop the shim first, and etcd after it has exited. A second SIGTERM stops it immediately.
+
+With --handover, the leader's shim first transfers the leadership, so that no write is dropped when etcd
+stops. Use 'always' if etcd stops whenever the shim does, as in a pod. With 'announced', the shim does so
+only if it has received SIGUSR1, which the shipped systemd unit sends when etcd is stopping too.
 
 Each health service is SERVING when:
 
@@ -82,7 +87,8 @@ func (o *serveOptions) register(f *pflag.FlagSet) {
 
 	f.BoolVar(&c.DropLateWrites, "drop-late-writes", true, "reset connections to partitioned peers, so that abandoned writes cannot arrive late; needs Linux and CAP_NET_ADMIN")
 	f.BoolVar(&c.MoveSlowLeader, "move-slow-leader", false, "transfer the leadership when this member's disk is persistently slower than another voter's")
-	f.StringVar(&c.PeerShims, "peer-shims", "", "`addresses` of the other shims, for --move-slow-leader (default: the members' hosts, at the port of --listen)")
+	f.StringVar((*string)(&o.handover), "handover", string(handoverNever), "`when` to transfer the leadership on SIGTERM: never, always, or announced (only after SIGUSR1)")
+	f.StringVar(&c.PeerShims, "peer-shims", "", "`addresses` of the other shims, for --handover and --move-slow-leader (default: the members' hosts, at the port of --listen)")
 	f.StringVar((*string)(&c.AllowDrain), "allow-drain", "local,verified", "`clients` that may drain the member: none, or a list of local, verified (any trusted certificate) and cn=NAME")
 	f.DurationVar(&c.DrainTime, "drain-time", 5*time.Second, "how long to report draining after SIGTERM, while etcd is up")
 
@@ -110,8 +116,11 @@ func (o *serveOptions) complete(cmd *cobra.Command) (err error) {
 		return err
 	}
 	warnOfUnusedVariables(c.Logger, cmd)
-	if !c.MoveSlowLeader {
-		warnOfIgnoredFlags(c.Logger, cmd.Flags(), "it needs --move-slow-leader", "peer-shims")
+	if err := o.handover.applyTo(c); err != nil {
+		return err
+	}
+	if !c.MoveSlowLeader && !c.Handover {
+		warnOfIgnoredFlags(c.Logger, cmd.Flags(), "it needs --move-slow-leader or --handover", "peer-shims")
 	}
 	c.Client, c.DialTimeout = o.connection.files, o.connection.dialTimeout
 	if c.ElectionTimeout, err = parseElectionTimeout(o.electionTimeout); err != nil {
