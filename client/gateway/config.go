@@ -14,7 +14,6 @@ import (
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
-	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
@@ -65,7 +64,7 @@ type GRPCConfig struct {
 	// MemberTLS returns the settings of Config.Credentials, for requests in HTTP. It is nil for plain text.
 	MemberTLS          func() (*tls.Config, error)
 	LoopbackOnly       bool   // it is an error to listen where other hosts can connect
-	AdvertiseClientURL string // replaces the members' client URLs in the member list; "": none
+	AdvertiseClientURL string // replaces the members' client URLs in the member list; "auto": the listener's URL; "": none
 	MaxRequestBytes    int    // 0: 16 MiB
 }
 
@@ -76,22 +75,7 @@ func (c *GRPCConfig) validate() error {
 	if c.MaxRequestBytes < 0 || c.MaxRequestBytes > math.MaxInt32 {
 		return fmt.Errorf("--max-request-bytes %d: want a positive number below 2 GiB, such as etcd's own", c.MaxRequestBytes)
 	}
-	if c.AdvertiseClientURL == "" {
-		return nil
-	}
-	scheme := endpoint.HTTP
-	if c.ServerTLS != nil {
-		scheme = endpoint.HTTPS
-	}
-	e, err := endpoint.Parse(c.AdvertiseClientURL)
-	if err != nil {
-		return fmt.Errorf("--advertise-client-url: %w", err)
-	}
-	host, _, _ := net.SplitHostPort(e.Address())
-	if e.Scheme != scheme || net.ParseIP(host).IsUnspecified() {
-		return fmt.Errorf("--advertise-client-url %s: want %s://HOST:PORT, where clients reach this gateway", c.AdvertiseClientURL, scheme)
-	}
-	return nil
+	return c.validateAdvertisedURL()
 }
 
 // validateListener looks at the socket, which may come from systemd instead of --listen-addr.

@@ -89,6 +89,9 @@ func Run(ctx context.Context, c Config) (err error) {
 	if err := c.GRPC.validateListener(lis.Addr()); err != nil {
 		return err
 	}
+	if c.GRPC, err = c.GRPC.withAdvertisedURL(lis.Addr()); err != nil {
+		return err
+	}
 	g := newGateway(c, lis)
 	server, err := g.serveMetrics()
 	if err != nil {

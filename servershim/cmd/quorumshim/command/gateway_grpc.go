@@ -25,7 +25,7 @@ func (g *grpcFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&g.server.Key, "key-file", "", "private key `file` for --cert-file")
 	f.StringVar(&g.server.CA, "trusted-ca-file", "", "with --grpc, require client certificates signed by a CA in this `file`; otherwise the name that 'etcd gateway' has for --cacert")
 	f.BoolVar(&g.lendCertificate, "lend-certificate", false, "with --grpc, let every client do what --cert allows at etcd")
-	f.StringVar(&g.advertiseClientURL, "advertise-client-url", "", "with --grpc, list every member at this `URL`, which keeps clients with AutoSync on the gateway")
+	f.StringVar(&g.advertiseClientURL, "advertise-client-url", "", "with --grpc, list every member at this `URL`, which keeps clients with AutoSync on the gateway; auto is the address that it listens on")
 	f.IntVar(&g.maxRequestBytes, "max-request-bytes", 0, "with --grpc, refuse requests of more than this `number` of bytes (default: 16 MiB)")
 }
 

@@ -1,0 +1,38 @@
+package gateway
+
+import (
+	"crypto/tls"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+)
+
+func TestAdvertisedURLFollowsTheListener(t *testing.T) {
+	for _, test := range []struct {
+		config         GRPCConfig
+		listener, want string
+	}{
+		{GRPCConfig{AdvertiseClientURL: "auto"}, "127.0.0.1:2379", "http://127.0.0.1:2379"},
+		{GRPCConfig{AdvertiseClientURL: "auto", ServerTLS: new(tls.Config)}, "[::1]:23792", "https://[::1]:23792"},
+		{GRPCConfig{AdvertiseClientURL: "http://gateway:1"}, "[::]:23790", "http://gateway:1"},
+		{GRPCConfig{}, "127.0.0.1:23790", ""},
+	} {
+		if err := test.config.validate(); err != nil {
+			t.Error(err)
+		}
+		got, err := test.config.withAdvertisedURL(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(test.listener)))
+		if err != nil || got.AdvertiseClientURL != test.want {
+			t.Errorf("on %s: got %+v, %v; want %q", test.listener, got, err, test.want)
+		}
+	}
+}
+
+func TestAdvertisedURLIsNotGuessed(t *testing.T) {
+	config := GRPCConfig{AdvertiseClientURL: "auto"}
+	for _, listener := range []net.Addr{&net.TCPAddr{IP: net.IPv6unspecified, Port: 23790}, &net.UnixAddr{Name: "/run/gateway"}} {
+		if _, err := config.withAdvertisedURL(listener); err == nil || !strings.Contains(err.Error(), listener.String()) {
+			t.Errorf("on %v: got %v, want an error that names the address", listener, err)
+		}
+	}
+}
