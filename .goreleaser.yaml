@@ -38,14 +38,27 @@ archives:
   - {src: bin/stage/licenses, dst: licenses}
   - {src: bin/stage/man, dst: man}
   - {src: bin/stage/completions, dst: completions}
-  - {src: client/gateway/quorumshim-gateway.*, dst: systemd, strip_parent: true}
-  - {src: client/gateway/quorumshim-gateway@.*, dst: systemd, strip_parent: true}
+  - {src: client/gateway/quorumshim-gateway*, dst: systemd, strip_parent: true}
+  - {src: servershim/deploy/quorumshim.env, dst: systemd, strip_parent: true}
   - {src: servershim/deploy/quorumshim.service, dst: systemd, strip_parent: true}
 
-# The packages have no scripts, so they start, enable and restart nothing.
+# The packages have scripts only for their removal, so they start, enable and restart nothing.
 nfpms:
 - formats: [deb, rpm]
-  description: Failover for etcd clients when a member loses its quorum
+  description: |-
+    Failover for etcd clients when a member loses its quorum
+    An etcd member that is cut off from its quorum still accepts connections, so
+    its clients hang. quorumshim detects such a member and moves clients off it.
+
+    The gateway runs beside an unchanged program in any language, and keeps its
+    reads, watches and leases working. The optional shim runs beside each member,
+    reports its health, and hands over the leadership before etcd stops. The
+    commands status and drain help with diagnosis and maintenance.
+
+    The package includes systemd units, and enables none of them.
+  scripts:
+    preremove: .ci/release/preremove
+    postremove: .ci/release/postremove
   license: Apache-2.0
   section: net
   maintainer: '{{ envOrDefault "PACKAGE_MAINTAINER" "quorumwise" }}'
@@ -56,6 +69,7 @@ nfpms:
   - {src: client/gateway/quorumshim-gateway.socket, dst: /usr/lib/systemd/system/quorumshim-gateway.socket, file_info: {mode: 0644}}
   - {src: bin/stage/units/quorumshim-gateway@.service, dst: /usr/lib/systemd/system/quorumshim-gateway@.service, file_info: {mode: 0644}}
   - {src: client/gateway/quorumshim-gateway@.socket, dst: /usr/lib/systemd/system/quorumshim-gateway@.socket, file_info: {mode: 0644}}
+  - {src: client/gateway/quorumshim-gateway-linger.service, dst: /usr/lib/systemd/system/quorumshim-gateway-linger.service, file_info: {mode: 0644}}
   - {src: servershim/deploy/quorumshim.preset, dst: /usr/lib/systemd/system-preset/90-quorumshim.preset, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/quorumshim/copyright, file_info: {mode: 0644}}
   - {src: bin/stage/doc, dst: /usr/share/doc/quorumshim, type: tree}
@@ -66,6 +80,8 @@ nfpms:
   - {src: bin/stage/completions/quorumshim.fish, dst: /usr/share/fish/vendor_completions.d/quorumshim.fish}
   - {src: bin/stage/completions/quorumshim.zsh, dst: /usr/share/zsh/vendor-completions/_quorumshim, packager: deb}
   - {src: bin/stage/completions/quorumshim.zsh, dst: /usr/share/zsh/site-functions/_quorumshim, packager: rpm}
+  # Leave this file as it was released. A change would alter the installations that have not edited it, and make dpkg
+  # stop with a question on all others. docs/install.md has the settings for a new installation.
   - src: client/gateway/quorumshim-gateway.env
     dst: /etc/quorumshim-gateway.env
     type: config|noreplace

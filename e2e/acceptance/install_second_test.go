@@ -49,7 +49,7 @@ func TestInstalledSecondGatewayFailsOverBesideTheFirst(t *testing.T) {
 			}
 			list, err := newOfficialClient(t, cfg).MemberList(harnessContext(t, setupTimeout))
 			must(t, err)
-			if got, want := list.Members[0].ClientURLs, "http://"+i.unitSetting(secondGatewaySocket, "ListenStream"); !slices.Equal(got, []string{want}) {
+			if got, want := list.Members[0].ClientURLs, "http://"+cfg.Endpoints[0]; !slices.Equal(got, []string{want}) {
 				t.Errorf("the second gateway advertises %q, but its socket is %s", got, want)
 			}
 			for address, wantsCall := range map[string]bool{firstMetrics: false, secondMetrics: true} {

@@ -93,7 +93,7 @@ func (i *installation) run(program string, args ...string) string {
 
 func (i *installation) installDeb() {
 	i.units = "usr/lib/systemd/system"
-	i.run("dpkg", "--root", i.root, "--log", i.path("dpkg.log"), "--force-not-root", "--install", i.deb)
+	i.run("dpkg", "--root", i.root, "--log", i.path("dpkg.log"), "--force-not-root", "--force-script-chrootless", "--install", i.deb)
 }
 
 // installArchive follows docs/install.md.
@@ -242,8 +242,8 @@ func TestInstalledSettingsArePrivateAndSurviveAnUpgrade(t *testing.T) {
 func TestInstalledPackageStartsNothing(t *testing.T) {
 	i := newInstallation(t)
 	i.run("dpkg-deb", "--control", i.deb, "control")
-	if got := i.run("ls", "control"); got != "conffiles\ncontrol\nmd5sums\n" {
-		t.Errorf("want no script or trigger among:\n%s", got)
+	if got := i.run("ls", "control"); got != "conffiles\ncontrol\nmd5sums\npostrm\nprerm\n" {
+		t.Errorf("want no trigger, and scripts only for the removal, among:\n%s", got)
 	}
 	i.installDeb()
 	if links := i.run("find", ".", "-type", "l"); links != "" {

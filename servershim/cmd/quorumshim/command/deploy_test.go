@@ -98,7 +98,8 @@ func TestFurtherGatewayRunsLikeTheFirst(t *testing.T) {
 // systemd gives a unit up after five failures in ten seconds, and the gateway's socket with it.
 func TestUnitsAreStartedForEver(t *testing.T) {
 	for name, text := range deployed(t) {
-		if strings.HasSuffix(name, ".service") && !strings.Contains(text, "\nStartLimitIntervalSec=0\n") {
+		isServer := strings.HasSuffix(name, ".service") && !strings.Contains(text, "\nType=oneshot\n")
+		if isServer && !strings.Contains(text, "\nStartLimitIntervalSec=0\n") {
 			t.Errorf("%s is given up when it can't start for some seconds", name)
 		}
 	}
