@@ -57,7 +57,9 @@ func TestHandoverLetsTheLeaderRestartWithoutAFailedCall(t *testing.T) {
 			must(t, c.SetPeerFault(m, cluster.Fault{Delay: 5 * time.Millisecond}))
 		}
 		library := newClient(t, c.ClientConfig())
-		behindGateway := newOfficialClient(t, grpcGatewayStart(t, c, "--lend-certificate").plainConfig())
+		cfg := grpcGatewayStart(t, c, "--lend-certificate").plainConfig()
+		cfg.Username, cfg.Password = cluster.AppUser, cluster.AppPassword
+		behindGateway := newOfficialClient(t, cfg)
 		for writer := range 3 {
 			defer keepCalling(t, library, fmt.Sprint("library", writer))()
 			defer keepCalling(t, behindGateway, fmt.Sprint("gateway", writer))()
