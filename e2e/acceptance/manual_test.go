@@ -6,21 +6,16 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/manual"
 )
 
 // codeBlock returns the code block of a page under docs that begins with the given line.
 func codeBlock(t *testing.T, page, firstLine string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("../../docs", page))
-	must(t, err)
-	block := regexp.MustCompile("(?s)```\\w+\n(" + regexp.QuoteMeta(firstLine) + "\n.*?)```").FindSubmatch(text)
-	if block == nil {
-		t.Fatalf("%s has no code block that begins with %q", page, firstLine)
-	}
-	return string(block[1])
+	return manual.CodeBlock(t, page, firstLine)
 }
 
 // outputDuringFault returns what partition exec has printed between the fault and its repair.
