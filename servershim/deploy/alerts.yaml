@@ -18,6 +18,18 @@ groups:
       severity: critical
     annotations:
       summary: "{{ $labels.instance }}: the etcd member reaches no majority; quorumshim status tells why"
+  - alert: EtcdMemberUnhealthy
+    # This is the clients' view, so it needs no shim. A learner or a draining member is excluded, not unhealthy.
+    # The count makes one alert of a whole fleet, and keeps it when single clients restart.
+    expr: >-
+      count by (endpoint) (
+        quorumwise_gateway_members{state="unhealthy"} == 1 or quorumwise_client_member_state{state="unhealthy"} == 1
+      )
+    for: 10m # A stopped member is unhealthy too, so this has to outlast a reboot.
+    labels:
+      severity: warning
+    annotations:
+      summary: "{{ $labels.endpoint }}: an etcd member is partitioned or unreachable, as seen by {{ $value }} of its clients; quorumshim status tells why"
   - alert: EtcdMemberSlow
     expr: histogram_quantile(0.9, rate(quorumshim_check_seconds_bucket[5m])) > 0.25
     for: 10m

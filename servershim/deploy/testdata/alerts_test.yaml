@@ -1,4 +1,4 @@
-# In each test, exactly one alert fires, and only for the instance "bad".
+# In each test, exactly one alert fires, and only for the instance or endpoint "bad".
 rule_files: [../alerts.yaml]
 tests:
 - name: QuorumshimDown
@@ -39,6 +39,50 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="EtcdMemberWithoutQuorum",instance="bad"}', value: 1}]
+- name: EtcdMemberUnhealthy from a gateway
+  interval: 1m
+  input_series:
+  - {series: 'quorumwise_gateway_members{instance="a",endpoint="bad",state="unhealthy"}', values: 1x20}
+  - {series: 'quorumwise_gateway_members{instance="a",endpoint="good",state="healthy"}', values: 1x20}
+  - {series: 'quorumwise_gateway_members{instance="a",endpoint="drained-or-learner",state="excluded"}', values: 1x20}
+  - {series: 'quorumwise_gateway_members{instance="a",endpoint="rebooting",state="unhealthy"}', values: _x11 1x9}
+  - {series: 'quorumwise_gateway_members{instance="a",endpoint="restarted",state="unhealthy"}', values: _x9 1 stale _x9 1}
+  promql_expr_test:
+  - expr: count by (alertname, endpoint) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdMemberUnhealthy",endpoint="bad"}', value: 1}]
+- name: EtcdMemberUnhealthy from the library
+  interval: 1m
+  input_series:
+  - {series: 'quorumwise_client_member_state{instance="a",endpoint="bad",member="1",state="unhealthy"}', values: 1x20}
+  - {series: 'quorumwise_client_member_state{instance="a",endpoint="good",member="2",state="unhealthy"}', values: 0x20}
+  - {series: 'quorumwise_client_member_state{instance="a",endpoint="good",member="2",state="healthy"}', values: 1x20}
+  - {series: 'quorumwise_client_member_state{instance="a",endpoint="drained-or-learner",member="3",state="excluded"}', values: 1x20}
+  - {series: 'quorumwise_client_member_state{instance="a",endpoint="rebooting",member="4",state="unhealthy"}', values: 0x10 1x9}
+  promql_expr_test:
+  - expr: count by (alertname, endpoint) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdMemberUnhealthy",endpoint="bad"}', value: 1}]
+- name: EtcdMemberUnhealthy once for a fleet
+  interval: 1m
+  input_series:
+  - {series: 'quorumwise_gateway_members{instance="a",endpoint="bad",state="unhealthy"}', values: 1x20}
+  - {series: 'quorumwise_gateway_members{instance="a",endpoint="good",state="healthy"}', values: 1x20}
+  - {series: 'quorumwise_client_member_state{instance="b",endpoint="bad",member="1",state="unhealthy"}', values: 1x20}
+  - {series: 'quorumwise_client_member_state{instance="c",endpoint="bad",member="1",state="unhealthy"}', values: 1x20}
+  promql_expr_test:
+  - expr: count by (alertname, endpoint) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdMemberUnhealthy",endpoint="bad"}', value: 1}]
+- name: EtcdMemberUnhealthy while clients are replaced
+  interval: 1m
+  input_series:
+  - {series: 'quorumwise_client_member_state{instance="old",endpoint="bad",member="1",state="unhealthy"}', values: 1x15 stale}
+  - {series: 'quorumwise_client_member_state{instance="new",endpoint="bad",member="1",state="unhealthy"}', values: _x15 1x5}
+  promql_expr_test:
+  - expr: count by (alertname, endpoint) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdMemberUnhealthy",endpoint="bad"}', value: 1}]
 - name: EtcdMemberSlow
   interval: 1m
   input_series:
@@ -56,7 +100,7 @@ tests:
   interval: 1m
   input_series:
   - {series: 'quorumwise_gateway_members{instance="bad",state="unknown"}', values: 1x20}
-  - {series: 'quorumwise_gateway_members{instance="good",state="unhealthy"}', values: 1x20}
+  - {series: 'quorumwise_gateway_members{instance="good",state="excluded"}', values: 1x20}
   - {series: 'quorumwise_gateway_members{instance="good",state="healthy"}', values: 1x20}
   promql_expr_test:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
