@@ -25,6 +25,14 @@ spec:
     - --cert-file=/etc/kubernetes/pki/etcd/server.crt
     - --key-file=/etc/kubernetes/pki/etcd/server.key
     - --metrics-listen=127.0.0.1:23791
+    livenessProbe: # Do not probe /health, which fails while etcd has no quorum.
+      tcpSocket: {host: 127.0.0.1, port: 23791} # Keep it the same as --metrics-listen.
+      failureThreshold: 8 # A restart interrupts the API server.
+    securityContext: # It runs as root, because only their owner may read kubeadm's keys.
+      allowPrivilegeEscalation: false
+      readOnlyRootFilesystem: true
+      seccompProfile: {type: RuntimeDefault}
+      capabilities: {drop: [ALL], add: [DAC_OVERRIDE]} # On some hosts the keys belong to the user etcd.
     resources:
       requests:
         cpu: 50m

@@ -1,0 +1,39 @@
+# The gateway beside an application: kubectl patch deployment app --patch-file gateway-sidecar.yaml
+# The application then finds etcd at http://127.0.0.1:23790. See docs/kubernetes.md.
+spec:
+  template:
+    spec:
+      initContainers:
+      - name: etcd-gateway
+        restartPolicy: Always # It starts before the application and stops after it. This needs Kubernetes 1.29 or later.
+        image: quorumshim:latest
+        imagePullPolicy: IfNotPresent # For the tag latest, the default ignores a local image.
+        args:
+        - gateway
+        - --grpc
+        # Name a Service that has a cluster IP. The gateway does not start unless the name resolves, and
+        # that of a headless Service may not while no member is ready.
+        - --endpoints=http://etcd-client:2379
+        - --listen-addr=127.0.0.1:23790
+        - --advertise-client-url=http://127.0.0.1:23790
+        - --metrics-listen=:23791
+        ports:
+        - {name: gateway-metrics, containerPort: 23791}
+        # The kubelet probes the pod's IP address, where only the metrics port listens. That port opens after the
+        # one for clients. Do not probe /health, which fails while etcd has no quorum.
+        startupProbe:
+          tcpSocket: {port: 23791}
+          periodSeconds: 1
+          failureThreshold: 60
+        livenessProbe:
+          tcpSocket: {port: 23791}
+        resources: # There is no CPU limit, because throttling delays detection.
+          requests: {cpu: 50m, memory: 64Mi}
+        securityContext:
+          runAsNonRoot: true
+          runAsUser: 65532 # The image's default user is root.
+          runAsGroup: 65532
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          seccompProfile: {type: RuntimeDefault}
+          capabilities: {drop: [ALL]}
