@@ -44,6 +44,7 @@ sidecars: |
       limits: {memory: 768Mi}
     securityContext: # Only dropping late writes needs root and NET_ADMIN.
       runAsUser: 0
+      runAsNonRoot: false # It overrides the pod's setting.
       allowPrivilegeEscalation: false
       readOnlyRootFilesystem: true
       seccompProfile: {type: RuntimeDefault}

@@ -5,7 +5,9 @@ spec:
       containers:
       - name: etcd # that of your StatefulSet; it stays for as long as the shim drains
         lifecycle:
-          preStop:
+          preStop: # A hook has one handler, so this replaces yours. To keep yours, see docs/kubernetes.md.
+            exec: null
+            httpGet: null
             sleep:
               seconds: 6
       - name: quorumshim
@@ -33,6 +35,7 @@ spec:
             memory: 768Mi # Sized for the default of --max-connections.
         securityContext: # to drop late writes; without it the shim says that it does not
           runAsUser: 0
+          runAsNonRoot: false # It overrides the pod's setting.
           capabilities:
             drop: [ALL]
             add: [NET_ADMIN]
