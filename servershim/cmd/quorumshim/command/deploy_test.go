@@ -146,7 +146,7 @@ func TestDeployedShimsListenOnEveryAddress(t *testing.T) {
 
 func TestImageHoldsWhatIsBuilt(t *testing.T) {
 	text := deployed(t)["Dockerfile"]
-	words := regexp.MustCompile(`go build -o bin/ (\S+)\n.* -f (\S+) .* bin\n(?s:.*)COPY (\S+) /\nENTRYPOINT \["/(\S+)"\]`).FindStringSubmatch(text)
+	words := regexp.MustCompile(`go build -o bin/ (\S+)\n.* -f (\S+) .* bin\n(?s:.*)COPY (\S+) .*/\nENTRYPOINT \["/(\S+)"\]`).FindStringSubmatch(text)
 	if words == nil {
 		t.Fatalf("no commands that build what it copies:\n%s", text)
 	}
