@@ -12,3 +12,15 @@ permissions:
 jobs:
   first-tier:
     uses: ./.github/workflows/tier.yaml
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+    - uses: actions/checkout@v5
+      with:
+        persist-credentials: false
+    - uses: actions/setup-go@v6
+      with:
+        go-version: 1.26.x
+    - run: go test ./...

@@ -4,7 +4,6 @@ on:
   schedule:
   - cron: 23 2 * * *
   workflow_dispatch:
-  workflow_call:
 
 permissions:
   contents: read

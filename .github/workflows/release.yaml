@@ -11,14 +11,16 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yaml
 
-  nightly:
-    uses: ./.github/workflows/nightly.yaml
+  second-tier:
+    uses: ./.github/workflows/tier.yaml
+    with:
+      name: release
 
   vulnerabilities:
     uses: ./.github/workflows/vulnerabilities.yaml
 
   publish:
-    needs: [ci, nightly, vulnerabilities]
+    needs: [ci, second-tier, vulnerabilities]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:

@@ -5,7 +5,7 @@ on:
   workflow_call:
     inputs:
       name:
-        description: nightly, or empty for the first tier
+        description: nightly, release, or empty for the first tier
         type: string
         default: ''
 
@@ -38,23 +38,24 @@ jobs:
       matrix:
         steps: ${{ fromJSON(needs.list.outputs.jobs) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.name == 'nightly' && 90 || 30 }}
+    timeout-minutes: ${{ inputs.name == '' && 30 || 90 }}
     container:
       # The steps install Debian's packages. Their faults need network namespaces and loop devices.
+      # The step maintenance boots hosts, for which it needs root and cgroups that it can write.
       image: golang:1.26-bookworm
-      options: --init --privileged
+      options: --init --privileged --user root
     steps:
     - uses: actions/checkout@v5
       with:
-        fetch-depth: 0 # The steps api and mixed build earlier releases.
+        fetch-depth: 0 # The steps api, mixed and maintenance build earlier releases.
         persist-credentials: false
     - name: Let root use the runner's checkout
       run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-    - uses: mamba-org/setup-micromamba@v2 # Some steps take programs from conda-forge.
+    - uses: mamba-org/setup-micromamba@v3 # Some steps take programs from conda-forge.
       with:
         init-shell: none
     # A repository has room for only a few such caches, so the nightly jobs start without one.
-    - uses: actions/cache@v4
+    - uses: actions/cache@v5
       if: inputs.name == ''
       with:
         path: |
@@ -64,3 +65,13 @@ jobs:
     - env:
         STEPS: ${{ matrix.steps }}
       run: echo "$STEPS" | xargs .ci/run
+    # A failed step leaves its reports and logs in /tmp. An artifact does not allow every file name, so they are packed.
+    - name: Pack the reports
+      if: failure()
+      run: tar -czf reports.tar.gz --one-file-system --exclude=wal --exclude=snap -C /tmp .
+    - uses: actions/upload-artifact@v6
+      if: failure()
+      with:
+        name: reports of ${{ matrix.steps }}, attempt ${{ github.run_attempt }}
+        path: reports.tar.gz
+        retention-days: 14
