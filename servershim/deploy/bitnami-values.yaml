@@ -11,6 +11,7 @@ sidecars: |
     - --listen=:2378
     - --metrics-listen=:9378
     - --allow-drain=none # SIGTERM still drains. Behind a service mesh, every caller would look local.
+    - --handover=always # A sidecar stops with etcd.
     {{- if $tls.secureTransport }}
     {{- if $tls.useAutoTLS }}{{ fail "quorumshim cannot verify auth.client.useAutoTLS: use auth.client.existingSecret" }}{{ end }}
     - --cacert=/pki/{{ default "ca.crt" $tls.caFilename }}
@@ -25,7 +26,7 @@ sidecars: |
     - {name: etcd-client-certs, mountPath: /pki, readOnly: true}
     {{- end }}
     {{- if or .Values.auth.rbac.create .Values.auth.rbac.enabled }}
-    env: # The chart creates only root. A user without any role is enough, unless you add --move-slow-leader.
+    env: # The chart creates only root. Another user needs the root role only for --handover and --move-slow-leader.
     - name: QUORUMSHIM_USER
       value: root
     - name: QUORUMSHIM_PASSWORD

@@ -18,6 +18,7 @@ spec:
         - --listen=:2378
         - --metrics-listen=:9378
         - --allow-drain=none # SIGTERM still drains. Behind a service mesh, every caller would look local.
+        - --handover=always # A sidecar stops with etcd. With authentication, its user needs the root role.
         ports:
         - name: shim
           containerPort: 2378

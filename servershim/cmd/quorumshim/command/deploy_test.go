@@ -205,6 +205,16 @@ func TestDeployedPodsMountOnlyTheFilesTheyRead(t *testing.T) {
 	}
 }
 
+// A transfer can fail a write, so it belongs only to a shim that stops with etcd.
+func TestOnlySidecarsAlwaysHandOver(t *testing.T) {
+	files := deployed(t)
+	for name, want := range map[string]bool{"sidecar.yaml": true, "bitnami-values.yaml": true, "daemonset.yaml": false} {
+		if got := strings.Contains(files[name], "- --handover=always"); got != want {
+			t.Errorf("%s has --handover=always: %v, want %v", name, got, want)
+		}
+	}
+}
+
 func TestDeployedShimsRestrictDraining(t *testing.T) {
 	for name, text := range deployed(t) {
 		startsShim := strings.Contains(text, "- serve\n") || strings.Contains(text, "bin/quorumshim serve")
