@@ -90,19 +90,19 @@ nfpms:
 checksum:
   name_template: checksums.txt
 
-# The release workflow sets IMAGE.
+# The release workflow sets IMAGE. With provenance, each image would be a list of manifests, which cannot be part of another list.
 dockers:
 - &image
   goarch: amd64
   image_templates: ['{{ .Env.IMAGE }}:{{ .Tag }}-amd64']
-  build_flag_templates: [--platform=linux/amd64]
+  build_flag_templates: [--platform=linux/amd64, --provenance=false]
   dockerfile: .ci/release/Dockerfile
-  extra_files: [bin/stage/licenses]
+  extra_files: [bin/stage/licenses, bin/stage/image]
   use: buildx
 - <<: *image
   goarch: arm64
   image_templates: ['{{ .Env.IMAGE }}:{{ .Tag }}-arm64']
-  build_flag_templates: [--platform=linux/arm64]
+  build_flag_templates: [--platform=linux/arm64, --provenance=false]
 
 docker_manifests:
 - name_template: '{{ .Env.IMAGE }}:{{ .Tag }}'

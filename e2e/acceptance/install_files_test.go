@@ -128,7 +128,7 @@ func checkExamples(i *installation, l layout) {
 	for _, name := range []string{
 		"servershim/deploy/alerts.yaml", "servershim/deploy/prometheus.yaml", "servershim/deploy/dashboard.json",
 		"servershim/deploy/daemonset.yaml", "servershim/deploy/sidecar.yaml", "servershim/deploy/bitnami-values.yaml",
-		"client/gateway/etcd-gateway.yaml", "servershim/deploy/quorumshim.env", credentialsExample,
+		"client/gateway/etcd-gateway.yaml", "servershim/deploy/quorumshim.env", gatewaySidecarPatch, credentialsExample,
 	} {
 		if contentOf(i.t, filepath.Join(i.root, l.docs, name)) != contentOf(i.t, filepath.Join(repositoryRoot, name)) {
 			i.t.Errorf("%s differs from its source", name)
@@ -136,11 +136,11 @@ func checkExamples(i *installation, l layout) {
 	}
 }
 
-// Building the image takes a Docker engine, so this test follows what the Dockerfile copies.
+// The step image builds the image. This test compares the licences that it copies with those of the deb.
 func TestInstalledImageHasTheLicences(t *testing.T) {
 	i := newInstallation(t)
 	i.installDeb()
-	config := regexp.MustCompile(`dockerfile: (\S+)\s+extra_files: \[(\S+)\]`).FindStringSubmatch(contentOf(t, filepath.Join(repositoryRoot, ".goreleaser.yaml")))
+	config := regexp.MustCompile(`dockerfile: (\S+)\s+extra_files: \[([^\s,\]]+)`).FindStringSubmatch(contentOf(t, filepath.Join(repositoryRoot, ".goreleaser.yaml")))
 	if config == nil {
 		t.Fatal(".goreleaser.yaml gives the Dockerfile no extra files")
 	}
