@@ -34,8 +34,6 @@ const (
 	// viewInterval is how often the picker's view is read, which has no member checked. While the failover of a relayed
 	// connection depends on the view, a current one is read every relayViewInterval.
 	viewInterval, relayViewInterval = 250 * time.Millisecond, 25 * time.Millisecond
-	// stopGrace lets the calls in flight finish at shutdown. Streams never do.
-	stopGrace = time.Second
 )
 
 // grpcMode forwards each call of gRPC or JSON over a channel with the picker. Its view of the cluster is the picker's.
@@ -46,9 +44,11 @@ type grpcMode struct {
 	endpoints *manual.Resolver
 	channel   *grpc.ClientConn
 	calls     *forward.Server
-	beginStop context.CancelFunc // It has watch streams tell their clients where to resume.
-	handoff   *mux.Handoff       // For the connections that carry only gRPC.
+	handoff   *mux.Handoff // For the connections that carry only gRPC.
 	http      *httpServer
+
+	sockets      context.Context // When it ends, the sockets of all clients are closed.
+	closeSockets context.CancelFunc
 
 	warnings     lastingWarnings
 	wasConnected atomic.Bool // The channel has reached a member at some time.
@@ -67,13 +67,14 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 	if m.channel, err = m.newChannel(); err != nil {
 		return nil, fmt.Errorf("--grpc: %w", err)
 	}
-	stopping, beginStop := context.WithCancel(context.Background())
-	m.beginStop = beginStop
+	m.sockets, m.closeSockets = context.WithCancel(context.Background())
 	maxRequestBytes := cmp.Or(c.GRPC.MaxRequestBytes, defaultMaxRequestBytes)
 	m.calls = forward.NewServer(forward.Config{
-		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Stopping: stopping,
+		Channel: m.channel, MaxRequestBytes: maxRequestBytes,
 		AdvertiseURL: c.GRPC.AdvertiseClientURL, OnPlainMemberList: func() { m.warnings.raise(plainMemberList) },
 	})
+	// After a restart, JSON requests arrive before the first view. Their probe would find no endpoint, and back off.
+	p.relay.SetView(view{given: given, shared: given.Addresses()}.forRelay())
 	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC, PrefersMember: c.Prefer == First || c.Prefer == Leader}
 	m.http = newHTTPServer(address, m.calls, p.relay, api, func(r *http.Request) {
 		if dependsOnRelay(r) {
@@ -115,11 +116,10 @@ func (m *grpcMode) newChannel() (*grpc.ClientConn, error) {
 func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan seeds.List) {
 	var running sync.WaitGroup
 	defer m.channel.Close()
-	defer m.calls.Stop()
 	defer running.Wait()
 	m.channel.Connect()
 	running.Go(func() { _ = m.calls.Serve(m.handoff) }) // It fails only when it is stopped.
-	running.Go(func() { m.http.run(ctx) })
+	running.Go(m.http.run)
 	m.parts.views.acceptRefreshes(ctx)
 	var refreshed chan<- view // Nil unless somebody waits for a current view.
 	for {
@@ -137,7 +137,7 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 		}
 		select {
 		case <-ctx.Done():
-			m.drain()
+			m.stop()
 			return
 		case given = <-newSeeds:
 			m.endpoints.UpdateState(resolverState(given))
@@ -190,16 +190,11 @@ func (m *grpcMode) hasGRPC(ctx context.Context) bool {
 	return m.noteConnection()
 }
 
-// drain returns when the clients of gRPC have left, or after stopGrace.
-func (m *grpcMode) drain() {
-	force := time.AfterFunc(stopGrace, m.calls.Stop)
-	defer force.Stop()
-	m.beginStop()
-	m.calls.Drain()
-}
-
 // serve returns when the connection has ended.
 func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
+	defer context.AfterFunc(m.sockets, func() { raw.Close() })()
+	ctx, cancel := withHandshakeWait(ctx)
+	defer cancel()
 	client, spoken, err := mux.Sniff(ctx, raw, m.config.GRPC.ServerTLS)
 	if err != nil {
 		raw.Close()

@@ -7,16 +7,13 @@ import (
 	"net/http"
 	"strings"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/jsonapi"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/mux"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 )
-
-// httpStopGrace ends before the gRPC server's. Clients then see a lost connection, and not a reset of each stream.
-const httpStopGrace = stopGrace - 100*time.Millisecond
 
 // noHost stands in for the Host header that HTTP/1.0 may lack, and that a request to a member needs. etcd's whitelist
 // reads it as an empty name too.
@@ -32,6 +29,9 @@ type httpServer struct {
 	relay   *relay.Relay
 	// beforeRelay is called for each request that goes to a member.
 	beforeRelay func(*http.Request)
+	// endRequests cancels the contexts of all requests. Nothing else ends a WebSocket, whose connection the server forgets.
+	endRequests context.CancelFunc
+	isStopping  atomic.Bool
 }
 
 // httpClient is the connection of one client.
@@ -54,10 +54,13 @@ func newHTTPServer(address net.Addr, calls *forward.Server, toMembers *relay.Rel
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true) // Package mux has taken the TLS off.
+	requests, endRequests := context.WithCancel(context.Background())
+	s.endRequests = endRequests
 	s.server = &http.Server{
 		Handler: s, Protocols: &protocols, ErrorLog: relay.Unlogged,
 		MaxHeaderBytes: forward.MaxHeaderBytes, ReadHeaderTimeout: mux.SniffTimeout,
-		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: forward.MaxStreams},
+		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: forward.MaxStreams},
+		BaseContext: func(net.Listener) context.Context { return requests },
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
 			return context.WithValue(ctx, httpClientKey{}, mux.Unwrap(conn))
 		},
@@ -65,21 +68,14 @@ func newHTTPServer(address net.Addr, calls *forward.Server, toMembers *relay.Rel
 	return s
 }
 
-// run serves until ctx ends, and then gives the requests in flight a moment to finish.
-func (s *httpServer) run(ctx context.Context) {
-	defer s.json.Close()
-	// The server forgets a connection that has become a WebSocket, so only the context of its request can end it.
-	requests, endRequests := context.WithCancel(context.WithoutCancel(ctx))
-	defer endRequests()
-	s.server.BaseContext = func(net.Listener) context.Context { return requests }
-	var serving sync.WaitGroup
-	defer serving.Wait()
-	serving.Go(func() { _ = s.server.Serve(s.handoff) }) // It fails only when it is stopped.
-	<-ctx.Done()
-	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), httpStopGrace)
-	defer cancel()
-	_ = s.server.Shutdown(grace)
+// run serves until the server is shut down, which is its only error.
+func (s *httpServer) run() { _ = s.server.Serve(s.handoff) }
+
+// close ends all connections and requests.
+func (s *httpServer) close() {
 	_ = s.server.Close()
+	s.endRequests()
+	s.json.Close()
 }
 
 // serve returns when the connection has ended.
@@ -95,6 +91,11 @@ func (s *httpServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.calls.ServeHTTP(w, r)
 		return
 	}
+	defer beginRequest(s.calls.Work(), r)()
+	if s.isStopping.Load() && r.ProtoMajor == 1 && !isWebSocket(r) {
+		// HTTP/1 has no GOAWAY. A busy client would send its next request just as its idle connection is closed.
+		w.Header().Set("Connection", "close")
+	}
 	r.Host = cmp.Or(r.Host, noHost)
 	s.json.ServeHTTP(w, r)
 }
@@ -106,5 +107,9 @@ func (s *httpServer) passToMember(w http.ResponseWriter, r *http.Request) {
 
 // dependsOnRelay reports whether a request needs a quorum, and has only the relay's failover.
 func dependsOnRelay(r *http.Request) bool {
-	return strings.HasPrefix(r.URL.Path, "/v2/keys") || strings.EqualFold(r.Header.Get("Upgrade"), "websocket")
+	return strings.HasPrefix(r.URL.Path, "/v2/keys") || isWebSocket(r)
+}
+
+func isWebSocket(r *http.Request) bool {
+	return strings.EqualFold(r.Header.Get("Upgrade"), "websocket")
 }

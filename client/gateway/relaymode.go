@@ -61,6 +61,8 @@ func (m *relayMode) run(ctx context.Context, given seeds.List, newSeeds <-chan s
 
 // serve returns when the connection has ended.
 func (m *relayMode) serve(ctx context.Context, client net.Conn) {
+	ctx, cancel := withHandshakeWait(ctx)
+	defer cancel()
 	m.parts.views.awaitSettled(ctx)
 	m.parts.relay.Serve(ctx, client)
 }

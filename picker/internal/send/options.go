@@ -1,8 +1,6 @@
 package send
 
 import (
-	"context"
-
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
@@ -34,8 +32,8 @@ type Caller interface {
 	NewestToken(user string) string
 	// CanLogIn reports whether the latest login has succeeded.
 	CanLogIn() bool
-	// Stopping ends when the gateway begins to shut down.
-	Stopping() context.Context
+	// AtStop runs prepare when the gateway begins to shut down. The gateway keeps its connections open meanwhile.
+	AtStop(prepare func()) (cancel func() bool)
 }
 
 // CallerOf returns nil unless the call is made for a client of the gateway.
@@ -47,7 +45,7 @@ type UnknownCaller struct{ grpc.EmptyCallOption }
 func (UnknownCaller) UserOf(string) string      { return "" }
 func (UnknownCaller) NewestToken(string) string { return "" }
 func (UnknownCaller) CanLogIn() bool            { return false }
-func (UnknownCaller) Stopping() context.Context { return context.Background() }
+func (UnknownCaller) AtStop(func()) func() bool { return func() bool { return true } }
 
 type onConnOption struct {
 	grpc.EmptyCallOption

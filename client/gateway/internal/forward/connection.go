@@ -10,6 +10,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 )
 
 // maxLogins is how many logins of a connection are remembered. A stream is usually opened with the latest.
@@ -19,13 +21,21 @@ const maxLogins = 16
 // gRPC and net/http pass on unchanged.
 type connection struct {
 	net.Addr
+	open   context.Context // It ends when the connection is closed.
 	calls  atomic.Int32
 	logins atomic.Pointer[logins] // The connections of one JSON client share them, see [tokenIndex].
 }
 
 type trackedConn struct {
 	net.Conn
-	local *connection
+	local   *connection
+	onClose context.CancelFunc
+}
+
+// Close implements net.Conn.
+func (c trackedConn) Close() error {
+	c.onClose()
+	return c.Conn.Close()
 }
 
 // LocalAddr implements net.Conn.
@@ -33,9 +43,10 @@ func (c trackedConn) LocalAddr() net.Addr { return c.local }
 
 // Count prepares a connection for the server, which counts its calls and notes its logins.
 func Count(conn net.Conn) net.Conn {
-	local := &connection{Addr: conn.LocalAddr()}
+	open, onClose := context.WithCancel(context.Background())
+	local := &connection{Addr: conn.LocalAddr(), open: open}
 	local.logins.Store(&logins{})
-	return trackedConn{conn, local}
+	return trackedConn{conn, local, onClose}
 }
 
 func connectionOf(ctx context.Context) *connection {
@@ -96,12 +107,12 @@ func (l *logins) CanLogIn() bool {
 type caller struct {
 	grpc.EmptyCallOption
 	*logins
-	stopping context.Context
+	work *pending.Work
 }
 
 func (c *Config) callerOf(ctx context.Context) caller {
-	return caller{logins: connectionOf(ctx).logins.Load(), stopping: c.Stopping}
+	return caller{logins: connectionOf(ctx).logins.Load(), work: c.work}
 }
 
-// Stopping ends when the server begins to shut down.
-func (c caller) Stopping() context.Context { return c.stopping }
+// AtStop lets a watch stream tell its client where to resume, see [pending.Work.AtStop].
+func (c caller) AtStop(prepare func()) (cancel func() bool) { return c.work.AtStop(prepare) }

@@ -16,6 +16,8 @@ import (
 	_ "google.golang.org/grpc/encoding/gzip" // etcd accepts compressed calls too.
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 )
 
 const (
@@ -47,8 +49,8 @@ type Config struct {
 	AdvertiseURL string
 	// OnPlainMemberList is called when a client has been told the members' own URLs.
 	OnPlainMemberList func()
-	// Stopping ends when the server begins to shut down.
-	Stopping context.Context
+
+	work *pending.Work // NewServer sets it.
 }
 
 // CallOptions returns the default call options that the channel needs.
@@ -61,6 +63,7 @@ var errTooManyCalls = status.Errorf(codes.ResourceExhausted,
 
 // handle passes only pointers down. With copies, the stack of each open stream doubles in size.
 func (c *Config) handle(s grpc.ServerStream, name string) error {
+	defer c.beginCall(name)()
 	m := methodOf(name)
 	return m.measure(s, func(_ any, s grpc.ServerStream) error { return c.forward(s, name, m) })
 }
@@ -90,7 +93,7 @@ func (c *Config) forwardUnary(ctx context.Context, s grpc.ServerStream, name str
 	if err := c.invoke(ctx, s, name, request, response); err != nil {
 		return err
 	}
-	return s.SendMsg(response)
+	return c.send(s, response)
 }
 
 func (c *Config) invoke(ctx context.Context, s grpc.ServerStream, name string, request, response message) error {
@@ -140,6 +143,9 @@ func (c *Config) forwardStream(ctx context.Context, client grpc.ServerStream, na
 	if err != nil {
 		return err
 	}
+	if name == pb.Lease_LeaseKeepAlive_FullMethodName {
+		member = &renewalStream{ClientStream: member, work: c.work}
+	}
 	go forwardRequests(client, member, m) // It can end only after the handler, which closes the client's stream.
 	var responder latestMember
 	for {
@@ -150,7 +156,7 @@ func (c *Config) forwardStream(ctx context.Context, client grpc.ServerStream, na
 			return err
 		}
 		responder.sign(response)
-		if err := client.SendMsg(response); err != nil {
+		if err := c.send(client, response); err != nil {
 			return err
 		}
 	}

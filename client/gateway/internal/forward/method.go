@@ -9,6 +9,9 @@ import (
 	"google.golang.org/grpc"
 )
 
+// The descriptions of these services are part of the etcd server, which clients must not import.
+const locks, elections = "/v3lockpb.Lock/", "/v3electionpb.Election/"
+
 // message is a protobuf message, a *rawRequest or a *rawResponse. gRPC takes no narrower type.
 type message = any
 
@@ -54,8 +57,6 @@ func knownMethods() map[string]method {
 			known["/"+service.ServiceName+"/"+s.StreamName] = m
 		}
 	}
-	// The descriptions of these services are part of the etcd server, which clients must not import.
-	const locks, elections = "/v3lockpb.Lock/", "/v3electionpb.Election/"
 	for _, name := range []string{locks + "Lock", locks + "Unlock", elections + "Campaign", elections + "Proclaim", elections + "Leader", elections + "Resign"} {
 		known[name] = rawUnary
 	}

@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 )
 
 // anyPings lets clients ping as often as they like. etcd's own limit is a setting that we cannot see, and its TLS port
@@ -25,6 +27,7 @@ type Server struct {
 
 // NewServer returns a server that has to be stopped.
 func NewServer(c Config) *Server {
+	c.work = pending.New()
 	s := &Server{config: c}
 	common := []grpc.ServerOption{
 		grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
@@ -51,6 +54,9 @@ func (s *Server) Serve(lis net.Listener) error { return s.native.Serve(lis) }
 
 // ServeHTTP forwards a gRPC call that an HTTP/2 server has received.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.overHTTP.ServeHTTP(w, r) }
+
+// Work returns the count of what a stop has to wait for.
+func (s *Server) Work() *pending.Work { return s.config.work }
 
 // Drain tells the clients of [Server.Serve] to leave, and waits for their calls to end.
 func (s *Server) Drain() { s.native.GracefulStop() }

@@ -126,6 +126,14 @@ func (st *Stream) RequestProgress(now time.Time) {
 	}
 }
 
+// RequestLastProgress is like [Stream.RequestProgress], for a stream that is about to end. The function that it returns reports
+// whether a reply is still to come: some request had none at this call, and none has arrived since.
+func (st *Stream) RequestLastProgress(now time.Time) (isReplyDue func() bool) {
+	st.RequestProgress(now)
+	before := st.progress
+	return func() bool { return before.requests > before.replies && st.progress.replies == before.replies }
+}
+
 // requestFirstProgress sends a request without waiting for a tick, so that a new stream is shown to have caught up as soon
 // as possible.
 func (st *Stream) requestFirstProgress() {

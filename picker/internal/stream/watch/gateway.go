@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// lastProgressWait is how long a gateway that is shutting down waits for the reply to its last progress request, after
-	// the read in endAtShutdown has failed.
-	lastProgressWait = 300 * time.Millisecond
-	// maxShutdownWait limits the whole of endAtShutdown. The gateway closes its connections about 100 ms later.
+	// lastProgressWait is the longest that a gateway which is shutting down waits for the reply to its last progress request,
+	// after the read in endAtShutdown has failed. It looks for the reply every lastProgressPoll.
+	lastProgressWait, lastProgressPoll = 300 * time.Millisecond, 25 * time.Millisecond
+	// maxShutdownWait limits the whole of endAtShutdown. The gateway waits for at most a second.
 	maxShutdownWait = 800 * time.Millisecond
 
 	// maxPart is the size at which a response is split. It is well below the 4 MiB that gRPC clients accept by default.
@@ -53,7 +53,7 @@ func openForGateway(ctx context.Context, conn grpc.ClientConnInterface, open, re
 	if err := s.start(send.StreamConfig{Open: open, Options: send.Options{FailWithoutMembers: true}}); err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(caller.Stopping(), g.endAtShutdown)
+	stop := caller.AtStop(g.endAtShutdown)
 	context.AfterFunc(s.ctx, func() { stop() })
 	return s, nil
 }
@@ -236,17 +236,25 @@ func (g *gatewayClient) endWithProgress() {
 func (g *gatewayClient) endAtShutdown() {
 	s := g.stream
 	var check *pb.RangeRequest
+	var asked *attempt
+	var isReplyDue func() bool
 	s.update(func() {
 		check = s.session.CompactionCheck()
-		s.Current.state.RequestProgress(time.Now())
+		asked, isReplyDue = s.Current, s.Current.state.RequestLastProgress(time.Now())
 	})
 	if check == nil {
 		return // The stream has ended.
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, maxShutdownWait)
 	defer cancel()
-	if _, err := pb.NewKVClient(s.conn).Range(ctx, check); err != nil {
-		send.Sleep(ctx, lastProgressWait)
-		s.update(g.endWithProgress)
+	if _, err := pb.NewKVClient(s.conn).Range(ctx, check); err == nil {
+		return
 	}
+	ctx, cancel = context.WithTimeout(ctx, lastProgressWait)
+	defer cancel()
+	for mayAdvance := true; mayAdvance && ctx.Err() == nil; {
+		send.Sleep(ctx, lastProgressPoll)
+		s.update(func() { mayAdvance = isReplyDue() || s.newest() != asked }) // A replacement requests progress by itself.
+	}
+	s.update(g.endWithProgress)
 }

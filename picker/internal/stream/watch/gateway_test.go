@@ -256,6 +256,7 @@ func TestShutdownTellsTheClientWhereToResumeAfterACompaction(t *testing.T) {
 		<-f.first.requests
 		f.first.responses <- &pb.WatchResponse{Header: f.header(), Created: true, WatchId: 1}
 		quiet := f.receive().WatchId
+		f.trustProgress()
 		f.readErrors <- rpctypes.ErrGRPCCompacted
 		go f.stream.client.(*gatewayClient).endAtShutdown()
 		time.Sleep(lastProgressWait / 2) // The stream still takes responses, among which can be a progress reply.
@@ -264,6 +265,43 @@ func TestShutdownTellsTheClientWhereToResumeAfterACompaction(t *testing.T) {
 		defer time.AfterFunc(lastProgressWait, f.stream.cancel).Stop()
 		if r, err := f.receive(), f.awaitEnd(); r.WatchId != quiet || r.Header.Revision != 10 || !errors.Is(err, errResumeInClient) {
 			f.Errorf("got %v and %v, want the revision of the quiet watch and the end of the stream", r, err)
+		}
+	})
+}
+
+// trustProgress shows the stream that its member has reliable progress replies, so that it requests them.
+func (f fixture) trustProgress() {
+	f.stream.update(func() { f.stream.Current.state.OnReliableVersion() })
+	<-f.first.requests // This is the probe for a grpc-proxy.
+	header := f.header()
+	header.MemberId = 1
+	f.first.responses <- &pb.WatchResponse{Header: header, WatchId: -1, Created: true, Canceled: true}
+	synctest.Wait()
+}
+
+func TestShutdownWaitsForAProgressReplyOnlyUntilItArrives(t *testing.T) {
+	withOneWatchOf(t, fakeCaller{}, ofClientv3, func(f fixture) {
+		const replyTime = lastProgressWait / 3
+		f.trustProgress()
+		f.readErrors <- rpctypes.ErrGRPCCompacted
+		reply := &pb.WatchResponse{Header: f.header(), WatchId: -1}
+		reply.Header.Revision = 20
+		time.AfterFunc(replyTime, func() { f.first.responses <- reply })
+		began := time.Now()
+		f.stream.client.(*gatewayClient).endAtShutdown()
+		if took, r := time.Since(began), f.receive(); r.Header.Revision != 20 || took > replyTime+lastProgressPoll {
+			f.Errorf("got %v after %v, want the revision of the reply as soon as that has arrived", r, took)
+		}
+	})
+}
+
+func TestShutdownWaitsForNoProgressReplyOfAnOldMember(t *testing.T) {
+	withOneWatchOf(t, fakeCaller{}, ofClientv3, func(f fixture) {
+		f.readErrors <- rpctypes.ErrGRPCCompacted
+		began := time.Now()
+		f.stream.client.(*gatewayClient).endAtShutdown()
+		if took, err := time.Since(began), f.awaitEnd(); !errors.Is(err, errResumeInClient) || took > lastProgressPoll {
+			f.Errorf("got %v after %v, want the end of the stream at once", err, took)
 		}
 	})
 }

@@ -1,0 +1,96 @@
+// Package pending tells a gateway that is stopping when it may close its connections.
+//
+// Behind a socket unit, new calls wait from the moment that clients are told to leave until the next process runs. The
+// gateway cannot wait for its connections to end, because one with a watch, or with a client that does not react, never
+// does. So it counts the work that finishes by itself, and waits only for that.
+package pending
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// arrivalWait is the time for the requests that a client has sent before it was told to leave. It has to cover a round trip.
+	arrivalWait = 100 * time.Millisecond
+	// deliveryWait is the time for the last response to get through the buffers of the server and the kernel.
+	deliveryWait = 50 * time.Millisecond
+	// standbyAfter is the wait after which a Lock or Campaign is taken for that of a standby, whose turn may never come.
+	standbyAfter = time.Second
+	// pollInterval is how often a stop reads the counters. Polling keeps locks and channels out of the path of each call.
+	pollInterval = 5 * time.Millisecond
+)
+
+// Work counts what a stop has to wait for. It is safe for concurrent use.
+type Work struct {
+	begun, ended atomic.Uint64
+	stopping     context.Context // It ends when Finish is called.
+	beginStop    context.CancelFunc
+	isLate       atomic.Bool // The stop has lasted for arrivalWait.
+}
+
+// New returns a count of zero.
+func New() *Work {
+	w := &Work{}
+	w.stopping, w.beginStop = context.WithCancel(context.Background())
+	return w
+}
+
+// Begin makes a stop wait for a matching call of [Work.End].
+func (w *Work) Begin() { w.begun.Add(1) }
+
+// End undoes one call of [Work.Begin].
+func (w *Work) End() { w.ended.Add(1) }
+
+// BeginQueued is like [Work.Begin] for a call that waits for its turn at a lock or in an election. A stop does not wait for
+// one that is already older than standbyAfter.
+func (w *Work) BeginQueued() (end func()) {
+	w.Begin()
+	endOnce := sync.OnceFunc(w.End)
+	standby := time.AfterFunc(standbyAfter, func() {
+		if w.stopping.Err() == nil {
+			endOnce()
+		}
+	})
+	return func() {
+		standby.Stop()
+		endOnce()
+		// If a standby does get its turn during a stop, its response needs deliveryWait like any other.
+		w.Begin()
+		w.End()
+	}
+}
+
+// AtStop runs prepare in a goroutine of its own when the stop begins, and makes the stop wait for it.
+func (w *Work) AtStop(prepare func()) (cancel func() bool) {
+	return context.AfterFunc(w.stopping, func() {
+		w.Begin()
+		defer w.End()
+		prepare()
+	})
+}
+
+// IsLate reports whether a request that arrives now was sent after its client had been told to leave.
+func (w *Work) IsLate() bool { return w.isLate.Load() }
+
+// Finish begins the stop. It returns when arrivalWait is over and there has been no work for deliveryWait, or when ctx ends.
+func (w *Work) Finish(ctx context.Context) {
+	w.beginStop()
+	poll := time.NewTicker(pollInterval)
+	defer poll.Stop()
+	began := time.Now()
+	for lastBusy := began; !w.IsLate() || time.Since(lastBusy) < deliveryWait; {
+		endedBefore := w.ended.Load()
+		select {
+		case <-poll.C:
+		case <-ctx.Done():
+			return
+		}
+		if w.begun.Load() != endedBefore { // Something was in flight at some time during this interval.
+			lastBusy = time.Now()
+		}
+		w.isLate.Store(time.Since(began) >= arrivalWait)
+	}
+}
