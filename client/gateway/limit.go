@@ -11,11 +11,16 @@ const (
 	maxDescriptors = 1 << 20
 )
 
+// reserveOf returns how many of a process's descriptors are not for clients.
+func reserveOf(descriptors int) int { return max(minReserve, descriptors/8) }
+
+// metricsConnectionLimit gives the metrics port a third of the reserve, so that it takes nothing from clients or checks.
+func metricsConnectionLimit(descriptors int) int { return reserveOf(descriptors) / 3 }
+
 // connectionLimit returns the limit for --max-connections in a process that may open so many descriptors.
 // It reserves an eighth of them, and at least minReserve, so that checks and /health still work at the limit.
 func connectionLimit(wanted, descriptors int) (int, error) {
-	reserve := max(minReserve, descriptors/8)
-	fitting := (descriptors - reserve) / descriptorsPerConnection
+	fitting := (descriptors - reserveOf(descriptors)) / descriptorsPerConnection
 	switch {
 	case wanted < 0:
 		return 0, fmt.Errorf("--max-connections %d: want a positive number, or 0 for as many as the descriptor limit allows", wanted)

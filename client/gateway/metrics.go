@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"golang.org/x/net/netutil"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 	"github.com/quorumwise/quorumwise/picker"
@@ -102,18 +104,28 @@ func (g *gateway) metricsHandler() http.Handler {
 
 func (g *gateway) serveMetrics() (*http.Server, error) {
 	maxConnections.Set(float64(g.MaxConnections))
+	if g.MetricsListen == "" {
+		return &http.Server{}, nil
+	}
+	lis, err := netListen("tcp", g.MetricsListen)
+	if err != nil {
+		return nil, err
+	}
+	return g.serveMetricsOn(lis, metricsConnectionLimit(descriptorLimit())), nil
+}
+
+// metricsReadTimeout is how long a connection that sends no complete request can keep another one waiting.
+const metricsReadTimeout = 5 * time.Second
+
+// serveMetricsOn leaves the connections beyond the limit in the listen queue, where they take no descriptor.
+func (g *gateway) serveMetricsOn(lis net.Listener, limit int) *http.Server {
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", g.metricsHandler())
 	mux.HandleFunc("/health", g.health)
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute}
-	if g.MetricsListen == "" {
-		return server, nil
-	}
-	lis, err := netListen("tcp", g.MetricsListen)
-	if err == nil {
-		go server.Serve(lis)
-	}
-	return server, err
+	server := &http.Server{Handler: mux, ReadTimeout: metricsReadTimeout, WriteTimeout: 30 * time.Second}
+	server.SetKeepAlivesEnabled(false) // Otherwise scrapers could fill the limit between their scrapes, and lock out /health.
+	go server.Serve(netutil.LimitListener(lis, limit))
+	return server
 }
 
 // health is 200 while a member has a quorum, and 503 otherwise. Warnings do not change the status,

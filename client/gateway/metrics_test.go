@@ -1,15 +1,50 @@
 package gateway
 
 import (
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/quorumwise/quorumwise/e2e/fakemember"
 	"github.com/quorumwise/quorumwise/picker"
 )
+
+func TestMetricsPortLimitsItsConnectionsAndKeepsNoIdleOne(t *testing.T) {
+	const limit = 16
+	if got := metricsConnectionLimit(64); got != limit {
+		t.Errorf("64 descriptors allow %d connections, want %d", got, limit)
+	}
+	for name, others := range map[string]struct {
+		send  string
+		delay time.Duration
+	}{
+		"idle scrapers":  {"GET /health HTTP/1.1\r\nHost: gateway\r\n\r\n", 0},
+		"stalled header": {"GET /", metricsReadTimeout},
+		"stalled body":   {"GET /health HTTP/1.1\r\nHost: gateway\r\nContent-Length: 1\r\n\r\n", metricsReadTimeout},
+	} {
+		play(t, Config{Endpoints: three}, "", func(s *story) {
+			s.lis = fakemember.Listen() // The clients of this story connect to the metrics port.
+			defer s.serveMetricsOn(s.lis, limit).Close()
+			time.Sleep(time.Second)
+			for range limit {
+				conn := s.connects()
+				io.WriteString(conn, others.send)
+				go io.Copy(io.Discard, conn)
+			}
+			began := time.Now()
+			conn := s.connects()
+			io.WriteString(conn, "GET /health HTTP/1.0\r\n\r\n")
+			if page, _ := io.ReadAll(conn); !strings.Contains(string(page), "200 OK") || time.Since(began) != others.delay {
+				s.Errorf("%s: got %q after %v, want status 200 after %v", name, page, time.Since(began), others.delay)
+			}
+		})
+	}
+}
 
 func TestEmbeddingProgramMayRegisterTheClientsMetrics(t *testing.T) {
 	handler := newGateway(Config{GRPC: &GRPCConfig{}}, nil).metricsHandler()
