@@ -11,6 +11,7 @@
 //   - mux tells which protocol a connection speaks.
 //   - forward passes gRPC calls to the channel.
 //   - jsonapi translates etcd's JSON API into such calls.
+//   - pending counts the work that a stop waits for (stop.go).
 //   - relay connects to one member what cannot be forwarded call by call.
 package gateway
 

@@ -126,5 +126,6 @@ func (s *site) checkRemoval() {
 			leader.expect(listActiveUnits, "")
 		}
 	})
+	s.checkAlert()
 	s.app.remove()
 }
