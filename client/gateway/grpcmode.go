@@ -193,6 +193,7 @@ func (m *grpcMode) hasGRPC(ctx context.Context) bool {
 // serve returns when the connection has ended.
 func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 	defer context.AfterFunc(m.sockets, func() { raw.Close() })()
+	defer m.calls.Work().AllowForDistance(raw)()
 	ctx, cancel := withHandshakeWait(ctx)
 	defer cancel()
 	client, spoken, err := mux.Sniff(ctx, raw, m.config.GRPC.ServerTLS)

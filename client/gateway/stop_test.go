@@ -263,6 +263,11 @@ func TestStopWaitsForAQueuedResponse(t *testing.T) {
 		time.Sleep(slowAnswer)
 		s.must(download.RecvMsg(&emptypb.Empty{}))
 	})
+	playStop(t, "never written", &GRPCConfig{}, 0, func(s *stopStory) {
+		s.open(s.connect(), pb.Maintenance_Snapshot_FullMethodName)
+		time.Sleep(15 * time.Second)
+		s.stopsWithin(quickStop)
+	})
 	playStop(t, "reader has left", &GRPCConfig{}, 0, func(s *stopStory) {
 		conn := s.connect()
 		s.open(conn, pb.Maintenance_Snapshot_FullMethodName)

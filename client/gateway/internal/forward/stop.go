@@ -3,6 +3,7 @@ package forward
 import (
 	"context"
 	"sync"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -68,6 +69,9 @@ func (s *renewalStream) RecvMsg(m message) error {
 // largeResponse is the size from which a response may have to wait for the client's flow control.
 const largeResponse = 16 << 10
 
+// maxQueued is the longest that a queued response counts as work, so that a lost one does not delay a stop days later.
+const maxQueued = 10 * time.Second
+
 // markerSpace is never written. It only has the capacity without which gRPC would not return a buffer to its pool.
 var markerSpace = make([]byte, 0, largeResponse)
 
@@ -76,8 +80,8 @@ var markerSpace = make([]byte, 0, largeResponse)
 // buffers. So the response gets an empty buffer at its end, whose pool tells us of that.
 func (c *Config) send(client grpc.ServerStream, response message) error {
 	if raw, isRaw := response.(*rawResponse); isRaw && raw.data.Len() >= largeResponse {
-		// gRPC does not free what is still queued when a connection ends.
-		queued, written := context.WithCancel(connectionOf(client.Context()).open)
+		// gRPC does not free what is still queued when a connection ends, nor always when a call is cancelled.
+		queued, written := context.WithTimeout(connectionOf(client.Context()).open, maxQueued)
 		c.work.Begin()
 		context.AfterFunc(queued, c.work.End)
 		raw.data = append(raw.data, mem.NewBuffer(new(markerSpace), notifyingPool{onPut: written}))

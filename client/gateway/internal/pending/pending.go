@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// arrivalWait is the time for the requests that a client has sent before it was told to leave. It has to cover a round trip.
+	// arrivalWait is the time for the requests that a client has sent before it was told to leave. See also [Work.AllowForDistance].
 	arrivalWait = 100 * time.Millisecond
 	// deliveryWait is the time for the last response to get through the buffers of the server and the kernel.
 	deliveryWait = 50 * time.Millisecond
