@@ -16,6 +16,9 @@ import (
 // maxHandoverTime has room for a survey in which one of the other shims does not answer, and then for the transfer.
 const maxHandoverTime = 2500 * time.Millisecond
 
+// errOnlyVoter is no reason for a warning, because such a cluster is down during any restart.
+var errOnlyVoter = errors.New("the member is the only voter")
+
 // handoverTimeout leaves at least half of a drain to the clients, so that a failed handover does not prolong the stop.
 func handoverTimeout(drainTime time.Duration) time.Duration {
 	if drainTime == 0 {
@@ -47,11 +50,12 @@ func (s *Shim) handOver(timeout time.Duration) {
 	defer cancel()
 	began := time.Now()
 	successor, err := s.transferToSuccessor(ctx, self)
-	if err != nil {
+	switch {
+	case err == nil:
+		s.log.Info("handed over the leadership", "from", self.Member, "to", successor, "took", time.Since(began).Round(time.Millisecond))
+	case !errors.Is(err, errOnlyVoter):
 		s.log.Warn("the leadership is not handed over", "reason", err)
-		return
 	}
-	s.log.Info("handed over the leadership", "from", self.Member, "to", successor, "took", time.Since(began).Round(time.Millisecond))
 }
 
 func (s *Shim) transferToSuccessor(ctx context.Context, self healthsvc.State) (membership.ID, error) {
@@ -90,6 +94,9 @@ func (s *Shim) findSuccessor(ctx context.Context, etcd slowleader.Member, self h
 	peers, err := slowleader.Survey(ctx, etcd, roster, peerShims)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %s", err, peersRemedy)
+	}
+	if len(peers) == 0 {
+		return 0, errOnlyVoter
 	}
 	successors := slowleader.Facts{Self: self, Peers: peers}.Successors()
 	if len(successors) == 0 {

@@ -48,6 +48,9 @@ func TestUpgradedHostsRebootAndStayProtected(t *testing.T) {
 // use a drop-in instead, whose order would make a cycle if the gateway came before network.target.
 func (s *site) installPreviousRelease() {
 	const endpoints = "QUORUMSHIM_ENDPOINTS=a:2379,b:2379,c:2379"
+	// One shim runs below a shell, as with a start script.
+	s.members[0].appendTo("/etc/systemd/system/quorumshim.service.d/local.conf",
+		"[Service]", "ExecStart=", "ExecStart=/bin/sh -c 'quorumshim serve --listen :2378; true'")
 	for _, m := range s.members {
 		m.appendTo("/etc/systemd/system/quorumshim-gateway.service.d/local.conf", "[Unit]", "After=etcd.service", "[Service]", "Environment="+endpoints)
 		m.installDeb(previousDeb)
@@ -80,6 +83,12 @@ func (s *site) checkReboots() {
 		}).expectNoLoss(s.t)
 	}
 	s.app.reboot()
+
+	// A unit that stops its gateway itself must not wait for a gateway that waits for it. shutDown would time out.
+	s.app.appendTo("/etc/systemd/system/application.service", "[Service]", "ExecStop=/bin/systemctl stop quorumshim-gateway")
+	s.app.run("systemctl daemon-reload")
+	s.app.shutDown()
+	s.app.boot()
 }
 
 func (h *host) reboot() {
