@@ -48,9 +48,9 @@ func TestUpgradedHostsRebootAndStayProtected(t *testing.T) {
 // use a drop-in instead, whose order would make a cycle if the gateway came before network.target.
 func (s *site) installPreviousRelease() {
 	const endpoints = "QUORUMSHIM_ENDPOINTS=a:2379,b:2379,c:2379"
-	// One shim runs below a shell, as with a start script.
+	// One shim runs below a shell, as with a start script. If the shell exited first, systemd could end the drain with a second SIGTERM.
 	s.members[0].appendTo("/etc/systemd/system/quorumshim.service.d/local.conf",
-		"[Service]", "ExecStart=", "ExecStart=/bin/sh -c 'quorumshim serve --listen :2378; true'")
+		"[Service]", "ExecStart=", "ExecStart=/bin/sh -c 'trap : TERM; quorumshim serve --listen :2378; true'")
 	for _, m := range s.members {
 		m.appendTo("/etc/systemd/system/quorumshim-gateway.service.d/local.conf", "[Unit]", "After=etcd.service", "[Service]", "Environment="+endpoints)
 		m.installDeb(previousDeb)
