@@ -66,7 +66,7 @@ func (s *site) checkShimRestart() {
 func (s *site) checkGatewayRestarts() {
 	const maxWait = 300 * time.Millisecond
 	var began []time.Time
-	all := s.underLoad(fmt.Sprint(restarts, " restarts of the gateway"), []role{directWriter, libraryWriter, gatewayWriter, gatewayService}, func() {
+	all := s.underLoad(fmt.Sprint(restarts, " restarts of the gateway"), []role{directWriter, gatewayWriter, gatewayService}, func() {
 		for range restarts {
 			began = append(began, time.Now())
 			s.app.run("systemctl restart quorumshim-gateway")

@@ -39,10 +39,11 @@ func (s *site) loadConfig(r role) load.Config {
 	switch r {
 	case gatewayWriter, gatewayService:
 		cfg.Gateway, cfg.GRPC = s.gateway, true
-	case libraryWriter:
-		cfg.Client, cfg.Prefix = load.Ours, load.BeatPrefix // The services watch these writes.
-	case libraryService:
+	case libraryWriter, libraryService:
 		cfg.Client = load.Ours
+	}
+	if r == gatewayWriter {
+		cfg.Prefix = load.BeatPrefix // The services watch these writes.
 	}
 	return cfg
 }

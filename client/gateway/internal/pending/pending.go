@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// arrivalWait is the time for the requests that a client has sent before it was told to leave. See also [Work.AllowForDistance].
-	arrivalWait = 100 * time.Millisecond
+	// arrivalWait is the time for the requests that a local client has sent before it was told to leave. See also [Work.AllowForDistance].
+	arrivalWait = 50 * time.Millisecond
 	// deliveryWait is the time for the last response to get through the buffers of the server and the kernel.
 	deliveryWait = 50 * time.Millisecond
 	// standbyAfter is the wait after which a Lock or Campaign is taken for that of a standby, whose turn may never come.
@@ -28,7 +28,9 @@ type Work struct {
 	begun, ended atomic.Uint64
 	stopping     context.Context // It ends when Finish is called.
 	beginStop    context.CancelFunc
-	isLate       atomic.Bool // The stop has lasted for arrivalWait.
+	isLate       atomic.Bool // The last requests of all clients have had time to arrive.
+
+	distantClients atomic.Int64 // It counts the clients whose last requests may still be on their way.
 }
 
 // New returns a count of zero.
@@ -75,7 +77,7 @@ func (w *Work) AtStop(prepare func()) (cancel func() bool) {
 // IsLate reports whether a request that arrives now was sent after its client had been told to leave.
 func (w *Work) IsLate() bool { return w.isLate.Load() }
 
-// Finish begins the stop. It returns when arrivalWait is over and there has been no work for deliveryWait, or when ctx ends.
+// Finish begins the stop. It returns when the last requests have arrived and there has been no work for deliveryWait, or when ctx ends.
 func (w *Work) Finish(ctx context.Context) {
 	w.beginStop()
 	poll := time.NewTicker(pollInterval)
@@ -91,6 +93,6 @@ func (w *Work) Finish(ctx context.Context) {
 		if w.begun.Load() != endedBefore { // Something was in flight at some time during this interval.
 			lastBusy = time.Now()
 		}
-		w.isLate.Store(time.Since(began) >= arrivalWait)
+		w.isLate.Store(time.Since(began) >= arrivalWait && w.distantClients.Load() == 0)
 	}
 }

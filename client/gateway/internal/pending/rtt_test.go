@@ -17,7 +17,7 @@ type connFrom struct {
 func (c connFrom) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(c.ip)} }
 
 func TestStopWaitsLongerOnlyForADistantClient(t *testing.T) {
-	for ip, want := range map[string]time.Duration{"127.0.0.1": arrivalWait, "192.0.2.1": 2*maxRTT + deliveryWait} {
+	for ip, want := range map[string]time.Duration{"127.0.0.1": arrivalWait, "192.0.2.1": maxRemoteWait} {
 		synctest.Test(t, func(t *testing.T) {
 			w, began := New(), time.Now()
 			w.AllowForDistance(connFrom{ip: ip})
@@ -40,7 +40,7 @@ func TestLinuxReportsTheRTT(t *testing.T) {
 	}
 	defer conn.Close()
 	rtt, known := kernelRTT(conn)
-	if isPlausible := known && rtt > 0 && rtt < maxRTT; isPlausible != (runtime.GOOS == "linux") {
+	if isPlausible := known && rtt > 0 && rtt < maxRemoteWait; isPlausible != (runtime.GOOS == "linux") {
 		t.Errorf("got %v, %t on %s", rtt, known, runtime.GOOS)
 	}
 }
