@@ -19,7 +19,8 @@ const (
 
 // LeaderModeOf reads the metadata of a call.
 func LeaderModeOf(ctx context.Context) LeaderMode {
-	if values := metadata.ValueFromOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey); len(values) > 0 && values[0] == rpctypes.MetadataHasLeader {
+	md, _ := metadata.FromOutgoingContext(ctx)
+	if values := md[rpctypes.MetadataRequireLeaderKey]; len(values) > 0 && values[0] == rpctypes.MetadataHasLeader {
 		return RequireLeader
 	}
 	return AwaitLeader

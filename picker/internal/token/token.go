@@ -11,8 +11,9 @@ import (
 
 // Of returns the token that etcd will find in the metadata of a call, or "".
 func Of(ctx context.Context) string {
+	md, _ := metadata.FromOutgoingContext(ctx)
 	for _, header := range []string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {
-		if values := metadata.ValueFromOutgoingContext(ctx, header); len(values) > 0 {
+		if values := md[header]; len(values) > 0 {
 			return strings.TrimPrefix(values[0], "Bearer ")
 		}
 	}
