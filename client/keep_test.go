@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"strings"
 	"sync"
@@ -25,10 +26,13 @@ type dataPath struct {
 	cluster *fakemember.Cluster
 
 	mu      sync.Mutex
-	refuses bool
+	log     strings.Builder
+	refusal error // New data connections fail with it, unless it is nil.
 	gate    *gate // New connections get this one.
 	conns   map[string]net.Conn
 }
+
+var errExpired = errors.New("remote error: tls: expired certificate")
 
 // gate holds back what the client would read.
 type gate struct{ closed atomic.Pointer[chan struct{}] }
@@ -67,9 +71,9 @@ func (p *dataPath) dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.refuses {
+	if p.refusal != nil {
 		conn.Close()
-		return nil, errors.New("remote error: tls: expired certificate")
+		return nil, p.refusal
 	}
 	gated := gatedConn{Conn: conn, gate: p.gate}
 	gated.ended, gated.end = context.WithCancel(context.Background())
@@ -83,11 +87,22 @@ func (p *dataPath) change(f func()) {
 	f()
 }
 
+// Write takes the client's log.
+func (p *dataPath) Write(line []byte) (int, error) {
+	p.change(func() { p.log.Write(line) })
+	return len(line), nil
+}
+
+func (p *dataPath) hasLogged(text string) (found bool) {
+	p.change(func() { found = strings.Contains(p.log.String(), text) })
+	return found
+}
+
 func onDataPath(t *testing.T, endpoints []string, test func(*testing.T, *dataPath, *clientv3.Client)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &dataPath{cluster: fakemember.New(endpoints...), gate: &gate{}, conns: map[string]net.Conn{}}
 		defer p.cluster.Close()
-		cli, err := client.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()}, client.WithDialer(p.dial))
+		cli, err := client.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()}, client.WithDialer(p.dial), client.WithLogger(slog.New(slog.NewTextHandler(p, nil))))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -102,7 +117,7 @@ var threeMembers = []string{"a:2379", "b:2379", "c:2379"}
 func TestEjectionKeepsAConnectionThatCannotBeMadeAgain(t *testing.T) {
 	onDataPath(t, threeMembers, func(t *testing.T, p *dataPath, cli *clientv3.Client) {
 		c := p.cluster
-		p.change(func() { p.refuses = true })
+		p.change(func() { p.refusal = errExpired })
 		for _, follower := range c.Members[1:] {
 			c.Set(func() { follower.Lost = true })
 			time.Sleep(2 * time.Second)
@@ -119,13 +134,13 @@ func TestEjectionKeepsAConnectionThatCannotBeMadeAgain(t *testing.T) {
 
 func TestMemberThatOnlyChecksReachIsReported(t *testing.T) {
 	onDataPath(t, threeMembers, func(t *testing.T, p *dataPath, cli *clientv3.Client) {
-		p.change(func() { p.refuses = true; p.conns["b:2379"].Close() })
+		p.change(func() { p.refusal = errExpired; p.conns["b:2379"].Close() })
 		time.Sleep(4 * time.Second)
 		b, warnings := client.Health(cli)[1], client.Warnings(cli)
 		if b.State != "unhealthy" || !strings.Contains(b.Reason, "has expired") || len(warnings) != 1 || warnings[0].Cause != picker.CauseCannotConnect {
 			t.Errorf("%+v and the warnings %v, want both to name the certificate", b, warnings)
 		}
-		p.change(func() { p.refuses = false })
+		p.change(func() { p.refusal = nil })
 		if time.Sleep(2 * time.Second); client.Health(cli)[1].State != "healthy" || len(client.Warnings(cli)) > 0 {
 			t.Errorf("after the repair: %v, %v", client.Health(cli), client.Warnings(cli))
 		}

@@ -79,3 +79,36 @@ func TestWatchWithASmallReceiveLimitOutlastsARestartOfTheGateway(t *testing.T) {
 		}
 	})
 }
+
+// The gateway cannot log in for its client, so it ends the stream, and the client asks for what it has missed. On a
+// connection of its own, the client would have got those events one by one after the partition.
+func TestSmallReceiveLimitOutlastsAStreamThatEndsForALogin(t *testing.T) {
+	simulateWithEachTokenKind(t, func(t *testing.T, c *cluster.Cluster) {
+		const changes, valueSize = 100, 1000
+		cfg := gatewayClientConfig(t, c)
+		if *useOfficial {
+			cfg = c.ClientConfig()
+		}
+		cfg.MaxCallRecvMsgSize = 16 << 10
+		w := watchOnFollower(t, c, newOfficialClient(t, cfg))
+		time.Sleep(2 * pastTokenLifetime)
+		must(t, c.SetPeerFault(w.follower, cluster.Fault{Drop: true}))
+		var revisions []int64
+		for range changes {
+			revisions = append(revisions, w.put("quiet", strings.Repeat("x", valueSize)))
+		}
+		time.Sleep(3 * time.Second)
+		must(t, c.SetPeerFault(w.follower, cluster.Fault{}))
+		for i, revision := range revisions {
+			if r := w.nextNews(w.events); len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
+				t.Fatalf("response %d has %d events and the error %v, want the event of revision %d", i, len(r.Events), r.Err(), revision)
+			}
+		}
+
+		const batch = 5
+		history := w.app.Watch(t.Context(), "quiet", clientv3.WithRev(revisions[changes-batch]))
+		if r := w.next(history); !*useOfficial && len(r.Events) != batch {
+			t.Errorf("a later request for history got %d events at once (%v), want %d", len(r.Events), r.Err(), batch)
+		}
+	})
+}

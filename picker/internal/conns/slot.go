@@ -76,6 +76,10 @@ func (s *slot) isReady() bool { return s.state.ConnectivityState == connectivity
 
 func (s *slot) isUsable(cluster membership.ID) bool { return s.isReady() && s.isVerified(cluster) }
 
+func (s *slot) isWorking(cluster membership.ID) bool {
+	return s.isUsable(cluster) && !s.liveness.unresponsive
+}
+
 // isVerified reports whether the connection may carry calls that are meant for the given cluster. That depends on the IDs
 // that its peer has reported and not on the address, which may have passed to another cluster since it was discovered.
 //

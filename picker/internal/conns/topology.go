@@ -49,7 +49,9 @@ func (set *Set) TakeUsage(snapshot *prober.Snapshot, wake *schedule.Schedule) (u
 			members = set.members // The calls on a shared endpoint can be at any of the members.
 		}
 		for _, member := range members {
-			uses = append(uses, route.MemberUse{Use: use, Endpoint: member, State: s.health(snapshot).State})
+			uses = append(uses, route.MemberUse{
+				Use: use, Endpoint: member, State: s.health(snapshot).State, Disconnected: !s.isWorking(set.adoption.cluster),
+			})
 		}
 		sawChange = s.conn.Changes.Take(snapshot.Leader.Term) || sawChange
 	}
@@ -72,7 +74,7 @@ func (set *Set) Statuses(snapshot *prober.Snapshot) []Status {
 	for i, s := range set.slots {
 		all[i] = Status{
 			Conn: s.conn, Endpoint: s.endpoint, Member: s.health(snapshot).State,
-			Ready: s.isReady(), Working: s.isUsable(set.adoption.cluster) && !s.liveness.unresponsive,
+			Ready: s.isReady(), Working: s.isWorking(set.adoption.cluster),
 		}
 		if s.state.ConnectivityState == connectivity.TransientFailure {
 			_, all[i].Err = s.state.Picker.Pick(balancer.PickInfo{})

@@ -2,6 +2,7 @@ package report
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -35,6 +36,10 @@ type unreachableMember struct {
 
 // observeReachability returns the members that are unreachable now, given those that were in the previous step. It logs a
 // warning when one has been so for unreachableAfter. While the cluster has no quorum, the checks prove nothing and it returns none.
+//
+// The warning blames the client, so it needs a check that the member has passed since. Even an idle client makes one in that
+// time, see isUnreachableButHealthy in package route. A suspect member has missed its latest check, and so is not reported
+// until it passes again.
 func observeReachability(previous []unreachableMember, statuses []conns.Status, snapshot *prober.Snapshot, logger *slog.Logger, wake *schedule.Schedule) (current []unreachableMember) {
 	for _, s := range statuses {
 		passesChecks := (s.Member == prober.Healthy || s.Member == prober.Suspect) && snapshot.Lost.IsZero()
@@ -48,7 +53,7 @@ func observeReachability(previous []unreachableMember, statuses []conns.Status, 
 		if s.Err != nil {
 			u.err = s.Err
 		}
-		if !u.reported && !wake.WakeIfPending(u.since.Add(unreachableAfter)) {
+		if !u.reported && s.Member == prober.Healthy && !wake.WakeIfPending(u.since.Add(unreachableAfter)) {
 			u.reported = true
 			Log(logger, u.warning())
 		}
@@ -67,7 +72,23 @@ func (u unreachableMember) warning() prober.Warning {
 	}
 	return prober.Warning{
 		Cause:  CauseCannotConnect,
-		Detail: fmt.Sprintf("the member at %s passes its checks, but this client cannot connect to it: %s", u.endpoint.Address, cmp.Or(membership.Explain(u.err), membership.NoAnswer)),
+		Detail: fmt.Sprintf("the member at %s passes its checks, but this client cannot connect to it: %s", u.endpoint.Address, explainConnectError(u.err)),
 		Remedy: "check the client's certificate, the name's DNS records, and firewalls or connection limits on the way",
 	}
+}
+
+// closedEarly are the failures of a connection that the other side has closed without a reason, during and after the handshake.
+var closedEarly = []membership.Failure{
+	membership.FailureOf(errors.New("authentication handshake failed: EOF")),
+	membership.FailureOf(errors.New("error reading server preface: EOF")),
+}
+
+// explainConnectError is [membership.Explain] without its advice to switch between http and https. The checks pass with the
+// same scheme, so that is the right one.
+func explainConnectError(err error) string {
+	failure := membership.FailureOf(err)
+	if slices.Contains(closedEarly, failure) {
+		return "the member, or a proxy on the way, closes new connections"
+	}
+	return cmp.Or(failure.String(), membership.NoAnswer)
 }

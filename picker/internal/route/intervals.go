@@ -22,7 +22,8 @@ const (
 	currentInterval = 500 * time.Millisecond
 	// slowInterval is for a keepalive stream while another member's checks would show the loss of the leader. A late
 	// renewal moves the stream by itself, but it has to leave a member without a leader before etcd ends it, after 3 s.
-	// It is also for an ejected member, whose hold-down begins with its first pass.
+	// It is also for an ejected member, whose hold-down begins with its first pass, and for a disconnected one, which has
+	// to be checked before unreachableAfter in package report is over.
 	slowInterval = 2 * time.Second
 	// callInterval is for all members while there are calls. It shows what these do not, such as an alarm.
 	callInterval = 5 * time.Second
@@ -46,6 +47,8 @@ type MemberUse struct {
 	inflight.Use
 	Endpoint prober.Endpoint
 	State    prober.State
+	// Disconnected is set while the client has no working connection to the member.
+	Disconnected bool
 }
 
 // Intervals returns the arguments for [prober.Handle.SetIntervals]. Each member is checked at the shorter of
@@ -57,8 +60,12 @@ type MemberUse struct {
 func (d Demand) Intervals() (all time.Duration, members map[prober.Endpoint]time.Duration) {
 	all, members = d.commonInterval(), make(map[prober.Endpoint]time.Duration)
 	for _, m := range d.Members {
-		if earlier, listed := members[m.Endpoint]; !listed || d.ownInterval(m) < earlier {
-			members[m.Endpoint] = d.ownInterval(m)
+		interval := d.ownInterval(m)
+		if isUnreachableButHealthy(m) {
+			interval = min(interval, slowInterval)
+		}
+		if earlier, listed := members[m.Endpoint]; !listed || interval < earlier {
+			members[m.Endpoint] = interval
 		}
 	}
 	if d.FollowsQuorum && !d.any(hasStream) {
@@ -126,6 +133,10 @@ func (d Demand) ownInterval(m MemberUse) time.Duration {
 func (d Demand) quietInterval() time.Duration {
 	return time.Duration(float64(currentInterval) * max(1, float64(d.StallTolerance)/float64(prober.DefaultStallTolerance)))
 }
+
+// isUnreachableButHealthy reports whether the client's connection contradicts the member's latest check. Only further checks
+// tell whether the member has stopped, or whether the fault is on the client's side and needs a warning.
+func isUnreachableButHealthy(m MemberUse) bool { return m.Disconnected && m.State == prober.Healthy }
 
 func (d Demand) any(matches func(MemberUse) bool) bool {
 	return slices.ContainsFunc(d.Members, matches)
