@@ -32,6 +32,10 @@ type Caller interface {
 	NewestToken(user string) string
 	// CanLogIn reports whether the latest login has succeeded.
 	CanLogIn() bool
+	// NoteInterruption records that we have ended a watch stream on which the client had been told this revision.
+	NoteInterruption(revision int64)
+	// InterruptedAt returns the highest such revision, or zero.
+	InterruptedAt() int64
 	// AtStop runs prepare when the gateway begins to shut down. The gateway keeps its connections open meanwhile.
 	AtStop(prepare func()) (cancel func() bool)
 }
@@ -45,6 +49,8 @@ type UnknownCaller struct{ grpc.EmptyCallOption }
 func (UnknownCaller) UserOf(string) string      { return "" }
 func (UnknownCaller) NewestToken(string) string { return "" }
 func (UnknownCaller) CanLogIn() bool            { return false }
+func (UnknownCaller) NoteInterruption(int64)    {}
+func (UnknownCaller) InterruptedAt() int64      { return 0 }
 func (UnknownCaller) AtStop(func()) func() bool { return func() bool { return true } }
 
 type onConnOption struct {

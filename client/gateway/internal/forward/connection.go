@@ -62,6 +62,8 @@ type logins struct {
 	mu      sync.Mutex
 	recent  []login // Newest first.
 	refused bool    // A password has been wrong since.
+	// interruptedAt is the newest revision at which a watch stream of the caller was ended, usually to make it log in.
+	interruptedAt int64
 }
 
 func (l *logins) noteSuccess(newest login) {
@@ -101,6 +103,20 @@ func (l *logins) CanLogIn() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.recent) > 0 && !l.refused
+}
+
+// NoteInterruption records the revision at which the picker has ended a watch stream for the caller to resume.
+func (l *logins) NoteInterruption(revision int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.interruptedAt = max(l.interruptedAt, revision)
+}
+
+// InterruptedAt returns the highest such revision, or zero.
+func (l *logins) InterruptedAt() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.interruptedAt
 }
 
 // caller is the call option from which the picker learns about the client of a call.

@@ -23,6 +23,7 @@ type Session struct {
 	responses         []Response // The queue for the client.
 	eventBytes        int        // The approximate size of the events in that queue.
 	partSizes         PartSizes  // See SplitResponses.
+	interruptedAt     int64      // See SetInterruptedAt.
 }
 
 // Response is a message for the client.
@@ -154,6 +155,7 @@ func (s *Session) apply(now time.Time, r *pb.WatchRequest) {
 	switch request := r.GetRequestUnion().(type) {
 	case *pb.WatchRequest_CreateRequest:
 		w := newWatch(request.CreateRequest, s.notBefore)
+		w.resumedByClient = s.followsInterruption(request.CreateRequest)
 		s.pending = append(s.pending, w)
 		for _, st := range s.streams {
 			st.subscribe(w)

@@ -18,13 +18,22 @@ type PartSizes struct {
 // SplitResponses is for the clients of the gateway, whose limit on the message size we cannot lift.
 func (s *Session) SplitResponses(sizes PartSizes) { s.partSizes = sizes }
 
-// splitsEveryRevision reports whether several revisions in one response can be the result of a move. The next member sends
-// up to 1,000 missed revisions at once. On the client's own connection they would have come one by one, so its limit may be
-// too small for even two.
+// SetInterruptedAt sets the newest revision that the client had been told on an earlier stream which we have ended, so that
+// the client would resume its watches by itself. It is zero if there was no such stream.
+func (s *Session) SetInterruptedAt(revision int64) { s.interruptedAt = revision }
+
+// followsInterruption reports whether a new watch starts where a watch of such a stream can have stopped.
+func (s *Session) followsInterruption(r *pb.WatchCreateRequest) bool {
+	return s.interruptedAt > 0 && r.GetStartRevision() > 0 && r.GetStartRevision() <= s.interruptedAt+1
+}
+
+// splitsEveryRevision reports whether several revisions in one response can be the result of a move, whether we have resumed
+// the watch or have left that to the client. The next member sends up to 1,000 missed revisions at once. On the client's own
+// connection they would have come one by one, so its limit may be too small for even two.
 //
 // History that the client has asked for keeps etcd's batches. Some clients take one response and then watch again, and
 // would advance by only one revision each time.
-func (sub *subscription) splitsEveryRevision() bool { return sub.resumed }
+func (sub *subscription) splitsEveryRevision() bool { return sub.resumed || sub.watch.resumedByClient }
 
 // respondInParts queues a response for the client, split as [Session.SplitResponses] has asked. The sizes are maxGRPCBatch
 // and maxPart in package watch. After a move, each revision is a part of its own, see [subscription.splitsEveryRevision].

@@ -19,6 +19,8 @@ type watch struct {
 	ended        bool                   // It was canceled or has failed, and must not be created again.
 	confirmed    bool                   // See ConfirmWatches.
 
+	resumedByClient bool // It probably continues a watch whose stream we have ended, see Session.followsInterruption.
+
 	// next is the revision from which the client still needs events, or zero if that is unknown. The invariant of this
 	// package is that the client has been given every event of the watch below that revision.
 	next      int64

@@ -41,6 +41,8 @@ type gatewayClient struct {
 	stream *stream
 	caller send.Caller
 	user   string // The user whose token the stream carries, or empty if that is not known.
+	// toldRevision is the newest revision in any response that the client has been given. Only receive uses it.
+	toldRevision int64
 }
 
 // openForGateway opens a watch stream for a client of the gateway. open makes its first gRPC stream, and reopen the
@@ -50,6 +52,7 @@ func openForGateway(ctx context.Context, conn grpc.ClientConnInterface, open, re
 	g := &gatewayClient{stream: s, caller: caller, user: caller.UserOf(token.Of(ctx))}
 	s.client = g
 	s.session.SplitResponses(g.partSizes())
+	s.session.SetInterruptedAt(caller.InterruptedAt())
 	if err := s.start(send.StreamConfig{Open: open, Options: send.Options{FailWithoutMembers: true}}); err != nil {
 		return nil, err
 	}
@@ -109,9 +112,22 @@ func (g *gatewayClient) prepareReplacement() send.Options {
 	return send.Options{FailWithoutMembers: !g.isClientv3()}
 }
 
-// receive returns the session's next response. In place of a rejection that only the client can overcome, it ends the
-// stream.
+// receive returns the next response. If the stream ends for the client to resume, it notes from where that will be, so that
+// the next stream keeps within the client's receive limit. JSON has no such limit.
 func (g *gatewayClient) receive(message *pb.WatchResponse) error {
+	err := g.nextResponse(message)
+	switch {
+	case err == nil:
+		g.toldRevision = max(g.toldRevision, message.GetHeader().GetRevision())
+	case err == errResumeInClient && !g.isJSON():
+		g.caller.NoteInterruption(g.toldRevision)
+	}
+	return err
+}
+
+// nextResponse returns the session's next response. In place of a rejection that only the client can overcome, it ends the
+// stream.
+func (g *gatewayClient) nextResponse(message *pb.WatchResponse) error {
 	for {
 		r, err := g.stream.nextResponse()
 		if err != nil {
