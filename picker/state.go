@@ -138,6 +138,7 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 		checked: s.monitor.HasProber(), targeted: c.targeted,
 		snapshotOutdated: snapshotOutdated, discoveryOutdated: discoveryOutdated,
 	}
+	s.conns.AdmitCalls()
 	v.topology.Snapshot, v.topology.Nearest = v.reported, c.Nearest
 	isConnected := slices.ContainsFunc(statuses, func(status conns.Status) bool { return status.Ready })
 	if only, outdated := s.monitor.CheckOnlyEndpoint(healthRequested, isConnected); only != nil {

@@ -11,6 +11,7 @@
 //	slot.go           one slot, and when its connection is verified
 //	subconn.go        the subchannel of a slot
 //	identify.go       the call that asks which member answers on a connection
+//	guard.go          keeping calls off a new connection until then
 //	pin.go            reconnecting through a load balancer until the right member answers
 //	liveness.go       pinging a silent connection, and replacing a dead one
 //	topology.go       what the set tells the other packages

@@ -69,7 +69,7 @@ func (i *identification) run(ctx context.Context, conn grpc.ClientConnInterface,
 		}
 		attempt, cancel := context.WithTimeout(ctx, identifyTimeout)
 		defer cancel()
-		peer, err := membership.Identify(attempt, conn)
+		peer, err := membership.Identify(forAnyPeer(attempt), conn)
 		i.peer.Store(&peer)
 		onResult()
 		return err

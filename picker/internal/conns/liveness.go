@@ -167,7 +167,7 @@ func (set *Set) startPing(s *slot) {
 // ping makes a gRPC health check, which needs neither a quorum nor a token. Any response will do, even an error.
 func ping(ctx context.Context, ready balancer.Picker) {
 	callDirectly(ready, func(conn grpc.ClientConnInterface) {
-		_, _ = healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
+		_, _ = healthpb.NewHealthClient(conn).Check(forAnyPeer(ctx), &healthpb.HealthCheckRequest{})
 	})
 }
 

@@ -183,17 +183,13 @@ func (set *Set) openSubConn(s *slot) {
 	s.sub = set.connector.open(address, s.conn)
 }
 
-// reconnect gives a slot its next connection. One that has to be verified gets a new subchannel. A picker can name nothing
-// finer than that, and gRPC looks up the connection some time after the pick. So a call that has picked the old
-// subchannel could otherwise find the new connection there, which may lead to another cluster.
+// reconnect gives a slot its next connection, with a closed [guard] if that has to be verified.
 //
-// A given endpoint keeps its subchannel, as in the official client, because gRPC's ResetConnectBackoff is not safe while
-// subchannels come and go.
+// The slot keeps its subchannel, as in the official client, because gRPC's ResetConnectBackoff is not safe while subchannels
+// come and go.
 func (set *Set) reconnect(s *slot) {
 	if s.origin != originGiven {
-		s.sub.shutdown()
-		set.openSubConn(s)
-		return
+		s.sub.guard.Store(&guard{next: set.connector.creds.perRPC})
 	}
 	s.setState(connectingState)
 	s.sub.state.Store(&connectingState)

@@ -34,6 +34,8 @@ type subConn struct {
 	// owner is the record that is given each socket of this subchannel. It is nil once the subchannel belongs to no slot,
 	// and is only held open by a pinSearch.
 	owner atomic.Pointer[inflight.Conn]
+	// guard is that of the newest connection. The first connection needs none, because no call has picked the subchannel before.
+	guard atomic.Pointer[guard]
 }
 
 // subConnKey is the key of the address attribute that tells the handshake which *subConn a new socket belongs to.
@@ -42,7 +44,7 @@ type subConnKey struct{}
 // connector opens the subchannels of one policy.
 type connector struct {
 	channel  balancer.ClientConn
-	creds    credentials.Bundle
+	creds    hookedBundle
 	onChange func() // It is called after each change in the state of a subchannel.
 }
 
@@ -51,7 +53,7 @@ type connector struct {
 func newConnector(channel balancer.ClientConn, opts balancer.BuildOptions, onChange func()) connector {
 	hooked := hookedBundle{transport: opts.DialCreds}
 	if opts.CredsBundle != nil {
-		hooked = hookedBundle{opts.CredsBundle.TransportCredentials(), opts.CredsBundle.PerRPCCredentials()}
+		hooked = hookedBundle{transport: opts.CredsBundle.TransportCredentials(), perRPC: opts.CredsBundle.PerRPCCredentials()}
 	}
 	return connector{channel: channel, creds: hooked, onChange: onChange}
 }
@@ -67,7 +69,7 @@ func (c connector) open(address resolver.Address, owner *inflight.Conn) *subConn
 		c.onChange()
 	}}
 	//lint:ignore SA1019 The suggested attributes cannot wrap credentials that clientv3 has chosen.
-	opts.CredsBundle = c.creds
+	opts.CredsBundle = hookedBundle{transport: c.creds.transport, perRPC: c.creds.perRPC, of: s}
 	var err error
 	//lint:ignore SA1019 Only passing several addresses is deprecated.
 	if s.sub, err = c.channel.NewSubConn([]resolver.Address{address}, opts); err != nil {
@@ -119,13 +121,20 @@ func (p *readyPicker) Pick(balancer.PickInfo) (balancer.PickResult, error) {
 type hookedBundle struct {
 	transport credentials.TransportCredentials
 	perRPC    credentials.PerRPCCredentials
+	of        *subConn // The subchannel that has the bundle.
 }
 
 func (b hookedBundle) TransportCredentials() credentials.TransportCredentials {
 	return handshakeHook{b.transport}
 }
 
-func (b hookedBundle) PerRPCCredentials() credentials.PerRPCCredentials { return b.perRPC }
+// PerRPCCredentials is called by gRPC for each new connection.
+func (b hookedBundle) PerRPCCredentials() credentials.PerRPCCredentials {
+	if g := b.of.guard.Load(); g != nil {
+		return g
+	}
+	return b.perRPC
+}
 
 func (b hookedBundle) NewWithMode(string) (credentials.Bundle, error) { return b, nil }
 

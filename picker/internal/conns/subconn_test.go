@@ -47,17 +47,6 @@ func afterStates(o origin, states ...connectivity.State) []*recordingSubConn {
 	return channel.opened
 }
 
-// A call that has picked the first subchannel, and is then held up, must not find an unverified connection there.
-func TestVerifiedSubchannelGetsNoSecondConnection(t *testing.T) {
-	opened := afterStates(originDiscovered, connectivity.Ready, connectivity.Idle)
-	if first := opened[0]; first.attempts != 1 || !first.isClosed {
-		t.Errorf("the first subchannel has connected %d times and is closed: %v; want once and true", first.attempts, first.isClosed)
-	}
-	if len(opened) != 2 || opened[1].attempts != 1 {
-		t.Errorf("%d subchannels were opened, want a second one that connects", len(opened))
-	}
-}
-
 // A new subchannel would begin gRPC's backoff anew.
 func TestFailedAttemptIsRepeatedOnItsSubchannel(t *testing.T) {
 	opened := afterStates(originDiscovered, connectivity.TransientFailure, connectivity.Idle)
@@ -66,10 +55,12 @@ func TestFailedAttemptIsRepeatedOnItsSubchannel(t *testing.T) {
 	}
 }
 
-func TestGivenEndpointReconnectsOnItsSubchannel(t *testing.T) {
-	opened := afterStates(originGiven, connectivity.Ready, connectivity.Idle, connectivity.Connecting)
-	if len(opened) != 1 || opened[0].attempts != 2 {
-		t.Errorf("%d subchannels were opened and the first has connected %d times, want 1 and 2", len(opened), opened[0].attempts)
+func TestSlotReconnectsOnItsSubchannel(t *testing.T) {
+	for _, o := range []origin{originGiven, originFallback, originDiscovered} {
+		opened := afterStates(o, connectivity.Ready, connectivity.Idle, connectivity.Connecting)
+		if len(opened) != 1 || opened[0].attempts != 2 || opened[0].isClosed {
+			t.Errorf("origin %d: %d subchannels were opened and the first is %+v, want one that has connected twice", o, len(opened), *opened[0])
+		}
 	}
 }
 

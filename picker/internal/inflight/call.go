@@ -31,6 +31,9 @@ import (
 // ErrNoMember ends a stream that has [StreamInfo.FailWithoutMembers].
 var ErrNoMember = status.Error(codes.Unavailable, "quorumwise: the gateway is connected to no member of etcd")
 
+// ErrUnverified ends an attempt whose connection was replaced just after the pick. None of it has been sent.
+var ErrUnverified = status.Error(codes.Unavailable, "quorumwise: the member on a new connection has not been identified yet")
+
 // Call is one attempt of an RPC. It is also the attempt's context, which is how Pick finds it.
 // Its exported fields do not change once gRPC has it.
 type Call struct {

@@ -6,6 +6,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
@@ -62,14 +63,17 @@ func (f failure) mayBeAheadOfMember() bool {
 	return f.sent && f.Serializable && !f.AtNewest && errors.Is(f.err, rpctypes.ErrGRPCFutureRev)
 }
 
-// isLeftOutByClientv3 reports whether it is safe to resend a request that clientv3 would not resend. There are two cases:
+// isLeftOutByClientv3 reports whether it is safe to resend a request that clientv3 would not resend. There are three cases:
 //
+//   - Its connection has not let it out, see [inflight.ErrUnverified].
 //   - Raft has dropped the proposal of a write, a login or a compaction, which is then in no log.
 //   - A login or a read-only Txn has failed as unavailable ([rpc.IsTransient]). clientv3 treats both as writes.
 func (f failure) isLeftOutByClientv3() bool {
 	switch {
 	case !f.sent:
 		return false
+	case errors.Is(f.err, inflight.ErrUnverified):
+		return true
 	case rpctypes.ErrorDesc(f.err) == proposalDropped:
 		return f.Kind == rpc.Write || f.Kind == rpc.Login || f.method == pb.KV_Compact_FullMethodName
 	}

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
@@ -23,6 +24,7 @@ func TestWhatFollowsAFailure(t *testing.T) {
 		{"a write that the policy has ended", failure{Request: write, err: unavailable, sent: true, ended: true}, returnError, returnError},
 		{"a read that its caller has given up", failure{Request: read, err: unavailable, sent: true, ended: true, callerGaveUp: true}, returnError, returnError},
 		{"a dropped proposal", failure{Request: write, err: dropped, sent: true}, repeatAfterPause, repeatAfterPause},
+		{"a write that has met an unverified connection", failure{Request: write, err: inflight.ErrUnverified, sent: true}, repeatAfterPause, repeatAfterPause},
 		{"a write at a member that failed", failure{Request: write, err: unavailable, sent: true}, returnError, returnError},
 		{"a write that found no connection", failure{Request: write, err: unavailable}, returnError, repeatAfterPause},
 		{"a write that has waited for a quorum in vain", failure{Request: write, err: rpctypes.ErrGRPCTimeout}, returnError, returnError},

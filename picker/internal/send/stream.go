@@ -54,6 +54,9 @@ func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 		c.Stream.Replaces = config.Replaces.conn()
 	}
 	s, err := config.Open(c)
+	if errors.Is(err, inflight.ErrUnverified) {
+		s, err = config.Open(c) // The next pick avoids that connection.
+	}
 	if err != nil {
 		return nil, outcome(ctx, c, err)
 	}
