@@ -39,47 +39,6 @@ func etcd() (endpoint string, stop func()) {
 	}
 }
 
-// A write of unknown outcome can happen later, over newer data. One that compares the key's mod
-// revision changes nothing then. So it can be repeated, if every attempt compares, the first too.
-func ExampleOutcomeUnknown() {
-	endpoint, stop := etcd()
-	defer stop()
-	cli, err := client.New(clientv3.Config{Endpoints: []string{endpoint}})
-	if err != nil {
-		panic(err)
-	}
-	defer cli.Close()
-
-	// replace writes value over the revision that the caller has read, 0 for no such key yet.
-	replace := func(key, value string, revision int64) (done bool, err error) {
-		for {
-			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-			resp, err := cli.Txn(ctx).
-				If(clientv3.Compare(clientv3.ModRevision(key), "=", revision)).
-				Then(clientv3.OpPut(key, value)).
-				Else(clientv3.OpGet(key)).
-				Commit()
-			cancel()
-			if client.OutcomeUnknown(err) {
-				continue // an earlier attempt may have been done, or be done later
-			}
-			if err != nil || resp.Succeeded {
-				return err == nil, err
-			}
-			// Somebody was faster. That may have been an earlier attempt: then the value is ours.
-			now := resp.Responses[0].GetResponseRange().GetKvs()
-			return len(now) == 1 && string(now[0].GetValue()) == value, nil
-		}
-	}
-	fmt.Println(replace("color", "red", 0))
-	fmt.Println(replace("color", "red", 0))  // as if the first attempt had been done without an answer
-	fmt.Println(replace("color", "blue", 0)) // too late: the key has changed
-	// Output:
-	// true <nil>
-	// true <nil>
-	// false <nil>
-}
-
 // Warnings tells why a client is not protected. This cluster has only one member.
 func ExampleWarnings() {
 	endpoint, stop := etcd()

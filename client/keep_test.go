@@ -181,3 +181,23 @@ func TestDeadConnectionIsReplacedBeforeItIsClosed(t *testing.T) {
 		})
 	}
 }
+
+// clientv3 keeps its connections when its context ends, and a balancer does not learn of that context.
+func TestOnlyCloseEndsTheChecks(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		ctx, cancel := context.WithCancel(t.Context())
+		cli := n.connect(t, clientv3.Config{Context: ctx})
+		checksInAMinute := func() int {
+			time.Sleep(time.Second)
+			before := n.Members[0].Requests("Range")
+			time.Sleep(time.Minute)
+			return n.Members[0].Requests("Range") - before
+		}
+		if cancel(); checksInAMinute() == 0 {
+			t.Error("the end of the context has ended the checks, so docs/client.md is outdated")
+		}
+		if cli.Close(); checksInAMinute() > 0 {
+			t.Error("the checks go on after Close")
+		}
+	})
+}

@@ -1,0 +1,66 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/client"
+)
+
+// compareAndSwap writes the value if the key still has the mod revision rev, which is 0 for a new key.
+// It reports whether the key now has that value. After an error, the write may or may not be applied.
+func compareAndSwap(ctx context.Context, cli *clientv3.Client, key, value string, rev int64) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, 2*time.Second) {
+		attempt, cancelAttempt := context.WithTimeout(ctx, 5*time.Second)
+		resp, err := cli.Txn(attempt).
+			If(clientv3.Compare(clientv3.ModRevision(key), "=", rev)).
+			Then(clientv3.OpPut(key, value)).
+			Else(clientv3.OpGet(key)).
+			Commit()
+		cancelAttempt()
+		switch {
+		case err == nil && resp.Succeeded:
+			return true, nil
+		case err == nil: // The key has changed, possibly by an earlier attempt of this call.
+			current := resp.Responses[0].GetResponseRange().GetKvs()
+			return len(current) == 1 && string(current[0].Value) == value, nil
+		case !client.OutcomeUnknown(err), errors.Is(err, rpctypes.ErrNoSpace): // A retry would fail too.
+			return false, err
+		}
+		select {
+		case <-time.After(backoff):
+		case <-ctx.Done():
+			return false, err
+		case <-cli.Ctx().Done(): // The client was closed.
+			return false, err
+		}
+	}
+}
+
+// A write with an unknown outcome can still be applied later, over newer data. A compare-and-swap transaction changes
+// nothing if it comes late, so it is safe to retry. The first attempt has to compare too.
+func ExampleOutcomeUnknown() {
+	endpoint, stop := etcd()
+	defer stop()
+	cli, err := client.New(clientv3.Config{Endpoints: []string{endpoint}})
+	if err != nil {
+		panic(err)
+	}
+	defer cli.Close()
+
+	ctx := context.Background()
+	fmt.Println(compareAndSwap(ctx, cli, "color", "red", 0))
+	fmt.Println(compareAndSwap(ctx, cli, "color", "red", 0))  // This is like a retry after a lost response.
+	fmt.Println(compareAndSwap(ctx, cli, "color", "blue", 0)) // The key is no longer new.
+	// Output:
+	// true <nil>
+	// true <nil>
+	// false <nil>
+}
