@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/quorumwise/quorumwise/picker/internal/conns"
 	"github.com/quorumwise/quorumwise/picker/internal/login"
 	"github.com/quorumwise/quorumwise/picker/internal/report"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
@@ -48,13 +49,13 @@ func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
 // may be empty, is for checks only: forwarded calls carry just their own metadata. The interceptors then
 // do what clientv3 otherwise would. They repeat reads, wait for a connection, and reopen watch and
 // keepalive streams. They also keep the tokens that are in use alive at every member, and try another member if one
-// has forgotten a token.
+// has forgotten a token. A gRPC health check of the empty service name says SERVING if any member does.
 func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.DialOption {
 	options := c.bind(&binding{logger: logger, credentials: login.Credentials{User: user, Password: password}, isGateway: true})
 	forwarding := send.Options{MonotonicReads: true, RetryUnavailable: true, FailWithoutMembers: true, TryOtherMembers: true}
 	tokens := &tokenrefresh.Refresher{}
 	return append(options, grpc.WithDefaultCallOptions(forwarding, send.UnknownCaller{}),
-		grpc.WithChainUnaryInterceptor(tokens.Unary), grpc.WithChainStreamInterceptor(tokens.Stream))
+		grpc.WithChainUnaryInterceptor(conns.CheckServing, tokens.Unary), grpc.WithChainStreamInterceptor(tokens.Stream))
 }
 
 func (c *Config) bind(b *binding) []grpc.DialOption {
