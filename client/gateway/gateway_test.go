@@ -27,12 +27,19 @@ type story struct {
 }
 
 func play(t *testing.T, c Config, down string, tell func(*story)) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &story{T: t, Cluster: fakemember.New("10.0.0.1:2379", "10.0.0.2:2379", "10.0.0.3:2379"), lis: fakemember.Listen()}
-		defer s.Cluster.Close()
+	playPrepared(t, c, func(s *story) {
 		for _, name := range down {
 			s.Members[name-'a'].Down = true
 		}
+	}, tell)
+}
+
+// playPrepared lets prepare change the members before the gateway starts.
+func playPrepared(t *testing.T, c Config, prepare, tell func(*story)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &story{T: t, Cluster: fakemember.New("10.0.0.1:2379", "10.0.0.2:2379", "10.0.0.3:2379"), lis: fakemember.Listen()}
+		defer s.Cluster.Close()
+		prepare(s)
 		c.RetryDelay, c.Prefer, c.MaxConnections = time.Minute, cmp.Or(c.Prefer, First), cmp.Or(c.MaxConnections, 1000)
 		s.gateway = newGateway(c, s.lis)
 		s.dialer = s.Cluster.Dial

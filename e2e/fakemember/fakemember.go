@@ -178,7 +178,8 @@ func (c *Cluster) Puts() (all, lost int) {
 	return all, lost
 }
 
-// Requests counts those that came for a method, such as "Put". "token" counts the unary calls that carried one.
+// Requests counts those that came for a method, such as "Put". "token" counts the unary calls that carried one, and
+// "Put cancelled" those that ended during the delay of Away.
 func (m *Member) Requests(method string) int {
 	m.cluster.mu.Lock()
 	defer m.cluster.mu.Unlock()

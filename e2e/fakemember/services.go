@@ -28,6 +28,7 @@ func (m *Member) receive(ctx context.Context, req any, info *grpc.UnaryServerInf
 		select {
 		case <-time.After(away):
 		case <-ctx.Done():
+			m.count(method + " cancelled")
 			return nil, ctx.Err()
 		}
 	}

@@ -1,8 +1,8 @@
 // Package forward is a gRPC server that passes every call on to one channel. It has no failover rule:
 // those are the picker's, which is the channel's policy.
 //
-// It decodes only the requests that the picker classifies, logins, member lists, response headers, and the messages of
-// the streams that the picker moves (method.go). Everything else passes through as bytes.
+// It decodes only the requests that the picker classifies, logins, member lists, health checks, response headers, and
+// the messages of the streams that the picker moves (method.go). Everything else passes through as bytes.
 package forward
 
 import (
@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	_ "google.golang.org/grpc/encoding/gzip" // etcd accepts compressed calls too.
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
@@ -50,7 +51,9 @@ type Config struct {
 	// OnPlainMemberList is called when a client has been told the members' own URLs.
 	OnPlainMemberList func()
 
-	work *pending.Work // NewServer sets it.
+	// NewServer sets these.
+	work   *pending.Work
+	health *healthMonitor
 }
 
 // CallOptions returns the default call options that the channel needs.
@@ -81,6 +84,12 @@ func (c *Config) forward(s grpc.ServerStream, name string, m *method) error {
 		return c.forwardMemberList(ctx, s)
 	case name == pb.Auth_Authenticate_FullMethodName:
 		return c.forwardLogin(ctx, s, client.logins.Load())
+	case name == healthpb.Health_Check_FullMethodName:
+		return c.forwardHealthCheck(ctx, s)
+	case name == healthpb.Health_Watch_FullMethodName:
+		return c.forwardHealthWatch(ctx, s)
+	case name == healthpb.Health_List_FullMethodName:
+		return c.forwardHealthList(ctx, s)
 	case m.unary:
 		return c.forwardUnary(ctx, s, name, m.newRequest())
 	default:
