@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/manual"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -83,23 +84,68 @@ func TestForeignClientsLoseNothingBehindTheGateway(t *testing.T) {
 	}
 }
 
+// All writes in flight fail together with their leader. With npm's defaults, that opens the circuit breaker of the gateway's
+// address, and every call is refused for 5 s.
+func TestForeignClientsWithTheNpmRecipeOutlastTheLeader(t *testing.T) {
+	modules := foreignSetting(t, "QUORUMWISE_NODE_MODULES")
+	t.Parallel()
+	const addressInManual = "127.0.0.1:23790"
+	recipe := manual.CodeBlock(t, "programs.md", "const { Etcd3 } = require('etcd3');")
+	if !strings.Contains(recipe, addressInManual) {
+		t.Fatalf("the recipe lacks %s:\n%s", addressInManual, recipe)
+	}
+	writers, err := os.ReadFile("testdata/npm_writers.js")
+	must(t, err)
+	r := newForeignRun(t, cluster.Config{})
+	cmd := exec.Command("node", "-e", strings.ReplaceAll(recipe, addressInManual, r.gateway.address)+string(writers))
+	cmd.Env = append(cmd.Environ(), "NODE_PATH="+modules)
+	r.spawn(cmd)
+	eventually(t, setupTimeout, "the workload runs", func() bool { return len(r.reports("put")) >= 100 })
+
+	began := time.Now()
+	must(t, r.cluster.SetPeerFault(leaderOf(t, r.cluster), cluster.Fault{Drop: true}))
+	r.gateway.await("/health", " unhealthy", 1)
+	puts, gets := len(r.reports("put")), len(r.reports("get"))
+	eventually(t, setupTimeout, "the calls resume", func() bool { return len(r.reports("put")) >= puts+100 && len(r.reports("get")) >= gets+25 })
+
+	// Each of the four writers may lose the write that it had in flight.
+	for worker, allowed := range map[string]int{"put": 4, "get": 0} {
+		failed := slices.DeleteFunc(r.workload.Records(), func(record load.Record) bool { return record.Worker != worker || record.Err == "" })
+		t.Logf("%s: %d failures, longest silence %v", worker, len(failed), longestSilence(r.reports(worker), began, time.Now()).Round(time.Millisecond))
+		if len(failed) > allowed {
+			t.Errorf("want at most %d failures; the last is %q", allowed, failed[len(failed)-1].Err)
+		}
+	}
+}
+
 func startForeignRun(t *testing.T, cmd *exec.Cmd, cfg cluster.Config) *foreignRun {
-	c := start(t, cfg)
-	r := &foreignRun{T: t, cluster: c, workload: new(load.App), gateway: gatewayStart(t, c, c.Endpoints(), strings.Fields(*foreignGatewayFlags)...)}
-	r.gateway.awaitHealthy()
+	r := newForeignRun(t, cfg)
 	cmd.Args = append(cmd.Args, r.gateway.address)
-	cmd.Env = append(cmd.Environ(), "WRITER_LEASE_TTL="+strconv.Itoa(int(foreignLeaseTTL.Seconds())),
-		"no_grpc_proxy=127.0.0.1") // Both clients would send loopback traffic to a proxy.
-	cmd.Stdout = r.workload
-	_, err := cmd.StdinPipe() // The workload runs while this is open.
-	must(t, err)
-	r.workload.Process, err = cluster.Spawn(cmd, filepath.Join(t.TempDir(), "log"))
-	must(t, err)
-	t.Cleanup(r.workload.Process.Kill)
+	cmd.Env = append(cmd.Environ(), "WRITER_LEASE_TTL="+strconv.Itoa(int(foreignLeaseTTL.Seconds())))
+	r.spawn(cmd)
 	eventually(t, setupTimeout, "the workload runs", func() bool { return r.allReportedSince(time.Time{}) })
 	r.moveLeaderAwayFromStreams()
 	time.Sleep(time.Second) // Nobody is ejected just after an election.
 	return r
+}
+
+// newForeignRun starts the cluster and the gateway, but no workload yet.
+func newForeignRun(t *testing.T, cfg cluster.Config) *foreignRun {
+	c := start(t, cfg)
+	r := &foreignRun{T: t, cluster: c, workload: new(load.App), gateway: gatewayStart(t, c, c.Endpoints(), strings.Fields(*foreignGatewayFlags)...)}
+	r.gateway.awaitHealthy()
+	return r
+}
+
+// spawn runs the workload until the test ends.
+func (r *foreignRun) spawn(cmd *exec.Cmd) {
+	cmd.Env = append(cmd.Environ(), "no_grpc_proxy=127.0.0.1") // Both clients would send loopback traffic to a proxy.
+	cmd.Stdout = r.workload
+	_, err := cmd.StdinPipe() // The workload runs while this is open.
+	must(r, err)
+	r.workload.Process, err = cluster.Spawn(cmd, filepath.Join(r.TempDir(), "log"))
+	must(r, err)
+	r.Cleanup(r.workload.Process.Kill)
 }
 
 // reports returns the successful calls or the events of a worker, and ends the test if the workload has exited.

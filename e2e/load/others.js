@@ -26,7 +26,7 @@ function startReaders() {
   const connect = () => new Etcd3({
     hosts,
     defaultCallOptions: call => (call.isStream ? {} : { deadline: Date.now() + 5000 }),
-    faultHandling: process.env.BEHIND_RELAY ? { host: () => noop } : {}, // as the gateway's guide says
+    faultHandling: process.env.BEHIND_RELAY ? { host: () => noop } : {}, // as docs/programs.md says
   });
   for (let i = 0; i < 3; i++) {
     const etcd = connect();
