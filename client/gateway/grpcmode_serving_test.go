@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
@@ -285,6 +286,15 @@ func TestMissingHealthServiceStaysUnimplemented(t *testing.T) {
 		}
 		if status.Code(checkErr) != codes.Unimplemented || status.Code(watchErr) != codes.Unimplemented {
 			s.Errorf("Check ends with %v and Watch with %v, want Unimplemented", checkErr, watchErr)
+		}
+	})
+}
+
+func TestHealthStreamThatRequiresALeaderGoesToAMember(t *testing.T) {
+	playServing(t, three, func(s *servingStory) {
+		s.watch(clientv3.WithRequireLeader(s.Context()), "")(time.Second, serving)
+		if checks := s.Members[0].Requests("Check"); checks > 0 {
+			s.Errorf("the gateway has made %d checks to answer the stream itself", checks)
 		}
 	})
 }

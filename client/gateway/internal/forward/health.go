@@ -2,9 +2,12 @@ package forward
 
 import (
 	"context"
+	"slices"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -32,12 +35,18 @@ func (c *Config) forwardHealthCheck(ctx context.Context, s grpc.ServerStream) er
 // service, or a proxy in front of them may require the caller's headers.
 func (c *Config) forwardHealthWatch(ctx context.Context, s grpc.ServerStream) error {
 	peeked := peek(s)
-	if peeked.asksForWholeServer() {
+	if peeked.asksForWholeServer() && !requiresLeader(s) {
 		if err := c.health.watch(s); err != errChecksRefused {
 			return err
 		}
 	}
 	return c.forwardStream(ctx, peeked, healthpb.Health_Watch_FullMethodName, &rawStream)
+}
+
+// requiresLeader reports whether the caller wants its stream to end without a leader, which only a member does for it.
+// The streams that gRPC opens for healthCheckConfig have no such header.
+func requiresLeader(s grpc.ServerStream) bool {
+	return slices.Contains(metadata.ValueFromIncomingContext(s.Context(), rpctypes.MetadataRequireLeaderKey), rpctypes.MetadataHasLeader)
 }
 
 // forwardHealthList returns the list of one member, with the gateway's status for the empty name.
