@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
+	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/servershim/internal/etcdmetrics"
 )
@@ -48,7 +49,7 @@ func TestOnlyItsOwnMetricsIdentifyAMember(t *testing.T) {
 			t.Fatal(err)
 		}
 		r := &remote{conn: conn, Scraper: etcdmetrics.NewScraper(address, nil)}
-		if got, err := r.identify(t.Context()); err != nil || got.Learner != tt.learner {
+		if got, err := New(r, healthsvc.NewServer(), Options{}).readOwnMetrics(t.Context(), r); err != nil || got.Learner != tt.learner {
 			t.Errorf("%s metrics: got %+v, %v", name, got, err)
 		}
 	}

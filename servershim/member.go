@@ -32,8 +32,9 @@ type member struct {
 	draining bool              // the shim is about to stop
 	drained  bool              // by somebody who watches etcd.drain
 
-	identified bool // the member has answered, and its metrics were consulted before a check
-	firstIsOut bool // the first check has not ended, so the distance to the other members is unknown
+	identified  bool // the member has answered, and its metrics were consulted before a check
+	identifying bool // An attempt at that is in flight.
+	firstIsOut  bool // the first check has not ended, so the distance to the other members is unknown
 
 	recentTrips       [8]time.Duration // the latest measured round trips, newest first
 	learnerSince      time.Time        // when the first of the checks that a learner refused began
@@ -108,10 +109,20 @@ func (m *member) answered(asked time.Time, said membership.Report, err error) {
 	}
 }
 
+// beginIdentifying admits one attempt at a time, and reports whether the caller may make it. Further attempts would load
+// a member that is already slow, and the failure of one could undo what another has found out.
+func (m *member) beginIdentifying() bool {
+	if m.identified || m.identifying {
+		return false
+	}
+	m.identifying, m.firstIsOut = true, true
+	return true
+}
+
 // identify takes in what the member's own metrics say before its first quorum check. The reading is empty if there are none.
 // A learner is treated as if it had refused the check that was due then.
 func (m *member) identify(due time.Time, own etcdmetrics.Reading) {
-	m.identified = true
+	m.identified, m.identifying = true, false
 	if own.Learner {
 		m.metricsSayLearner = true
 		m.failed(due, membership.Report{Learner: true}, rpctypes.ErrGRPCNotSupportedForLearner)
@@ -184,6 +195,8 @@ func (m *member) reason() string {
 	switch {
 	case m.failure.HasCause():
 		return m.failure.String()
+	case m.identifying && m.isOverdue(m.read):
+		return "the member answers, and the first quorum check waits for its metrics"
 	case m.isOverdue(m.read): // it went on after checks had ended
 		return "the member answers, but does not reach a majority in time"
 	case m.checked.IsZero():

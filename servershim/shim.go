@@ -121,7 +121,7 @@ func (s *Shim) Run(ctx context.Context) {
 		})
 		if now.Sub(checked) > checkAfter-healthsvc.Beat/2 {
 			checked = now
-			calls.start(s.nextCheck(identified), now)
+			calls.start(s.nextCheck(ctx, identified), now)
 		}
 		if now.Sub(read) > readAfter-healthsvc.Beat/2 {
 			read = now
