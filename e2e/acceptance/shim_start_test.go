@@ -4,6 +4,8 @@ package acceptance
 
 import (
 	"math"
+	"regexp"
+	"strconv"
 	"testing"
 	"time"
 
@@ -11,15 +13,25 @@ import (
 	"github.com/quorumwise/quorumwise/healthsvc"
 )
 
-// failedRanges returns how many Range calls the member has failed.
-func failedRanges(t *testing.T, m *cluster.Member) float64 {
-	ctx := harnessContext(t, setupTimeout)
-	all, err := m.Metric(ctx, "grpc_server_handled_total", `grpc_method="Range"`)
+// failedRanges returns how many Range calls the member has failed. It reads the metrics only once, because the shim's
+// reads go on, and would falsify a difference between two readings.
+func failedRanges(t *testing.T, m *cluster.Member) (failed float64) {
+	page, err := m.Metrics(harnessContext(t, setupTimeout))
 	must(t, err)
-	passed, err := m.Metric(ctx, "grpc_server_handled_total", `grpc_method="Range"`, `grpc_code="OK"`)
-	must(t, err)
-	return all - passed
+	series := handledRanges.FindAllStringSubmatch(string(page), -1)
+	if len(series) == 0 {
+		t.Fatalf("the metrics of %s do not count Range calls", m.Name)
+	}
+	for _, s := range series {
+		count, err := strconv.ParseFloat(s[2], 64)
+		if must(t, err); s[1] != "OK" {
+			failed += count
+		}
+	}
+	return failed
 }
+
+var handledRanges = regexp.MustCompile(`(?m)^grpc_server_handled_total\{grpc_code="(\w+)",grpc_method="Range",.*\} (\S+)$`)
 
 func TestShimsStartQuietlyBesideDistantMembers(t *testing.T) {
 	t.Parallel()
