@@ -3,6 +3,7 @@ package twin
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
@@ -260,16 +262,18 @@ func (s *side) revision() int64 {
 }
 
 // watchers counts those of all members in this process, because they share etcd's metrics.
+//
+// It reads only this gauge, because gathering all metrics is slow. etcd does not export it, but the registry returns it to
+// whoever tries to register an equal one.
 func (s *side) watchers() float64 {
-	families, err := prometheus.DefaultGatherer.Gather()
-	s.must(err)
-	for _, family := range families {
-		if family.GetName() == "etcd_debugging_mvcc_watcher_total" {
-			return family.GetMetric()[0].GetGauge().GetValue()
-		}
+	err := prometheus.Register(prometheus.NewGauge(prometheus.GaugeOpts{Name: "etcd_debugging_mvcc_watcher_total", Help: "Total number of watchers."}))
+	registered, isKnown := errors.AsType[prometheus.AlreadyRegisteredError](err)
+	if !isKnown {
+		s.t.Fatalf("etcd has changed the metric for its watchers: %v", err)
 	}
-	s.t.Fatal("etcd no longer has a metric for its watchers")
-	return 0
+	var metric dto.Metric
+	s.must(registered.ExistingCollector.(prometheus.Gauge).Write(&metric))
+	return metric.GetGauge().GetValue()
 }
 
 // begin is the first step of every program.
