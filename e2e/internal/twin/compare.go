@@ -61,10 +61,12 @@ func (p pair) delay() time.Duration {
 }
 
 // hasEtcdFailed reports whether the direct call has failed for its transport or its timing, and ours has not. We need not
-// imitate that. A refusal of the caller is never such a failure, so the gateway grants no access that etcd denies.
+// imitate that. A refusal of the caller is never such a failure, so the gateway grants no access that etcd denies. Nor is
+// "no leader" or a timeout in an outage, where these are the right answers.
 func (p pair) hasEtcdFailed() bool {
 	d := p.direct
-	isForTransport := d.code == codes.Unavailable || d.code == codes.DeadlineExceeded || d.text == status.Convert(wire.ErrReceiveLimit).Message()
+	isUnanswered := d.code == codes.Unavailable || d.code == codes.DeadlineExceeded
+	isForTransport := isUnanswered && !d.isInOutage || d.text == status.Convert(wire.ErrReceiveLimit).Message()
 	return d.hangs || isForTransport && d.code != p.ours.code || p.hasEtcdWaitedWithAnotherToken()
 }
 

@@ -1,4 +1,4 @@
-// Package twin plays one generated program against two fresh, healthy clusters in virtual time: on a connection to one
+// Package twin plays one generated program against two fresh clusters in virtual time: on a connection to one
 // member, and through quorumwise. etcd is the oracle, so the comparison needs no list of right answers.
 //
 // A seed draws a deployment, the habits of a client (package wire) and a program. Both clusters start empty and get the
@@ -6,7 +6,10 @@
 // compares the library with clientv3, and takes only the [wire.Usage] of its habits, because grpc-go decides what is on
 // the wire.
 //
-// The deployment, the habits and the program each have a random stream of their own. So a new draw in one of them
+// In a third of the seeds, etcd has a short progress interval, and the program waits for its notifications. The clusters
+// are healthy, except that about a third of the programs end with an outage, in which no member has a leader.
+//
+// The deployment, the habits, the program and the outage each have their own random stream. So a new draw in one of them
 // leaves the streams of the others as they were, but shifts all later draws in its own.
 //
 // # What is compared
@@ -18,7 +21,7 @@
 // whole program may take half of that for each call. Large messages and replayed events get more time (compare.go).
 //
 // Where etcd itself fails a call with a broken connection or a timeout, we need not, and the comparison ends. We must
-// still not hang, or grant an access that etcd denies.
+// still not hang, or grant an access that etcd denies. In an outage, we must fail as etcd does.
 //
 // The simulation has only the built-in etcd. So the acceptance tests whose names begin with TestJSONParity and
 // TestLockRPCs compare fixed requests on older releases. They also cover malformed requests and the chunks of a JSON
@@ -29,6 +32,8 @@
 //	plan.go         what a seed draws
 //	steps.go        the steps of a program
 //	requests.go     the requests in those steps
+//	progress.go     the waits for periodic progress notifications
+//	outage.go       the calls and streams without a leader
 //	side.go         starts one cluster, and plays the program on it
 //	calls.go        the client's calls and logins
 //	watches.go      its watches and observers; followed.go reads their streams

@@ -32,9 +32,10 @@ type followedStream struct {
 	// The program's goroutine owns these.
 	watches          []int64 // The IDs of those that have been created and not cancelled.
 	isHalfClosed     bool
-	hasFutureWatch   bool // Some watch has begun at a revision that did not exist yet.
-	progressRequests int  // How many have been sent.
-	replays          bool // Events can wait for etcd's loop that serves the watches which are behind.
+	hasFutureWatch   bool    // Some watch has begun at a revision that did not exist yet.
+	progressRequests int     // How many have been sent.
+	expectsProgress  []int64 // The IDs of the watches that get periodic notifications within the time of a program.
+	replays          bool    // Events can wait for etcd's loop that serves the watches which are behind.
 
 	creations chan *pb.WatchResponse
 	ended     chan struct{} // It is closed when the reader has returned, after which its fields can be read.
@@ -49,6 +50,7 @@ type followedStream struct {
 	mu           sync.Mutex // Guards the fields below.
 	lastActivity time.Time
 	pauseEnd     time.Time
+	periodic     []delivery // The progress notifications, which are among the deliveries too.
 }
 
 // delivery is one response, other than that to a creation request.
@@ -60,6 +62,12 @@ type delivery struct {
 
 func (d delivery) isProgressReply() bool {
 	return d.watchID() == clientv3.InvalidWatchID && !d.isCancellation()
+}
+
+// isPeriodic reports whether it is the progress notification of one watch. A reply to a request is for the whole stream.
+func (d delivery) isPeriodic() bool {
+	r, isOfWatch := d.message.(*pb.WatchResponse)
+	return isOfWatch && len(r.GetEvents()) == 0 && !r.GetCreated() && !r.GetCanceled() && !d.isProgressReply()
 }
 
 // mergeRepeatedReplies takes deliveries that are sorted by their watch, and marks a progress reply instead of keeping its
@@ -123,7 +131,8 @@ func (f *followedStream) read(first proto.Message) {
 		if f.err = f.stream.RecvMsg(message); f.err != nil {
 			return
 		}
-		f.noteActivity()
+		d := delivery{message: message, at: time.Now()}
+		f.note(d)
 		switch r, _ := message.(*pb.WatchResponse); {
 		case r.GetCreated() && !isReopened:
 			f.onCreation(r)
@@ -132,7 +141,7 @@ func (f *followedStream) read(first proto.Message) {
 			r.Header = nil // Its revision depends on how soon the client has come back.
 			fallthrough
 		default:
-			f.deliveries = append(f.deliveries, delivery{message: message, at: time.Now()})
+			f.deliveries = append(f.deliveries, d)
 			if n := len(r.GetEvents()); f.reopens && n > 0 && !r.GetFragment() {
 				next := proto.CloneOf(first.(*pb.WatchRequest))
 				next.GetCreateRequest().StartRevision = r.Events[n-1].Kv.ModRevision + 1
@@ -143,10 +152,28 @@ func (f *followedStream) read(first proto.Message) {
 	}
 }
 
-func (f *followedStream) noteActivity() {
+// note does not count a periodic notification as activity, because those go on while the cluster is quiet.
+func (f *followedStream) note(d delivery) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.lastActivity = time.Now()
+	if d.isPeriodic() {
+		f.periodic = append(f.periodic, d)
+	} else {
+		f.lastActivity = d.at
+	}
+}
+
+// periodicSince returns the progress notifications by the ID of their watch.
+func (f *followedStream) periodicSince(t time.Time) map[int64][]delivery {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	byWatch := map[int64][]delivery{}
+	for _, d := range f.periodic {
+		if d.at.After(t) {
+			byWatch[d.watchID()] = append(byWatch[d.watchID()], d)
+		}
+	}
+	return byWatch
 }
 
 // onCreation passes the reply on. After the first, a slow reader makes its pause.

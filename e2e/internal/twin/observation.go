@@ -38,6 +38,8 @@ type observation struct {
 	size  int           // How many bytes had to be transferred in that time, at most.
 	hangs bool
 
+	isInOutage bool // The cluster has no leader, or loses it during the call.
+
 	// These say what the client has done, for the table of allowed differences.
 	followsRest      bool // It is the first call of the program, or the first after a minute.
 	lacksToken       bool // It is a call without a token to a cluster with passwords.
@@ -52,14 +54,15 @@ type observation struct {
 type subject string
 
 const (
-	page          subject = "page"
-	watchCreation subject = "creation of a watch"
-	liveEvent     subject = "event"
-	replayedEvent subject = "event of a watch that can be behind"
-	notification  subject = "response without events"
-	streamEnd     subject = "end of a stream"
-	lockQueue     subject = "left in the queue of the lock"
-	leftovers     subject = "left in the cluster"
+	page             subject = "page"
+	watchCreation    subject = "creation of a watch"
+	liveEvent        subject = "event"
+	replayedEvent    subject = "event of a watch that can be behind"
+	notification     subject = "response without events"
+	periodicProgress subject = "periodic progress notifications"
+	streamEnd        subject = "end of a stream"
+	lockQueue        subject = "left in the queue of the lock"
+	leftovers        subject = "left in the cluster"
 )
 
 // isCall reports whether the client has waited for a response of the API.

@@ -30,6 +30,8 @@ type deployment struct {
 	lag time.Duration // Of one follower, in each direction. The direct connection goes to another member.
 	// atLeader puts the direct connection at the leader, instead of a follower.
 	atLeader bool
+
+	progressInterval time.Duration // How often etcd notifies the quiet watches that have asked for it.
 }
 
 // entry is the part of quorumwise that is compared.
@@ -99,6 +101,9 @@ func drawPlan(seed uint64) plan {
 		p.habits.Usage.TokenHeader = "token"
 	}
 	p.steps = drawSteps(newDice(seed, 3), p)
+	if d := newDice(seed, 4); p.members > 1 && d.chance(0.4) {
+		p.steps = append(p.steps, drawOutage(d, p)...)
+	}
 	return p
 }
 
@@ -116,6 +121,7 @@ func drawDeployment(d dice) deployment {
 	if dep.members == 1 {
 		dep.lag, dep.atLeader = 0, true
 	}
+	dep.progressInterval = oneOf(d, defaultProgressInterval, defaultProgressInterval, shortProgressInterval)
 	return dep
 }
 
@@ -125,6 +131,7 @@ func (p plan) String() string {
 	if p.tokens != noPasswords {
 		fmt.Fprintf(&text, " as %s", p.user.name)
 	}
+	fmt.Fprintf(&text, "; progress every %v", p.progressInterval)
 	fmt.Fprintf(&text, "; RTT %v; a follower lags by %v; direct to the leader: %t\nHabits: %v\n", p.rtt, p.lag, p.atLeader, p.habits)
 	for i, s := range p.steps {
 		fmt.Fprintf(&text, "%3d  %.200s\n", i, s.name)

@@ -133,6 +133,8 @@ func (s *side) startCluster() {
 
 func (s *side) etcdFlags() []string {
 	flags := []string{"--grpc-keepalive-min-time=100ms", fmt.Sprint("--auth-token-ttl=", tokenTTL.Seconds())}
+	// etcd keeps this interval in a package variable, so without the flag a cluster would have that of the previous seed.
+	flags = append(flags, fmt.Sprint("--watch-progress-notify-interval=", s.progressInterval))
 	if s.tokens != jwt {
 		return flags
 	}
@@ -284,7 +286,7 @@ func (s *side) begin() {
 	}
 }
 
-// end is the last. The connections stay open, so a watcher that is left has been forgotten.
+// end is the last on the healthy cluster. The connections stay open, so a watcher that is left has been forgotten.
 func (s *side) end() {
 	s.endStreams()
 	time.Sleep(quietTime)

@@ -50,6 +50,9 @@ func drawSteps(d dice, p plan) []step {
 			steps = slices.Insert(steps, d.IntN(len(steps)), pause(long.length))
 		}
 	}
+	if p.progressInterval == shortProgressInterval {
+		steps = withProgressWaits(d, steps)
+	}
 	return slices.Concat([]step{{"log in, and grant the leases", (*side).begin}}, steps, []step{{"end all streams, and look at what is left", (*side).end}})
 }
 
@@ -160,11 +163,19 @@ func pipelinedWrites(d dice, p plan) step {
 func newWatches(d dice, _ plan) step {
 	var watches []watchPlan
 	for range oneOf(d, 1, 1, 1, 2, maxWatchesPerStep) {
-		watches = append(watches, watchPlan{
-			request: d.watchRequest(), hasStart: d.chance(0.4), start: oneOf[int64](d, 1, 1, 0, -3, -1000, 3),
-			readerPause: orZero(d, 0.1, 2*time.Second),
-		})
+		watches = append(watches, d.watchPlan())
 	}
+	return watchStep(watches)
+}
+
+func (d dice) watchPlan() watchPlan {
+	return watchPlan{
+		request: d.watchRequest(), hasStart: d.chance(0.4), start: oneOf[int64](d, 1, 1, 0, -3, -1000, 3),
+		readerPause: orZero(d, 0.1, 2*time.Second),
+	}
+}
+
+func watchStep(watches []watchPlan) step {
 	return step{fmt.Sprint("watch ", watches), func(s *side) { s.watch(watches) }}
 }
 

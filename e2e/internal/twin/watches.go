@@ -84,6 +84,9 @@ func (s *side) createWatches(plans []watchPlan) (failure string) {
 			failure = o.text
 		} else {
 			f.watches = append(f.watches, created.GetWatchId())
+			if w.request.GetProgressNotify() && s.progressInterval == shortProgressInterval {
+				f.expectsProgress = append(f.expectsProgress, created.GetWatchId())
+			}
 			f.replays, f.hasFutureWatch = f.replays || w.hasStart, f.hasFutureWatch || w.hasStart && w.start > 0
 		}
 		began = time.Now()
@@ -189,6 +192,11 @@ func (s *side) endStream(f *followedStream) {
 	}
 	for _, d := range deliveries {
 		r, _ := d.message.(*pb.WatchResponse)
+		if id := r.GetWatchId(); d.isPeriodic() && slices.Contains(f.expectsProgress, id) {
+			// Only [side.awaitProgress] can compare these. But none may come before an event of its revision.
+			complete[id] = max(complete[id], r.GetHeader().GetRevision())
+			continue
+		}
 		if len(r.GetEvents()) == 0 {
 			o := observation{subject: notification, text: textOf(d.message)}
 			if d.isTwice {
