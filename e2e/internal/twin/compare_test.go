@@ -26,6 +26,7 @@ func TestWhatCountsAsADifference(t *testing.T) {
 		return observation{subject: watchCreation, isSecondOfMany: isSecondOfMany, took: took}
 	}
 	failed := func(code codes.Code) observation { return observation{subject: pb.KV_Put_FullMethodName, code: code} }
+	noLeader := observation{subject: pb.KV_Put_FullMethodName, code: codes.Unavailable, isInOutage: true}
 	type transcript = []observation
 	for name, tt := range map[string]struct {
 		direct, ours transcript
@@ -44,6 +45,7 @@ func TestWhatCountsAsADifference(t *testing.T) {
 		"access that etcd denies":      {transcript{failed(codes.PermissionDenied)}, transcript{put(2, 0)}, "step 0 differs"},
 		"a failure of ours":            {transcript{put(2, 0)}, transcript{failed(codes.Unavailable)}, "step 0 differs"},
 		"a failure of etcd":            {transcript{failed(codes.Unavailable)}, transcript{put(2, 0)}, ""},
+		"a success without a leader":   {transcript{noLeader}, transcript{put(2, 0)}, "step 0 differs"},
 		"a hang after etcd has failed": {transcript{failed(codes.Unavailable)}, transcript{put(2, 0), {hangs: true}}, "hangs"},
 	} {
 		got := compare(plan{habits: wire.Habits{API: wire.GRPC}, steps: []step{{}}}, tt.direct, tt.ours).difference
