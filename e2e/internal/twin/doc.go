@@ -34,6 +34,7 @@
 //	requests.go     the requests in those steps
 //	progress.go     the waits for periodic progress notifications
 //	outage.go       the calls and streams without a leader
+//	invalid.go      the writes that are not compared without a leader
 //	side.go         starts one cluster, and plays the program on it
 //	calls.go        the client's calls and logins
 //	watches.go      its watches and observers; followed.go reads their streams

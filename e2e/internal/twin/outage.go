@@ -48,6 +48,9 @@ func drawOutage(d dice, p plan) []step {
 	steps := []step{{fmt.Sprint("lose the leader during ", open), func(s *side) { s.loseLeader(open) }}}
 	for range callsPerOutage {
 		c := outageCall{d.outageRequest(p.habits.API), d.chance(0.5)}
+		for c.mayBeInvalidWrite() {
+			c.request = d.outageRequest(p.habits.API)
+		}
 		steps = append(steps, step{fmt.Sprint("without a leader: ", c), func(s *side) { s.record(s.callInOutage(c, outageTimeout)...) }})
 	}
 	return steps
