@@ -40,9 +40,10 @@ func (m *member) serveClientPort(lis net.Listener) *clientPort {
 	e := &embed.Etcd{Server: m.server}
 	cfg := field[embed.Config](e, "cfg")
 	*cfg = *m.flags
+	// These run before etcd's chain of interceptors, so they also count the calls that it refuses, as a real member does.
 	cfg.GRPCAdditionalServerOptions = []grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(m.metrics.calls.UnaryServerInterceptor()),
-		grpc.ChainStreamInterceptor(m.metrics.calls.StreamServerInterceptor()),
+		grpc.UnaryInterceptor(m.metrics.calls.UnaryServerInterceptor()),
+		grpc.StreamInterceptor(m.metrics.calls.StreamServerInterceptor()),
 	}
 	// etcd would log the orderly end of each server as an error, and send it on a channel unless stopc is closed.
 	*field[*zap.Logger](cfg, "logger"), *field[*sync.RWMutex](cfg, "loggerMu") = zap.NewNop().WithOptions(panicsOnFatal), new(sync.RWMutex)
