@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/healthsvc"
+	"github.com/quorumwise/quorumwise/membership"
 )
 
 // failedRanges returns how many Range calls the member has failed. It reads the metrics only once, because the shim's
@@ -65,36 +66,42 @@ func TestShimsStartQuietlyBesideDistantMembers(t *testing.T) {
 	}
 }
 
-// A simulated learner does not count the calls that it refuses.
+// This needs virtual time. The shim waits only 2 s for its member's metrics, which an overloaded machine can exceed.
 func TestShimStartsBesideALearnerWithoutAFailedRange(t *testing.T) {
-	t.Parallel()
-	c := start(t, cluster.Config{Members: 1, Shims: 2})
-	ctx := harnessContext(t, 2*setupTimeout)
-	learner, err := c.Add(ctx, true)
-	must(t, err)
-	var counted float64
-	requireNoFailure := func(when string) {
-		shimAwait(t, c, learner, "it is a learner", func(s healthsvc.State) bool { return s.Learner && s.Read })
-		time.Sleep(2500 * time.Millisecond) // The shim reads the metrics every 2 s.
-		failed := failedRanges(t, learner)
-		if failed > counted {
-			t.Errorf("%s: %.0f Range calls have failed", when, failed-counted)
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Members: 1, Shims: 2})
+		ctx := harnessContext(t, 2*setupTimeout)
+		learner, err := c.Add(ctx, true)
+		must(t, err)
+		var counted float64
+		requireNoFailure := func(when string) {
+			shimAwait(t, c, learner, "it is a learner", func(s healthsvc.State) bool { return s.Learner && s.Read })
+			time.Sleep(2500 * time.Millisecond) // The shim reads the metrics every 2 s.
+			failed := failedRanges(t, learner)
+			if failed > counted {
+				t.Errorf("%s: %.0f Range calls have failed", when, failed-counted)
+			}
+			counted = failed
 		}
-		counted = failed
-	}
-	requireNoFailure("started together")
+		requireNoFailure("started together")
 
-	learner.Shim().Kill()
-	must(t, learner.StartShim())
-	requireNoFailure("after a restart of the shim")
+		learner.Shim().Kill()
+		must(t, learner.StartShim())
+		requireNoFailure("after a restart of the shim")
 
-	learner.Etcd().Kill()
-	time.Sleep(3 * time.Second)
-	must(t, learner.Start())
-	counted = 0
-	must(t, learner.Ready(ctx))
-	requireNoFailure("after a restart of etcd")
+		learner.Etcd().Kill()
+		time.Sleep(3 * time.Second)
+		must(t, learner.Start())
+		counted = 0
+		must(t, learner.Ready(ctx))
+		requireNoFailure("after a restart of etcd")
 
-	must(t, c.Promote(ctx, learner))
-	shimAwait(t, c, learner, "it serves after its promotion", shimServes)
+		// This shows that a refusal would have been counted.
+		if _, err := membership.CheckQuorum(ctx, learner.Client().ActiveConnection()); err == nil || failedRanges(t, learner) == counted {
+			t.Errorf("the learner has not counted a quorum check as failed; its error: %v", err)
+		}
+
+		must(t, c.Promote(ctx, learner))
+		shimAwait(t, c, learner, "it serves after its promotion", shimServes)
+	})
 }
