@@ -9,9 +9,11 @@ import (
 
 	"go.etcd.io/etcd/server/v3/embed"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/servershim"
 )
 
@@ -69,8 +71,10 @@ func (s *Shim) Start(e *embed.Etcd) error {
 }
 
 // Serve answers the health services on lis as well. It returns nil after Close.
+// If you give grpc.Creds, wrap the credentials with [endpoint.ServerCredentials].
 func (s *Shim) Serve(lis net.Listener, opts ...grpc.ServerOption) error {
-	server := grpc.NewServer(append([]grpc.ServerOption{grpc.MaxHeaderListSize(16 << 10)}, opts...)...)
+	defaults := []grpc.ServerOption{grpc.MaxHeaderListSize(16 << 10), grpc.Creds(endpoint.ServerCredentials(insecure.NewCredentials()))}
+	server := grpc.NewServer(append(defaults, opts...)...)
 	defer server.Stop()
 	healthpb.RegisterHealthServer(server, s.health)
 	defer context.AfterFunc(s.open, server.Stop)()

@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
 )
 
 // anyPings lets clients ping as often as they like. etcd's own limit is a setting that we cannot see, and its TLS port
@@ -37,8 +39,9 @@ func NewServer(c Config) *Server {
 		grpc.ForceServerCodecV2(newCodec()),
 		grpc.MaxRecvMsgSize(c.MaxRequestBytes),
 	}
-	s.overHTTP = grpc.NewServer(common...)
+	s.overHTTP = grpc.NewServer(append(common, grpc.StatsHandler(bodyPacer{}))...)
 	s.native = grpc.NewServer(append(common,
+		grpc.Creds(endpoint.ServerCredentials(insecure.NewCredentials())), // Package mux has taken any TLS off.
 		grpc.MaxHeaderListSize(MaxHeaderBytes),
 		grpc.MaxConcurrentStreams(MaxStreams),
 		grpc.KeepaliveEnforcementPolicy(anyPings),
@@ -53,7 +56,9 @@ func NewServer(c Config) *Server {
 func (s *Server) Serve(lis net.Listener) error { return s.native.Serve(lis) }
 
 // ServeHTTP forwards a gRPC call that an HTTP/2 server has received.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.overHTTP.ServeHTTP(w, r) }
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.overHTTP.ServeHTTP(w, withPacedBody(r, s.config.MaxRequestBytes))
+}
 
 // Work returns the count of what a stop has to wait for.
 func (s *Server) Work() *pending.Work { return s.config.work }
