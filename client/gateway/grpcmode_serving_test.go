@@ -197,10 +197,9 @@ func TestServingOutlastsAStallButNotAnOutage(t *testing.T) {
 		expect := s.watch(s.Context(), "")
 		expect(time.Second, serving)
 		freeze(true)
-		expect(5 * time.Second)
-		expect(4*time.Second, notServing)
+		expect(time.Minute)
 		freeze(false)
-		expect(time.Second, serving)
+		expect(time.Second)
 		for _, m := range s.Members {
 			m.Stop()
 		}

@@ -16,6 +16,9 @@ import (
 // These are the pauses between two checks. A late NOT_SERVING only lets calls wait, but a late SERVING makes them fail.
 const servingInterval, notServingInterval = time.Second, 100 * time.Millisecond
 
+// pollTimeout ends a check that no member answers, before the picker would fail it.
+const pollTimeout = 5 * time.Second
+
 var errChecksRefused = errors.New("the members refuse the gateway's own health checks")
 
 // healthMonitor answers all health streams of the empty service name from one series of checks, so that their number costs
@@ -101,10 +104,15 @@ func startHealthPoller(channel grpc.ClientConnInterface) *healthPoller {
 	return p
 }
 
-// poll makes one check, and returns the pause before the next. If no member can be reached, the status is NOT_SERVING.
+// poll makes one check, and returns the pause before the next. If no member is connected, the status is NOT_SERVING.
 // Ending the streams instead would make gRPC's clients back off for up to two minutes.
 func (p *healthPoller) poll(ctx context.Context, channel grpc.ClientConnInterface) time.Duration {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
 	response, err := checkServing(ctx, channel)
+	if ctx.Err() != nil {
+		return 0 // In a stall the status stays, so that the client's calls wait as they would at a member.
+	}
 	current, pause := healthpb.HealthCheckResponse_NOT_SERVING, notServingInterval
 	if response.GetStatus() == healthpb.HealthCheckResponse_SERVING {
 		current, pause = healthpb.HealthCheckResponse_SERVING, servingInterval
