@@ -13,10 +13,13 @@ import (
 )
 
 // compareAndSwap writes the value if the key still has the mod revision rev, which is 0 for a new key.
-// It reports whether the key now has that value. After an error, the write may or may not be applied.
+// A retry recognizes an earlier attempt by the value, so make that unique to this writer.
+// False means that another writer has changed the key, though after a retry possibly over our value.
+// After an error, the write may or may not be applied.
 func compareAndSwap(ctx context.Context, cli *clientv3.Client, key, value string, rev int64) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
+	isRetry := false
 	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, 2*time.Second) {
 		attempt, cancelAttempt := context.WithTimeout(ctx, 5*time.Second)
 		resp, err := cli.Txn(attempt).
@@ -30,12 +33,13 @@ func compareAndSwap(ctx context.Context, cli *clientv3.Client, key, value string
 			return true, nil
 		case err == nil: // The key has changed, possibly by an earlier attempt of this call.
 			current := resp.Responses[0].GetResponseRange().GetKvs()
-			return len(current) == 1 && string(current[0].Value) == value, nil
+			return isRetry && len(current) == 1 && string(current[0].Value) == value, nil
 		case !client.OutcomeUnknown(err), errors.Is(err, rpctypes.ErrNoSpace): // A retry would fail too.
 			return false, err
 		}
 		select {
 		case <-time.After(backoff):
+			isRetry = true
 		case <-ctx.Done():
 			return false, err
 		case <-cli.Ctx().Done(): // The client was closed.
@@ -56,11 +60,9 @@ func ExampleOutcomeUnknown() {
 	defer cli.Close()
 
 	ctx := context.Background()
-	fmt.Println(compareAndSwap(ctx, cli, "color", "red", 0))
-	fmt.Println(compareAndSwap(ctx, cli, "color", "red", 0))  // This is like a retry after a lost response.
-	fmt.Println(compareAndSwap(ctx, cli, "color", "blue", 0)) // The key is no longer new.
+	fmt.Println(compareAndSwap(ctx, cli, "owner", "worker-1", 0))
+	fmt.Println(compareAndSwap(ctx, cli, "owner", "worker-2", 0)) // The key is no longer new.
 	// Output:
-	// true <nil>
 	// true <nil>
 	// false <nil>
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
@@ -17,18 +18,20 @@ import (
 
 // These tests cover the retry that users copy from the example and the manual.
 
-// failingTxns fails the given number of transactions, and lets the rest succeed.
+// failingTxns fails the given number of transactions, and answers the rest.
 type failingTxns struct {
 	pb.KVClient
 	err                error
 	failures, attempts int
+	found              string // Unless it is empty, the comparison fails and the key has this value.
 }
 
 func (f *failingTxns) Txn(context.Context, *pb.TxnRequest, ...grpc.CallOption) (*pb.TxnResponse, error) {
 	if f.attempts++; f.attempts <= f.failures {
 		return nil, f.err
 	}
-	return &pb.TxnResponse{Succeeded: true}, nil
+	read := &pb.ResponseOp_ResponseRange{ResponseRange: &pb.RangeResponse{Kvs: []*mvccpb.KeyValue{{Value: []byte(f.found)}}}}
+	return &pb.TxnResponse{Succeeded: f.found == "", Responses: []*pb.ResponseOp{{Response: read}}}, nil
 }
 
 func TestExampleRetriesWithBackoffUntilItsDeadline(t *testing.T) {
@@ -54,6 +57,25 @@ func TestExampleRetriesWithBackoffUntilItsDeadline(t *testing.T) {
 			}
 			if took := time.Since(began); tt.txns.attempts != tt.attempts || took != tt.takes {
 				t.Errorf("%s: %d attempts in %v, want %d in %v", name, tt.txns.attempts, took, tt.attempts, tt.takes)
+			}
+		})
+	}
+}
+
+func TestExampleClaimsOnlyItsOwnWrite(t *testing.T) {
+	for name, tt := range map[string]struct {
+		txns failingTxns
+		want bool
+	}{
+		"another writer has written the same value":  {failingTxns{found: "value"}, false},
+		"the response to the first attempt was lost": {failingTxns{err: rpctypes.ErrGRPCTimeout, failures: 1, found: "value"}, true},
+		"another writer has overtaken the retry":     {failingTxns{err: rpctypes.ErrGRPCTimeout, failures: 1, found: "other"}, false},
+	} {
+		inNetwork(t, func(t *testing.T, n *network) {
+			cli := n.connect(t, clientv3.Config{})
+			cli.KV = clientv3.NewKVFromKVClient(&tt.txns, cli)
+			if swapped, err := compareAndSwap(t.Context(), cli, "key", "value", 0); swapped != tt.want || err != nil {
+				t.Errorf("%s: got %t and %v, want %t", name, swapped, err, tt.want)
 			}
 		})
 	}
