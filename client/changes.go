@@ -13,16 +13,20 @@ const changeInterval = 100 * time.Millisecond
 
 // Status is what a client knows about its cluster at one moment.
 type Status struct {
-	Members  []Member  // See [Health].
-	Leader   uint64    // The leader's member ID, or zero while no leader is known to have a quorum.
-	Warnings []Warning // See [Warnings].
+	// Members has the state of each member, as [Health] returns it.
+	Members []Member
+	// Leader is the member ID of the leader. It is zero while no leader is known to have a quorum.
+	Leader uint64
+	// Warnings has all current warnings, as [Warnings] returns them, and not only the new ones.
+	Warnings []Warning
 }
 
-// Changes sends the client's status at once, and then within about 100 ms of each change in the members, their states,
-// the leader or the warnings. The channel is closed when ctx ends or the client is closed.
+// Changes returns a channel that delivers the client's current status, and then a new one within about 100 ms of each
+// change in the members, their states, the leader or the causes of the warnings. The channel is closed when ctx ends or
+// the client is closed.
 //
-// A receiver may be as slow as it likes. It blocks nothing, and gets the latest status instead of those that it has
-// missed. Changes keeps all members checked twice a second.
+// A slow receiver does not block the client. It skips the statuses that it has missed, and gets the latest one.
+// While the channel is open, the client checks every member that has no shim twice a second.
 func Changes(ctx context.Context, cli *clientv3.Client) <-chan Status {
 	changes := make(chan Status)
 	go func() {

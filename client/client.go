@@ -10,10 +10,14 @@ import (
 	"github.com/quorumwise/quorumwise/picker"
 )
 
-// New returns the official client with quorum-aware failover. Its Close also ends the checks of members.
+// New creates a client as clientv3.New does, and adds quorum-aware failover to it. Call Close on the client when you
+// are done: nothing else stops its quorum checks, not even the end of cfg.Context.
 //
-// The settings and dial options in cfg keep their effect. HTTP/2 keepalive is on unless
-// cfg.DialKeepAliveTime is negative. A default service config is ignored, as clientv3.New ignores it.
+// A nil error does not show that the cluster is reachable or has a quorum. Call [Ready] to find that out.
+//
+// The settings and dial options in cfg keep their effect, with two things to note. If cfg.DialKeepAliveTime is zero,
+// New turns HTTP/2 keepalive on, with a ping after 10 s and a default timeout of 2 minutes; a negative value keeps it
+// off. A grpc.WithDefaultServiceConfig is ignored, as it is by clientv3.New.
 func New(cfg clientv3.Config, opts ...Option) (*clientv3.Client, error) {
 	cfg = withDefaultKeepAlive(cfg)
 	options, policy := dialOptions(append([]Option{withCredentials(cfg)}, opts...))
@@ -29,12 +33,17 @@ func New(cfg clientv3.Config, opts ...Option) (*clientv3.Client, error) {
 	return cli, nil
 }
 
-// DialOptions are for code that calls clientv3.New itself: append them to clientv3.Config.DialOptions.
-// They bring a load-balancing policy, interceptors and a faster reconnection backoff.
+// DialOptions returns gRPC dial options that add failover to a client which other code creates, such as a framework.
+// They consist of a load-balancing policy, interceptors and a shorter reconnection backoff. Put them last:
 //
-// A grpc.WithDefaultServiceConfig after them replaces the policy, which [Warnings] reports. A
-// grpc.WithContextDialer works before or after them; while HTTPS_PROXY is set, it must come after them.
-// They do not enable HTTP/2 keepalive, which would override Config.DialKeepAliveTime.
+//	cfg.DialOptions = append(cfg.DialOptions, client.DialOptions()...)
+//
+// A grpc.WithDefaultServiceConfig after them turns failover off, with the warning [CausePolicyReplaced]. Only a
+// grpc.WithContextDialer has to come after them, and only if HTTPS_PROXY is set.
+//
+// Prefer [New] where you can, because dial options cannot see the rest of the clientv3.Config. With them, the quorum
+// checks begin at the first call and cannot use Config.Token, and HTTP/2 keepalive stays off unless you set
+// Config.DialKeepAliveTime.
 func DialOptions(opts ...Option) []grpc.DialOption {
 	options, policy := dialOptions(opts)
 	return slices.Concat(options, policy)

@@ -12,10 +12,11 @@ import (
 	"github.com/quorumwise/quorumwise/client"
 )
 
-// compareAndSwap writes the value if the key still has the mod revision rev, which is 0 for a new key.
-// A retry recognizes an earlier attempt by the value, so make that unique to this writer.
-// False means that another writer has changed the key, though after a retry possibly over our value.
-// After an error, the write may or may not be applied.
+// compareAndSwap writes the value if the key still has the mod revision rev, which is 0 for a missing key.
+// A retry recognizes an earlier attempt by its value, so the value must be unique to this write.
+//
+// It returns false if another writer has changed the key. After a retry, that writer may have overwritten our value.
+// If it returns an error, the write may have been applied, or may still be.
 func compareAndSwap(ctx context.Context, cli *clientv3.Client, key, value string, rev int64) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -48,8 +49,8 @@ func compareAndSwap(ctx context.Context, cli *clientv3.Client, key, value string
 	}
 }
 
-// A write with an unknown outcome can still be applied later, over newer data. A compare-and-swap transaction changes
-// nothing if it comes late, so it is safe to retry. The first attempt has to compare too.
+// A write with an unknown outcome can still be applied later, over newer data. A compare-and-swap transaction cannot
+// overwrite a newer value, so it is safe to retry. The first attempt has to compare too.
 func ExampleOutcomeUnknown() {
 	endpoint, stop := etcd()
 	defer stop()

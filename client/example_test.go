@@ -16,7 +16,7 @@ import (
 	"github.com/quorumwise/quorumwise/client"
 )
 
-// etcd starts a member of its own for an example. Yours runs already.
+// etcd starts a cluster of one member for an example. A real program uses the endpoints of its own cluster instead.
 func etcd() (endpoint string, stop func()) {
 	dir, err := os.MkdirTemp("", "example")
 	if err != nil {
@@ -39,7 +39,33 @@ func etcd() (endpoint string, stop func()) {
 	}
 }
 
-// Warnings tells why a client is not protected. This cluster has only one member.
+// New replaces clientv3.New, and the client that it returns is used as before.
+func ExampleNew() {
+	endpoint, stop := etcd()
+	defer stop()
+
+	// List every member of your cluster, so that the client has one to fail over to.
+	cli, err := client.New(clientv3.Config{Endpoints: []string{endpoint}})
+	if err != nil {
+		panic(err)
+	}
+	defer cli.Close()
+
+	// A call waits during an election, so give it a deadline.
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	if _, err := cli.Put(ctx, "greeting", "hello"); err != nil {
+		panic(err)
+	}
+	resp, err := cli.Get(ctx, "greeting")
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println(string(resp.Kvs[0].Value))
+	// Output: hello
+}
+
+// A program can tell warnings apart by their cause. This one accepts a cluster of one member, and reports anything else.
 func ExampleWarnings() {
 	endpoint, stop := etcd()
 	defer stop()
@@ -53,9 +79,14 @@ func ExampleWarnings() {
 		time.Sleep(10 * time.Millisecond)
 	}
 	for _, w := range client.Warnings(cli) {
-		fmt.Printf("%s: %s\n", w.Cause, w.Remedy)
+		switch w.Cause {
+		case client.CauseSingleMember:
+			fmt.Println("a development cluster has no failover")
+		default:
+			fmt.Printf("%s: %s; %s\n", w.Cause, w.Detail, w.Remedy)
+		}
 	}
-	// Output: single_member: run three or five members
+	// Output: a development cluster has no failover
 }
 
 // Health tells which members are avoided, and why. Suspect, unhealthy and excluded ones get no new

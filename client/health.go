@@ -12,37 +12,42 @@ import (
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-// Member is what a client knows about one member: its [State], since when and why, and whether it leads.
+// Member is what a client knows about one etcd member. Most programs need only these of the fields of [prober.Member]:
+//
+//   - Endpoint is the member's address.
+//   - State is its [State], and Since is the time at which it entered that state.
+//   - Reason is a string that says why the member is not healthy.
+//   - Leads is true if the member is the leader.
 type Member = prober.Member
 
-// State says whether a member gets calls.
+// State is the client's view of a member's health. It prints as a lowercase word, such as "healthy".
 type State = prober.State
 
-// The states of a [Member]. Suspect, unhealthy and excluded members get no new calls while another one is usable.
+// These are the states of a [Member]. New calls go to healthy and unknown members, and to the others only as a last resort.
 const (
-	Healthy   = prober.Healthy   // It has passed its latest quorum check.
-	Suspect   = prober.Suspect   // It has missed a check that another member passed.
-	Unhealthy = prober.Unhealthy // It has missed several, and its reads and streams have moved.
-	Excluded  = prober.Excluded  // It is a learner, drains, is corrupt, was removed or belongs to another cluster.
-	Unknown   = prober.Unknown   // It cannot be compared: it is new or the only one, or no member has had a quorum for seconds.
+	// Healthy means that the member has passed its latest quorum check.
+	Healthy = prober.Healthy
+	// Suspect means that the member has missed a check that another member passed. This is common under load, and
+	// needs no action.
+	Suspect = prober.Suspect
+	// Unhealthy means that the member is ejected, because it has missed its checks for the stall tolerance or the
+	// client cannot connect to it. Its reads, watches and lease renewals move to another member.
+	Unhealthy = prober.Unhealthy
+	// Excluded means that the member should not be used even if it responds. It is a learner, is being drained for
+	// maintenance, has a CORRUPT alarm, was removed from the cluster, or belongs to another cluster.
+	Excluded = prober.Excluded
+	// Unknown means that the client cannot compare the member with others. The member is new or is the only endpoint,
+	// no member has had a quorum for several seconds, or the endpoints lead to several clusters.
+	Unknown = prober.Unknown
 )
 
-// Warning says why failover or leader routing cannot work, and what to do about it.
-type Warning = prober.Warning
-
-// Health returns what the client knows about its endpoints, sorted by address. An endpoint that
-// several members share is replaced by those members. It is empty for a client that is closed, or was made
-// without [New] or [DialOptions].
+// Health returns the state of each member that the client knows, sorted by address. If several members share an
+// endpoint, such as a load balancer, the result lists those members in its place. The result is empty if the client is
+// closed, or was created without [New] or [DialOptions].
 //
-// It makes no call through the client. The answer is current: it has the members checked unless
-// that has just happened or shims speak for them, and waits for the result. That usually takes a
-// round trip, and at most 750 ms.
+// Unless the client has recent results from its own checks or from shims, Health checks the members first. So it can
+// block, usually for one round trip and at most for 750 ms. The client's interceptors do not see those checks.
 func Health(cli *clientv3.Client) []Member { return slices.Clone(snapshot(cli.Ctx(), cli).Members) }
-
-// Warnings returns the reasons why the client is not fully protected, at most one per cause. They
-// are found in the background, so a new client may have none yet. Like [Health], it can wait briefly,
-// and is empty for a client that is closed or was made without this package.
-func Warnings(cli *clientv3.Client) []Warning { return slices.Clone(snapshot(cli.Ctx(), cli).Warnings) }
 
 // noPolicy is the snapshot of a client that is closed, or was made without this package.
 var noPolicy = &prober.Snapshot{}
@@ -63,9 +68,10 @@ func snapshot(ctx context.Context, cli *clientv3.Client) *prober.Snapshot {
 	return noPolicy
 }
 
-// Metrics are to be registered once, for all clients of the process:
+// Metrics returns the Prometheus collectors for the members' states, the failovers and the warnings. They cover all
+// clients of the process, so register them once:
 //
 //	prometheus.MustRegister(client.Metrics()...)
 //
-// A scrape has the members checked, as a call of [Health] does.
+// A scrape checks the members first, as [Health] does.
 func Metrics() []prometheus.Collector { return picker.Metrics() }

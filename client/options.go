@@ -16,7 +16,7 @@ import (
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
-// Option is a setting that most programs do not need.
+// Option configures [New] or [DialOptions]. Most programs need no option.
 type Option func(*settings)
 
 type settings struct {
@@ -26,8 +26,10 @@ type settings struct {
 	dial   func(context.Context, string) (net.Conn, error)
 }
 
-// WithShims sets the addresses of shims, by endpoint or by the client URL of a discovered member.
-// The default is port 2378 on the member's host.
+// WithShims tells the client where the shims listen. A shim is an optional process that checks one member for all
+// clients. Each key of addresses is an endpoint, or the client URL of a discovered member, and its value is the
+// host:port of that member's shim. By default the client looks for a shim on port 2378 of each member's host, except
+// behind a load balancer.
 func WithShims(addresses map[string]string) Option {
 	return func(s *settings) {
 		s.Shims = make(map[string]string)
@@ -37,26 +39,33 @@ func WithShims(addresses map[string]string) Option {
 	}
 }
 
-// WithNearest is for members in several regions: watches and serializable reads go to those that are at most 5 ms
-// farther than the nearest. The default spreads them over all members.
+// WithNearest sends watches and serializable reads only to the members whose round-trip time is within 5 ms of the
+// lowest. Use it if the members are in several regions. By default those calls are spread over all members.
 func WithNearest() Option { return func(s *settings) { s.Nearest = true } }
 
-// WithDiscovery uses every member of the cluster, even if the endpoints name only some, and follows
-// members that are added, removed or replaced. It allows connections to the client URLs that members
-// advertise and to the shims there, past any load balancer. By default the client connects only to its
-// endpoints, and to the addresses that their names resolve to.
+// WithDiscovery makes the client use every member of the cluster, even if the endpoints name only some, and follow
+// changes of the membership. The client may then connect to the client URLs that the members advertise, and to the
+// shims on those hosts, which bypasses any load balancer. Use it only if those URLs lead to the same cluster from the
+// client's host.
+//
+// By default the client discovers only members that share one of its endpoints, as behind a DNS name or a load
+// balancer, and it does not connect to advertised URLs.
 func WithDiscovery() Option { return func(s *settings) { s.Discovery = discovery.Always } }
 
-// WithoutDiscovery connects only to the given endpoints, and treats each as one member.
+// WithoutDiscovery makes the client treat each endpoint as one member, even if it is a DNS name or a load balancer
+// with several members behind it.
 func WithoutDiscovery() Option { return func(s *settings) { s.Discovery = discovery.Off } }
 
-// WithLogger sets the logger for member states, discovered members and warnings. The default is
-// [slog.Default]. Clients share their checks only if they have the same logger.
+// WithLogger sets the logger for changes of a member's state, discovered members and warnings. The default is
+// [slog.Default]; clientv3.Config.Logger gets only clientv3's own messages.
+//
+// Clients of one process with the same endpoints, credentials and options share their quorum checks. To keep that
+// saving, give them all the same *slog.Logger.
 func WithLogger(logger *slog.Logger) Option { return func(s *settings) { s.logger = logger } }
 
-// WithStallTolerance sets how long a member may stall, while another one works, before the client
-// fails over. Zero is the default of 400 ms, values below 200 ms act as 200 ms, and a negative value
-// makes the creation of the client fail.
+// WithStallTolerance sets how long a member may miss its quorum checks, while another member passes them, before the
+// client ejects it. Raise it if members often stall briefly and you would rather wait for them. Zero selects the default
+// of 400 ms, and other values below 200 ms act as 200 ms. With a negative value, creating the client fails.
 func WithStallTolerance(tolerance time.Duration) Option {
 	return func(s *settings) { s.StallTolerance = tolerance }
 }
@@ -97,8 +106,10 @@ func usesSystemRoots(cfg clientv3.Config) bool {
 	return err == nil && first.UsesTLS(false)
 }
 
-// WithDialer replaces the dialer of all connections. The default connects directly or through HTTPS_PROXY.
-// While a call of dial has not returned, another one starts every two seconds.
+// WithDialer sets the function that opens all connections, including those for quorum checks. The default connects
+// directly, and falls back to HTTPS_PROXY if that is set.
+//
+// The function must be safe for concurrent use: while an attempt hangs, the client starts another every two seconds.
 func WithDialer(dial func(ctx context.Context, address string) (net.Conn, error)) Option {
 	return func(s *settings) { s.dial = dial }
 }

@@ -17,17 +17,32 @@ var neverDone = []codes.Code{
 	codes.FailedPrecondition, codes.PermissionDenied, codes.Unauthenticated,
 }
 
-// OutcomeUnknown reports whether a write that failed with err may have happened, or may still
-// happen. It is false only where it certainly did not and will not: etcd refused it, or it was never
-// sent.
+// OutcomeUnknown reports whether a Put, Delete or Txn that failed with err may have been applied, or may still be.
+// It is true for a timeout, a cancelled context, a broken connection, a lost leader, and any error that it does not
+// recognize. It is false if err is nil, if etcd has rejected the write, or if the write was never sent.
 //
-// A write of unknown outcome can still be done until the cluster has a new leader or, where it went
-// through a follower, until that one is back: seconds or minutes later, over newer data. To read the
-// key first does not help. Write what matters by a Txn that compares the key's mod revision, from
-// the first attempt on: it can be repeated, and changes nothing if it comes late. See the example.
+// A write with an unknown outcome can be applied minutes later, over newer data, if a partitioned follower has
+// forwarded it. So it is not safe to repeat a plain Put, even if you read the key first. Make the write idempotent
+// instead, as a compare-and-swap transaction on the ModRevision at which you read the key, which is 0 for a missing key:
 //
-// clientv3 itself repeats Grant and Revoke: "lease already exists" or "not found" can tell of an
-// earlier attempt of the same call.
+//	resp, err := cli.Txn(ctx).
+//		If(clientv3.Compare(clientv3.ModRevision(key), "=", rev)).
+//		Then(clientv3.OpPut(key, value)).
+//		Else(clientv3.OpGet(key)).
+//		Commit()
+//
+// Use that transaction from the first attempt on. While OutcomeUnknown(err) is true, repeat it with the same rev, with
+// backoff and a deadline for each attempt. At most one attempt can succeed, unless rev is 0 and the key is deleted again.
+//
+// If the comparison fails in a retry, an earlier attempt may have succeeded. The Else branch shows that if your value
+// is unique to this write. If it shows another value, yours was either never applied or has been overwritten.
+//
+// Stop retrying when your own deadline ends, when the client is closed, and at rpctypes.ErrNoSpace. OutcomeUnknown is
+// true in those cases too, in the last because etcd applies the write that exceeds its quota. The example, in
+// example_retry_test.go, has the whole loop.
+//
+// The result describes one attempt only. clientv3 itself retries Grant and Revoke, so their errors "lease already
+// exists" and "requested lease not found" can mean that an earlier attempt has succeeded.
 func OutcomeUnknown(err error) bool {
 	if err == nil {
 		return false
@@ -36,14 +51,27 @@ func OutcomeUnknown(err error) bool {
 	if errors.As(err, &refusal) || errors.As(rpctypes.Error(err), &refusal) {
 		return mayFollowApply(refusal)
 	}
-	text := err.Error()
-	if status.Code(err) == codes.Unknown && strings.HasSuffix(text, "raft proposal dropped") {
-		return false
-	}
-	// Where no connection was made, nothing was sent.
-	refused := strings.HasPrefix(strings.TrimPrefix(status.Convert(err).Message(), "last "), "connection error: ")
-	return !errors.Is(err, clientv3.ErrNoAvailableEndpoints) && (status.Code(err) != codes.Unavailable || !refused ||
-		!strings.Contains(text, "transport: Error while dialing") && !strings.Contains(text, "transport: authentication handshake failed"))
+	return !wasDroppedByRaft(err) && !wasNeverSent(err)
+}
+
+// wasDroppedByRaft reports whether raft has refused to propose the write, as it does during a leadership transfer.
+func wasDroppedByRaft(err error) bool {
+	return status.Code(err) == codes.Unknown && strings.HasSuffix(err.Error(), "raft proposal dropped")
+}
+
+// wasNeverSent reports whether the write failed because there was no connection to send it on.
+func wasNeverSent(err error) bool {
+	return errors.Is(err, clientv3.ErrNoAvailableEndpoints) || failedToConnect(err)
+}
+
+// failedToConnect recognizes gRPC's errors for a failed dial or TLS handshake. It looks at how the message begins,
+// because the error of a connection that broke later can quote such a failure.
+func failedToConnect(err error) bool {
+	message := strings.TrimPrefix(status.Convert(err).Message(), "last ")
+	isConnectionError := status.Code(err) == codes.Unavailable && strings.HasPrefix(message, "connection error: ")
+	dialFailed := strings.Contains(err.Error(), "transport: Error while dialing")
+	handshakeFailed := strings.Contains(err.Error(), "transport: authentication handshake failed")
+	return isConnectionError && (dialFailed || handshakeFailed)
 }
 
 // mayFollowApply reports whether etcd can return an error for a write that it has applied, or will apply.

@@ -31,11 +31,12 @@ func isClosed(cli *clientv3.Client) bool {
 }
 
 // Ready returns nil if the client reaches a member that has a quorum, and otherwise an error that says why not.
-// It is meant for readiness probes, and does not test credentials. The answer is as current as that of [Health].
+// Use it at start-up or in a readiness probe. It can fail during an election, and it does not test the client's
+// credentials or permissions.
 //
-// While a member passes its checks, Ready makes no call. Otherwise, as with a single endpoint, one linearizable read
-// decides, for which the user needs no permission. That read takes at most 2 s, after a wait of up to 750 ms for the
-// checks. If ctx ends first, the error wraps ctx.Err().
+// Ready first consults the quorum checks, which can block for up to 750 ms as in [Health]. If no member passes them, or
+// there is only one endpoint, it makes one linearizable read with a timeout of 2 s. If ctx ends first, the error wraps
+// ctx.Err().
 func Ready(ctx context.Context, cli *clientv3.Client) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("quorumwise: cannot tell whether etcd has a quorum: %w", err)
