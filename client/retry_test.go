@@ -102,7 +102,7 @@ func TestManualShowsTheTestedRetry(t *testing.T) {
 		return strings.ReplaceAll(string(text), "\r\n", "\n")
 	}
 	tested := regexp.MustCompile(`(?s)// compareAndSwap .*?\n}\n`).FindString(read("example_retry_test.go"))
-	if !strings.Contains(read("../docs/guarantees.md"), "```go\n"+tested+"```") {
-		t.Errorf("docs/guarantees.md lacks a code block with:\n%s", tested)
+	if !strings.Contains(read("../docs/calls.md"), "```go\n"+tested+"```") {
+		t.Errorf("docs/calls.md lacks a code block with:\n%s", tested)
 	}
 }

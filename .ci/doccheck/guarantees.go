@@ -17,6 +17,7 @@ type section struct{ page, heading string }
 var (
 	guaranteeList = section{"docs/guarantees.md", "Guarantees"}
 	checkTable    = section{"docs/dev/testing.md", "Checks of the guarantees"}
+	otherTable    = section{"docs/dev/testing.md", "Checks of other behaviour"}
 
 	// A guarantee is known by the bold words with which it begins, without their final punctuation.
 	boldWords = regexp.MustCompile(`^\*\*([^*]*[^*.,])[.,]?\*\*`)
@@ -39,55 +40,78 @@ func (c check) String() string {
 	return c.name + " ./" + c.dir
 }
 
-// citedChecks returns what the table of checks cites. It fails unless each guarantee has a row that cites something,
-// each such row has a guarantee, and each cited test exists. An unknown scenario is found when it is played.
+// citations has the names of the tests and scenarios that are cited for each guarantee or other statement.
+type citations map[string][]string
+
+// citedChecks returns what the two tables of checks cite. It fails unless the first table matches the guarantees and
+// each cited test exists. An unknown scenario is found when it is played.
 func citedChecks(files fs.FS) ([]check, error) {
 	guarantees, guaranteesErr := readGuarantees(files)
-	rows, rowsErr := readCitations(files)
+	rows, rowsErr := readTable(files, checkTable)
+	otherRows, otherErr := readTable(files, otherTable)
 	tests, testsErr := findTests(files)
-	if err := errors.Join(guaranteesErr, rowsErr, testsErr); err != nil {
+	if err := errors.Join(guaranteesErr, rowsErr, otherErr, testsErr); err != nil {
 		return nil, err
 	}
+	problems := mismatches(guarantees, rows)
 	var cited []check
-	var problems []error
-	for _, guarantee := range guarantees {
-		if rows[guarantee] == nil {
-			problems = append(problems, fmt.Errorf("%s cites no test or scenario for the guarantee %q", checkTable.page, guarantee))
+	for _, name := range slices.Concat(rows.names(), otherRows.names()) {
+		c := check{name, tests[name]}
+		if strings.HasPrefix(name, "Test") && c.dir == "" {
+			problems = append(problems, fmt.Errorf("%s cites %s, which does not exist", checkTable.page, name))
 		}
-	}
-	for _, row := range slices.Sorted(maps.Keys(rows)) {
-		if !slices.Contains(guarantees, row) {
-			problems = append(problems, fmt.Errorf("%s has a row for %q, which %s lacks", checkTable.page, row, guaranteeList.page))
-		}
-		for _, name := range rows[row] {
-			c := check{name, tests[name]}
-			if strings.HasPrefix(name, "Test") && c.dir == "" {
-				problems = append(problems, fmt.Errorf("%s cites %s, which does not exist", checkTable.page, name))
-			}
-			if !slices.Contains(cited, c) {
-				cited = append(cited, c)
-			}
+		if !slices.Contains(cited, c) {
+			cited = append(cited, c)
 		}
 	}
 	return cited, errors.Join(problems...)
 }
 
-// readGuarantees returns the bold words of each guarantee, or its whole line if it has none.
-func readGuarantees(files fs.FS) ([]string, error) {
+// names returns all cited names, in the alphabetical order of their statements.
+func (c citations) names() (all []string) {
+	for _, statement := range slices.Sorted(maps.Keys(c)) {
+		all = append(all, c[statement]...)
+	}
+	return all
+}
+
+// mismatches requires a row for each guarantee, with the check that the guarantee names, and a guarantee for each row.
+func mismatches(guarantees, rows citations) (problems []error) {
+	for _, guarantee := range slices.Sorted(maps.Keys(guarantees)) {
+		isInRow := func(name string) bool { return slices.Contains(rows[guarantee], name) }
+		switch {
+		case rows[guarantee] == nil:
+			problems = append(problems, fmt.Errorf("%s cites no test or scenario for the guarantee %q", checkTable.page, guarantee))
+		case !slices.ContainsFunc(guarantees[guarantee], isInRow):
+			problems = append(problems, fmt.Errorf("the guarantee %q names no check of its row in %s", guarantee, checkTable.page))
+		}
+	}
+	for _, row := range slices.Sorted(maps.Keys(rows)) {
+		if _, exists := guarantees[row]; !exists {
+			problems = append(problems, fmt.Errorf("%s has a row for %q, which %s lacks", checkTable.page, row, guaranteeList.page))
+		}
+	}
+	return problems
+}
+
+// readGuarantees returns what each guarantee cites, by its bold words, or by its whole first line if it has none.
+func readGuarantees(files fs.FS) (citations, error) {
 	lines, err := guaranteeList.lines(files)
 	if err != nil {
 		return nil, err
 	}
-	var guarantees []string
+	guarantees := make(citations)
+	var current string
 	for _, line := range lines {
-		item, isItem := strings.CutPrefix(line, "- ")
-		if !isItem {
-			continue
+		if item, isItem := strings.CutPrefix(line, "- "); isItem {
+			current = item
+			if bold := boldWords.FindStringSubmatch(item); bold != nil {
+				current = bold[1]
+			}
 		}
-		if bold := boldWords.FindStringSubmatch(item); bold != nil {
-			item = bold[1]
+		if current != "" {
+			guarantees[current] = append(guarantees[current], namesIn(line)...)
 		}
-		guarantees = append(guarantees, item)
 	}
 	if len(guarantees) == 0 {
 		return nil, fmt.Errorf("%s has no list under the heading %s", guaranteeList.page, guaranteeList.heading)
@@ -95,18 +119,26 @@ func readGuarantees(files fs.FS) ([]string, error) {
 	return guarantees, nil
 }
 
-// readCitations returns the names that each row of the table cites, by the row's first cell.
-func readCitations(files fs.FS) (map[string][]string, error) {
-	lines, err := checkTable.lines(files)
-	rows := make(map[string][]string)
+// namesIn returns the names of the tests and scenarios that a text cites.
+func namesIn(text string) (names []string) {
+	for _, match := range citation.FindAllStringSubmatch(text, -1) {
+		names = append(names, match[1])
+	}
+	return names
+}
+
+// readTable returns what each row of a table cites, by the row's first cell. It leaves out rows that cite nothing.
+func readTable(files fs.FS, table section) (citations, error) {
+	lines, err := table.lines(files)
+	rows := make(citations)
 	for _, line := range lines {
 		cells, isRow := strings.CutPrefix(line, "| ")
 		if !isRow {
 			continue
 		}
-		guarantee, checks, _ := strings.Cut(cells, " | ")
-		for _, match := range citation.FindAllStringSubmatch(checks, -1) {
-			rows[guarantee] = append(rows[guarantee], match[1])
+		statement, checks, _ := strings.Cut(cells, " | ")
+		for _, name := range namesIn(checks) {
+			rows[statement] = append(rows[statement], name)
 		}
 	}
 	return rows, err

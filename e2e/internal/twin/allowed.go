@@ -41,31 +41,31 @@ const (
 var allowedDifferences = []allowedDifference{
 	{
 		name: "the lock RPCs take more round trips",
-		page: "guarantees.md", line: "A call can take up to three more round trips",
+		page: "calls.md", line: "A call can take up to three more round trips",
 		applies: func(p pair) bool { return p.isLockRPC() && p.isLateByAtMost(2) },
 	},
 	{
 		name: "a lock RPC has the code of a token error",
-		page: "guarantees.md", line: "A timeout or a token error has the same code as for a `Put`.",
+		page: "calls.md", line: "A timeout or a token error has the same code as for a `Put`.",
 		applies: func(p pair) bool {
 			return p.isLockRPC() && p.direct.text == p.ours.text && isAboutToken(p.ours.text) && p.isInTime(p.members+1)
 		},
 	},
 	{
 		name: "a repeated Lock or Campaign writes its key again", effect: notAtAll,
-		page: "guarantees.md", line: "A repeated call writes the key again",
+		page: "calls.md", line: "A repeated call writes the key again",
 		applies: func(p pair) bool { return p.ours.isRepetition && p.direct.code == p.ours.code },
 	},
 	{
 		name: "an abandoned Lock or Campaign leaves the queue", effect: notAtAll,
-		page: "guarantees.md", line: "With passwords, etcd leaves the key of an abandoned call",
+		page: "calls.md", line: "With passwords, etcd leaves the key of an abandoned call",
 		applies: func(p pair) bool {
 			return p.ours.subject == lockQueue && p.tokens != noPasswords && p.ours.text == emptyQueue
 		},
 	},
 	{
 		name: "an unknown token is tried at each member",
-		page: "guarantees.md", line: "The rejection can take a round trip per member.",
+		page: "limits.md", line: "The rejection can take a round trip per member.",
 		applies: func(p pair) bool {
 			p.ours.took -= time.Duration(p.members) * hop // A watch stream pauses between its attempts.
 			return isAboutToken(p.ours.text) && p.isLateByAtMost(p.members)
@@ -73,7 +73,7 @@ var allowedDifferences = []allowedDifference{
 	},
 	{
 		name: "those attempts exceed a short deadline", effect: notAtAll,
-		page: "guarantees.md", line: "A call with a shorter deadline times out instead.",
+		page: "limits.md", line: "A call with a shorter deadline times out instead.",
 		applies: func(p pair) bool {
 			isShort := p.ours.took <= time.Duration(p.members+1)*p.roundTrip()
 			return isAboutToken(p.direct.text) && p.ours.code == codes.DeadlineExceeded && isShort
@@ -81,7 +81,7 @@ var allowedDifferences = []allowedDifference{
 	},
 	{
 		name: "the library ends a raw watch stream whose token is rejected", effect: notAtAll,
-		page: "guarantees.md", line: "They also fail as unavailable if a new watch is rejected for its token.",
+		page: "limits.md", line: "They also fail as unavailable if a new watch is rejected for its token.",
 		applies: func(p pair) bool {
 			isOfWatch := p.ours.subject == watchCreation || p.ours.subject == streamEnd
 			return p.entry == viaLibrary && isOfWatch && p.ours.code == codes.Unavailable && isAboutToken(p.ours.text)
@@ -89,7 +89,7 @@ var allowedDifferences = []allowedDifference{
 	},
 	{
 		name: "a new stream of the library meets a member that lacks its login", effect: notAtAll,
-		page: "guarantees.md", line: "If a watch follows its login at once, a lagging member can reject the token. So can a lease renewal.",
+		page: "limits.md", line: "this affects a watch or lease renewal that is opened directly after the login.",
 		applies: func(p pair) bool {
 			return p.entry == viaLibrary && p.isAbout(pb.Lease_LeaseKeepAlive_FullMethodName) && isAboutToken(p.ours.text)
 		},

@@ -21,7 +21,7 @@ import (
 // exception is a documented case in which a loss does not count against our client.
 type exception struct {
 	name Name
-	// manual is how its table row or list item begins in docs/guarantees.md.
+	// manual is how its entry begins in docs/limits.md or, for a common case, in docs/guarantees.md.
 	manual  string
 	applies func(trial, loss.Loss) bool
 	// It also applies to the official client, whose loss would otherwise excuse all of ours. The totals compare the two.
@@ -36,32 +36,32 @@ type Name string
 
 // exceptions are all that there are. The first that applies to a loss names it.
 var exceptions = []exception{
-	{name: "the leader is lost", manual: "The leader is lost", applies: trial.wasAtLostLeader},
-	{name: "etcd drops a write in a leader transfer", manual: "When the leader hands over", applies: trial.wasDroppedInTransfer, eitherClient: true},
-	{name: "the leader stalls beyond a lease's TTL", manual: "If the leader freezes or defragments", applies: trial.wasRevokedByStalledLeader, evenIfRepeated: true},
-	{name: "the TCP relay reconnects", manual: "You use the gateway's TCP relay", applies: trial.followsRelayReconnect},
+	{name: "the leader is lost", manual: "A write can fail when the leader is lost", applies: trial.wasAtLostLeader},
+	{name: "etcd drops a write in a leader transfer", manual: "The leader hands over", applies: trial.wasDroppedInTransfer, eitherClient: true},
+	{name: "the leader stalls beyond a lease's TTL", manual: "The leader freezes or defragments", applies: trial.wasRevokedByStalledLeader, evenIfRepeated: true},
+	{name: "the TCP relay reconnects", manual: "The gateway's TCP relay", applies: trial.followsRelayReconnect},
 	{name: "a connection is reset for an abandoned write", manual: "A write is abandoned during a network outage", applies: trial.followsReset},
 	{name: "the RTT has jumped", manual: "The RTT or the cluster's latency has just jumped", applies: trial.metRTTJump},
-	{name: "a distant member restarts", manual: "Any member crashes", applies: trial.waitedForDistantRestart},
+	{name: "a distant member restarts", manual: "A member crashes", applies: trial.waitedForDistantRestart},
 	{name: "only a slow leader is left", manual: "The leader's disk is slow", applies: trial.waitedAtLoneSlowLeader},
 
 	{name: "the deadline has no room for a login", manual: "The leader has restarted and forgotten your token", applies: trial.hadNoTimeToLogIn},
-	{name: "a member does not know a new token yet", manual: "If a watch follows its login at once", applies: trial.isLoginRace, eitherClient: true},
-	{name: "a password is set between a login and its call", manual: "Setting a password ends", applies: trial.isOvertakenByPasswordReset, eitherClient: true},
-	{name: "a change of roles costs a login", manual: "A change of users or roles", applies: trial.loggedInAfterRoleChange, eitherClient: true},
-	{name: "clientv3 logs in for a watch during an election", manual: "If clientv3 logs in to resume its watches", applies: trial.isLoginInElection, eitherClient: true},
+	{name: "a member does not know a new token yet", manual: "A member has not yet applied a login", applies: trial.isLoginRace, eitherClient: true},
+	{name: "a password is set between a login and its call", manual: "A password was set", applies: trial.isOvertakenByPasswordReset, eitherClient: true},
+	{name: "a change of roles costs a login", manual: "Users or roles have changed", applies: trial.loggedInAfterRoleChange, eitherClient: true},
+	{name: "clientv3 logs in for a watch during an election", manual: "clientv3 logs in to resume its watches", applies: trial.isLoginInElection, eitherClient: true},
 
 	{name: "a read's deadline ends just after an election", manual: "A read's deadline ends", applies: trial.hadNoTimeAfterElection},
 	{name: "the gateway restarts", manual: "The gateway restarts", applies: trial.followsGatewayRestart, evenIfRepeated: true},
 	{name: "the gateway waits for a member", manual: "No reachable member has a quorum", applies: trial.waitedForAnyMember},
 	{name: "the gateway looks for a member that knows the token", manual: "The leader has restarted and forgotten your token", applies: trial.waitedForTokenSearch},
-	{name: "the gateway tries an invalid token at each member", manual: "A client's token has expired", applies: trial.waitedForEachRefusal, evenIfRepeated: true},
+	{name: "the gateway tries an invalid token at each member", manual: "A client of the gateway sends an invalid token", applies: trial.waitedForEachRefusal, evenIfRepeated: true},
 	{name: "a NAT forgets the gateway's connections", manual: "A NAT or firewall forgets the gateway's connections", applies: trial.wouldHaveDialedAgain, evenIfRepeated: true},
 	{name: "the gateway hands a stream over", manual: "The gateway ends a watch stream", applies: trial.isFinalProgress},
 	{name: "the gateway reopens a stream for a refused watch", manual: "A watch of clientv3 has lost its permission", applies: trial.waitedForReopenedStream},
-	{name: "a client of the gateway cannot log in again", manual: "The client is not clientv3, or did not log in", applies: trial.isWatchWithoutLogin},
-	{name: "clientv3 waits for a mutex with an old token", manual: "If clientv3 adds a watch to a stream", applies: trial.isLockOnStaleStream, eitherClient: true},
-	{name: "clientv3 hides an error from a slow reader", manual: "If a watch of clientv3 ends while its reader is slow", applies: trial.isSilentEndBehindGateway, eitherClient: true},
+	{name: "a client of the gateway cannot log in again", manual: "The token of another client of the gateway has expired", applies: trial.isWatchWithoutLogin},
+	{name: "clientv3 waits for a mutex with an old token", manual: "clientv3 adds a watch to a stream", applies: trial.isLockOnStaleStream, eitherClient: true},
+	{name: "clientv3 hides an error from a slow reader", manual: "A watch of clientv3 ends while its reader is slow", applies: trial.isSilentEndBehindGateway, eitherClient: true},
 
 	{name: "the scenario declares it", manual: "A scenario can declare", applies: trial.isDeclared, evenIfRepeated: true},
 }

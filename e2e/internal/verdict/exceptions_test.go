@@ -258,20 +258,20 @@ func TestTheOfficialClientsWaitForARefusedMutexStillExcusesOurs(t *testing.T) {
 }
 
 func TestEachExceptionHasItsPlaceInTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/guarantees.md")
-	if err != nil {
-		t.Fatal(err)
+	read := func(name string) string {
+		page, err := os.ReadFile("../../../docs/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(page)
 	}
-	headings := []string{"What your application must handle", "Exceptions", "Limits of etcd"}
-	var sections string
-	for _, heading := range headings {
-		_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
-		section, _, _ = strings.Cut(section, "\n## ")
-		sections += section
-	}
+	const heading = "What your application must handle"
+	_, common, _ := strings.Cut(read("guarantees.md"), "\n## "+heading+"\n")
+	common, _, _ = strings.Cut(common, "\n## ")
+	entries := common + read("limits.md")
 	for _, e := range exceptions {
-		if e.manual == "" || !regexp.MustCompile(`\n([|-] )?`+regexp.QuoteMeta(e.manual)).MatchString(sections) {
-			t.Errorf("%s: no line under the headings %q begins with %q", e.name, headings, e.manual)
+		if e.manual == "" || !regexp.MustCompile(`\n(- \*\*)?`+regexp.QuoteMeta(e.manual)).MatchString(entries) {
+			t.Errorf("%s: no entry of docs/limits.md, or under %q in docs/guarantees.md, begins with %q", e.name, heading, e.manual)
 		}
 	}
 }

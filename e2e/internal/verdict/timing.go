@@ -100,7 +100,7 @@ func (t trial) checkConnections() []string {
 	return []string{fmt.Sprintf("%d working connections were given up, %d by the official client, although no failover was needed", ours, official)}
 }
 
-// deadConnectionWait is how long reads and watches may wait on a connection that has died silently, by docs/guarantees.md.
+// deadConnectionWait is how long reads and watches may wait on a connection that has died silently, by docs/limits.md.
 const deadConnectionWait = 15 * time.Second
 
 // checkDeadConnections needs a limit of its own, because the official client never recovers and so excuses
