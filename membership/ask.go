@@ -12,13 +12,15 @@ import (
 // probeKey is what the reads here ask for. Whether it exists does not matter.
 var probeKey = []byte{0}
 
-// CheckQuorum completes one linearizable read through the member at conn, which passes only after
-// consensus and so shows that the member reaches a majority. A refusal for lack of permission comes
-// after consensus too and passes, so no credentials are needed; it tells no ids.
+// CheckQuorum tests whether the member at conn can reach a quorum. It makes one linearizable read, whose ReadIndex
+// needs the leader and a majority. On success, the report has Cluster, Member, Term, Revision and Quorum set.
 //
-// It returns Cluster, Member, Term, Revision and Quorum, and of a learner, which refuses, Learner with the
-// error. A member that knows no leader refuses at once, one that is cut off may be silent for
-// seconds: give ctx a deadline. [Explain] tells what an error means.
+// No credentials are needed. etcd checks permissions after the ReadIndex, so a denied read counts as a success too. The
+// report then has only Quorum set.
+//
+// Give ctx a deadline: a member without a leader fails at once, but a partitioned member may not answer for seconds. A
+// learner rejects the read, and the error then comes with a report that has Learner set. [Explain] describes an error
+// for an operator.
 func CheckQuorum(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
 	ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
 	header, err := read(ctx, conn, false)
@@ -30,8 +32,9 @@ func CheckQuorum(ctx context.Context, conn grpc.ClientConnInterface) (Report, er
 	return r, nil
 }
 
-// CheckRead completes one read that the member answers by itself, a learner too. It returns Cluster,
-// Member, Term and Revision.
+// CheckRead tests whether the member at conn answers a serializable read, which needs no quorum and also works on a
+// learner. The report has Cluster, Member, Term and Revision set. If etcd denies the read for lack of permission, the
+// report is empty and the error is nil.
 func CheckRead(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
 	header, err := read(ctx, conn, true)
 	return identity(header), err
@@ -47,8 +50,9 @@ func read(ctx context.Context, conn grpc.ClientConnInterface, serializable bool)
 	return resp.GetHeader(), err
 }
 
-// Status asks the member for all that it says of itself, also who leads. It waits for no other
-// member, and so is no sign of a quorum. Where authentication is enabled ctx needs a token.
+// Status calls etcd's Status RPC on the member at conn, and sets all fields of the report except Quorum, Draining and
+// Reason. The member answers from its local state, so success does not show that it has a quorum. If etcd requires
+// authentication, wrap conn with [Login.Conn].
 func Status(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
 	resp, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
 	if err != nil {

@@ -31,12 +31,14 @@ var causes = []struct{ text, means string }{
 	{"failed to unmarshal", notEtcd},
 }
 
-// What [Explain] says where the cause is not told. Of a refused client certificate Broken is what is left
-// when the TLS alert gets lost.
+// [Explain] returns these texts for errors that do not show their cause.
 const (
+	// NoAnswer describes a call that timed out or was cancelled.
 	NoAnswer = "no answer in time"
-	Broken   = "the connection breaks: if the server wants a client certificate, give one that it accepts"
-	notEtcd  = "what answers there is not etcd: give the address of its client URL"
+	// Broken describes a connection reset or a broken pipe. A rejected client certificate looks like this if the
+	// server's TLS alert is lost.
+	Broken  = "the connection breaks: if the server wants a client certificate, give one that it accepts"
+	notEtcd = "what answers there is not etcd: give the address of its client URL"
 )
 
 // unanswered and broken are what stands in the errors of those two kinds.
@@ -57,7 +59,8 @@ const (
 	connectionBroke
 )
 
-// Failure is what the error of a call to a member means. The zero value stands for no error.
+// Failure classifies the error of a call to a member as a timeout, a broken connection or a specific cause. Failures
+// can be compared with ==. The zero value means no error.
 type Failure struct {
 	kind  failureKind
 	cause string // Of a namedFailure.
@@ -83,14 +86,15 @@ func FailureOf(err error) Failure {
 	return Failure{kind: namedFailure, cause: rpctypes.ErrorDesc(err)}
 }
 
-// TimedOut reports whether the member has given no answer in time.
+// TimedOut reports whether the call timed out or was cancelled before the member answered.
 func (f Failure) TimedOut() bool { return f.kind == timedOut }
 
-// HasCause reports whether there is a failure, and more to say about it than that no answer came.
+// HasCause reports whether f is a failure for which [Failure.TimedOut] is false.
 func (f Failure) HasCause() bool { return f.kind != noFailure && f.kind != timedOut }
 
-// After returns the failure to report if f follows an earlier one. A refused client certificate often
-// shows only as a reset, which must not hide the TLS alert before it.
+// After chooses which of two consecutive failures to report. It returns earlier if that is a failure and f is a broken
+// connection, and otherwise f. A rejected client certificate often shows only as a connection reset, which should not
+// hide the TLS alert of an earlier attempt.
 func (f Failure) After(earlier Failure) Failure {
 	if f.kind == connectionBroke && earlier.kind != noFailure {
 		return earlier
@@ -98,7 +102,7 @@ func (f Failure) After(earlier Failure) Failure {
 	return f
 }
 
-// String returns the words of [Explain].
+// String returns the same text as [Explain].
 func (f Failure) String() string {
 	switch f.kind {
 	case timedOut:
@@ -109,8 +113,8 @@ func (f Failure) String() string {
 	return f.cause
 }
 
-// Explain says in plain words what an error of a call to a member means, "" for none. The words stay
-// the same while the cause does.
+// Explain describes the error of a call to a member for an operator, often with a remedy. A cause that it recognizes
+// always gives the same text, and any other error gives its own message. It returns "" if err is nil.
 func Explain(err error) string { return FailureOf(err).String() }
 
 // causeOf returns "" unless the error names a cause that we know.

@@ -11,7 +11,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Identify returns Cluster, Member, Term and Revision of the member at conn. It needs neither a quorum nor a login.
+// Identify finds out which member conn leads to. The report has Cluster, Member, Term and Revision set. It needs
+// neither a quorum nor credentials.
 func Identify(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
 	if report, err := CheckRead(ctx, conn); err != nil || report.Member != 0 {
 		return report, err
@@ -31,9 +32,9 @@ func Identify(ctx context.Context, conn grpc.ClientConnInterface) (Report, error
 	return identity(resp.GetHeader()), err
 }
 
-// IsUnknownUser reports whether etcd takes calls on conn for those of a user that does not exist. This happens when
-// they carry no token and the common name of the client certificate is no etcd user. etcd then logs a stack trace for
-// every quorum check.
+// IsUnknownUser reports whether etcd attributes the calls on conn to a user that does not exist. This happens when they
+// carry no auth token and the common name of the client certificate is not an etcd user. etcd then logs a stack trace
+// for every quorum check. IsUnknownUser makes one RPC, and returns false if the member does not answer.
 func IsUnknownUser(ctx context.Context, conn grpc.ClientConnInterface) bool {
 	// Only calls for administrators distinguish an unknown user from a missing permission. This one changes
 	// nothing, and hashes nothing because its revision is in the future.

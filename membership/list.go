@@ -10,18 +10,26 @@ import (
 // Roster is a cluster's member list as one member knows it. etcd's grpc-proxy answers with a list of proxies
 // instead, in which every ID is zero.
 type Roster struct {
-	Cluster   ID
-	Responder ID // The member that answered.
-	Members   []Member
+	// Cluster is the ID of the cluster.
+	Cluster ID
+	// Responder is the ID of the member that returned the list.
+	Responder ID
+	// Members lists all members, including learners.
+	Members []Member
 }
 
 // Member is one entry of a [Roster].
 type Member struct {
-	ID         ID
-	Name       string // Empty until the member has started.
-	Learner    bool
+	// ID is etcd's member ID.
+	ID ID
+	// Name is the member's --name. It is empty until the member has started.
+	Name string
+	// Learner is true if the member is a raft learner, which does not vote.
+	Learner bool
+	// ClientURLs are the URLs that the member advertises to clients. There are none until it has started.
 	ClientURLs []string
-	PeerURLs   []string
+	// PeerURLs are the URLs that the member advertises to the other members.
+	PeerURLs []string
 }
 
 // List returns the member list known to the member at conn. It needs no quorum, so the list of a partitioned member

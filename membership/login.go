@@ -34,12 +34,12 @@ type Login struct {
 	intervals      backoff.BackOff
 }
 
-// NewLogin returns a Login that authenticates when etcd first asks for it. With an empty user it only uses what
-// [Login.Adopt] gives it.
+// NewLogin returns a Login for an etcd user. It makes no call: [Login.Conn] authenticates when etcd first rejects a
+// call for lack of a token. If user is empty, the Login has no credentials until [Login.Adopt] is called.
 func NewLogin(user, password string) *Login { return &Login{user: user, password: password} }
 
-// Adopt takes over a login that the application made itself, which saves a second one. With an empty user, the token
-// is used until it expires.
+// Adopt replaces the credentials and the token with those of an Authenticate call that the application has made itself,
+// which saves a second such call. If user is empty, the token cannot be renewed and is used until it expires.
 func (l *Login) Adopt(user, password, token string) {
 	if l == nil {
 		return
@@ -50,7 +50,7 @@ func (l *Login) Adopt(user, password, token string) {
 	l.adopted, l.waitingSince = true, time.Time{}
 }
 
-// HasCredentials reports whether there is a token, or a user for which to get one.
+// HasCredentials reports whether l has a token, or a user name with which to obtain one.
 func (l *Login) HasCredentials() bool {
 	if l == nil {
 		return false
@@ -60,7 +60,7 @@ func (l *Login) HasCredentials() bool {
 	return l.user != "" || l.token != ""
 }
 
-// Pending reports whether the Login is still waiting for its first [Login.Adopt].
+// Pending reports whether l was created without a user, and [Login.Adopt] has not been called yet.
 func (l *Login) Pending() bool {
 	if l == nil {
 		return false
@@ -70,8 +70,8 @@ func (l *Login) Pending() bool {
 	return l.user == "" && !l.adopted
 }
 
-// Renew starts a login through conn if etcd has refused a call of [Login.TokenConn] for lack of a valid token. It does
-// not wait for the result. The login ends at the latest when conn is closed.
+// Renew authenticates through conn in the background, if etcd has rejected a call on a [Login.TokenConn] for lack of a
+// valid token. Attempts are rate-limited, and each ends after at most 15 s, or when conn is closed.
 func (l *Login) Renew(conn grpc.ClientConnInterface) {
 	if l == nil || !l.wantsToken() {
 		return
@@ -81,7 +81,7 @@ func (l *Login) Renew(conn grpc.ClientConnInterface) {
 	}
 }
 
-// String keeps the password and the token out of logs.
+// String returns a fixed text, so that printing a Login reveals neither the password nor the token.
 func (l *Login) String() string { return "etcd login" }
 
 func (l *Login) currentToken() string {

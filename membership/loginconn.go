@@ -8,8 +8,9 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Conn returns conn with the token on every call. If etcd refuses a unary call for lack of a valid token, it logs in
-// through conn and repeats the call once. A failed login is returned as the call's error.
+// Conn wraps conn so that calls carry the current auth token. If etcd rejects a unary call for lack of a valid token,
+// the wrapper authenticates through conn and retries the call once. If authentication fails, the call returns that
+// error.
 func (l *Login) Conn(conn grpc.ClientConnInterface) grpc.ClientConnInterface {
 	if l == nil {
 		return conn
@@ -72,7 +73,8 @@ func needsLogin(err error, token string) bool {
 	return is(err, rpctypes.ErrGRPCInvalidAuthToken) || is(err, rpctypes.ErrGRPCAuthOldRevision)
 }
 
-// IsAuthError reports whether etcd refused a call or a login because of who the caller is.
+// IsAuthError reports whether err is one of etcd's authentication or authorization errors: a missing or unknown user, a
+// wrong password, an invalid or outdated token, or a denied permission.
 func IsAuthError(err error) bool {
 	return refused(err) || is(err, rpctypes.ErrGRPCUserNotFound) || is(err, rpctypes.ErrGRPCAuthFailed)
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
-// Name is the policy's name in a service config.
+// Name is the name that selects this policy in the loadBalancingConfig of a gRPC service config.
 const Name = route.Name
 
 func init() { balancer.Register(builder{}) }

@@ -38,18 +38,24 @@ var (
 	lastBinding atomic.Uint64
 )
 
-// Bind gives the policy a logger, and the client's credentials: a fixed token, or else those of the
-// login that clientv3.New makes. Logger and token may be empty. Call Bind before c is marshaled, and
-// pass its options to gRPC before the interceptors [Unary] and [Stream].
+// Bind passes a logger and the client's credentials to the policy, because a service config cannot carry them. It sets
+// c.Binding, so call it before you marshal c. Give the returned options to gRPC before the interceptors [Unary] and
+// [Stream].
+//
+// A nil logger means [slog.Default]. The token is a fixed etcd auth token, as in clientv3.Config. If it is empty, the
+// policy uses the credentials with which clientv3.New authenticates, if there are any.
 func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
 	return c.bind(&binding{logger: logger, credentials: login.Credentials{Token: token}})
 }
 
-// BindProxy is like [Config.Bind], for a channel that forwards the calls of other clients. The user, who
-// may be empty, is for checks only: forwarded calls carry just their own metadata. The interceptors then
-// do what clientv3 otherwise would. They repeat reads, wait for a connection, and reopen watch and
-// keepalive streams. They also keep the tokens that are in use alive at every member, and try another member if one
-// has forgotten a token. A gRPC health check of the empty service name says SERVING if any member does.
+// BindProxy is like [Config.Bind], but for a channel that forwards the calls of other clients, as the gateway does. The
+// user and password may be empty. They authenticate only the policy's own requests, such as quorum checks. A forwarded
+// call carries only its own metadata.
+//
+// Such a channel has no clientv3 above it, so the interceptors take over that work: they retry reads, wait for a
+// connection, and reopen watch and keepalive streams. They also keep the callers' auth tokens from expiring on any
+// member while those are in use, and try another member if one no longer knows a token. A gRPC health check for the
+// empty service name returns SERVING if any member does.
 func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.DialOption {
 	options := c.bind(&binding{logger: logger, credentials: login.Credentials{User: user, Password: password}, isGateway: true})
 	forwarding := send.Options{MonotonicReads: true, RetryUnavailable: true, FailWithoutMembers: true, TryOtherMembers: true}

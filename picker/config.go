@@ -13,16 +13,28 @@ import (
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
-// Config is the policy's part of a service config.
+// Config configures the policy. Its JSON form is the value for [Name] in a gRPC service config.
 type Config struct {
+	// LoadBalancingConfig marks the type as a balancer's configuration for gRPC. Leave it nil.
 	serviceconfig.LoadBalancingConfig `json:"-"`
 
-	Shims          map[string]string `json:"shims,omitempty"`          // shim addresses by endpoint, see [prober.Endpoint]
-	Identity       string            `json:"identity,omitempty"`       // equal for equal TLS settings, see [prober.Config]
-	Nearest        bool              `json:"nearest,omitempty"`        // serializable reads and watches go to the nearest members
-	Discovery      discovery.Mode    `json:"discovery,omitempty"`      // when members other than the endpoints are used
-	StallTolerance time.Duration     `json:"stallTolerance,omitempty"` // see [prober.Config]
-	Binding        uint64            `json:"binding,omitempty"`        // set by [Config.Bind]
+	// Shims maps the address of a member, as gRPC dials it, to the address of its shim. Members without an entry use
+	// the default of [prober.Endpoint.Shim].
+	Shims map[string]string `json:"shims,omitempty"`
+	// Identity is a label for the channel's TLS settings, which lets channels share their quorum checks. Use the same
+	// value only for the same settings. It is empty by default.
+	Identity string `json:"identity,omitempty"`
+	// Nearest sends watches and serializable reads only to the members with the lowest round-trip times. By default
+	// they are spread over all usable members.
+	Nearest bool `json:"nearest,omitempty"`
+	// Discovery selects when the policy uses members that are not listed as endpoints. The default is [discovery.Auto].
+	Discovery discovery.Mode `json:"discovery,omitempty"`
+	// StallTolerance is how long a member may fail its quorum checks before it is ejected, see
+	// [prober.Config.StallTolerance]. Zero means 400 ms, and a negative value is invalid.
+	StallTolerance time.Duration `json:"stallTolerance,omitempty"`
+	// Binding refers to the logger and credentials that were given to [Config.Bind] or [Config.BindProxy]. Only those
+	// methods should set it. Zero means that there are none.
+	Binding uint64 `json:"binding,omitempty"`
 }
 
 // channelConfig is a parsed Config, together with its binding. gRPC parses one for each channel. When the channel is idle,

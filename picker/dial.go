@@ -8,13 +8,15 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/dial"
 )
 
-// Dial is the default dialer for members and shims. It connects directly if it can, and otherwise
-// through HTTPS_PROXY. While it has no answer, it starts a parallel attempt every two seconds.
+// Dial is the default dialer for members and shims, for use with grpc.WithContextDialer. It tries a direct connection
+// first, and falls back to the proxy in HTTPS_PROXY if one applies to the address. While an attempt hangs, Dial starts
+// another in parallel every two seconds, so that it connects soon after a partition has healed.
 func Dial(ctx context.Context, address string) (net.Conn, error) {
 	return dial.Default(ctx, address)
 }
 
-// Dialer returns a gRPC dialer that makes parallel attempts with connect, as [Dial] does.
+// Dialer wraps a custom dialer for use with grpc.WithContextDialer. The result calls connect again every two seconds,
+// in parallel, until one of the attempts succeeds or fails.
 func Dialer(connect func(context.Context, string) (net.Conn, error)) func(context.Context, string) (net.Conn, error) {
 	return dial.Func(connect).Redialing
 }

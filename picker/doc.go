@@ -1,11 +1,24 @@
-// Package picker is a gRPC load-balancing policy that avoids etcd members without a quorum. Applications
-// need only package client, which installs it: the policy's [Name] in the service config, [Dialer], and
-// the interceptors [Unary] and [Stream].
+// Package picker is a gRPC load-balancing policy that avoids etcd members without a quorum. Most programs need only
+// package [github.com/quorumwise/quorumwise/client], which installs it. Use picker directly only to build a gRPC
+// channel to etcd yourself, as a proxy does.
 //
-// It routes each call by what the request is and by what a [prober.Prober] knows about the members.
-// Writes go to the leader. A failing member gets no new calls, its reads are repeated elsewhere, and its
-// watch and keepalive streams move. No connection or stream is closed before its replacement works.
+// The policy chooses a member for each call by the kind of request and by the members' health, which package [prober]
+// determines. Writes go to the leader if it is known and reachable. When a member fails, new calls go to other members,
+// its reads are retried there, and its watch and lease keepalive streams move.
 //
+// # Usage
+//
+// Importing the package registers the policy with gRPC. To use it on a channel:
+//
+//  1. Fill in a [Config]. Call [Config.Bind] for a channel of clientv3, or [Config.BindProxy] for one that forwards
+//     the calls of other clients, and use the dial options that it returns.
+//  2. After those options, add the interceptors [Unary] and [Stream].
+//  3. Pass grpc.WithDefaultServiceConfig a service config whose loadBalancingConfig maps [Name] to the Config as JSON.
+//     With clientv3, also pass grpc.WithDisableServiceConfig, because its resolver would select round robin.
+//
+// [Dial] and [LastOptions] are optional additions. [Snapshot] returns the members' health as the channel sees it.
+package picker
+
 // # Structure
 //
 // The picker has two halves. The policy knows the members: it keeps the connections, and chooses one for each call.
@@ -79,4 +92,3 @@
 // They can come before or after ours. One that follows ours can send a call several times, so package inflight tracks each
 // send. One that precedes ours can time a write out, which clientv3 would then resend, so package send refuses that second
 // attempt.
-package picker

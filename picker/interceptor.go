@@ -17,9 +17,12 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/stream/watch"
 )
 
-// Unary is the interceptor for unary calls. It tells the policy what kind of request each call is.
-// It repeats reads and logins, and writes only if they are certainly in no raft log. It answers the Lock, Unlock,
-// Campaign and Resign RPCs itself, with calls that can fail over.
+// Unary is the [grpc.UnaryClientInterceptor] that the policy needs. It classifies each request, so that the policy can
+// choose a member for it. It retries reads and Authenticate calls when their member fails. It retries a write only if
+// that is certain to be in no raft log, because writes are not idempotent.
+//
+// Unary does not forward the Lock, Unlock, Campaign and Resign RPCs to a member. It implements them with transactions,
+// reads and watches, which can fail over.
 func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	opts, first := interceptOnce(cc, opts)
 	switch {
@@ -31,8 +34,9 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 	return send.Unary(ctx, method, req, reply, cc, invoke, opts...)
 }
 
-// Stream returns the stream interceptor for one client. It moves watch, keepalive and Observe streams to
-// another member, and lets the policy end other streams one by one.
+// Stream returns the stream interceptor that the policy needs. Create one for each client. When a member fails, the
+// interceptor moves its watch, lease keepalive and election Observe streams to another member. It lets the policy
+// cancel other streams, such as a snapshot download, without closing their connection.
 func Stream() grpc.StreamClientInterceptor {
 	watches := &watch.Interceptor{}
 	return func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {

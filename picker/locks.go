@@ -11,8 +11,8 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 )
 
-// LastOptions returns dial options that belong after all of the application's interceptors. They are optional, and make
-// the lock RPCs cheaper if some of those follow [Unary].
+// LastOptions returns dial options to pass after all of the application's interceptors. They are an optimization: if
+// any interceptor follows [Unary], they make the Lock, Unlock, Campaign and Resign RPCs cheaper.
 func LastOptions() []grpc.DialOption {
 	return []grpc.DialOption{grpc.WithDefaultCallOptions(answeredLastOption{}), grpc.WithChainUnaryInterceptor(answerLocksLast)}
 }

@@ -14,38 +14,49 @@ import (
 	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
-// DefaultStallTolerance is how long a member may stall before it is ejected, unless [Config] says otherwise.
-const DefaultStallTolerance time.Duration = timing.StallTolerance // 400 ms
+// DefaultStallTolerance is the default of [Config.StallTolerance], 400 ms.
+const DefaultStallTolerance time.Duration = timing.StallTolerance
 
-// Endpoint is one member to check.
+// Endpoint describes how to reach one member.
 type Endpoint struct {
-	Address    string // The address as gRPC dials it.
-	ServerName string // The name that the certificate must have.
-	Shim       string // The address of its shim. The default is port 2378 of the same host, and then Address.
-	// Member is set if Address is a load balancer. The prober then redials until this member answers, and by default
-	// looks only for a shim inside it. Several endpoints can have the same Address with different Members.
+	// Address is the address that gRPC dials: host:port, or "unix:" and a path. It is required.
+	Address string
+	// ServerName is the name that the member's TLS certificate must have. The default is the host of Address.
+	ServerName string
+	// Shim is the address of the member's shim. By default the prober looks for a shim on port 2378 of the member's
+	// host, and then for an embedded shim at Address.
+	Shim string
+	// Member selects one member behind a load balancer. The prober redials Address until it reaches that member, and
+	// looks only for an embedded shim unless Shim is set. Several endpoints can have the same Address and differ in
+	// Member. Zero accepts whichever member answers.
 	Member membership.ID
-	// Cluster is set if Address was discovered, and could pass to another cluster as pod addresses do. A connection
-	// then carries no credentials until it has answered with this ID.
+	// Cluster is the cluster ID that the member must report before the prober sends it a password or token. Discovery
+	// sets it because an address, such as a pod's, can be reassigned to another cluster. Zero skips this test.
 	Cluster membership.ID
 }
 
 // Config says which members to check, and how to reach them.
 type Config struct {
-	Endpoints   []Endpoint
-	Credentials credentials.TransportCredentials                // The default is plain text.
-	Dial        func(context.Context, string) (net.Conn, error) // The default is a [net.Dialer].
-	// Identity stands for Credentials and Dial when configurations are compared: only equal ones share a prober.
-	// If it is empty, Credentials themselves are compared.
+	// Endpoints lists the members to check. It takes at least two for the prober to eject one.
+	Endpoints []Endpoint
+	// Credentials secure the connections to members and shims. Nil means plain text.
+	Credentials credentials.TransportCredentials
+	// Dial opens a connection to an address. Nil means a [net.Dialer].
+	Dial func(context.Context, string) (net.Conn, error)
+	// Identity is a label for Credentials and Dial, which [Open] compares in their place to decide whether two
+	// configurations can share a prober. If it is empty, Open compares Credentials and ignores Dial. So give different
+	// labels to dialers that reach different servers by the same address.
 	Identity string
-	// Login is needed to learn the leader where etcd requires authentication and no shim names it.
+	// Login authenticates the prober's calls. Quorum checks work without it. If etcd requires authentication, the
+	// prober needs either a Login or a shim to learn who the leader is. Nil means no credentials.
 	Login *membership.Login
 	// Logger receives state changes and warnings. The default is [slog.Default].
 	Logger *slog.Logger
 	// StallTolerance is how long a member may fail checks that another one passes before it becomes [Unhealthy].
 	// Zero means [DefaultStallTolerance]. Values below 200 ms act as 200 ms.
 	StallTolerance time.Duration
-	// SlowChecks keeps one check with a long timeout in flight on each unhealthy member, see [Member.SlowPass].
+	// SlowChecks keeps an extra quorum check with a timeout of 10 s in flight on each unhealthy member, to tell a slow
+	// member from a partitioned one. [Member.SlowPass] has the result. It is off by default.
 	SlowChecks bool
 }
 

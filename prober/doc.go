@@ -1,23 +1,49 @@
-// Package prober finds out which members of an etcd cluster are usable, by comparing them.
+// Package prober monitors the members of an etcd cluster, and reports which of them can reach a quorum. Most programs
+// need only package [github.com/quorumwise/quorumwise/client], which runs a prober and has aliases for [Member],
+// [State], [Warning] and [Cause]. Use prober directly to build your own proxy or monitor.
 //
-// It evaluates all members at the same moment, which is called a round. A member passes a round by answering a quorum
-// check (a linearizable read on the prober's own connection) or through a good heartbeat of its shim. A round that no
-// member passes counts against nobody, so an election, a general overload or a pause of this process ejects no member.
-// [Open] returns a handle on a prober, and a [Snapshot] holds its findings.
+// [Open] starts the checks, and [Handle.Snapshot] returns their results:
+//
+//	h := prober.Open(prober.Config{Endpoints: []prober.Endpoint{
+//		{Address: "a:2379"}, {Address: "b:2379"}, {Address: "c:2379"},
+//	}})
+//	defer h.Close()
+//	for {
+//		snapshot, changed := h.Snapshot()
+//		for _, m := range snapshot.Members {
+//			log.Println(m.Endpoint, m.State, m.Reason)
+//		}
+//		select {
+//		case <-changed:
+//		case <-ctx.Done():
+//			return
+//		}
+//	}
+//
+// # Quorum checks
+//
+// A quorum check is a small linearizable read, whose ReadIndex needs the leader and a majority. The prober sends it on
+// a connection of its own. A member can also have a shim, an optional process beside it that checks it for all clients.
+// While the shim's heartbeats report a quorum, they replace the prober's checks.
+//
+// The prober does outlier detection. It evaluates all members at the same moment, which is called a round. A failed or
+// late check is a miss, and counts only if another member passes in that round. So no member is ejected while all of
+// them fail, as in an election or a pause of this process. An overload that stalls only some members can eject those.
 //
 // # States
 //
-// A member begins as unknown. A miss counts only in a round that another member passes.
+// A member begins as [Unknown]. These are the main transitions:
 //
 //	from              to         when
 //	unknown, suspect  healthy    it passes a round
 //	unknown, healthy  suspect    it misses a round
 //	suspect           unhealthy  it has missed four rounds in a row, with the default stall tolerance
-//	unhealthy         healthy    it passes a round, after any hold-down
+//	unhealthy         healthy    it passes a round or, if it is flapping, all rounds for up to a minute
 //	all but excluded  unknown    no member has had a quorum for 5 s
-//	any               excluded   it is a learner, drains, is corrupt, was removed or is in another cluster
-//	excluded          unknown    that cause has ended
-//
+//	any               excluded   it is a learner, is being drained, is corrupt, was removed or is in another cluster
+//	excluded          unknown    the reason for its exclusion has ended
+package prober
+
 // # Structure
 //
 // All decisions are made by a state machine without clock, goroutine, lock or I/O. It takes the events of event.go and
@@ -44,4 +70,3 @@
 //	go test ./prober -run TestRules -rewrite
 //
 // and review the diff of testdata: it shows every RPC and transition that has changed.
-package prober

@@ -22,8 +22,8 @@ type settings struct {
 // probers holds those of the process. Its lock is taken after that of a Handle, and before that of a Prober.
 var probers share.Registry[shareKey, *Prober]
 
-// Handle is one user's reference to a prober. Users with equal configurations share one, so that the load on etcd does
-// not grow with the number of clients in a process. A Handle is safe for concurrent use.
+// Handle is a reference to a running prober. Handles with equal configurations share one prober, so that the load on
+// etcd does not grow with the number of clients in a process. A Handle is safe for concurrent use.
 type Handle struct {
 	path share.Path
 
@@ -36,7 +36,8 @@ type Handle struct {
 	closed   bool
 }
 
-// Open returns a handle on the shared prober for c, and starts that prober if necessary.
+// Open returns a handle on the shared prober for c, and starts that prober if necessary. It does not wait for the first
+// checks. The caller must call [Handle.Close].
 func Open(c Config) *Handle {
 	c.Endpoints = sortedEndpoints(c.Endpoints)
 	c.StallTolerance = cmp.Or(c.StallTolerance, DefaultStallTolerance)
@@ -57,26 +58,26 @@ func Use(c Config) (*Prober, func()) {
 // Snapshot returns the newest snapshot, and a channel that is closed when there is a newer one.
 func (h *Handle) Snapshot() (*Snapshot, <-chan struct{}) { return h.prober().Snapshot() }
 
-// SetEndpoints replaces the endpoints, without affecting other users. Members that remain keep their state. Call
-// [Handle.Snapshot] again afterwards, because the channel of an earlier call may belong to another prober.
+// SetEndpoints replaces the endpoints, without affecting other handles. Members that remain keep their state. Call
+// [Handle.Snapshot] again afterwards, because the channel from an earlier call may never be closed.
 func (h *Handle) SetEndpoints(endpoints []Endpoint) {
 	h.Retarget(endpoints, h.prober().config.Login)
 }
 
-// Retarget is like [Handle.SetEndpoints], and also replaces the login. Use it if others share that login, because a
-// token is valid in one cluster only.
+// Retarget is like [Handle.SetEndpoints], but also replaces [Config.Login]. Use it if the old login is shared with
+// other clients and the new endpoints may lead to another cluster, because an auth token is valid in only one cluster.
 func (h *Handle) Retarget(endpoints []Endpoint, login *membership.Login) {
 	if unused := h.switchTo(sortedEndpoints(endpoints), login); unused != nil {
 		unused.close()
 	}
 }
 
-// SetIntervals says how often this user needs the members checked: every member at the interval all, and those in the map
-// at their own if that is shorter. Only the Address and Member of the keys count.
+// SetIntervals sets how often this handle needs the members to be checked. Longer intervals save CPU on the members,
+// but delay the detection of a failure. The interval all applies to every member, and the map can give single members a
+// shorter one. Its keys are matched by Address and Member only. The default is 250 ms for every member.
 //
-// Checks cost etcd CPU. A member is checked at the shortest interval that a user of the prober wants, but at most every
-// 250 ms and at least every 20 s. All are checked as soon as a check is late or fails. Until a user has set its intervals,
-// it wants 250 ms.
+// A shared prober uses the shortest interval that any of its handles has set, limited to the range from 250 ms to 20 s.
+// It checks all members as soon as one check is late or fails.
 func (h *Handle) SetIntervals(all time.Duration, members map[Endpoint]time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -84,8 +85,9 @@ func (h *Handle) SetIntervals(all time.Duration, members map[Endpoint]time.Durat
 	h.reportLocked()
 }
 
-// CheckNow has every member checked once, within 80 ms or after the round that is under way. A good heartbeat of a shim
-// stands for a check. It is for signs of a change, such as a connection that has closed.
+// CheckNow schedules one check of every member, and does not wait for it. The checks start within 80 ms, or after the
+// current round. A member whose shim reports a quorum needs no check. Call CheckNow when something suggests a change,
+// such as a closed connection.
 func (h *Handle) CheckNow() { h.prober().checkNow() }
 
 // reportLocked tells the prober about a change in what this user wants.
@@ -100,7 +102,8 @@ func (h *Handle) reportLocked() {
 	}
 }
 
-// Close releases the prober. The last user stops it and waits for its goroutines, but not for frozen members.
+// Close releases the handle. Closing a prober's last handle stops the prober and waits for its goroutines. An
+// unresponsive member does not block Close.
 func (h *Handle) Close() {
 	if unused := h.release(); unused != nil {
 		unused.close()

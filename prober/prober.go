@@ -11,7 +11,8 @@ import (
 	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
-// Prober checks the members of one cluster. It is the I/O loop around the state machine.
+// Prober checks the members of one cluster in the background. Call [Open] to start one, and use it through the returned
+// [Handle].
 type Prober struct {
 	config  Config // Without Endpoints, which the machine holds.
 	wake    chan struct{}

@@ -10,46 +10,73 @@ import (
 	"github.com/quorumwise/quorumwise/prober/internal/identity"
 )
 
-// Snapshot is what a prober knows at one moment. It must not be modified.
+// Snapshot is a prober's view of the cluster at one moment. Callers share it, and must not modify it.
 type Snapshot struct {
-	Members  []Member // In the order of their addresses.
-	Leader   Leader
-	Lost     time.Time // Since when no member has shown a quorum. Zero while one does.
+	// Members has one entry for each endpoint, sorted by address.
+	Members []Member
+	// Leader is the current leader. Its ID is zero if the leader is not known.
+	Leader Leader
+	// Lost is zero while some member is known to have a quorum. Otherwise it is when a quorum was last seen, or when
+	// the prober started if none has been seen yet.
+	Lost time.Time
+	// Warnings lists the current warnings, at most one for each [Cause].
 	Warnings []Warning
-	// Resting is set while the member that would get a write is checked less than twice a second, see
-	// [Handle.SetIntervals]. It ends one check or heartbeat after that has changed.
+	// Resting is true if the loss of the leader could have gone unnoticed, because the leader is checked less than
+	// twice a second and no shim reports on it. If no healthy leader is known, the same applies to any healthy voting
+	// member. After [Handle.SetIntervals] has shortened the interval, Resting stays true until there is a recent check
+	// or heartbeat.
 	Resting bool
-	// CheckTime is about how long the leader takes to answer a check, or else the fastest member. Zero if it is not known.
+	// CheckTime is the approximate latency of a quorum check at the leader, or at the fastest member if the leader's is
+	// not known. It is zero until a check has been measured.
 	CheckTime time.Duration
 }
 
 // Leader is the cluster's leader, according to members that have a quorum.
 type Leader struct {
+	// Cluster is the ID of the leader's cluster, or zero if it is not known.
 	Cluster membership.ID
-	ID      membership.ID // Zero if it is not known.
-	Term    uint64
-	Since   time.Time // When it replaced another leader. Zero if it is the first that we know of.
+	// ID is the leader's member ID, or zero if it is not known.
+	ID membership.ID
+	// Term is the leader's raft term.
+	Term uint64
+	// Since is when the prober saw this leader replace another. It is zero for the first leader that the prober sees.
+	Since time.Time
 }
 
-// Member is one endpoint in a [Snapshot].
+// Member describes the health of the etcd member at one endpoint.
 type Member struct {
+	// Endpoint is the address that is dialed, such as "10.0.0.1:2379". Members behind a load balancer have the same
+	// Endpoint, and differ in ID.
 	Endpoint string
-	// ServerName is the name that the certificate at Endpoint must have, as in [Endpoint]. It may be empty.
+	// ServerName is the name that the member's TLS certificate must have. If it is empty, the host of Endpoint is used.
 	ServerName string
-	ID         membership.ID // Zero if it is not known.
-	State      State
-	Since      time.Time // When State began.
-	Reason     string    // Why it is not healthy.
-	Leads      bool
-	// Draining is set if the member is excluded only because it drains, and still has a quorum.
+	// ID is etcd's member ID, or zero if it is not known yet.
+	ID membership.ID
+	// State is the member's health.
+	State State
+	// Since is when the member entered State. For an [Unhealthy] member it is when the failures began, which is before
+	// the ejection. It is zero until the member has been evaluated for the first time.
+	Since time.Time
+	// Reason explains why the member is not healthy. It is empty for a healthy member, and can be empty before the
+	// first check. The text is meant for people, so programs should not match it.
+	Reason string
+	// Leads is true if the member is the latest known leader. A leader that has failed can keep it until its successor
+	// is known.
+	Leads bool
+	// Draining is true if the member is [Excluded] only because it is being drained for maintenance, and still has a
+	// quorum.
 	Draining bool
-	// NotInCluster is set if the member is excluded because it was removed, or belongs to another cluster.
+	// NotInCluster is true if the member is [Excluded] because it was removed from the cluster, or belongs to another
+	// cluster.
 	NotInCluster bool
-	// Unreachable is set for an ejected leader that does not even answer a ping, as opposed to one that is slow.
+	// Unreachable is true for an ejected leader that does not even answer a call that needs neither disk nor quorum. It
+	// tells a leader that is down or cut off from one that is slow. It is always false for followers.
 	Unreachable bool
-	// SlowPass is when an unhealthy member last completed a check, however slowly. It needs [Config.SlowChecks].
+	// SlowPass is when the member last passed one of the checks that [Config.SlowChecks] sends to unhealthy members. It
+	// is zero without that setting.
 	SlowPass time.Time
-	// Outdated is set while State rests on a check that can be seconds old, see [Handle.SetIntervals].
+	// Outdated is true if State is based on a check that may be up to 20 s old. Members that are not in use are checked
+	// that rarely to save load, see [Handle.SetIntervals].
 	Outdated bool
 }
 

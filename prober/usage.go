@@ -8,22 +8,26 @@ import (
 
 // This file expresses an older interface by [Handle.SetIntervals], for the programs that use it.
 
-// Usage is how much a user depends on a member at the moment, see [Handle.SetUse].
+// Usage describes how much a caller currently depends on a member. [Handle.SetUse] derives the check intervals from it.
 type Usage int
 
 const (
-	// Unused means that the member carries nothing. It is checked rarely, and at once if another one misses.
+	// Unused means that the caller has no calls or streams on the member. The member is checked every 20 s, and at once
+	// if another member misses a check.
 	Unused Usage = iota
-	// Quiet means that it carries streams. It is checked twice a second, or less with a higher stall tolerance.
+	// Quiet means that the caller has only streams on the member. The member is checked twice a second, or less often
+	// if the stall tolerance is above its default.
 	Quiet
-	// Busy means that it gets calls. All members are then checked in every round, as a call can move to any.
+	// Busy means that the caller is sending calls to the member. All members are then checked every 250 ms, because a
+	// call can fail over to any of them.
 	Busy
 )
 
 // interestLasts is how long [Handle.NoteInterest] has its effect.
 const interestLasts = 3 * time.Minute
 
-// SetUse is [Handle.SetIntervals] with the intervals that [Usage] describes. A member that is missing is [Unused].
+// SetUse calls [Handle.SetIntervals] with the intervals that belong to each [Usage]. Members that are not in the map
+// count as [Unused].
 func (h *Handle) SetUse(uses map[Endpoint]Usage) {
 	h.SetIntervals(intervalsOf(uses, h.prober().config.StallTolerance))
 }
@@ -40,7 +44,8 @@ func intervalsOf(uses map[Endpoint]Usage, stallTolerance time.Duration) (all tim
 	return all, members
 }
 
-// NoteInterest has all members checked at least twice a second for the next three minutes, whatever their intervals.
+// NoteInterest makes the prober check all members at least twice a second for the next three minutes, even if
+// [Handle.SetIntervals] has set longer intervals.
 func (h *Handle) NoteInterest() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

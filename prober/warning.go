@@ -10,27 +10,39 @@ import (
 	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
-// Warning says why failover or leader routing cannot work, and what to do about it.
+// Warning describes a problem with the configuration or the cluster, and how to fix it. Most warnings mean that a
+// client cannot fail over, or cannot send writes directly to the leader. A warning disappears when its cause has ended.
 type Warning struct {
-	Cause  Cause
-	Detail string // What was observed.
+	// Cause identifies the kind of problem. It is the field for programs to compare.
+	Cause Cause
+	// Detail describes what was observed. It is meant for people, and its wording can change.
+	Detail string
+	// Remedy tells an operator what to do. Its wording can change too.
 	Remedy string
 }
 
-// Cause is the kind of a [Warning]. Its values are stable, and suitable as metric labels.
+// Cause identifies the kind of a [Warning]. Its values are stable, so programs can compare them and use them as metric
+// labels. Package client has a constant for every cause that a Go client reports.
 type Cause string
 
-// The causes that a prober reports. Other packages define more.
+// A prober reports these causes once they have lasted for at least 2 s. It also reports CauseMixedClusters and
+// CauseProxy of package discovery.
 const (
-	// CauseChecksFail means that no member has passed a quorum check for seconds, so members cannot be compared.
+	// CauseChecksFail means that no member has passed a quorum check for about 5 s, so there is no member to fail over
+	// to. Either the cluster has lost its quorum, or this process cannot reach it. In the second case, check the
+	// endpoints, the network and the TLS settings.
 	CauseChecksFail Cause = "checks_fail"
-	// CauseSameMember means that several endpoints all lead to one member.
+	// CauseSameMember means that there are several endpoints, but all lead to the same member, so there is no member to
+	// fail over to. List one endpoint for each member.
 	CauseSameMember Cause = "same_member"
-	// CauseLeaderUnknown means that etcd refuses to name the leader, so writes can go through followers.
+	// CauseLeaderUnknown means that etcd denies the Status call, by which the prober finds the leader. Failover works,
+	// but writes can go through followers. Authenticate as a user who may call Status, or run shims with such a user.
 	CauseLeaderUnknown Cause = "leader_unknown"
 	// CauseLeaderNotListed means that the leader is not among the reachable endpoints, so writes go through followers.
+	// List every member as an endpoint, or use client.WithDiscovery.
 	CauseLeaderNotListed Cause = "leader_not_listed"
-	// CauseUnknownUser means that the client certificate names no etcd user, so etcd logs an error for every check.
+	// CauseUnknownUser means that the common name of the client certificate is not an etcd user. Failover works, but
+	// etcd logs an error for every quorum check. Authenticate with a user and password, or add a user with that name.
 	CauseUnknownUser Cause = "unknown_user"
 )
 
@@ -139,7 +151,7 @@ func (m *machine) leaderNotListed() *Warning {
 	return &Warning{
 		Cause:  CauseLeaderNotListed,
 		Detail: "the leader is not among the reachable endpoints, so writes go through followers",
-		Remedy: "list every member, or turn on discovery",
+		Remedy: "list every member, or turn on discovery (client.WithDiscovery, or --cluster for the gateway)",
 	}
 }
 
@@ -152,7 +164,7 @@ func (m *machine) unknownUser(now time.Time) *Warning {
 	}
 	return &Warning{
 		Cause:  CauseUnknownUser,
-		Detail: "the common name of the client certificate is no etcd user, so etcd logs an error for every quorum check",
+		Detail: "the common name of the client certificate is not an etcd user, so etcd logs an error for every quorum check",
 		Remedy: "log in with a user and password, or add an etcd user with that name",
 	}
 }
@@ -171,7 +183,7 @@ func (m *machine) mixedClusters() *Warning {
 	}
 	return &Warning{
 		Cause:  causeMixedClusters,
-		Detail: "the endpoints lead to separate clusters, so calls follow their majority, or else go round robin: " + strings.Join(parts, ", "),
+		Detail: "the endpoints lead to separate clusters, so calls go to the cluster that has a majority of the endpoints, or round robin if none has: " + strings.Join(parts, ", "),
 		Remedy: "list the members of one cluster only; after --force-new-cluster or a rebuild, stop the other members and add them again",
 	}
 }
@@ -183,7 +195,7 @@ func (m *machine) proxied(now time.Time) *Warning {
 	}
 	return &Warning{
 		Cause:  causeProxy,
-		Detail: address + " answers as one member after another, so it is a proxy that can send calls to a partitioned one",
+		Detail: address + " answers as one member after another, so it is a proxy that can send calls to a partitioned member",
 		Remedy: "connect to the members or to a TCP load balancer, or put quorumshim gateway between the proxy and the members",
 	}
 }

@@ -1,5 +1,12 @@
-// Package endpoint parses the addresses of etcd members and shims, so that the client, the
-// gateway, the shim and the command line all read them in the same way.
+// Package endpoint parses the addresses of etcd members and shims, so that the client, the gateway, the shim and the
+// command line all read them in the same way. Most programs need only package
+// [github.com/quorumwise/quorumwise/client].
+//
+// Call [Parse] or [ParseList] on a user's input, and pass [Endpoint.Target] to grpc.NewClient or [Endpoint.String] to
+// clientv3.
+//
+// The package also has two gRPC settings that those components share. [ConnectParams] is the reconnection backoff for
+// clients. [ServerCredentials] wraps a server's transport credentials to keep a malformed request from crashing it.
 package endpoint
 
 import (
@@ -14,8 +21,10 @@ import (
 
 // The default ports.
 const (
-	ClientPort = "2379" // etcd's client port
-	ShimPort   = "2378" // the shim, on the member's host
+	// ClientPort is the port on which etcd serves clients.
+	ClientPort = "2379"
+	// ShimPort is the port on which a shim listens, on the host of its member.
+	ShimPort = "2378"
 )
 
 // maxLength is far above the longest host name or socket path.
@@ -37,10 +46,14 @@ const tcp Scheme = "tcp"
 
 // Endpoint is either a host and a port, or the path of a Unix socket.
 type Endpoint struct {
+	// Scheme is the URL scheme. It is empty if the endpoint was given without one, or with tcp://.
 	Scheme Scheme
-	Host   string // a name or an IP address, without brackets
-	Port   string
-	Path   string // set only for a Unix socket
+	// Host is a host name or an IP address, without brackets. It is empty for a Unix socket.
+	Host string
+	// Port is the port number in decimal. It is empty for a Unix socket.
+	Port string
+	// Path is the path of a Unix socket. It is empty for other endpoints.
+	Path string
 }
 
 // Parse reads one endpoint: a URL, host:port, or a host, which gets [ClientPort]. It ignores
@@ -138,8 +151,8 @@ func isHost(host string) bool {
 // IsSocket reports whether e is a Unix socket.
 func (e Endpoint) IsSocket() bool { return e.Scheme == Unix || e.Scheme == Unixs }
 
-// IsLocal reports whether e leads to the host of whoever dials it: a Unix socket, localhost, or a
-// loopback or unspecified address. It resolves no name.
+// IsLocal reports whether e refers to the local host: a Unix socket, localhost, or a loopback or unspecified address.
+// It makes no DNS lookup.
 func (e Endpoint) IsLocal() bool {
 	if ip, err := netip.ParseAddr(e.Host); err == nil {
 		return ip.IsLoopback() || ip.IsUnspecified()
@@ -147,7 +160,8 @@ func (e Endpoint) IsLocal() bool {
 	return e.IsSocket() || strings.EqualFold(strings.TrimSuffix(e.Host, "."), "localhost")
 }
 
-// UsesTLS reports whether e is reached over TLS. Without a scheme it is if the user has configured TLS.
+// UsesTLS reports whether e has the scheme https or unixs. If e has no scheme, it returns configured, by which the
+// caller says whether it has TLS settings.
 func (e Endpoint) UsesTLS(configured bool) bool {
 	if e.Scheme == "" {
 		return configured
@@ -187,7 +201,7 @@ func (e Endpoint) String() string {
 	}
 }
 
-// WithPort returns another port on the same host. A Unix socket is returned unchanged.
+// WithPort returns a copy of e with the given port. A Unix socket is returned unchanged.
 func (e Endpoint) WithPort(port string) Endpoint {
 	if !e.IsSocket() {
 		e.Port = port
@@ -195,8 +209,8 @@ func (e Endpoint) WithPort(port string) Endpoint {
 	return e
 }
 
-// Key is equal for endpoints that differ only in the scheme, in the case or final dot of a name,
-// or in the notation of an IP address. It has the form of [Endpoint.Address].
+// Key returns a normalized [Endpoint.Address] for comparing endpoints. It is the same for endpoints that differ only in
+// the scheme, in the case or final dot of a name, or in the notation of an IP address.
 func (e Endpoint) Key() string {
 	if ip, err := netip.ParseAddr(e.Host); err == nil {
 		e.Host = ip.Unmap().String()
@@ -206,9 +220,8 @@ func (e Endpoint) Key() string {
 	return e.Address()
 }
 
-// DialAddress returns the address that clientv3 has gRPC dial for an entry of
-// clientv3.Config.Endpoints. Unlike [Parse] it corrects and refuses nothing, because a custom
-// dialer may understand any text.
+// DialAddress returns the address that a gRPC dialer receives for an entry of clientv3.Config.Endpoints. Unlike
+// [Parse], it neither validates the text nor adds a default port, because a custom dialer may accept any text.
 func DialAddress(text string) string {
 	if socket, ok := cutSocket(text); ok {
 		if _, rest, _ := strings.Cut(text, ":"); !strings.HasPrefix(rest, "//") {

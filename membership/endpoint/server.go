@@ -6,8 +6,9 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// ServerCredentials returns creds as the gRPC servers of the shim and the gateway use them. With those, a client that ends a
-// request twice cannot crash the process, as it otherwise can before gRPC 1.85.
+// ServerCredentials wraps creds to work around a bug in gRPC before 1.85, whose server can panic if a client sends the
+// HTTP/2 flag END_STREAM twice on one stream. The wrapper clears the repeated flag. Pass the result to grpc.Creds, as
+// the shim and the gateway do. creds must not be nil: use insecure.NewCredentials for plain text.
 func ServerCredentials(creds credentials.TransportCredentials) credentials.TransportCredentials {
 	return serverCredentials{creds}
 }

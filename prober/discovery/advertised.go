@@ -33,7 +33,7 @@ func (f *findings) admit(url endpoint.Endpoint, members roster) error {
 	tls, local := f.config.usesTLS(), isLocal(url.Address())
 	switch {
 	case tls && !url.UsesTLS(tls):
-		return errors.New("it has no TLS, but the given endpoint has")
+		return errors.New("it has no TLS, but the given endpoint uses TLS")
 	case !tls && url.UsesTLS(tls):
 		return errors.New("it needs TLS, but the given endpoint has none")
 	case len(members.advertisers(url.Address())) > 1:

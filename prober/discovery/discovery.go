@@ -1,10 +1,15 @@
-// Package discovery finds the members behind a client's endpoints, such as one DNS name or a load
-// balancer, so that a prober can compare them.
+// Package discovery finds the individual etcd members behind a client's endpoints. A client that is given one DNS name
+// or load balancer needs them to check each member and to fail over. Most programs need only package
+// [github.com/quorumwise/quorumwise/client], which runs discovery for them.
 //
+// To use it with a prober of your own, call [Open], and pass the Endpoints of each new [Handle.Result] to
+// [prober.Handle.SetEndpoints]. Discovery repeats in the background until [Handle.Close]. Pass the prober's snapshots
+// to [Handle.Observe], so that it repeats sooner when a member fails.
+package discovery
+
 // A survey (survey.go) asks addresses which member answers there. Pure functions interpret the
 // answers (findings.go), choose one route to each member (plan.go) and explain what cannot be
 // protected (warnings.go). The loop (loop.go) repeats the survey for all users in the process.
-package discovery
 
 import (
 	"context"
@@ -18,55 +23,60 @@ import (
 	"github.com/quorumwise/quorumwise/prober/internal/share"
 )
 
-// Mode says when members other than the given endpoints are used.
+// Mode selects when members that are not listed in [Config.Endpoints] are used.
 type Mode int
 
 const (
-	// Auto uses them only if a given endpoint is shown to be shared: several members of one cluster
-	// answer there, or advertise it. The address of one member keeps meaning that member. Connections
-	// go only to the given endpoints, and to the addresses that their names resolve to.
+	// Auto, the default, uses the members behind an endpoint only if several members of one cluster answer at that
+	// endpoint or advertise it. The address of a single member leads to no others. Connections go only to the
+	// configured endpoints, and to the addresses that their names resolve to.
 	Auto Mode = iota
-	// Always uses every member of the cluster, also at the client URLs that it advertises.
+	// Always uses every member of the cluster, and may also connect to the client URLs in etcd's member list.
 	Always
-	// Off uses only the given endpoints, and opens no connection.
+	// Off uses only the configured endpoints. Discovery then opens no connections.
 	Off
 )
 
-// Config says where to start and how to connect. Users with equal Endpoints, Mode, Identity, Login,
-// Logger, NoPinning and Shims share one discovery.
+// Config says where discovery starts and how it connects. Handles with equal Endpoints, Mode, Identity, Login, Logger,
+// NoPinning and Shims share one discovery.
 type Config struct {
+	// Endpoints are the addresses from which discovery starts. Each can lead to one member or to several.
 	Endpoints []prober.Endpoint
-	Mode      Mode
+	// Mode selects when other members are used. The default is [Auto].
+	Mode Mode
 	// Credentials secure every connection, whatever scheme a member advertises. Nil is plain text.
 	Credentials credentials.TransportCredentials
 	// Dial makes the connections. Nil is a plain [net.Dialer].
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Identity stands for Credentials, Dial and LookupHost, as in [prober.Config].
+	// Identity is a label for Credentials, Dial and LookupHost, which [Open] compares in their place. If it is empty,
+	// Open compares Credentials and ignores the two functions. See [prober.Config.Identity].
 	Identity string
-	// Login is used if etcd requires one for the member list.
+	// Login authenticates the MemberList call if etcd requires that. Nil means no credentials.
 	Login *membership.Login
 	// Logger receives each warning and each change of members once. Nil is [slog.Default].
 	Logger *slog.Logger
-	// LookupHost resolves the names of Endpoints. Nil is [net.DefaultResolver], but only if Dial
-	// makes TCP connections: the names behind a tunnel mean nothing to the local DNS.
+	// LookupHost resolves the host names in Endpoints. If it is nil, [net.DefaultResolver] is used, but only if Dial
+	// returns TCP connections, because the local DNS does not apply to names behind a tunnel.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
-	// NoPinning is for users that cannot tell which member a connection leads to. They get a
-	// warning instead of endpoints whose Member is set.
+	// NoPinning is for callers, such as a TCP relay, that cannot redial a load balancer until they reach a particular
+	// member. They get a warning instead of endpoints with [prober.Endpoint.Member] set. It is false by default.
 	NoPinning bool
-	// Shims holds the addresses of shims by the address that their member advertises. They become the
-	// Shim of that member's endpoint, however it is reached.
+	// Shims maps the address that a member advertises to the address of its shim. Discovery copies the value to
+	// [prober.Endpoint.Shim], even if it reaches the member at another address. The map may be nil.
 	Shims map[string]string
 }
 
-// Result is what is known at one moment. It is immutable.
+// Result is what discovery has found so far. Callers share it, and must not modify it.
 type Result struct {
-	// Endpoints are to be probed and used. Until members are discovered, they are the given ones.
+	// Endpoints are the endpoints to check and to send calls to. Until members are discovered, they are the configured
+	// ones.
 	Endpoints []prober.Endpoint
-	// Fallback holds the given endpoints that were replaced by the members behind them. They are
-	// not to be probed, but remain a way into the cluster.
+	// Fallback holds the configured endpoints that were replaced by the members behind them. Do not give them to a
+	// prober. They can still take calls when no discovered member is usable.
 	Fallback []prober.Endpoint
-	// Cluster is the cluster of the discovered members, or zero if only the given endpoints are used.
-	Cluster  membership.ID
+	// Cluster is the cluster ID of the discovered members, or zero if only the configured endpoints are used.
+	Cluster membership.ID
+	// Warnings explains why failover cannot work with these endpoints. It is empty if discovery has found no problem.
 	Warnings []prober.Warning
 }
 

@@ -11,7 +11,8 @@ import (
 	"github.com/quorumwise/quorumwise/prober/internal/share"
 )
 
-// Handle is one user's reference to a shared discovery. It is safe for concurrent use.
+// Handle is a reference to a running discovery, which handles with equal configurations share. It is safe for
+// concurrent use.
 type Handle struct {
 	path share.Path
 
@@ -22,7 +23,8 @@ type Handle struct {
 	health *prober.Snapshot // The one that Observe last saw.
 }
 
-// Open returns a handle on the shared discovery for c. It does not wait for the network.
+// Open returns a handle on the shared discovery for c, and starts that discovery if necessary. It does not wait for the
+// network. The caller must call [Handle.Close].
 func Open(c Config) *Handle {
 	c.Endpoints = sortedEndpoints(c.Endpoints)
 	h := &Handle{config: c, path: share.PathOf(c.Identity, c.Credentials)}
@@ -30,8 +32,8 @@ func Open(c Config) *Handle {
 	return h
 }
 
-// SetEndpoints replaces the given endpoints. Call Result again afterwards: an earlier channel may
-// never be closed.
+// SetEndpoints replaces [Config.Endpoints] for this handle. Call [Handle.Result] again afterwards, because the channel
+// from an earlier call may never be closed.
 func (h *Handle) SetEndpoints(endpoints []prober.Endpoint) {
 	h.Retarget(endpoints, h.current().config.Login)
 }
@@ -57,8 +59,9 @@ func (h *Handle) Result() (*Result, <-chan struct{}) {
 	return p.result, p.outdated
 }
 
-// Refresh reports that a member has begun to fail, so it may have moved or been replaced. If
-// members were discovered, they are looked up again soon. Frequent calls cause no extra work.
+// Refresh asks discovery to look up the members again soon. Call it when a member begins to fail, because the member
+// may have moved or been replaced. It does not block, is rate-limited, and does nothing unless discovered members are
+// in use.
 func (h *Handle) Refresh() {
 	l := h.current()
 	if !l.published.Load().plan.inUse() {
@@ -70,7 +73,8 @@ func (h *Handle) Refresh() {
 	}
 }
 
-// Observe takes the newest snapshot of the members, and calls [Handle.Refresh] if it shows a new failure.
+// Observe compares a prober's snapshot with that of the previous call, and calls [Handle.Refresh] if it shows a new
+// failure.
 func (h *Handle) Observe(s *prober.Snapshot) {
 	h.mu.Lock()
 	before := h.health
@@ -81,7 +85,7 @@ func (h *Handle) Observe(s *prober.Snapshot) {
 	}
 }
 
-// Close releases the discovery. Its last user stops it and waits for that.
+// Close releases the handle. Closing the last handle stops the discovery and waits for its goroutines.
 func (h *Handle) Close() {
 	h.mu.Lock()
 	shared, wasClosed := h.shared, h.closed

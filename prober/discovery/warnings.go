@@ -13,17 +13,25 @@ import (
 
 // The causes of the warnings in a [Result].
 const (
-	// CauseSingleEndpoint means that the only endpoint is used as the address of one member.
+	// CauseSingleEndpoint means that there is one endpoint, and that only one member answers there or discovery is
+	// [Off]. There is thus no member to fail over to. List every member, or use the mode [Always]
+	// (client.WithDiscovery).
 	CauseSingleEndpoint prober.Cause = "single_endpoint"
-	// CauseSingleMember means that the cluster has only one voting member.
+	// CauseSingleMember means that the cluster has only one voting member, so there is no member to fail over to. Run
+	// three or five members.
 	CauseSingleMember prober.Cause = "single_member"
-	// CauseMembersUnreachable means that fewer than two members can be reached individually.
+	// CauseMembersUnreachable means that fewer than two members can be reached individually, as behind a load balancer
+	// with session affinity. A client also reports it if a load balancer gives it no connection to one healthy member.
+	// Turn the affinity off, or use the mode [Always] and make the members' advertised client URLs reachable.
 	CauseMembersUnreachable prober.Cause = "members_unreachable"
-	// CauseMixedClusters means that the endpoints lead to more than one cluster.
+	// CauseMixedClusters means that the endpoints lead to more than one cluster. A prober also reports it if members
+	// with the same cluster ID have quorums under different leaders. List the endpoints of only one cluster.
 	CauseMixedClusters prober.Cause = "mixed_clusters"
-	// CauseProxy means that the only endpoint is a gRPC proxy, which chooses the members itself.
+	// CauseProxy means that an endpoint is a gRPC proxy, such as etcd's grpc-proxy. The proxy chooses the member for
+	// each call, and may choose a partitioned one. Connect to the members directly or through a TCP load balancer.
 	CauseProxy prober.Cause = "grpc_proxy"
-	// CauseDiscoveryFailed means that the endpoint does not answer, or refuses to list the members.
+	// CauseDiscoveryFailed means that the members could not be found, because the endpoint does not answer or denies
+	// the MemberList call. Discovery keeps retrying. Check the address, the TLS settings and the credentials.
 	CauseDiscoveryFailed prober.Cause = "discovery_failed"
 )
 
@@ -84,7 +92,7 @@ func (f *findings) warnings() []prober.Warning {
 
 func (f *findings) whyNotPinned() string {
 	if f.config.NoPinning {
-		return "because a TCP relay cannot choose among those behind a load balancer"
+		return "because a TCP relay cannot choose among the members behind a load balancer"
 	}
 	return "which has session affinity or only one working member"
 }
@@ -161,7 +169,8 @@ func describe(endpoints []prober.Endpoint) string {
 	return strings.Join(names, ", ")
 }
 
-// MergeWarnings returns the first warning of each cause, in the order of the causes.
+// MergeWarnings combines the lists into one that is sorted by cause. Of several warnings with the same cause, it keeps
+// the first.
 func MergeWarnings(lists ...[]prober.Warning) []prober.Warning {
 	all := slices.Concat(lists...)
 	slices.SortStableFunc(all, func(a, b prober.Warning) int { return cmp.Compare(a.Cause, b.Cause) })

@@ -67,7 +67,7 @@ func (u unreachableMember) warning() prober.Warning {
 		return prober.Warning{
 			Cause:  discovery.CauseMembersUnreachable,
 			Detail: fmt.Sprintf("the load balancer %s gives this client no connection to member %v", u.endpoint.Address, u.endpoint.Member),
-			Remedy: "let it balance round robin or at random, or allow the members' advertised URLs (client.WithDiscovery)",
+			Remedy: "set the load balancer to round robin or random, or allow the members' advertised URLs (client.WithDiscovery, or --cluster for the gateway)",
 		}
 	}
 	return prober.Warning{
