@@ -30,6 +30,12 @@ func isRejection(err error) bool {
 	return !rpc.IsFromLearner(err)
 }
 
+// isLastingRejection reports whether the caller cannot get past a rejection by logging in or by backing off.
+func isLastingRejection(err error) bool {
+	isOverload := errors.Is(rpctypes.Error(err), rpctypes.ErrTooManyRequests)
+	return isRejection(err) && !isAboutToken(err) && !isOverload
+}
+
 // codeOf restores the code of etcd's errors, which grpc-proxy replaces by Unknown.
 func codeOf(err error) codes.Code {
 	if named, isEtcds := errors.AsType[rpctypes.EtcdError](rpctypes.Error(err)); isEtcds {

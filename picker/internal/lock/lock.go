@@ -124,13 +124,14 @@ func (c *call) resign(ctx context.Context) (proto.Message, error) {
 	return c.release(ctx, recipe.Resign(key, request.Leader.Rev, c.state.takeHeld(key)))
 }
 
-// release leaves the call to a member if etcd rejects our requests, because its own Unlock needs less. That works for a
-// user who may only write, and on etcd 3.4 with a full database, which rejects every transaction.
+// release leaves the call to a member if our requests cannot succeed, because the member's own Unlock needs less. That
+// works for a user who may only write, and on etcd 3.4 with a full database, which rejects every transaction. It is a last
+// resort: a member deletes the key without a comparison, so a late Unlock can delete the key of the lease's next turn.
 func (c *call) release(ctx context.Context, machine *recipe.Release) (proto.Message, error) {
 	for machine.Next() != recipe.Done {
 		switch err := c.step(ctx, machine); {
 		case err == nil:
-		case isRejection(err) && !isAboutToken(err):
+		case isLastingRejection(err):
 			return c.passOn(ctx)
 		default:
 			return nil, errorForCaller(ctx, err)

@@ -18,8 +18,16 @@ import (
 
 // channelRefusing returns a channel on which every call fails with the error.
 func channelRefusing(t *testing.T, refusal error) *grpc.ClientConn {
+	return channelFailingWith(t, func(string) error { return refusal })
+}
+
+// channelFailingWith returns a channel on which each call fails with the error for its method.
+func channelFailingWith(t *testing.T, errorOf func(method string) error) *grpc.ClientConn {
 	listener := bufconn.Listen(4096)
-	server := grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return refusal }))
+	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		method, _ := grpc.MethodFromServerStream(stream)
+		return errorOf(method)
+	}))
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
 	dial := func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
