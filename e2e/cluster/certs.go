@@ -11,10 +11,17 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/testcert"
 )
 
-// Certs names the PEM files of one party to mutual TLS.
-type Certs struct{ CA, Cert, Key string }
+// Certs holds the paths of the PEM files that a client or server needs for mutual TLS.
+type Certs struct {
+	// CA is the path of the certificate authority's certificate.
+	CA string
+	// Cert is the path of the client's or server's own certificate.
+	Cert string
+	// Key is the path of the private key of Cert.
+	Key string
+}
 
-// Config loads the files for a client.
+// Config loads the files and returns a TLS configuration for a client.
 func (c Certs) Config() (*tls.Config, error) {
 	pair, err := tls.LoadX509KeyPair(c.Cert, c.Key)
 	if err != nil {

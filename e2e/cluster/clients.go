@@ -11,8 +11,9 @@ import (
 // loginTimeout bounds the login in clientv3.New, which would otherwise wait for ever.
 const loginTimeout = 20 * time.Second
 
-// ClientConfig returns what an application at [ClientHost] is configured with: the endpoints of
-// the topology, the default certificate and [AppUser]. All results share one TLS configuration.
+// ClientConfig returns the client configuration for an application on [ClientHost]. It has the endpoints of the
+// topology and, if the cluster requires them, the default certificate and the credentials of [AppUser]. All returned
+// values share one TLS configuration.
 func (c *Cluster) ClientConfig() clientv3.Config {
 	cfg := clientv3.Config{Endpoints: c.Endpoints(), TLS: c.tls, Logger: zap.NewNop(), DialOptions: dialOptionsAt(c.cfg.Network, ClientHost)}
 	if c.cfg.Auth {
@@ -21,7 +22,8 @@ func (c *Cluster) ClientConfig() clientv3.Config {
 	return cfg
 }
 
-// AdminConfig configures a client that is root and bypasses all network faults.
+// AdminConfig returns the configuration of a client that bypasses all network faults. With [Config.Auth], it logs in as
+// [RootUser].
 func (c *Cluster) AdminConfig() clientv3.Config {
 	cfg := c.directConfig(c.members...)
 	if c.cfg.Auth {

@@ -1,5 +1,24 @@
-// Package cluster runs real etcd members as processes of their own, with shims beside them, and
-// does to them and to the network between them what happens in operation.
+// Package cluster runs real etcd members and their shims as child processes, and injects network, process and disk
+// faults into them.
+//
+// To test an application, start with [github.com/quorumwise/quorumwise/e2e/partitiontest], which wraps this package.
+// Use cluster directly for what that package lacks, such as one-way partitions, latency, slow disks, crashes,
+// membership changes, DNS names and load balancers.
+//
+// Call [Main] first in main or TestMain. Then create a [Network], start a cluster on it, and inject a [Fault]:
+//
+//	network := cluster.NewRelays()
+//	defer network.Close()
+//	c, err := cluster.Start(ctx, cluster.Config{Network: network, Dir: dir})
+//	if err != nil {
+//		return err
+//	}
+//	defer c.Close()
+//	// Connect a client with c.ClientConfig(), and then partition a member from its peers.
+//	err = c.SetPeerFault(c.Members()[0], cluster.Fault{Drop: true})
+//
+// There are two networks. [NewRelays] connects the processes through TCP proxies on loopback, and needs no privileges.
+// [NewHosts] uses Linux network namespaces, and needs root.
 package cluster
 
 import (
@@ -20,30 +39,45 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
-// Config says what [Start] starts. The zero value of a field is its default.
+// Config describes the cluster that [Start] starts. Network and Dir are required, and all boolean options are off by
+// default.
 type Config struct {
-	Network Network  // required; the cluster ends with it, not it with the cluster
-	Dir     string   // for data and logs; required
-	Members int      // default 3
-	Shims   int      // how many members have a shim beside them
-	Etcd    []string // programs that the members run in turn; "", or none: the etcd in this program
-	Disks   bool     // each member has a file system of its own, which can hang; Linux as root
+	// Network is the network that the members run on. The caller closes it after the cluster.
+	Network Network
+	// Dir is the directory for the members' data and logs. It is created if necessary.
+	Dir string
+	// Members is the number of members. The default is 3.
+	Members int
+	// Shims is the number of members that have a shim, counted from the first member. The default is none.
+	Shims int
+	// Etcd lists the paths of etcd binaries, which are assigned to the members round-robin. An empty path or an empty
+	// list selects the etcd that is linked into the current program.
+	Etcd []string
+	// Disks gives each member its own file system, which enables [Member.HangDisk]. It needs Linux and root.
+	Disks bool
 
-	SlowDisks       bool          // enables [Member.SlowDisk]; Linux only
-	TLS             bool          // members and shims require a client certificate
-	Auth            bool          // members require a password; shims log in as [AppUser]
-	Topology        Topology      // how clients find the members
-	ElectionTimeout time.Duration // of members and shims; default 1 s
-	EtcdFlags       []string      // added to each member's flags, which they override
-	ShimFlags       []string      // likewise for "quorumshim serve"
+	// SlowDisks enables [Member.SlowDisk], and needs Linux. Without it, the members run with --unsafe-no-fsync.
+	SlowDisks bool
+	// TLS makes the members and shims serve TLS and require a client certificate.
+	TLS bool
+	// Auth enables etcd's authentication, with the users [RootUser] and [AppUser]. Shims log in as AppUser.
+	Auth bool
+	// Topology says how clients find the members. The default is [List].
+	Topology Topology
+	// ElectionTimeout sets --election-timeout for the members and shims. The default is 1 s.
+	ElectionTimeout time.Duration
+	// EtcdFlags are extra flags for each member. They override the flags that this package sets.
+	EtcdFlags []string
+	// ShimFlags are extra flags for each "quorumshim serve". They override the flags that this package sets.
+	ShimFlags []string
 
 	// StandardPorts makes each member advertise [Member.Endpoint], so that faults also affect clients
 	// that discover it. On relays, that is port 2379 of a loopback address of its own, with the shim on
 	// port 2378. Other ports are used where that is impossible, as on macOS.
 	StandardPorts bool
 
-	// ServerNames changes the names and addresses in each member's certificate. The first of the
-	// defaults is [Cluster.Name].
+	// ServerNames, if set, receives the default DNS names and IP addresses of a member's certificate, and returns those
+	// to use instead. The first of the defaults is [Cluster.Name].
 	ServerNames func(defaults []string) []string
 }
 
@@ -63,7 +97,8 @@ type Cluster struct {
 // started counts the clusters of this process, to give each its own DNS name.
 var started atomic.Int64
 
-// Start starts a cluster and waits until it takes writes.
+// Start starts a cluster, and waits until every member knows a leader and every shim listens. The caller must call
+// [Cluster.Close].
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Members == 0 {
 		cfg.Members = 3
@@ -137,10 +172,12 @@ func (c *Cluster) startShims(ctx context.Context) error {
 // Network returns the network that the cluster runs on.
 func (c *Cluster) Network() Network { return c.cfg.Network }
 
-// Members are those that belong to the cluster now, in the order in which they came.
+// Members returns the current members, in the order in which they were added.
 func (c *Cluster) Members() []*Member { return slices.Clone(c.members) }
 
-// Leader is the member that leads at the highest term that anybody tells.
+// Leader asks every member for its status, and returns the leader that is reported with the highest Raft term. It
+// retries until a member reports a leader or ctx is done. Directly after a fault, the result can still be the old
+// leader.
 func (c *Cluster) Leader(ctx context.Context) (*Member, error) {
 	for {
 		var leader uint64
@@ -161,7 +198,7 @@ func (c *Cluster) Leader(ctx context.Context) (*Member, error) {
 	}
 }
 
-// Followers are the members that do not lead.
+// Followers returns all members except [Cluster.Leader], including learners and members that are down.
 func (c *Cluster) Followers(ctx context.Context) ([]*Member, error) {
 	leader, err := c.Leader(ctx)
 	if err != nil {
@@ -180,7 +217,8 @@ func (c *Cluster) Transfer(ctx context.Context, to *Member) error {
 	return err
 }
 
-// Add adds a member to the cluster and starts it; learner says whether it has no vote at first.
+// Add adds a member to the cluster, starts it and waits until it is ready. If learner is true, the member does not vote
+// until [Cluster.Promote] is called.
 func (c *Cluster) Add(ctx context.Context, learner bool) (*Member, error) {
 	leader, err := c.Leader(ctx)
 	if err != nil {
@@ -232,7 +270,7 @@ func (c *Cluster) awaitListing(ctx context.Context, newcomer *Member) {
 	}
 }
 
-// Promote gives a learner its vote, as soon as it has caught up.
+// Promote makes a learner a voting member. It retries until the learner has caught up or ctx is done.
 func (c *Cluster) Promote(ctx context.Context, m *Member) error {
 	leader, err := c.Leader(ctx)
 	if err != nil {
@@ -245,7 +283,7 @@ func (c *Cluster) Promote(ctx context.Context, m *Member) error {
 	return c.SetTargets(c.members...)
 }
 
-// Remove takes a member out of the cluster. Its process ends by itself.
+// Remove removes a member from the cluster, and then kills its etcd and shim processes.
 func (c *Cluster) Remove(ctx context.Context, m *Member) error {
 	leader, err := c.Leader(ctx)
 	if err != nil {
@@ -258,7 +296,7 @@ func (c *Cluster) Remove(ctx context.Context, m *Member) error {
 	return errors.Join(c.SetTargets(c.members...), m.close())
 }
 
-// Close ends all members and their shims.
+// Close kills all members, their shims and the load balancer. It does not close the network.
 func (c *Cluster) Close() error {
 	SetRecords(c.name)
 	if c.balancer != nil {

@@ -29,8 +29,9 @@ var zone = struct {
 	records map[string][]netip.Addr
 }{records: map[string][]netip.Addr{}}
 
-// SetRecords replaces the addresses of a name, which should end in ".test". Without addresses, the
-// name does not exist. Processes started with [Role] resolve it, and so does this one after [UseDNS].
+// SetRecords replaces the addresses of a name in the package's test DNS server. The name should end in ".test". Without
+// addresses, the name does not exist. Processes started with [Role] can resolve the name, and so can the current
+// process after [UseDNS].
 func SetRecords(name string, addresses ...netip.Addr) {
 	zone.Lock()
 	defer zone.Unlock()

@@ -28,7 +28,8 @@ func (c *Cluster) setBothWays(a, b string, f Fault) error {
 	return errors.Join(c.cfg.Network.Set(a, b, f), c.cfg.Network.Set(b, a, f))
 }
 
-// SlowDisk makes each fdatasync of the member take the given time, also after a restart. Zero heals.
+// SlowDisk makes each fdatasync of the member take the given time, also after a restart. A latency of zero removes the
+// fault. It needs [Config.SlowDisks].
 func (m *Member) SlowDisk(latency time.Duration) error {
 	if !m.cluster.cfg.SlowDisks {
 		return fmt.Errorf("cannot slow the disk of %s: set Config.SlowDisks", m.Name)

@@ -40,7 +40,8 @@ const (
 	subnets  = 512 // in 198.18.0.0/15, which is reserved for tests of networks
 )
 
-// NewHosts returns a network without faults, in which every host has a network stack of its own.
+// NewHosts returns a network in which every host is a Linux network namespace. Its faults drop real packets, so the
+// kernel's retransmissions and timeouts apply. It needs root, iproute2 and nftables.
 func NewHosts() (Network, error) {
 	h, err := newHosts()
 	if err != nil {

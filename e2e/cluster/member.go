@@ -27,7 +27,9 @@ const promotionWait = 2 * time.Second
 
 // Member is one member of a cluster.
 type Member struct {
-	Name    string // also that of its host
+	// Name is the member's name in etcd, such as "m1". It is also the name of its host in the [Network].
+	Name string
+	// HasShim reports whether the member is configured with a shim. See [Config.Shims].
 	HasShim bool
 
 	cluster *Cluster
@@ -86,7 +88,8 @@ func (m *Member) place() (err error) {
 	return err
 }
 
-// Start starts the member, and its shim if it has one, for the first time or again.
+// Start starts the member's etcd process, for example after it was killed. Call [Member.Ready] to wait for it. Start
+// also starts the member's shim if that has never run. To restart a shim, call [Member.StartShim].
 func (m *Member) Start() error {
 	if err := m.startEtcd(); err != nil || !m.HasShim || m.shim != nil {
 		return err
@@ -168,20 +171,20 @@ func (m *Member) ID() uint64 { return m.id }
 // Endpoint is the URL at which clients at [ClientHost] reach the member, subject to faults.
 func (m *Member) Endpoint() string { return m.cluster.URL(m.public) }
 
-// ShimAddress is the host:port at which they reach its shim.
+// ShimAddress returns the host:port at which clients on [ClientHost] reach the member's shim.
 func (m *Member) ShimAddress() string { return m.publicShim }
 
-// Etcd is the member's process.
+// Etcd returns the member's etcd process. After a restart, it returns the new process.
 func (m *Member) Etcd() *Process { return m.etcd }
 
-// Shim is the process of its shim; nil without one.
+// Shim returns the process of the member's shim, or nil if the member has none.
 func (m *Member) Shim() *Process { return m.shim }
 
-// Client is connected to this member alone, and no fault of the network touches it.
+// Client returns a client that is connected only to this member and bypasses all network faults. The cluster closes it.
 func (m *Member) Client() *clientv3.Client { return m.client }
 
-// HangDisk makes every write to the member's disk (see [Config]) wait until [Member.HealDisk]. Until
-// then its process can't end, not even by Kill.
+// HangDisk blocks every write to the member's disk until [Member.HealDisk] is called. Until then the member's process
+// cannot exit, even if it is killed. It needs [Config.Disks].
 func (m *Member) HangDisk() error {
 	if v := simulated(m.network); v != nil {
 		v.HangDisk(m.Name, true)
@@ -190,7 +193,7 @@ func (m *Member) HangDisk() error {
 	return m.disk.hang()
 }
 
-// HealDisk lets the disk go on.
+// HealDisk unblocks the writes that [Member.HangDisk] has blocked.
 func (m *Member) HealDisk() error {
 	if v := simulated(m.network); v != nil {
 		v.HangDisk(m.Name, false)

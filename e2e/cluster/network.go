@@ -8,53 +8,64 @@ import (
 	"time"
 )
 
-// Port is one of the things that listen at a member's host.
+// Port identifies a service on a host by its standard port number. A [Network] may map it to another port.
 type Port int
 
-// What a member's host offers.
+// These are the services that a host can run.
 const (
-	ClientPort Port = 2379 // etcd, for its clients
-	PeerPort   Port = 2380 // etcd, for the other members
-	ShimPort   Port = 2378 // the shim
+	// ClientPort is where etcd serves its clients.
+	ClientPort Port = 2379
+	// PeerPort is where etcd serves the other members.
+	PeerPort Port = 2380
+	// ShimPort is where a member's shim listens.
+	ShimPort Port = 2378
 
-	GatewayPort Port = 23790 // at an application's host: the gateway
+	// GatewayPort is where the gateway listens on an application's host.
+	GatewayPort Port = 23790
 )
 
-// ClientHost is the host of the load balancer, and of clients that use [Cluster.Endpoints]. On relays,
-// every process that dials those endpoints counts as running there.
+// ClientHost is the name of the host on which the load balancer runs, and the clients that use [Cluster.Endpoints]. On
+// [Relays], every process that dials those endpoints counts as running on this host.
 const ClientHost = "clients"
 
-// Network is where members and applications run, and what lies between them. A host
-// is known by name only and exists from the first time it is named.
+// Network is a set of virtual hosts, on which members and applications run, and the links between them. A host is
+// identified by its name, and is created when that name is first used.
 type Network interface {
-	// Listen is the address at which the host's own process listens. Whoever
-	// dials it comes from outside the network: no fault touches him.
+	// Listen returns the address on which a process of the host should listen. A connection from the test itself to
+	// this address bypasses all faults.
 	Listen(host string, port Port) (string, error)
-	// Dial is the address at which `from` reaches `to`, through all faults between them.
+	// Dial returns the address that a process on the host from uses to reach a port of the host to. Connections to it
+	// are subject to the faults between the two hosts. Dial does not connect.
 	Dial(from, to string, port Port) (string, error)
-	// Command prepares a process at the host.
+	// Command returns a command that runs a program on the host. Start it with [Spawn].
 	Command(host, program string, args ...string) (*exec.Cmd, error)
-	// Set replaces what happens to everything that travels in one direction, on
-	// connections that either side has dialled. The zero Fault heals.
+	// Set replaces the fault for the traffic from one host to another, whichever of them has opened the connection. The
+	// zero Fault heals that direction.
 	Set(from, to string, f Fault) error
-	// Close ends the network. Its processes must have ended.
+	// Close releases the network's resources. Stop its processes first.
 	Close() error
 }
 
-// Fault is what a network does to one direction. What it holds back it delivers when
-// it is healed, as TCP does, unless the sender has given up for good.
+// Fault describes how the network disturbs the traffic in one direction between two hosts. The zero value is a healthy
+// link. As with TCP's retransmissions, blocked data arrives after the fault is healed, unless the sender has aborted
+// the connection.
 type Fault struct {
-	Drop      bool          // nothing arrives
-	DropLarge bool          // only small packets arrive
-	Delay     time.Duration // everything arrives later by this; relays only
+	// Drop blocks all traffic without closing any connection.
+	Drop bool
+	// DropLarge blocks large packets and lets small ones pass, like an MTU black hole.
+	DropLarge bool
+	// Delay is added to the latency of all traffic. It needs [Relays].
+	Delay time.Duration
 
-	// DropRequests stops only what the sender writes on connections that it has dialled; relays only.
-	// Between members that stops forwarded lease renewals, but not raft, whose messages travel in the
-	// responses on streams that are already open.
+	// DropRequests blocks only the data that the sender writes on connections that it has dialled. It needs [Relays].
+	// Between members, it blocks forwarded lease renewals but not Raft, whose messages travel in the responses of
+	// streams that are already open.
 	DropRequests bool
 
-	BitsPerSecond int     // the bandwidth that all connections share; 0 is unlimited
-	Loss          float64 // the probability that a packet is lost and retransmitted, below 1
+	// BitsPerSecond limits the bandwidth that all connections of the link share. Zero means no limit.
+	BitsPerSecond int
+	// Loss is the probability that a packet is lost and has to be retransmitted. It must be at least 0 and less than 1.
+	Loss float64
 }
 
 func (f Fault) validate() error {

@@ -25,9 +25,11 @@ const roleVariable = "QUORUMWISE_ROLE"
 // slowDiskRole runs etcd with its fdatasync calls intercepted.
 const slowDiskRole = "cluster-slow-disk"
 
-// Main must be the first call of every program, and of every TestMain, that starts a
-// cluster. The members are copies of the program itself: in those Main runs etcd, or a shim, or one of
-// the given other roles, and does not return.
+// Main must be the first call of every main function or TestMain that starts a cluster. The package starts its child
+// processes by executing the current program again, with a role that says what to run. In the parent process, Main
+// returns at once. In a child, it runs the role and exits.
+//
+// The roles "etcd" and "shim" (the quorumshim command) are built in. The map others adds roles by name, and may be nil.
 func Main(others map[string]func()) {
 	role := os.Getenv(roleVariable)
 	os.Unsetenv(roleVariable)
@@ -53,7 +55,8 @@ func Main(others map[string]func()) {
 	os.Exit(0)
 }
 
-// Role prepares a copy of this program at a host, to be run in the given role.
+// Role returns a command that executes the current program on a host of the network, where [Main] runs the given role
+// with the arguments. Start the command with [Spawn].
 func Role(n Network, host, role string, args ...string) (*exec.Cmd, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -77,8 +80,9 @@ func withoutSettings(env []string) []string {
 	})
 }
 
-// Gateway starts one at a host, waits until it listens and returns the address for clients. It is ours where role is
-// "shim", and etcd's own where it is "etcd".
+// Gateway starts a gateway for the endpoints on a host, and waits until it listens. It returns the process and the
+// host:port for clients. The role "shim" runs the quorumwise gateway, and "etcd" runs etcd's own gateway. The output is
+// appended to the file named by log.
 func Gateway(ctx context.Context, n Network, host, role string, endpoints []string, log string, flags ...string) (*Process, string, error) {
 	address, err := n.Listen(host, GatewayPort)
 	if err != nil {
@@ -116,17 +120,20 @@ func (p *Process) awaitListener(ctx context.Context, n Network, name, address st
 	}
 }
 
-// Process is a program that runs, and ends with this one.
+// Process is a child process that [Spawn] has started. On Linux, it is killed when the current process exits.
 type Process struct {
-	Log  string        // the file with what it printed
-	Done chan struct{} // closed when it has ended
+	// Log is the path of the file that receives the process's output.
+	Log string
+	// Done is closed when the process has exited.
+	Done chan struct{}
 
 	// One of these is set.
 	cmd       *exec.Cmd
 	simulated virtual.Process
 }
 
-// Spawn starts what [Role] or a [Network] has prepared. What it prints is added to the file log.
+// Spawn starts a command from [Role] or [Network.Command]. It appends the command's standard error to the file named by
+// log, and also its standard output unless cmd.Stdout is set.
 func Spawn(cmd *exec.Cmd, log string) (*Process, error) {
 	if err := os.MkdirAll(filepath.Dir(log), 0o755); err != nil {
 		return nil, err
@@ -184,13 +191,14 @@ func (p *Process) Output() string {
 	return string(text)
 }
 
-// Kill ends the process at once and waits for its end.
+// Kill kills the process and waits until it has exited.
 func (p *Process) Kill() {
 	p.Signal(os.Kill)
 	<-p.Done
 }
 
-// Stop asks the process to end, and kills it after the given time.
+// Stop sends the process an interrupt signal and waits until it has exited. If that takes longer than the timeout
+// patience, Stop kills it.
 func (p *Process) Stop(patience time.Duration) {
 	p.Signal(os.Interrupt)
 	select {
@@ -200,7 +208,8 @@ func (p *Process) Stop(patience time.Duration) {
 	}
 }
 
-// CPU is how long the process has computed; Linux only.
+// CPU returns the user and system CPU time that the running process has used. It works only on Linux, and returns zero
+// elsewhere.
 func (p *Process) CPU() (d time.Duration) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
 	for i, field := range strings.Fields(string(text)) {
@@ -211,7 +220,8 @@ func (p *Process) CPU() (d time.Duration) {
 	return d
 }
 
-// Freeze stops the process where it is: its connections stay open and answer nothing.
+// Freeze suspends the process with SIGSTOP. Its connections stay open, but it answers nothing. Windows does not support
+// this.
 func (p *Process) Freeze() error {
 	if p.simulated != nil {
 		return p.simulated.Freeze()
@@ -223,7 +233,7 @@ func (p *Process) Freeze() error {
 	return nil
 }
 
-// Thaw lets a frozen process go on.
+// Thaw resumes a process that [Process.Freeze] has suspended.
 func (p *Process) Thaw() error {
 	if p.simulated != nil {
 		return p.simulated.Thaw()

@@ -14,12 +14,12 @@ import (
 	"time"
 )
 
-// Relays is a network on loopback, for any system and any user. Every connection
-// passes a relay of this process that holds back what a fault stops. It delivers that when the
-// fault is healed, in order, as TCP would.
+// Relays is a [Network] on loopback that needs no privileges. Every connection passes through a relay, which is a TCP
+// proxy in the current process. A relay holds back the data that a fault blocks, and delivers it in order when the
+// fault is healed, as TCP would.
 //
-// Members reach each other through a proxy, one for each of them, which etcd takes from its
-// environment: so the relay knows who dials, and any etcd binary can be a member.
+// Each member reaches its peers through its own HTTP proxy, which etcd reads from its environment. That tells the relay
+// which member is dialling, and works with any etcd binary.
 type Relays struct {
 	ports ports
 	wg    sync.WaitGroup
@@ -177,7 +177,7 @@ func (r *Relays) Set(from, to string, f Fault) error {
 	return nil
 }
 
-// RefuseClients makes all members refuse new connections from clients, for good. Open connections stay.
+// RefuseClients makes all members permanently refuse new connections from clients. Existing connections stay open.
 func (r *Relays) RefuseClients() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

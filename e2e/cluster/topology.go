@@ -36,7 +36,8 @@ func (t Topology) hasBalancer() bool {
 	return t == Balancer || t == AdvertisedBalancer || t == OnlyBalancer
 }
 
-// Name is a DNS name with an A record per member, in every topology. See [SetRecords] for who resolves it.
+// Name returns a DNS name that has an A record for each member, whatever the topology is. [SetRecords] says which
+// processes can resolve it.
 func (c *Cluster) Name() string { return c.name }
 
 // Endpoints returns the URLs that clients at [ClientHost] are given.

@@ -1,5 +1,16 @@
-// Package fakemember is a cluster of etcd members in memory, as far as a client can tell their
-// health. They store nothing. It is for tests, also in a synctest bubble.
+// Package fakemember provides in-memory fakes of etcd members, for unit tests of health checking and routing. The fakes
+// answer a few of etcd's RPCs, but store no keys and do not run Raft. They use no sockets, so they work inside a
+// [testing/synctest] bubble.
+//
+// The package serves quorumwise's own tests. To test an application against real etcd, start with
+// [github.com/quorumwise/quorumwise/e2e/partitiontest].
+//
+// Create a cluster with [New], use [Cluster.Dial] as the client's dialer, and inject faults with [Cluster.Set]:
+//
+//	c := fakemember.New("a:2379", "b:2379", "c:2379")
+//	defer c.Close()
+//	// Connect a client through c.Dial, and then take a follower's quorum away.
+//	c.Set(func() { c.Members[1].Lost = true })
 package fakemember
 
 import (
@@ -18,15 +29,17 @@ import (
 	"github.com/quorumwise/quorumwise/membership"
 )
 
-// Cluster is a few members. The first one leads.
+// Cluster is a set of fake members. The first member is the initial leader.
 type Cluster struct {
+	// Members lists the members in the order in which they were added.
 	Members []*Member
-	// Routes, unless nil, says where each address leads instead of the members' own Address. An address with
-	// several members is a load balancer, and one with none drops packets.
+	// Routes maps each address to the members behind it. An address with several members acts as a load balancer, and
+	// one with an empty list drops packets. If Routes is nil, each member is reached at its own Address.
 	Routes map[string][]*Member
 	// Balance chooses among the members of a route, under the lock of [Cluster.Set]. The default is a seeded random choice.
 	Balance func(address string, members []*Member) *Member
-	// Token, unless empty, is what every login gets, and what calls other than watches need.
+	// Token, if set, enables authentication: every login returns this token, and all other unary calls must carry it.
+	// Streams are not checked.
 	Token string
 
 	mu      sync.Mutex
@@ -39,30 +52,63 @@ type Cluster struct {
 	shims   sync.WaitGroup
 }
 
-// Member is one of them. Change its fields in [Cluster.Set].
+// Member is a fake etcd member. It has no fault by default. Change its fields inside [Cluster.Set].
 type Member struct {
-	Address       string
-	ID, ClusterID uint64
-	Name          string                   // in the list of members; Sync skips those without one
-	URLs          []string                 // what it advertises; the default is its Address
-	Learner       bool                     // in the list of members
-	ProxyFor      []*Member                // it answers each call with the IDs of one of these
-	Frozen        bool                     // accepts new connections, but never reads from them
-	CutOff        bool                     // like Lost, but it answers serializable reads and creates watches
-	Lost          bool                     // has no quorum: what needs one gets no answer
-	Deaf          bool                     // forwards to a leader that is lost: only reads get an answer
-	Down          bool                     // refuses connections
-	Unreachable   bool                     // connections to it are never made, and pings on open ones get no answer
-	Login         bool                     // asks for one: reads are refused after consensus, and the status is
-	Away          time.Duration            // how much later it answers, as one in another region
-	Removed       bool                     // is not in the list of members
-	Writes        error                    // what all writes are answered with
-	Watches       string                   // why all watches are refused
-	Wrap          func(net.Conn) net.Conn  // changes the connections of clients
-	Extra         func(*grpc.Server)       // adds services before the first connection
-	Silent        bool                     // its shim is, see AddShims
-	Wrong         bool                     // its shim says that it has no quorum
-	Heartbeat     func(*membership.Report) // changes each report of its shim, under the lock of [Cluster.Set]
+	// Address is the address at which [Cluster.Dial] reaches the member, unless [Cluster.Routes] is set.
+	Address string
+	// ID is the member's ID. By default, the members are numbered from 1.
+	ID uint64
+	// ClusterID is the cluster ID that the member reports. The default is 7.
+	ClusterID uint64
+	// Name is the member's name in the member list. It is empty by default, which makes clientv3's Sync skip the
+	// member.
+	Name string
+	// URLs are the member's advertised client URLs. The default is "http://" followed by Address.
+	URLs []string
+	// Learner marks the member as a learner in the member list.
+	Learner bool
+	// ProxyFor, if set, makes the member act as a gRPC proxy: each response header has the IDs of a random one of these
+	// members.
+	ProxyFor []*Member
+	// Frozen makes the member accept new connections but never read from them. Existing connections keep working.
+	Frozen bool
+	// CutOff imitates a partition from the other members: linearizable reads, Puts and logins block. Unlike with Lost,
+	// the member still answers serializable reads, creates watches and renews leases, and its shim still reports a
+	// quorum.
+	CutOff bool
+	// Lost imitates the loss of the quorum: all reads, Puts, watch creations and lease renewals block, and the member's
+	// shim reports no quorum.
+	Lost bool
+	// Deaf imitates a follower that forwards to a failed leader: reads succeed, but Puts, watch creations and lease
+	// renewals block.
+	Deaf bool
+	// Down makes the member refuse new connections.
+	Down bool
+	// Unreachable makes attempts to connect hang, and stops the shim's heartbeats. On existing connections, it blocks
+	// the RPCs that serve as pings: health checks and calls to unknown services.
+	Unreachable bool
+	// Login makes Range and Status fail as they do for a client that has not authenticated. As in etcd, Range first
+	// waits for the quorum.
+	Login bool
+	// Away is the latency that is added to each unary call, as for a member in another region.
+	Away time.Duration
+	// Removed leaves the member out of the member list.
+	Removed bool
+	// Writes, if set, is the error that every Put returns.
+	Writes error
+	// Watches, if set, makes the member refuse every new watch with this cancel reason.
+	Watches string
+	// Wrap, if set, wraps the client's end of each new connection.
+	Wrap func(net.Conn) net.Conn
+	// Extra, if set, registers additional gRPC services. Set it before the first connection.
+	Extra func(*grpc.Server)
+	// Silent stops the heartbeats of the member's shim. See [Cluster.AddShims].
+	Silent bool
+	// Wrong makes the member's shim report no quorum even though the member has one.
+	Wrong bool
+	// Heartbeat, if set, can modify each report before the member's shim sends it. It runs under the lock of
+	// [Cluster.Set].
+	Heartbeat func(*membership.Report)
 
 	server
 	cluster  *Cluster
@@ -80,7 +126,7 @@ type server struct {
 	pb.UnimplementedAuthServer
 }
 
-// New returns members at these addresses.
+// New returns a cluster with one healthy member for each address. It needs at least one address.
 func New(addresses ...string) *Cluster {
 	c := &Cluster{term: 2, changed: make(chan struct{}), random: rand.New(rand.NewPCG(1, 2)), dials: make(map[string]int)}
 	for _, address := range addresses {
@@ -90,7 +136,8 @@ func New(addresses ...string) *Cluster {
 	return c
 }
 
-// Add adds a member with the next ID, and its route. Once there are connections, call it in [Cluster.Set].
+// Add adds a member with the next ID, and a route to it if Routes is set. Once clients have connected, call it only
+// inside [Cluster.Set].
 func (c *Cluster) Add(address string) *Member {
 	m := &Member{Address: address, ID: uint64(len(c.Members) + 1), ClusterID: 7, cluster: c, requests: make(map[string]int)}
 	if c.Members = append(c.Members, m); c.Routes != nil {
@@ -99,7 +146,8 @@ func (c *Cluster) Add(address string) *Member {
 	return m
 }
 
-// AddShims puts one beside each member. To be called before the first connection.
+// AddShims gives each member a fake shim, which sends heartbeats at the member's own address. It overwrites
+// [Member.Extra]. Call it before the first connection.
 func (c *Cluster) AddShims() {
 	for _, m := range c.Members {
 		shim := healthsvc.NewServer()
@@ -121,7 +169,7 @@ func (c *Cluster) AddShims() {
 	}
 }
 
-// Close ends all members.
+// Close stops all members and shims.
 func (c *Cluster) Close() {
 	defer c.shims.Wait()
 	c.mu.Lock()
@@ -134,7 +182,8 @@ func (c *Cluster) Close() {
 	}
 }
 
-// Set changes members.
+// Set calls change with the cluster's lock held, and then lets blocked calls see the new state. Use it to modify the
+// fields of the cluster or its members while clients are connected.
 func (c *Cluster) Set(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -146,7 +195,7 @@ func (c *Cluster) Set(change func()) {
 // Elect makes m the leader of a new term.
 func (c *Cluster) Elect(m *Member) { c.Set(func() { c.leader, c.term = m, c.term+1 }) }
 
-// Restore makes a member the leader of the cluster as it was long ago: its terms begin anew.
+// Restore imitates a restore from a snapshot: it resets the Raft term to 1 and makes m the leader.
 func (c *Cluster) Restore(m *Member) { c.Set(func() { c.leader, c.term = m, 1 }) }
 
 func (m *Member) start() {
@@ -170,7 +219,8 @@ func (m *Member) start() {
 	go m.grpc.Serve(m.listener)
 }
 
-// Puts counts those that came, and those of them that came to members while they were lost.
+// Puts returns the number of Put requests that the members have received, and how many of them arrived at a member
+// while [Member.Lost] was set.
 func (c *Cluster) Puts() (all, lost int) {
 	for _, m := range c.Members {
 		all, lost = all+m.Requests("Put"), lost+m.Requests("Put while lost")
@@ -178,8 +228,9 @@ func (c *Cluster) Puts() (all, lost int) {
 	return all, lost
 }
 
-// Requests counts those that came for a method, such as "Put". "token" counts the unary calls that carried one, and
-// "Put cancelled" those that ended during the delay of Away.
+// Requests returns the number of calls that the member has received for a unary method, such as "Put", or for
+// "LeaseKeepAlive". The name "token" counts the unary calls that carried a token, and a name such as "Put cancelled"
+// counts the calls that ended during the delay of [Member.Away].
 func (m *Member) Requests(method string) int {
 	m.cluster.mu.Lock()
 	defer m.cluster.mu.Unlock()

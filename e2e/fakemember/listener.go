@@ -6,15 +6,15 @@ import (
 	"sync"
 )
 
-// Listener makes connections in memory. gRPC's bufconn starts timers that are due at once, and two
-// of those at the same time in a synctest bubble can crash Go's race detector.
+// Listener is an in-memory [net.Listener]. It replaces gRPC's bufconn, which starts timers that expire immediately. Two
+// such timers at the same moment in a synctest bubble can crash Go's race detector.
 type Listener struct {
 	conns chan net.Conn
 	done  chan struct{}
 	close func()
 }
 
-// Listen returns a listener without an address.
+// Listen returns a new listener. Connect to it with [Listener.DialContext].
 func Listen() *Listener {
 	l := &Listener{conns: make(chan net.Conn), done: make(chan struct{})}
 	l.close = sync.OnceFunc(func() { close(l.done) })

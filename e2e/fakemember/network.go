@@ -56,7 +56,7 @@ func (c *Cluster) route(address string) (m *Member, known bool) {
 
 func (c *Cluster) anyOf(members []*Member) *Member { return members[c.random.IntN(len(members))] }
 
-// Dials counts the attempts to connect to an address, or to any if it is empty.
+// Dials returns the number of attempts to connect to an address, or to all addresses if address is empty.
 func (c *Cluster) Dials(address string) (sum int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -68,7 +68,7 @@ func (c *Cluster) Dials(address string) (sum int) {
 	return sum
 }
 
-// Stop ends the member for good, with its connections.
+// Stop stops the member permanently and closes its connections.
 func (m *Member) Stop() {
 	m.cluster.mu.Lock()
 	m.start()

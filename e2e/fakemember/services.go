@@ -112,7 +112,8 @@ func (m *Member) header() *pb.ResponseHeader {
 	return &pb.ResponseHeader{ClusterId: m.ClusterID, MemberId: m.ID, RaftTerm: m.cluster.term}
 }
 
-// Authenticate implements pb.AuthServer. Any password is right.
+// Authenticate implements pb.AuthServer. It accepts any password and returns [Cluster.Token]. If that is empty, it
+// reports that authentication is not enabled.
 func (m *Member) Authenticate(context.Context, *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	resp := &pb.AuthenticateResponse{Header: m.header()}
 	m.cluster.mu.Lock()
@@ -171,7 +172,7 @@ func (m *Member) MemberList(context.Context, *pb.MemberListRequest) (*pb.MemberL
 	return resp, nil
 }
 
-// Watch implements pb.WatchServer: it creates what it is asked for, and tells of no event.
+// Watch implements pb.WatchServer. It confirms the creation of watches, but never sends an event.
 func (m *Member) Watch(s pb.Watch_WatchServer) error {
 	for id := int64(1); ; id++ {
 		if _, err := s.Recv(); err != nil {
@@ -192,7 +193,8 @@ func (m *Member) Watch(s pb.Watch_WatchServer) error {
 	}
 }
 
-// LeaseKeepAlive implements pb.LeaseServer. Where the quorum is lost nobody gets an answer.
+// LeaseKeepAlive implements pb.LeaseServer. It renews any lease with a TTL of 5 s, but blocks while Lost or Deaf is
+// set.
 func (m *Member) LeaseKeepAlive(s pb.Lease_LeaseKeepAliveServer) error {
 	m.count("LeaseKeepAlive")
 	for {

@@ -16,11 +16,14 @@ type Rule string
 
 // Finding is a violation of a rule.
 type Finding struct {
+	// Rule is the rule that was violated.
 	Rule Rule
+	// Text describes the violation.
 	Text string
 }
 
-// SafetyRule is the only rule that neither chance nor a busy machine can break.
+// SafetyRule is the rule for the violations that [Safety] finds. Neither chance nor an overloaded machine can explain
+// them, so one finding is enough to fail a scenario.
 const SafetyRule Rule = "safety"
 
 // Each kind of [Loss] is a rule too.
@@ -33,9 +36,13 @@ const (
 // waitMargin is how far our longest wait may exceed the official client's.
 const waitMargin = time.Second
 
-// Compare judges a run from which possibly no client can recover. It applies [Safety], [LateWrites]
-// and [NeverWorse], except that watches have to reach the final write only if those of the official
-// client do. In addition, our longest wait may be at most 1 s above the official client's.
+// Compare checks a run with random faults, which possibly no client can survive, and so uses the official client as the
+// baseline. It applies [Safety], [LateWrites] and [NeverWorse], except that watches have to reach the final write only
+// if those of the official client do.
+//
+// In addition, quorumwise's longest wait may exceed the official client's by at most 1 s of wall-clock time. A wait for
+// the mutex also passes if it keeps that margin when both clients' waits are counted from their last acquisition before
+// the fault.
 func Compare(p load.Play, excepted ...Loss) (findings []Finding) {
 	add := func(rule Rule, texts ...string) {
 		for _, text := range texts {

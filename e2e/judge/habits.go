@@ -22,8 +22,12 @@ const (
 // settleTime is how long after a fault a call can still fail of it. A lost lease shows only at its next renewal.
 const settleTime = 6 * time.Second
 
-// Habits judges what only a simulated seed has: the workers of [load.Config.Habits], and the knowledge of what really
-// happened. The play must have all records. The other functions of this package expect one without those workers.
+// Habits checks the additional workers of [load.Config.Habits] against the rules of a simulated seed, which the package
+// comment lists. The argument truth describes what the simulation really did to the members. Its type is internal, so
+// the function is meant for this module's own scenarios.
+//
+// The history p must include the records of all workers. The other functions of this package expect a history without
+// the additional workers.
 func Habits(p load.Play, truth habit.Truth, excepted ...Loss) (findings []Finding) {
 	add := func(rule Rule, texts ...string) {
 		for _, text := range texts {

@@ -11,12 +11,18 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-// Interruption is a time in which a worker got nothing done.
+// Interruption is the time between two successful operations of a worker, not counting the periods of [Leaderless], in
+// which no client could have made progress.
 type Interruption struct {
-	Kind   string        `json:"kind"` // the first word of Worker: get, put, txn, own, watch, lock
-	Worker string        `json:"worker"`
-	From   time.Time     `json:"from"`
-	For    time.Duration `json:"nanoseconds"` // without the time in which the cluster served nobody
+	// Kind is the first word of Worker: "get", "put", "txn", "watch", "lock", or "own" for one of
+	// [load.Config.Writers].
+	Kind string `json:"kind"`
+	// Worker names the worker, as in [load.Record.Worker].
+	Worker string `json:"worker"`
+	// From is the time at which the interruption began.
+	From time.Time `json:"from"`
+	// For is the duration of the interruption, without leaderless time.
+	For time.Duration `json:"nanoseconds"`
 }
 
 // successes are what each kind of worker is there for. Those that call the Lock and Campaign RPCs are left
@@ -30,7 +36,7 @@ func kind(worker string) string {
 	return first
 }
 
-// Gaps are the interruptions from the fault on that lasted at least so long.
+// Gaps returns the interruptions since the start of the fault whose duration is least or more.
 //
 // Deprecated: Use [Sum], which has the longest interruption of each kind.
 func Gaps(app []load.Record, p load.Play, least time.Duration) []Interruption {

@@ -9,23 +9,32 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-// Loss is a kind of work that an application can lose.
+// Loss is a kind of failure that an application can see, such as a failed read or a lost lease.
 type Loss string
 
 // The kinds of loss.
 const (
-	FailedReads      = Loss(loss.Reads)
-	FailedWrites     = Loss(loss.Writes) // including lease grants and unlocks
-	FailedLocks      = Loss(loss.Locks)  // several calls, and the wait for the holder, under one deadline
-	LostWatches      = Loss(loss.Watches)
+	// FailedReads stands for reads that returned an error.
+	FailedReads = Loss(loss.Reads)
+	// FailedWrites stands for writes that returned an error, including lease grants and unlocks.
+	FailedWrites = Loss(loss.Writes)
+	// FailedLocks stands for failed attempts to acquire a lock. One attempt has a single deadline for several calls and
+	// the wait for the previous holder.
+	FailedLocks = Loss(loss.Locks)
+	// LostWatches stands for watches of frequently changing keys that ended prematurely.
+	LostWatches = Loss(loss.Watches)
+	// LostQuietWatches stands for watches of [load.QuietKey] that ended prematurely or never delivered the final write.
 	LostQuietWatches = Loss(loss.QuietWatches)
-	LostLeases       = Loss(loss.Leases)
+	// LostLeases stands for leases that were lost while their owner was trying to renew them.
+	LostLeases = Loss(loss.Leases)
 
-	// LostTime is a longer wait, or a later end of the watches, than the official client's. Only [Compare] finds it.
+	// LostTime stands for waiting longer than the official client, or for watches that catch up later. Pass it to
+	// [Compare] to skip those two checks.
 	LostTime = Loss(loss.Time)
 )
 
-// Losses describes everything that an application lost, from its start to the end of the run.
+// Losses returns a message for each failed call, lost watch and lost lease of an application in the whole run, grouped
+// by kind.
 func Losses(app []load.Record, p load.Play) map[Loss][]string {
 	return describeByKind(loss.All(app, p), p)
 }
@@ -55,10 +64,12 @@ func describeLoss(r load.Record, p load.Play) string {
 	return who(p, r) + ": " + r.Err
 }
 
-// NeverWorse checks that where the official client fails no call, or loses no watch or lease, neither
-// does ours in the same run. Quiet watches must survive even if those of the official client do not.
-// It returns a sentence for each kind of loss that breaks the rule and is not excepted, either
-// by the arguments or by [load.Record.Excepted].
+// NeverWorse enforces the design goal that quorumwise is never worse than the official client. If the official client
+// had no failed call in the run, quorumwise must have none, and likewise for lost watches and lost leases. Watches of
+// [load.QuietKey] must survive even if those of the official client do not.
+//
+// It returns a message for each kind of loss that violates this rule. It ignores the kinds in excepted, and records
+// that have [load.Record.Excepted] set.
 func NeverWorse(p load.Play, excepted ...Loss) (bad []string) {
 	worse := worseLosses(p, excepted)
 	for _, kind := range slices.Sorted(maps.Keys(worse)) {

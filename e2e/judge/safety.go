@@ -8,10 +8,11 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-// Safety is what no fault excuses, a sentence for each promise that was broken to an application:
-// watches deliver every change once and in order, reads and writes are linearizable, no write
-// happens twice, nobody shares a lock, and no goroutine outlives its client. Leases are counted by [Sum],
-// as some faults take them from everybody.
+// Safety checks the properties that must hold under any fault: watches deliver every change once and in order, reads
+// and writes are linearizable, no write is applied twice, no lock has two holders, and a closed client leaks no
+// goroutine. It returns a message for each violation, but only counts those after the first ten of each check.
+//
+// A lost lease is not a violation, because no client can keep its leases through some faults. [Sum] counts lost leases.
 func Safety(app []load.Record, p load.Play) []string { return safety(app, p, watches) }
 
 // check returns a sentence for each violation.

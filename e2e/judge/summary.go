@@ -6,27 +6,38 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-// Summary is how an application fared.
+// Summary holds the statistics of one application in one run. Unless a field says otherwise, it covers the period that
+// was given to [Sum].
 type Summary struct {
-	// LongestWait is in wall-clock time from the fault on. Longest, which is judged, excludes leaderless time.
+	// LongestWait is the longest wait of any worker since the start of the fault, in wall-clock time.
 	LongestWait Wait `json:"longestWait"`
 
-	Longest    map[string]Interruption `json:"longest"`    // by kind of worker
-	Failed     map[string]int          `json:"failed"`     // calls, by kind of worker
-	Unknown    int                     `json:"unknown"`    // writes that failed, but may have happened
-	LeasesLost int                     `json:"leasesLost"` // that their owners could have kept
-	Cut        int                     `json:"cut"`        // connections that ended, of those that had worked
+	// Longest holds the longest interruption for each kind of worker. Unlike LongestWait, it excludes leaderless time,
+	// as the time limit for a failover does.
+	Longest map[string]Interruption `json:"longest"`
+	// Failed is the number of errors for each kind of worker.
+	Failed map[string]int `json:"failed"`
+	// Unknown is the number of failed writes that may have been applied.
+	Unknown int `json:"unknown"`
+	// LeasesLost is the number of lost leases that could have been renewed, because the cluster was available for at
+	// least 2 s of the last [load.LeaseTTL].
+	LeasesLost int `json:"leasesLost"`
+	// Cut is the number of connections that closed after they had been open for more than a second.
+	Cut int `json:"cut"`
 
-	// In the whole play.
-	Overwritten   int `json:"overwritten"` // keys, see [LateWrites]
-	EventsLost    int `json:"eventsLost"`  // newer ones came
+	// Overwritten is the number of keys that [LateWrites] reports for the whole run.
+	Overwritten int `json:"overwritten"`
+	// EventsLost is the number of events in the whole run that a watch skipped although it delivered later ones.
+	EventsLost int `json:"eventsLost"`
+	// EventsDoubled is the number of duplicate events that watches delivered in the whole run.
 	EventsDoubled int `json:"eventsDoubled"`
 }
 
 // enough is for how long of a lease's life the cluster has to serve, so that its owner can renew it.
 const enough = 2 * time.Second
 
-// Sum sums up what an application saw from a moment on: the fault, or its repair.
+// Sum returns an application's statistics for the period between from and the end of the run. The start is usually
+// p.Fault or p.Healed.
 func Sum(app []load.Record, p load.Play, from time.Time) Summary {
 	s := Summary{Longest: map[string]Interruption{}, Failed: map[string]int{}, Overwritten: len(LateWrites(app, p))}
 	s.LongestWait = LongestWait(Waits(app, p), "")
@@ -67,7 +78,7 @@ func (s *Summary) count(r load.Record, without spans) {
 	}
 }
 
-// Worst is the longest interruption of any worker.
+// Worst returns the longest interruption of any worker.
 func (s Summary) Worst() (worst Interruption) {
 	for _, i := range s.Longest {
 		if i.For > worst.For {
@@ -77,7 +88,7 @@ func (s Summary) Worst() (worst Interruption) {
 	return worst
 }
 
-// FailedCalls are all of them.
+// FailedCalls returns the sum of [Summary.Failed] over all kinds of worker.
 func (s Summary) FailedCalls() (sum int) {
 	for _, n := range s.Failed {
 		sum += n

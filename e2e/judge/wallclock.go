@@ -10,11 +10,16 @@ import (
 // Wait is the time between two successes of a worker as the application experienced it. Unlike an
 // [Interruption], it includes elections.
 type Wait struct {
-	Kind       string        `json:"kind"`
-	Worker     string        `json:"worker"`
-	From       time.Time     `json:"from"`
-	For        time.Duration `json:"nanoseconds"`           // wall-clock time
-	Leaderless time.Duration `json:"leaderlessNanoseconds"` // the part of For in which no member committed a write
+	// Kind is the kind of worker, as in [Interruption.Kind].
+	Kind string `json:"kind"`
+	// Worker names the worker, as in [load.Record.Worker].
+	Worker string `json:"worker"`
+	// From is the time at which the wait began.
+	From time.Time `json:"from"`
+	// For is the wall-clock duration of the wait, without any period in which the scenario kept the worker idle.
+	For time.Duration `json:"nanoseconds"`
+	// Leaderless is the part of For in which no member committed a write.
+	Leaderless time.Duration `json:"leaderlessNanoseconds"`
 }
 
 // String gives the wall-clock time first, as in "2.1 s (1.8 s leaderless)".
@@ -39,5 +44,6 @@ func LongestWait(waits []Wait, kind string) Wait {
 	return longest
 }
 
-// Leaderless returns the start and end of each period in which no member committed a write.
+// Leaderless returns the start and end of each period in which the cluster committed no write, as during an election.
+// Such a period is a gap of more than 250 ms in [load.Play.Beats].
 func Leaderless(p load.Play) [][2]time.Time { return outages(p) }

@@ -71,10 +71,9 @@ func untrue(r load.Record, revs []int64) string {
 	return ""
 }
 
-// LateWrites says which keys lost newer data to a write that had been given up, a sentence for
-// each. It looks at keys that one worker alone writes, one write after another. A linearizable
-// store may do so, as a write of unknown outcome may happen at any time: to the user it is lost
-// data all the same.
+// LateWrites returns a message for each key on which an abandoned write was applied after a newer, acknowledged write.
+// It checks only keys that a single worker writes sequentially. Linearizability allows such a late write, because a
+// write with an unknown outcome may take effect at any time, but the application has still lost data.
 func LateWrites(app []load.Record, p load.Play) (bad []string) {
 	by, owner := writers(app), map[string]string{}
 	for m, r := range by {

@@ -14,35 +14,58 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 )
 
-// Role is what a program that starts applications gives to [cluster.Main].
+// Role holds the entry point of an application's child process. A program that calls [Start] must pass it to
+// [cluster.Main].
 var Role = map[string]func(){"load": main}
 
-// Config is what an application does.
+// Config describes an application's client and workload. Only Client is required, and all boolean options are off by
+// default.
 type Config struct {
-	Client    string            // Ours, Official or one of Others
-	Gateway   string            // if not "": the client knows only this address, where a gateway relays to the endpoints
-	Endpoints []string          //
-	Shims     map[string]string // the address of an endpoint's shim
-	NameShims bool              // the client is given Shims even with a Shared endpoint
-	Prefix    string            // of all its keys
-	Writers   int               // 0: a bit of everything; else only so many writers, each with a key of its own
-	Compare   bool              // these write by a Txn that compares the key's mod revision
+	// Client selects the client library. It is [Ours], [Official] or a key of [Others].
+	Client string
+	// Gateway, if set, is the address of a gateway, which becomes the client's only endpoint.
+	Gateway string
+	// Endpoints lists the members' addresses. Leave it empty, because [Start] appends them.
+	Endpoints []string
+	// Shims maps each endpoint to the address of its shim. [Start] overwrites it.
+	Shims map[string]string
+	// NameShims passes Shims to the client even if Shared is set.
+	NameShims bool
+	// Prefix is prepended to the keys that the application writes. Give each application its own.
+	Prefix string
+	// Writers, if positive, replaces the standard workload with this number of writers. Each has its own key, abandons
+	// a write after 1 s, and then writes a newer value.
+	Writers int
+	// Compare makes the Writers use a compare-and-swap on the key's mod revision instead of a Put.
+	Compare bool
 
-	Shared      string        // if not "": the client knows only this name or load balancer, and no shim address
-	Certs       cluster.Certs // zero: no TLS
-	Auth        bool          // log in as [cluster.AppUser]
-	QuietRanges bool          // also watch a prefix of [QuietKey]
-	GRPC        bool          // the Gateway runs with --grpc, so the connection to it is at no particular member
-	Profile     Profile
+	// Shared, if set, is a DNS name or load balancer for all members, as host:port. It replaces Endpoints, and the
+	// client is given no shim addresses unless NameShims is set.
+	Shared string
+	// Certs holds the client's TLS files. The zero value disables TLS.
+	Certs cluster.Certs
+	// Auth makes the client log in as [cluster.AppUser].
+	Auth bool
+	// QuietRanges adds watches of a prefix of [QuietKey] to those of the key itself.
+	QuietRanges bool
+	// GRPC says that the Gateway runs with --grpc, so that a connection to it is not tied to one member.
+	GRPC bool
+	// Profile varies the client and the workload. The zero value is the standard workload.
+	Profile Profile
 
-	LockRPCs     bool          // more workers contend for locks by etcd's Lock and Campaign RPCs
-	LockDeadline time.Duration // they give a call up after so long, and repeat it; 0: they wait
+	// LockRPCs adds workers that contend for locks with etcd's Lock and Campaign RPCs.
+	LockRPCs bool
+	// LockDeadline is the timeout of each Lock or Campaign RPC, after which the worker retries. Zero means no timeout.
+	LockDeadline time.Duration
 
-	Habits habit.Set // for the scenarios of this module
+	// Habits adds further usage patterns, such as STM transactions and idle periods. It is meant for this module's own
+	// scenarios. The zero value adds none.
+	Habits habit.Set
 }
 
-// App is an application that runs.
+// App is a running test application.
 type App struct {
+	// Process is the application's process.
 	*cluster.Process
 	finish func() // asks the application to end
 	kill   func() // ends it at once
@@ -53,7 +76,8 @@ type App struct {
 	broken  error
 }
 
-// Start starts an application at a host of the network.
+// Start starts an application on a host of the network, as a client of the given members. The application logs to the
+// file named by log. End it with [App.Stop] or [App.Kill].
 func Start(n cluster.Network, host string, members []*cluster.Member, cfg Config, log string) (*App, error) {
 	cfg.Shims = map[string]string{}
 	for _, m := range members {
@@ -103,7 +127,8 @@ func (c Config) command(n cluster.Network, host string) (*exec.Cmd, error) {
 	return cluster.Role(n, host, "load", string(arg))
 }
 
-// Write takes what the application prints: a record a line.
+// Write implements io.Writer for the application's standard output, which has one JSON record on each line. Users of
+// App do not call it.
 func (a *App) Write(p []byte) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -123,17 +148,18 @@ func (a *App) Write(p []byte) (int, error) {
 	}
 }
 
-// Records is what the application has recorded until now, in the order in which it ended.
+// Records returns a copy of the records so far, ordered by [Record.End].
 func (a *App) Records() []Record {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.Clone(a.records)
 }
 
-// Kill ends the application at once and waits for its end.
+// Kill kills the application and waits until it has exited.
 func (a *App) Kill() { a.kill() }
 
-// Stop has the application finish what it does and close its client, and returns all records.
+// Stop shuts the application down gracefully and returns all its records. It also returns an error if the application
+// had exited early, printed an invalid record, or had to be killed after 15 s.
 func (a *App) Stop() ([]Record, error) {
 	a.finish()
 	select {

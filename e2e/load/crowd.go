@@ -10,8 +10,9 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 )
 
-// BusyKey is what the busy watches of a [Profile] watch. Whoever starts the applications changes it
-// all the time, and at last together with [BeatEnd]. Trailing spaces in its values are not recorded.
+// BusyKey is a frequently changing key, which up to three of the watches of a [Profile] watch. The caller of [Start]
+// writes it throughout the run, and finally in the same transaction as [BeatEnd]. Trailing spaces in its values are not
+// recorded.
 const BusyKey = busyPrefix + "key"
 
 const busyPrefix = "/busy/"

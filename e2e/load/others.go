@@ -26,7 +26,8 @@ var javascript string
 //go:embed others.py
 var python string
 
-// Others are clients of other languages, and a command that fails where they are not installed.
+// Others lists the additional clients that [Config.Client] can name, which are driven by scripts. It maps each name to
+// a command line that succeeds only if that client is installed.
 var Others = map[string][]string{
 	"etcdctl":        {"etcdctl", "version"},
 	"JSON over HTTP": {"/usr/bin/python3", "--version"},

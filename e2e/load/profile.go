@@ -8,22 +8,36 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Profile varies the application. The zero value is the standard workload.
+// Profile varies an application's client and workload. The zero value selects the standard workload. In any other
+// Profile, the fields get no defaults, so set Deadline, and also TTL if there are leases or locks.
 type Profile struct {
-	DialOptions  bool          // use client.DialOptions instead of client.New
-	Interceptors bool          // the application has interceptors of its own
-	MaxReceive   int           // clientv3's MaxCallRecvMsgSize
-	Deadline     time.Duration // of each call
-	Leases       bool          // keep leases
-	Locks        bool          // contend for a lock
-	TTL          time.Duration // of leases and lock sessions
+	// DialOptions creates the quorumwise client with client.DialOptions instead of client.New.
+	DialOptions bool
+	// Interceptors adds gRPC interceptors that behave like an application's tracing middleware.
+	Interceptors bool
+	// MaxReceive sets clientv3's MaxCallRecvMsgSize, in bytes. Zero keeps clientv3's default.
+	MaxReceive int
+	// Deadline is the timeout of each call.
+	Deadline time.Duration
+	// Leases enables the workers that renew leases.
+	Leases bool
+	// Locks enables the workers that contend for a mutex.
+	Locks bool
+	// TTL is the TTL of leases and lock sessions, rounded down to whole seconds.
+	TTL time.Duration
 
-	// The crowd is a set of watches that share one stream.
-	Watches      int    // how many there are
-	Prefixes     bool   // every second one watches a prefix
-	PrevKV       bool   // they ask for previous values
-	OutsideWatch bool   // one more, which is not recorded, watches a prefix outside "/"
-	Target       uint64 // the ID of the member at which the stream begins
+	// Watches is the number of additional watches, which share one stream. The first, the middle and the last one watch
+	// [BusyKey], and the others watch [QuietKey].
+	Watches int
+	// Prefixes makes every second additional watch a prefix watch.
+	Prefixes bool
+	// PrevKV makes the additional watches ask for previous values.
+	PrevKV bool
+	// OutsideWatch adds a watch of a prefix outside "/" to the same stream. Its responses are not recorded.
+	OutsideWatch bool
+	// Target is the ID of the member on which that stream is opened. It is required if Watches is positive. A client
+	// with a single connection reconnects at its start until it reaches this member.
+	Target uint64
 }
 
 var standardProfile = Profile{Deadline: callTimeout, Leases: true, Locks: true, TTL: LeaseTTL}

@@ -7,8 +7,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// QuietKey is written once before the applications start and once at the end. A client that resumes
-// a watch of it from the last event asks for a revision that has been compacted in between.
+// QuietKey is the key of the quiet watches, which get no events during the fault. It is written once before the
+// applications start and once at the end. A client that resumes such a watch from its last event asks for a revision
+// that has been compacted in the meantime.
 const QuietKey = quietPrefix + "key"
 
 const quietPrefix = "/quiet/"

@@ -16,17 +16,20 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
-// BeatPrefix is what the applications watch. Whoever starts them writes there, past all faults,
-// and at last BeatEnd.
+// A beat is a periodic write that the caller of [Start] makes on a connection that bypasses the network faults. Beats
+// give the watches events to deliver, and show when the cluster was available.
 const (
+	// BeatPrefix is the prefix of the beats' keys, which the applications watch.
 	BeatPrefix = "/beat/"
-	BeatEnd    = BeatPrefix + "end"
+	// BeatEnd is the key that is written last, to mark the end of the run.
+	BeatEnd = BeatPrefix + "end"
 )
 
-// FinalValue is what the final write puts into [BeatEnd], [QuietKey] and [BusyKey].
+// FinalValue is the value that the last transaction of a run writes to [BeatEnd], [QuietKey] and [BusyKey]. A watch
+// that delivers it has survived the run.
 const FinalValue = "end"
 
-// LeaseTTL is how long a lease of the applications lives without being renewed.
+// LeaseTTL is the TTL of the leases of the standard workload.
 const LeaseTTL = 5 * time.Second
 
 // key is one of a few that all workers share.

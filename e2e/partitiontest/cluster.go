@@ -1,4 +1,5 @@
-// Package partitiontest starts real etcd clusters for Go tests and injects faults into them:
+// Package partitiontest starts real etcd clusters for Go tests and injects faults into them. Start here to test how
+// your application behaves in a partition, whether it uses quorumwise or the official client:
 //
 //	c := partitiontest.NewCluster(t)
 //	app := startApp(t, c.Config())
@@ -6,10 +7,11 @@
 //	// Check that app keeps working.
 //	c.Heal()
 //
-// To cut one client off instead of a member, see [Cluster.NewHost].
+// To cut one client off instead of a member, see [Cluster.NewHost]. For other faults, such as latency or slow disks,
+// use package [cluster].
 //
-// The package needs no root, no etcd binary and no TestMain. The members are copies of the test binary, which
-// it turns into etcd while it is initialized. Import it only from tests.
+// The package needs no root, no etcd binary and no TestMain. Each member is a child process that executes the test
+// binary again, where this package's init function runs etcd instead of the tests. Import it only from tests.
 //
 // Errors end the test with t.Fatal, so call the methods from the goroutine that runs the test. Parallel tests
 // each start their own cluster. The files stepdown_test.go and election_test.go are complete examples.
@@ -118,7 +120,8 @@ func (c *Cluster) Member(id uint64) *Member {
 	return c.members[i]
 }
 
-// Leader returns the leader among the members without a fault. If an election is due, it waits for it.
+// Leader returns the leader among the members that are neither isolated nor frozen, and waits for an election if
+// necessary. It fails the test if those members are not a majority.
 func (c *Cluster) Leader() *Member {
 	c.t.Helper()
 	if !c.hasQuorum() {
@@ -136,7 +139,8 @@ func (c *Cluster) Leader() *Member {
 	return leader
 }
 
-// Follower returns a follower without a fault.
+// Follower returns a follower that is neither isolated nor frozen. Like [Cluster.Leader], it needs a majority of such
+// members.
 func (c *Cluster) Follower() *Member {
 	c.t.Helper()
 	leader := c.Leader()

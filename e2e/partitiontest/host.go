@@ -23,7 +23,8 @@ type Host struct {
 	isolated  bool
 }
 
-// NewHost adds a host for clients.
+// NewHost adds a separate host for clients to the test network. Create a client from [Host.Config], and call
+// [Host.Isolate] to partition it from the cluster.
 func (c *Cluster) NewHost() *Host {
 	c.t.Helper()
 	h := &Host{c: c, name: fmt.Sprint("host", len(c.hosts)+1), routes: map[string]string{}}

@@ -1,5 +1,9 @@
-// Package report presents the results of scenarios: on a terminal, as an HTML page with timelines, and as JSON
-// and JUnit XML. It shows wall-clock time, and marks the part of it in which the cluster had no leader.
+// Package report formats the results of [scenario.Run]. [Line] and [Summary] return text for a terminal, and [WriteRun]
+// writes an HTML page with timelines, JSON and JUnit XML. Reports show waits in wall-clock time, and mark the part in
+// which the cluster had no leader.
+//
+// You need this package only to write your own runner of scenarios, because "partition run" already writes these
+// reports. To test an application, start with [github.com/quorumwise/quorumwise/e2e/partitiontest].
 package report
 
 import (
@@ -11,11 +15,14 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/scenario"
 )
 
-// Run says how a set of results was produced.
+// Run describes how a set of results was produced.
 type Run struct {
-	Date     time.Time `json:"date"`
-	Command  string    `json:"command,omitempty"`
-	Versions string    `json:"versions,omitempty"`
+	// Date is the time of the run.
+	Date time.Time `json:"date"`
+	// Command is the command line that started the run. It may be empty.
+	Command string `json:"command,omitempty"`
+	// Versions names the versions of the software under test, as free text. It may be empty.
+	Versions string `json:"versions,omitempty"`
 }
 
 // Write is [WriteRun] for a run of which only the date is known.
@@ -45,7 +52,7 @@ func WriteRun(dir string, run Run, results []scenario.Result) (page string, err 
 	return filepath.Join(dir, "index.html"), nil
 }
 
-// Well reports whether nothing failed and something passed.
+// Well reports whether the results are a success: at least one scenario passed, and none failed or was broken.
 func Well(results []scenario.Result) bool {
 	n := count(results)
 	return n[scenario.Failed] == 0 && n[scenario.Broken] == 0 && n[scenario.Passed] > 0

@@ -128,7 +128,8 @@ func Headline(results []scenario.Result) string {
 	return fmt.Sprintf("%sScenarios: %s.", &text, tally(results))
 }
 
-// Line is one result for a terminal.
+// Line formats one result for a terminal. The first line has the status, the scenario's name and both clients' figures.
+// An indented line follows for each reason why an attempt did not pass.
 func Line(r scenario.Result) string {
 	last := r.Last()
 	line := fmt.Sprintf("%-12s  %-28s", r.Status, r.Scenario.Name)

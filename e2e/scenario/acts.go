@@ -21,7 +21,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
-// Act does something to a cluster and returns what takes it back; nil if there is nothing to take back.
+// Act injects a fault. It returns a function that heals the fault, or nil if there is nothing to heal.
 type Act func(ctx context.Context, s *Stage) (undo func() error, err error)
 
 // one injects a fault at the target.

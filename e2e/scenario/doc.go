@@ -1,31 +1,47 @@
-// Package scenario plays what happens to etcd clusters in operation, with an application that uses our client and one
-// that uses the official client, both under the same load. [List] has the named scenarios, and [FromSeed] returns one
-// that a seed has drawn. Package load has the workload, and package verdict the rules.
+// Package scenario runs fault injection tests that compare quorumwise with the official client. A scenario starts an
+// etcd cluster and two applications with the workload of package [load], one for each client. It injects a fault, heals
+// it, and checks what the applications have recorded.
+//
+// The partition command runs these scenarios, so you need this package only to define your own or to run them from Go.
+// To test your own application, start with [github.com/quorumwise/quorumwise/e2e/partitiontest].
+//
+// [List] has the named scenarios, and [FromSeed] generates a random one. Pass either kind to [Run]:
+//
+//	cluster.Main(load.Role) // This must be the first call of main or TestMain.
+//	result := scenario.Run(ctx, scenario.List[0], scenario.Options{Dir: dir})
+//	fmt.Println(result.Status, result.Last().Why)
 //
 // # One attempt
 //
-// An attempt starts a cluster and both applications, injects the fault, heals it, and lets the applications recover
-// (play.go). Meanwhile an observer, which no network fault affects, writes through every member and records the store's
-// history (observer.go). Its writes are called beats, and the gaps between them are the leaderless time. In a named
-// scenario it also compacts the store periodically. A final write shows which watches have lasted (collect.go). [Run]
-// makes further attempts until the policy of package verdict has a result.
+// An attempt starts a cluster and both applications, injects the fault, heals it, and lets the applications recover.
+// Meanwhile an observer, which is a client that bypasses the network faults, writes through every member and records
+// etcd's revision history. Its writes are called beats, and long gaps between them count as leaderless time. In a named
+// scenario, the observer also compacts the history periodically. A final write shows which watches have survived.
 //
 // # Equal exposure in a seed
 //
-// A seed compares the two applications, so its faults have to hit both alike. A fault hits all members, or one member
-// called the target. Both applications open their drawn watches at the target, and a client with only one connection
-// has it there. A member stalls for 0.3 s before it crashes, so that both applications have calls in flight at it
-// (seed_faults.go).
+// A scenario from a seed compares the two applications, so its faults have to affect both alike. A fault affects either
+// all members or one member, called the target. Both applications open the watches of their [load.Profile] on the
+// target, and a client with only one connection connects to the target. A member stalls for 0.3 s before it crashes, so
+// that both applications have calls in flight on it.
 //
-// The RTT and the latent conditions begin once the watches exist, and last to the end (seed_setup.go). Beyond 20 ms of
-// RTT the mutex is always contended, so that both applications do the same work.
+// The added RTT, and conditions that hinder a later failover, such as refused connections, begin once the watches exist
+// and last until the end. With more than 20 ms of RTT, the mutex is always contended, so that both applications do the
+// same work.
 //
-// Behind a DNS name or a load balancer, the follower that restarts and then leads is the target, because the official
-// client uses no other member (seed_events.go).
+// A seed can restart a follower and then make it the leader. Behind a DNS name or a load balancer, it chooses the
+// target for this, because the official client uses no other member.
 //
 // # Networks
 //
-// A seed fixes the combination, but not the timing of the processes. Relays acknowledge the bytes that they hold back,
-// so TCP's timeouts fire only with [Options.Hosts]. That network adds no RTT, and skips the seeds that draw refused
-// connections.
+// A seed determines the deployment, the workload and the faults, but not the timing of the processes. The TCP proxies
+// of the default network acknowledge the bytes that they hold back, so TCP's timeouts fire only with [Options.Hosts].
+// That network adds no RTT, and skips the seeds that need refused connections.
 package scenario
+
+// The parts are in these files and packages:
+//
+//   - play.go runs one attempt, observer.go has the observer, and collect.go makes the final write.
+//   - seed_setup.go, seed_faults.go and seed_events.go apply a seed's conditions, faults and events.
+//   - Package e2e/internal/draw says what a seed can generate.
+//   - Package e2e/internal/verdict has the rules, and the policy for further attempts.

@@ -2,10 +2,13 @@ package scenario
 
 import "github.com/quorumwise/quorumwise/e2e/judge"
 
-// Exception is an unavoidable loss that a scenario exempts from [judge.NeverWorse].
-// Each one is also listed in docs/guarantees.md.
+// Exception exempts an unavoidable kind of loss from [judge.NeverWorse], which enforces the design goal that quorumwise
+// is never worse than the official client. The exceptions are described in docs/limits.md, apart from the common cases
+// that every application must handle.
 type Exception struct {
-	Loss   judge.Loss
+	// Loss is the kind of loss that is tolerated.
+	Loss judge.Loss
+	// Reason explains why the loss cannot be avoided.
 	Reason string
 }
 

@@ -35,7 +35,7 @@ var (
 	narrowClientLink = cluster.Fault{BitsPerSecond: 100_000}
 )
 
-// List is every scenario, in the order in which they are played.
+// List holds all named scenarios, in the order in which "partition run" starts them.
 var List = []Scenario{
 	{Name: "follower-cut", About: "A follower is partitioned from its peers; clients still reach it.",
 		Hits: HitsFollower, Act: cut(follower), For: long, Shims: all, Quick: true},

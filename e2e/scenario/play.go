@@ -13,17 +13,27 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-// Options describe the environment of a run. They combine with any scenario.
+// Options describe the environment of a run. All boolean options are off by default. [Scenario.Supported] reports
+// whether a scenario can run with them.
 type Options struct {
-	Hosts bool                 // use network namespaces instead of relays
-	Dir   string               // for data and logs
-	Etcd  []string             // see [cluster.Config]
-	Watch func(Moment, *Stage) // called as each phase begins
+	// Hosts selects the network namespaces of [cluster.NewHosts] instead of the TCP proxies of [cluster.NewRelays].
+	Hosts bool
+	// Dir is an existing directory for data and logs. If it is empty, [Run] uses the system's temporary directory.
+	// [Once] and [Setup] need a new directory for each call.
+	Dir string
+	// Etcd lists the etcd binaries, as in [cluster.Config.Etcd]. The default is the etcd that is linked into the
+	// program.
+	Etcd []string
+	// Watch, if set, is called at the start of each phase. The scenario waits until it returns.
+	Watch func(Moment, *Stage)
 
-	// See [cluster.Config].
-	TLS           bool
-	Auth          bool
-	Topology      cluster.Topology
+	// TLS makes the members and shims require mutual TLS.
+	TLS bool
+	// Auth enables etcd's password authentication.
+	Auth bool
+	// Topology says how clients find the members. The default is [cluster.List].
+	Topology cluster.Topology
+	// StandardPorts sets [cluster.Config.StandardPorts].
 	StandardPorts bool
 
 	simulation virtual.Network // It comes from the context, and is nil for real processes.
@@ -34,8 +44,11 @@ type Moment int
 
 // The phases of a scenario, in order.
 const (
+	// Calm is the warm-up before the fault.
 	Calm Moment = iota
+	// Faulty begins just before the fault is injected.
 	Faulty
+	// Healed is the recovery after the fault.
 	Healed
 )
 

@@ -13,46 +13,66 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-// Status is how a scenario went.
+// Status is the outcome of a scenario or of one attempt.
 type Status string
 
-// What a scenario can come to.
+// These are the possible outcomes.
 const (
-	Passed       Status = "passed"
-	Failed       Status = "failed"       // ours broke a promise
-	Inconclusive Status = "inconclusive" // it has shown nothing, or the machine may have been too busy
-	Skipped      Status = "skipped"      // it can't be played here
-	Broken       Status = "broken"       // it could not be played to its end
+	// Passed means that all checks held.
+	Passed Status = "passed"
+	// Failed means that quorumwise violated a guarantee, a time limit, or the design goal of being no worse than the
+	// official client.
+	Failed Status = "failed"
+	// Inconclusive means that the run proves nothing, for example because the fault did not stall the official client
+	// or the machine may have been overloaded.
+	Inconclusive Status = "inconclusive"
+	// Skipped means that the scenario cannot run with these options or on this system.
+	Skipped Status = "skipped"
+	// Broken means that the test harness could not finish the run.
+	Broken Status = "broken"
 )
 
-// Result is a scenario and what came of it.
+// Result is the outcome of all attempts of one scenario.
 type Result struct {
+	// Scenario is the scenario that was run.
 	Scenario Scenario
-	Status   Status
-	Tries    []Try // further ones follow one that has shown nothing, or whose findings can be chance
+	// Status is the overall outcome.
+	Status Status
+	// Tries lists the attempts in order. [Run] returns at least one.
+	Tries []Try
 }
 
-// Try is one play of a scenario.
+// Try is the result of one attempt to run a scenario.
 type Try struct {
-	Play   load.Play
-	Sums   map[string]judge.Summary // by client
+	// Play is the recorded history.
+	Play load.Play
+	// Sums holds each application's statistics under the key [load.Ours] or [load.Official]. It is nil if the attempt
+	// was skipped or broken.
+	Sums map[string]judge.Summary
+	// Status is the outcome of this attempt.
 	Status Status
-	Why    []string // one sentence each
+	// Why lists the reasons why the attempt did not pass.
+	Why []string
 
-	Exceptions []Exception // those that have applied to a loss; each record of Play names its own
+	// Exceptions lists the exceptions that excused a loss in this attempt. Each affected record names its exception in
+	// [load.Record.Excepted].
+	Exceptions []Exception
 
 	findings []judge.Finding
 }
 
-// Late reports whether the try failed only on timing, which a busy machine can cause.
+// Late reports whether the attempt failed only on timing rules, which an overloaded machine can cause. It has nothing
+// to do with late writes.
 func (t Try) Late() bool {
 	return len(t.findings) > 0 && !slices.ContainsFunc(t.findings, func(f judge.Finding) bool { return f.Rule != verdict.TimingRule })
 }
 
-// Last is the try that counts.
+// Last returns the last attempt.
 func (r Result) Last() Try { return r.Tries[len(r.Tries)-1] }
 
-// Run plays a scenario and judges it. What is not a matter of safety gets a second chance.
+// Run runs a scenario and checks its history. It makes another attempt if one was inconclusive, or failed in a way that
+// chance or an overloaded machine can explain. A safety violation fails the scenario at once. The logs and history of
+// each attempt that did not pass stay in a subdirectory of [Options.Dir].
 func Run(ctx context.Context, sc Scenario, o Options) Result {
 	r := Result{Scenario: sc}
 	if err := sc.Supported(o); err != nil {
@@ -75,7 +95,8 @@ func Run(ctx context.Context, sc Scenario, o Options) Result {
 	return r
 }
 
-// Once plays a scenario once and judges it.
+// Once makes a single attempt of a scenario and checks its history. Unlike [Run], it never retries, and the caller
+// should first check [Scenario.Supported].
 func Once(ctx context.Context, sc Scenario, o Options) Try {
 	if o.simulation = virtual.From(ctx); o.simulation != nil {
 		return sc.simulate(ctx, o)

@@ -12,43 +12,88 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-// Scenario is one thing that happens to a cluster.
+// Scenario describes a fault, the deployment in which it is injected, and the expected behavior. Name and Act are
+// required, and all boolean options are off by default.
+//
+// Every scenario checks safety. By default, it also expects a failover: no quorumwise worker may wait longer than
+// [Patience], and the run is inconclusive unless the official client does. Drained, Calm, Apart, Grey, WritesWait and
+// MaxWait change that expectation.
 type Scenario struct {
-	Name  string
-	About string        // what happens, one sentence
-	Act   Act           //
-	For   time.Duration // how long it lasts, unless Act takes its own time
-	After time.Duration // how long to look on after the repair; 0: two seconds
-	Quick bool          // played by "partition run quick"
+	// Name identifies the scenario on the command line and in file names.
+	Name string
+	// About describes the fault for lists and reports.
+	About string
+	// Act injects the fault.
+	Act Act
+	// For is the time between the return of Act and the healing of the fault. It can be zero if Act itself waits.
+	For time.Duration
+	// After is how long the workload continues after the fault is healed. The default and minimum is 2 s.
+	After time.Duration
+	// Quick includes the scenario in "partition run quick".
+	Quick bool
 
-	Members int // 0: three
-	Shims   int // how many members have one; all: every one
-	Needs   Need
-	Data    int    // MB that the members hold
-	Gateway Target // ours is the official client behind the gateway, which relays to this member first
-	Client  string // with Gateway: another client instead, one of load.Others
-	GRPC    bool   // with Gateway: it runs with --grpc, and spreads the streams over the members as our client does
+	// Members is the number of members. The default is 3.
+	Members int
+	// Shims is the number of members that have a shim, and may exceed Members. The default is none.
+	Shims int
+	// Needs, if set, is a capability without which the scenario is skipped.
+	Needs Need
+	// Data is the number of megabytes that are written to etcd before the workload starts. The default is none.
+	Data int
+	// Gateway, if set, tests the gateway instead of the library: the application [load.Ours] uses the official client
+	// behind a gateway. The function chooses the member that the TCP relay prefers, except that with Writers the relay
+	// prefers the leader.
+	Gateway Target
+	// Client, if set, is a key of [load.Others] that replaces the official client in both applications. It applies only
+	// with Gateway.
+	Client string
+	// GRPC runs the Gateway with --grpc instead of as a TCP relay. It then spreads streams over the members as the
+	// library does.
+	GRPC bool
 
-	// What must hold, besides safety. Without any of these, nothing of ours waits longer than
-	// Patience from the fault on, and the official client got stuck.
-	Drained bool   // clients are told before: no call of ours fails
-	Calm    bool   // there is nothing to leave: nothing of ours waits, and no connection is closed that the official client keeps
-	Apart   bool   // the applications reach no member: all that is said of waiting and of leases holds from the repair on
-	Writers int    // so many writers with a key of their own, instead of the usual load: no older value comes back
-	Compare bool   // they write by a Txn that compares the mod revision
-	Dropped bool   // nor with the official client: the shims see to it
-	Revoked string // why etcd itself ends leases, so that no client could keep them
+	// Drained marks planned maintenance, which is announced to the clients. No quorumwise call may fail.
+	Drained bool
+	// Calm marks a fault that needs no failover by quorumwise, such as a leadership transfer or a crash. Its workers
+	// may wait at most [Patience] longer than the official client's, and it may not lose more established connections.
+	Calm bool
+	// Apart marks a fault that partitions the applications from all members. Waits are measured from the end of the
+	// fault, and leases need not survive if the official client's do not.
+	Apart bool
+	// Writers, if positive, replaces the standard workload with this number of writers, which reveal late writes. See
+	// [load.Config.Writers].
+	Writers int
+	// Compare makes the Writers use a compare-and-swap on the key's mod revision instead of a Put.
+	Compare bool
+	// Dropped expects the shims to drop late writes, so that even the official client has none that it abandoned during
+	// the fault.
+	Dropped bool
+	// Revoked, if set, explains why etcd itself revokes leases in this scenario. No client can prevent that, so those
+	// losses are excused.
+	Revoked string
 
-	Hits       Hits          // see [Stage.Aim]
-	Before     time.Duration // how long the workload runs before the fault; at least a second
-	ShimFlags  []string      // see [cluster.Config]
-	Grey       bool          // the fault only slows things: failover is optional, and waits are compared with the official client's
-	WritesWait bool          // the leader stalls but stays: writes in flight there must not be failed, so only they wait as under Grey
-	MaxWait    time.Duration // replaces Patience
-	SlowLeader SlowLeader    // what --move-slow-leader must do
-	Exceptions []Exception   // to the rule that we are never worse than the official client
+	// Hits says whether the fault is aimed at the leader or a follower. The default is neither. See [Stage.Aim].
+	Hits Hits
+	// Before is how long the workload runs before the fault. The default and minimum is 1 s.
+	Before time.Duration
+	// ShimFlags are extra flags for each shim, as in [cluster.Config.ShimFlags].
+	ShimFlags []string
+	// Grey marks a gray failure, which only slows the cluster or network down. Failover is optional, and quorumwise may
+	// wait at most [Patience] longer than the official client.
+	Grey bool
+	// WritesWait marks a fault in which the leader stalls but keeps its leadership. Writes in flight must wait instead
+	// of failing, so writes and locks may wait [Patience] longer than the official client. Reads and watches must still
+	// fail over.
+	WritesWait bool
+	// MaxWait, if set, replaces [Patience] as the limit for quorumwise's waits.
+	MaxWait time.Duration
+	// SlowLeader, if set, runs the shims with --move-slow-leader and says what they must do.
+	SlowLeader SlowLeader
+	// Exceptions lists the losses that this scenario exempts from the design goal that quorumwise is never worse than
+	// the official client.
+	Exceptions []Exception
 
-	LockRPCs     bool          // the workload also contends for locks by etcd's Lock and Campaign RPCs
+	// LockRPCs adds workers that contend for locks with etcd's Lock and Campaign RPCs.
+	LockRPCs     bool
 	lockDeadline time.Duration // see [load.Config.LockDeadline]
 
 	followersDrain bool // only the leader is left to get our calls, while the official client ignores a drain
@@ -59,15 +104,20 @@ type Scenario struct {
 	seed uint
 }
 
-// Need is what a scenario needs that not every network has.
+// Need is a capability that a scenario requires of its network or operating system. Its value is the text that explains
+// why the scenario was skipped.
 type Need string
 
-// What scenarios can need.
+// These are the capabilities that a scenario can require.
 const (
-	Disks  Need = "disks that hang, so --network hosts"
+	// Disks is the ability to block a member's disk writes. It needs [Options.Hosts].
+	Disks Need = "disks that hang, so --network hosts"
+	// Resets is the ability of a shim to reset its member's peer connections. It needs [Options.Hosts].
 	Resets Need = "connections that a shim can reset, so --network hosts"
+	// Delays is the ability to add network latency. It is not available with [Options.Hosts].
 	Delays Need = "packets that are late, so --network relay"
 
+	// SlowDisks is the ability to add disk latency. It needs Linux.
 	SlowDisks Need = "slow disks, so Linux"
 )
 
@@ -111,7 +161,8 @@ func (sc Scenario) Supported(o Options) error {
 // usesRelay reports whether our application is behind the gateway's TCP relay.
 func (sc Scenario) usesRelay() bool { return sc.Gateway != nil && !sc.GRPC }
 
-// Patience is how long anything of ours may wait after a fault, not counting an election.
+// Patience is the default time limit for a failover, 2 s. It limits how long a quorumwise worker may go without a
+// success, not counting leaderless time.
 const Patience = verdict.Patience
 
 const all = 9 // of Shims: more than any cluster has members

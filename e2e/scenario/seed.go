@@ -8,8 +8,8 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 )
 
-// FromSeed returns the scenario that a seed draws, for [Run] and [Once]. It brings its own deployment,
-// which replaces TLS, Auth and Topology of the [Options]. Package draw says what a seed can draw.
+// FromSeed generates a scenario with a pseudo-random deployment, workload and sequence of faults, for [Run] and [Once].
+// [Scenario.About] describes what was chosen. The deployment overrides TLS, Auth and Topology of the [Options].
 func FromSeed(seed uint) Scenario { return fromPlan(seed, draw.From(seed)) }
 
 func fromPlan(seed uint, plan draw.Plan) Scenario {

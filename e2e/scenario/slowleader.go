@@ -18,9 +18,11 @@ import (
 // value, they run without that flag.
 type SlowLeader int
 
-// The expectations.
+// These are the outcomes that a scenario can expect of --move-slow-leader.
 const (
-	LeaderMoves SlowLeader = iota + 1 // once; no call fails, and Put latency recovers
+	// LeaderMoves expects that the leadership moves exactly once, no call fails, and Put latency recovers.
+	LeaderMoves SlowLeader = iota + 1
+	// LeaderStays expects that the leadership does not change.
 	LeaderStays
 )
 

@@ -16,14 +16,18 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-// Hosts are where the applications run, by client.
+// Hosts maps [load.Ours] and [load.Official] to the name of the host on which that application runs in the
+// [cluster.Network].
 var Hosts = map[string]string{load.Ours: "app1", load.Official: "app2"}
 
-// Stage is the cluster and the applications that a scenario's fault is applied to.
+// Stage is the running test environment into which an [Act] injects its fault.
 type Stage struct {
+	// Network connects the members and the applications.
 	Network cluster.Network
+	// Cluster is the etcd cluster under test.
 	Cluster *cluster.Cluster
-	Apps    map[string]*load.App // by client
+	// Apps holds the running applications under the keys [load.Ours] and [load.Official]. It is empty after [Setup].
+	Apps map[string]*load.App
 
 	// PauseApps, if set, freezes and resumes applications that are not in Apps.
 	PauseApps func(paused bool) error
@@ -59,7 +63,7 @@ func Setup(ctx context.Context, sc Scenario, o Options) (*Stage, error) {
 	return s, nil
 }
 
-// Close ends the cluster and the network. The caller ends applications and gateways first.
+// Close stops the cluster and closes the network. Stop all applications and gateways first.
 func (s *Stage) Close() error { return errors.Join(s.Cluster.Close(), s.Network.Close()) }
 
 func (o Options) network() (cluster.Network, error) {

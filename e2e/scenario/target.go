@@ -21,7 +21,8 @@ const (
 	HitsFollower
 )
 
-// Aim makes the scenario's fault hit the given member, and moves the leadership if necessary.
+// Aim makes m the target of the scenario's fault. If m does not have the role that [Scenario.Hits] asks for, Aim
+// transfers the leadership to it or away from it.
 func (s *Stage) Aim(ctx context.Context, sc Scenario, m *cluster.Member) error {
 	s.aimed = m
 	switch sc.Hits {
@@ -37,7 +38,7 @@ func (s *Stage) Aim(ctx context.Context, sc Scenario, m *cluster.Member) error {
 	return nil
 }
 
-// Affected returns the members that faults have singled out so far.
+// Affected returns the members that have been the target of a fault so far. A fault of the whole cluster has no target.
 func (s *Stage) Affected() []*cluster.Member {
 	var affected []*cluster.Member
 	for _, m := range s.hits {

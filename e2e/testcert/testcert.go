@@ -1,5 +1,11 @@
-// Package testcert issues certificates for tests. It imports nothing from this module, so that every package can use it.
+// Package testcert issues X.509 certificates for quorumwise's own tests. Call [Issue] without an issuer to create a
+// certificate authority, and then with that authority for each client or server.
+//
+// To test an application with TLS, use [github.com/quorumwise/quorumwise/e2e/partitiontest.WithTLS] instead, which
+// creates the certificates for you.
 package testcert
+
+// This package imports nothing from this module, so that the tests of every package can use it.
 
 import (
 	"cmp"
@@ -18,18 +24,29 @@ import (
 
 // Request describes a certificate.
 type Request struct {
-	Issuer     *Pair // If it is nil, the certificate is self-signed and can issue others.
+	// Issuer signs the certificate. If it is nil, the certificate is self-signed and can issue others.
+	Issuer *Pair
+	// CommonName is the common name of the certificate's subject. It may be empty.
 	CommonName string
-	Hosts      []string           // DNS names or IP addresses
-	Usages     []x509.ExtKeyUsage // Without any, it is valid for clients and servers.
-	Lifetime   time.Duration      // The default is 30 days. With a negative one, it has expired.
+	// Hosts lists the DNS names and IP addresses for which the certificate is valid. The default is none.
+	Hosts []string
+	// Usages lists the extended key usages. By default, the certificate is valid for both clients and servers.
+	Usages []x509.ExtKeyUsage
+	// Lifetime is the time from now until the certificate expires. The default is 30 days. A negative value gives a
+	// certificate that has already expired.
+	Lifetime time.Duration
 }
 
 // Pair is a certificate and its key.
 type Pair struct {
-	Cert            *x509.Certificate
-	Key             crypto.Signer
-	CertPEM, KeyPEM []byte
+	// Cert is the parsed certificate.
+	Cert *x509.Certificate
+	// Key is the certificate's private key.
+	Key crypto.Signer
+	// CertPEM is the PEM encoding of Cert.
+	CertPEM []byte
+	// KeyPEM is the PEM encoding of Key, in PKCS #8 form.
+	KeyPEM []byte
 }
 
 // Issue creates a key and its certificate.
