@@ -1,9 +1,11 @@
-// Command demo shows what two applications notice while an etcd member is cut off from its peers: one uses
-// quorumwise, one the official client.
+// Command demo starts a real etcd cluster, injects a fault, and shows live how two applications are affected. One uses
+// quorumwise, and the other uses the official client.
 //
 //	go run ./e2e/demo [SCENARIO]
 //
-// Any name that 'go run ./e2e/partition list' prints can be given.
+// The default scenario, follower-cut, partitions a follower from its peers. "go run ./e2e/partition list" prints the
+// others, of which the demo cannot run those that need --network hosts. To test your own application, use "partition
+// exec" or [github.com/quorumwise/quorumwise/e2e/partitiontest].
 package main
 
 import (
@@ -39,8 +41,12 @@ func main() {
 
 func command() *cobra.Command {
 	return &cobra.Command{
-		Use:           "demo [SCENARIO]",
-		Short:         "Compare quorumwise and the official client live in one scenario of 'go run ./e2e/partition list'",
+		Use:   "demo [SCENARIO]",
+		Short: "Compare quorumwise and the official client live during a fault",
+		Long: `Start a real etcd cluster, inject a fault, and compare quorumwise and the official client live.
+
+SCENARIO is a name from 'go run ./e2e/partition list' that does not need --network hosts. The default is
+follower-cut, which partitions a follower from its peers.`,
 		Args:          cobra.MaximumNArgs(1),
 		SilenceErrors: true, SilenceUsage: true,
 		RunE: func(cmd *cobra.Command, args []string) error { return run(cmd.Context(), args, cmd.OutOrStdout()) },

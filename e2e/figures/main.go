@@ -1,9 +1,13 @@
-// Command figures measures the figures of docs/benchmarks.md and prints them as Markdown tables. Run it on an
+// Command figures runs the benchmarks of docs/benchmarks.md and prints the results as Markdown tables. Run it on an
 // idle machine:
 //
 //	go run ./e2e/figures [FLAGS] [FIGURE...]
 //
-// With --help it lists the figures. It exits with 1 if a run fails or a figure exceeds its limit.
+// A FIGURE is the name of a benchmark, and --help lists them. The exit status is 1 if a run fails or a result exceeds
+// its limit.
+//
+// You need this command only to reproduce those measurements. To test your own application, start with
+// [github.com/quorumwise/quorumwise/e2e/partitiontest].
 package main
 
 import (
@@ -34,23 +38,23 @@ type figure struct {
 }
 
 var figures = []figure{
-	{"alternatives", "failover of the library, the gateway, a tuned official client and HAProxy", bench.Alternatives},
-	{"fleet", "cost and failover of hundreds of client processes", bench.Fleet},
-	{"service", "cost and failover of services with a session, a watch, Ready and Gets", bench.Service},
-	{"watchers", "what idle clients with a watch cost the members", bench.Watchers},
-	{"calls", "call rate and latency on a healthy cluster", bench.Speed},
-	{"noise", "the same for two official clients, which shows the measurement error", bench.Noise},
+	{"alternatives", "failover time of the library, the gateway, a tuned official client and HAProxy", bench.Alternatives},
+	{"fleet", "load on the members, and failover time, with hundreds of client processes", bench.Fleet},
+	{"service", "load and failover time with typical services, which each hold a session, watch, read and check readiness", bench.Service},
+	{"watchers", "load on the members from idle clients that each have a watch", bench.Watchers},
+	{"calls", "throughput and latency of the library on a healthy cluster", bench.Speed},
+	{"noise", "like calls, but compares two official clients to show the measurement error", bench.Noise},
 	{"lone-write", "latency of one Put after a pause", bench.LoneWrite},
-	{"gateway-cost", "latency and call rate through the gateway", bench.GatewayCost},
+	{"gateway-cost", "throughput and latency through the gateway", bench.GatewayCost},
 }
 
 func main() {
 	cluster.Main(bench.Roles())
 	c := bench.Config{Out: os.Stdout}
-	flag.IntVar(&c.Runs, "runs", 5, "runs per row, of which the median is shown; 0 skips the faults")
-	flag.IntVar(&c.Parallel, "parallel", 1, "fault runs at the same time; they share the CPUs")
-	flag.IntVar(&c.StartRate, "start-rate", 200, "clients that start in a second, for fleet, service and watchers")
-	flag.IntVar(&c.Clients, "clients", 1000, "number of clients for watchers; if it is set, also for the CPU rows of service, which otherwise have 100")
+	flag.IntVar(&c.Runs, "runs", 5, "number of runs for each table row, which shows their median; 0 skips the failover runs of alternatives, fleet and service")
+	flag.IntVar(&c.Parallel, "parallel", 1, "number of failover runs at the same time; they share the CPUs")
+	flag.IntVar(&c.StartRate, "start-rate", 200, "number of clients started per second in fleet, service and watchers")
+	flag.IntVar(&c.Clients, "clients", 1000, "number of clients in watchers; if given, it also replaces the 100 clients with which service measures CPU use")
 	flag.Func("only", "measure only the rows that match this `regexp`, such as leader-cut or '^0 ms'", func(text string) (err error) {
 		c.Only, err = regexp.Compile(text)
 		return err
@@ -87,11 +91,11 @@ func isSet(name string) (set bool) {
 
 func usage() {
 	out := flag.CommandLine.Output()
-	fmt.Fprint(out, "Usage: figures [FLAGS] [FIGURE...]\n\nFigures (default: alternatives service):\n")
+	fmt.Fprint(out, "Usage: figures [FLAGS] [FIGURE...]\n\nRun the benchmarks of docs/benchmarks.md and print Markdown tables. Use an idle machine.\n\nFigures (default: alternatives service):\n")
 	for _, f := range figures {
 		fmt.Fprintf(out, "  %-16s %s\n", f.name, f.about)
 	}
-	fmt.Fprint(out, "  kubernetes PATH  failover of the kube-apiserver binary at PATH; runs alone\n\nFlags:\n")
+	fmt.Fprint(out, "  kubernetes PATH  failover time of the kube-apiserver binary at PATH; cannot be combined with other figures\n\nFlags:\n")
 	flag.PrintDefaults()
 }
 

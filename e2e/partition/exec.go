@@ -45,24 +45,28 @@ appear on one timeline. If the fault cannot hit a member that the command uses, 
   partition exec follower-cut -- etcdctl watch --prefix /
   partition exec leader-cut --gateway --check 'curl -fsS localhost:8080/ready' -- ./server
 
---check measures downtime. --invariant is for what must never happen, such as two primaries.
+--check measures downtime. --invariant checks a condition that must always hold, such as that there is at
+most one primary.
 
-Exit status: 0 if the command succeeded or was still running at the end. 1 if the command or --invariant
-failed, if --max-downtime was exceeded, or if, with that limit or --strict, --check still failed at the
-end. 2 if the run could not start or was interrupted. With --strict, 3 if the run was inconclusive.`,
+Exit status:
+  0   The command succeeded, or was still running at the end.
+  1   The command or --invariant failed, or --max-downtime was exceeded. With --max-downtime or --strict,
+      the status is also 1 if --check was still failing at the end.
+  2   The run could not start, --check or --invariant never passed, or the run was interrupted.
+  3   The run was inconclusive, and --strict was given.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return s.run(cmd, args) },
 	}
 	f := cmd.Flags()
 	s.register(f)
-	f.BoolVar(&s.app.Gateway, "gateway", false, "put the gateway between the command and the cluster")
+	f.BoolVar(&s.app.Gateway, "gateway", false, "put the gateway's TCP relay between the command and the cluster")
 	f.StringVar(&s.app.Check, "check", "", "shell `command` that is polled to measure downtime; it exits with 0 while the application works")
 	f.StringVar(&s.app.Invariant, "invariant", "", "shell `command` that is polled like --check, but must never fail once it has passed")
-	f.DurationVar(&s.app.CheckTimeout, "check-timeout", time.Second, "a check or invariant that takes longer fails")
+	f.DurationVar(&s.app.CheckTimeout, "check-timeout", time.Second, "timeout of each run of --check or --invariant; a timeout counts as a failure")
 	f.DurationVar(&s.app.MaxDowntime, "max-downtime", 0, "fail if --check measures more downtime than this, or still fails at the end (default: no limit)")
 	f.DurationVar(&s.app.StartTimeout, "start-timeout", 30*time.Second, "how long to wait until the command uses etcd, and until --check and --invariant pass")
-	f.DurationVar(&s.app.WarmUp, "warm-up", time.Second, "how long the command uses etcd before the member is chosen")
-	f.DurationVar(&s.lasts, "for", 0, "how long the fault lasts (default: as the scenario says)")
-	f.DurationVar(&s.after, "after", 0, "how long the command keeps running after the fault is healed (default: 3s, or as the scenario says)")
+	f.DurationVar(&s.app.WarmUp, "warm-up", time.Second, "how long the command uses etcd before the target of the fault is chosen")
+	f.DurationVar(&s.lasts, "for", 0, "how long the fault lasts (default: the scenario's own duration)")
+	f.DurationVar(&s.after, "after", 0, "how long the command keeps running after the fault is healed (default: 3s, unless the scenario sets its own time)")
 	f.StringVar(&s.logs, "logs", "", "keep the members' logs and data under this `directory`")
 	f.StringVar(&s.report, "report", "", "write index.html, with the verdict and the timeline, into this `directory`")
 	f.BoolVar(&s.app.Strict, "strict", false, "fail if --check still fails at the end, and exit with 3 if the run is inconclusive")

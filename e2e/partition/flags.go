@@ -29,12 +29,13 @@ type clusterFlags struct {
 
 func (s *clusterFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&s.etcd, "etcd", "", "etcd `program` that the members run, 3.4 or later (default: the one built in)")
-	f.BoolVar(&s.mix, "version-mix", false, "every second member runs the built-in etcd, the others that of --etcd")
-	f.StringVar(&s.network, "network", "relay", "relay: on loopback, anywhere; hosts: network namespaces, Linux as root")
+	f.BoolVar(&s.mix, "version-mix", false, "alternate the members between the binary of --etcd and the built-in etcd")
+	f.StringVar(&s.network, "network", "relay", "how faults are injected: relay (TCP proxies on loopback) or hosts (network namespaces; needs Linux and root)")
 	f.BoolVar(&s.tls, "tls", false, "members and shims require mutual TLS")
 	f.BoolVar(&s.auth, "auth", false, "members require a password; applications log in without the root role")
-	f.StringVar(&s.topology, "topology", string(cluster.List), `what clients are given: list (an endpoint per member), dns (one name with an A record per member),
-lb (a TCP load balancer), lb-advertised (members advertise it too) or lb-only (the only way to the members)`)
+	f.StringVar(&s.topology, "topology", string(cluster.List), `how clients find the members: list (an endpoint per member), dns (one name with an A record per member),
+lb (a TCP load balancer), lb-advertised (the members also advertise the load balancer)
+or lb-only (the members are reachable only through the load balancer)`)
 }
 
 // options validates the flags. The caller sets the directory.

@@ -1,5 +1,12 @@
-// Command partition plays faults on real etcd members and shows what applications notice of them,
-// with our client and with the official one.
+// Command partition starts a real etcd cluster on one machine, injects a fault, and shows how applications are
+// affected:
+//
+//	partition list                           # list the fault scenarios
+//	partition exec leader-cut -- ./server    # run your own program, in any language, through one
+//	partition run quick                      # compare quorumwise with the official client
+//
+// The guide is docs/partition-testing.md. To inject faults from a Go test, use
+// [github.com/quorumwise/quorumwise/e2e/partitiontest] instead.
 package main
 
 import (
@@ -56,18 +63,22 @@ func command() *cobra.Command {
 		Short: "Test etcd clients against partitions and other faults",
 		Long: `Test etcd clients against partitions and other faults.
 
-Every scenario starts a real cluster, injects a fault and heals it. 'exec' does this under your own
-application. 'run' does it under two built-in applications with the same workload, one with quorumwise
-and one with the official client, and judges the result:
+Every scenario starts a real cluster, injects a fault and heals it. 'exec' tests your own application
+in this way. 'run' tests two built-in applications with the same workload, one with quorumwise and one
+with the official client. It checks quorumwise's guarantees, and enforces the design goal that quorumwise
+is never worse than the official client. Each scenario has one of these results:
 
-  passed         quorumwise kept its guarantees, and waited at most 2 s while the cluster had a leader
-  failed         quorumwise violated a guarantee, waited longer, or did worse than the official client
+  passed         all checks held, and any required failover took at most 2 s, not counting time without a leader
+  failed         quorumwise violated a guarantee, waited too long, or did worse than the official client
   inconclusive   the fault did not stall the official client, or the machine was too busy, so the run shows nothing
   skipped        the scenario needs another network, topology or operating system
   broken         the harness could not finish the scenario
 
-Exit status of 'run': 0 on success. 1 if a scenario failed or was broken, none passed, or the totals of
-quorumwise's losses were worse than the official client's. 2 if it could not run or was interrupted.`,
+Exit status of 'run':
+  0   The run succeeded.
+  1   A scenario failed or was broken, or none passed, or quorumwise lost significantly more calls,
+      watches or leases than the official client over all scenarios.
+  2   The run could not start or was interrupted.`,
 		Version:       versions(nil),
 		SilenceErrors: true, SilenceUsage: true,
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},

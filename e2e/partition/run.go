@@ -27,7 +27,12 @@ type runFlags struct {
 func runCommand() *cobra.Command {
 	var s runFlags
 	cmd := &cobra.Command{
-		Use: "run [PATTERN...]", Short: "Run scenarios: 'all' (as without a pattern), 'quick', those that match, or random ones",
+		Use: "run [PATTERN...]", Short: "Compare quorumwise with the official client in fault scenarios",
+		Long: `Compare quorumwise with the official client in fault scenarios.
+
+A PATTERN is a name from 'partition list', a glob such as 'leader-*', 'quick' for a short selection, or
+'all', which is the default. --seed and --search run randomly generated scenarios instead.
+'partition --help' explains the results and the exit status.`,
 		Example: `  partition run quick --parallel 2 --report report
   partition run 'follower-disk-*' --network hosts
   partition run follower-mute --etcd ./etcd --version-mix`,
@@ -36,9 +41,9 @@ func runCommand() *cobra.Command {
 	f := cmd.Flags()
 	s.register(f)
 	s.seeded.register(f)
-	f.StringVar(&s.dir, "report", "", "`directory` for the report and the members' logs (default: a new one for temporary files)")
+	f.StringVar(&s.dir, "report", "", "`directory` for the report and the members' logs (default: a new temporary directory)")
 	f.IntVar(&s.repeat, "repeat", 1, "how many times to run each scenario")
-	f.DurationVar(&s.lasts, "for", 0, "how long each fault lasts, such as 1h of machine-busy (default: as the scenario says)")
+	f.DurationVar(&s.lasts, "for", 0, "how long each fault lasts (default: the scenario's own duration)")
 	f.IntVar(&s.parallel, "parallel", 1, "how many scenarios run at the same time; they share the CPUs")
 	return cmd
 }
@@ -74,7 +79,7 @@ func (s runFlags) run(cmd *cobra.Command, patterns []string) error {
 		return errors.New("interrupted")
 	}
 	if len(totals.Failures()) > 0 {
-		fmt.Fprintln(cmd.ErrOrStderr(), "The run has failed by its totals, which stand above the summary.")
+		fmt.Fprintln(cmd.ErrOrStderr(), "The run has failed by its totals, which are printed above the summary.")
 		return errFailed
 	}
 	if !report.Well(results) {

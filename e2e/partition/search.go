@@ -20,8 +20,8 @@ type searchFlags struct {
 }
 
 func (s *searchFlags) register(f *pflag.FlagSet) {
-	f.DurationVar(&s.budget, "search", 0, "start random scenarios, from consecutive seeds, for this long")
-	f.UintSliceVar(&s.seeds, "seed", nil, "run the scenarios of these `seeds`; with --search, the first seed, which is otherwise random")
+	f.DurationVar(&s.budget, "search", 0, "keep starting random scenarios, generated from consecutive seeds, for this long")
+	f.UintSliceVar(&s.seeds, "seed", nil, "run the scenarios that these comma-separated `seeds` generate; with --search, start at this seed instead of a random one")
 	f.Lookup("seed").DefValue = "" // The help would show "[]".
 }
 
