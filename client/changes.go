@@ -23,7 +23,7 @@ type Status struct {
 
 // Changes returns a channel that delivers the client's current status, and then a new one within about 100 ms of each
 // change in the members, their states, the leader or the causes of the warnings. The channel is closed when ctx ends or
-// the client is closed.
+// the client is closed. A client that was created without [New] or [DialOptions] has only an empty status.
 //
 // A slow receiver does not block the client. It skips the statuses that it has missed, and gets the latest one.
 // While the channel is open, the client checks every member that has no shim twice a second.

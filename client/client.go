@@ -38,8 +38,8 @@ func New(cfg clientv3.Config, opts ...Option) (*clientv3.Client, error) {
 //
 //	cfg.DialOptions = append(cfg.DialOptions, client.DialOptions()...)
 //
-// A grpc.WithDefaultServiceConfig after them turns failover off, with the warning [CausePolicyReplaced]. Only a
-// grpc.WithContextDialer has to come after them, and only if HTTPS_PROXY is set.
+// A grpc.WithDefaultServiceConfig after them turns failover off, with the warning [CausePolicyReplaced]. There is one
+// exception to that order: if HTTPS_PROXY is set they include a dialer, so your own grpc.WithContextDialer must follow them.
 //
 // Prefer [New] where you can, because dial options cannot see the rest of the clientv3.Config. With them, the quorum
 // checks begin at the first call and cannot use Config.Token, and HTTP/2 keepalive stays off unless you set

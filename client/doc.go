@@ -22,12 +22,14 @@
 //
 // Writes go to the leader. If the leader is lost, the writes in flight fail, and etcd may still apply them. The client
 // does not retry them; [OutcomeUnknown] recognizes their errors, and its documentation shows how to retry safely.
+// Such an error can wrap rpctypes.ErrTimeout, so compare errors with errors.Is and not with ==.
 // New calls wait while the cluster elects a leader, so give every call a deadline, of at least 5 s if you can.
 //
 // # Monitoring
 //
 // Failover cannot work in every deployment, as when the endpoints name only one member. The client then logs a warning
-// to [log/slog.Default]. A program can read the warnings with [Warnings], or follow them with [Changes]:
+// to [log/slog.Default]. A program can read the warnings with [Warnings], or follow them with [Changes]. Run this
+// loop in a goroutine of its own. Each status has all current warnings, so a warning can be seen more than once:
 //
 //	for status := range client.Changes(ctx, cli) {
 //		for _, w := range status.Warnings {
@@ -47,8 +49,8 @@
 // As in gRPC's outlier detection, the members are compared: one is ejected only if it keeps missing checks that
 // another passes. An election therefore ejects no healthy member, but a member that is overloaded can be ejected.
 //
-// A write that follows a pause first waits for one such check of the leader. That costs a round trip, and keeps the
-// write from being sent to a leader that is already cut off.
+// If the client has not written for about 10 ms, a write normally waits for one such check of the leader first. That
+// costs a round trip, and keeps the write from being sent to a leader that is already cut off.
 //
 // A shim is an optional process beside a member, which checks that member once for all clients. The client uses shims
 // if it finds them, and works without them.

@@ -15,9 +15,9 @@ import (
 // Member is what a client knows about one etcd member. Most programs need only these of the fields of [prober.Member]:
 //
 //   - Endpoint is the member's address.
-//   - State is its [State], and Since is the time at which it entered that state.
+//   - State is its [State], and Since is the time at which it entered that state or, if it is unhealthy, first missed a check.
 //   - Reason is a string that says why the member is not healthy.
-//   - Leads is true if the member is the leader.
+//   - Leads is true if the member is the last known leader, even if it has failed since.
 type Member = prober.Member
 
 // State is the client's view of a member's health. It prints as a lowercase word, such as "healthy".
@@ -25,7 +25,8 @@ type State = prober.State
 
 // These are the states of a [Member]. New calls go to healthy and unknown members, and to the others only as a last resort.
 const (
-	// Healthy means that the member has passed its latest quorum check.
+	// Healthy means that the member passes its quorum checks. If all members miss them, as in an election, it stays
+	// healthy for up to 5 s.
 	Healthy = prober.Healthy
 	// Suspect means that the member has missed a check that another member passed. This is common under load, and
 	// needs no action.

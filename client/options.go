@@ -63,8 +63,10 @@ func WithoutDiscovery() Option { return func(s *settings) { s.Discovery = discov
 // saving, give them all the same *slog.Logger.
 func WithLogger(logger *slog.Logger) Option { return func(s *settings) { s.logger = logger } }
 
-// WithStallTolerance sets how long a member may miss its quorum checks, while another member passes them, before the
-// client ejects it. Raise it if members often stall briefly and you would rather wait for them. Zero selects the default
+// WithStallTolerance sets about how long a member may leave its quorum checks unanswered, while another member passes
+// them, before the client ejects it.
+//
+// Raise it if members often stall briefly and you would rather wait for them. Zero selects the default
 // of 400 ms, and other values below 200 ms act as 200 ms. With a negative value, creating the client fails.
 func WithStallTolerance(tolerance time.Duration) Option {
 	return func(s *settings) { s.StallTolerance = tolerance }

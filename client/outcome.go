@@ -19,7 +19,7 @@ var neverDone = []codes.Code{
 
 // OutcomeUnknown reports whether a Put, Delete or Txn that failed with err may have been applied, or may still be.
 // It is true for a timeout, a cancelled context, a broken connection, a lost leader, and any error that it does not
-// recognize. It is false if err is nil, if etcd has rejected the write, or if the write was never sent.
+// recognize. It is false if err is nil, or shows that etcd has rejected the write or that no connection could be made.
 //
 // A write with an unknown outcome can be applied minutes later, over newer data, if a partitioned follower has
 // forwarded it. So it is not safe to repeat a plain Put, even if you read the key first. Make the write idempotent
@@ -34,12 +34,14 @@ var neverDone = []codes.Code{
 // Use that transaction from the first attempt on. While OutcomeUnknown(err) is true, repeat it with the same rev, with
 // backoff and a deadline for each attempt. At most one attempt can succeed, unless rev is 0 and the key is deleted again.
 //
-// If the comparison fails in a retry, an earlier attempt may have succeeded. The Else branch shows that if your value
-// is unique to this write. If it shows another value, yours was either never applied or has been overwritten.
+// If resp.Succeeded is false in a retry, an earlier attempt may have succeeded. Give each write a unique value, and look
+// for it in resp.Responses[0].GetResponseRange().Kvs. If the key has another value, yours was either never applied or
+// has been overwritten. Where that difference matters, let Then also put a key that is unique to this write, and let
+// Else get that key.
 //
-// Stop retrying when your own deadline ends, when the client is closed, and at rpctypes.ErrNoSpace. OutcomeUnknown is
-// true in those cases too, in the last because etcd applies the write that exceeds its quota. The example, in
-// example_retry_test.go, has the whole loop.
+// Stop retrying when your own deadline ends, when cli.Ctx() is done because the client was closed, and at
+// rpctypes.ErrNoSpace. OutcomeUnknown is true in those cases too, in the last because etcd applies the write that
+// exceeds its quota. The example has the whole loop.
 //
 // The result describes one attempt only. clientv3 itself retries Grant and Revoke, so their errors "lease already
 // exists" and "requested lease not found" can mean that an earlier attempt has succeeded.

@@ -32,7 +32,7 @@ func isClosed(cli *clientv3.Client) bool {
 
 // Ready returns nil if the client reaches a member that has a quorum, and otherwise an error that says why not.
 // Use it at start-up or in a readiness probe. It can fail during an election, and it does not test the client's
-// credentials or permissions.
+// credentials or permissions. Nor does it show that failover is on: it works with any *clientv3.Client.
 //
 // Ready first consults the quorum checks, which can block for up to 750 ms as in [Health]. If no member passes them, or
 // there is only one endpoint, it makes one linearizable read with a timeout of 2 s. If ctx ends first, the error wraps

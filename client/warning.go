@@ -30,7 +30,7 @@ const (
 	CauseSingleMember Cause = "single_member"
 	// CauseSameMember means that all endpoints lead to the same member.
 	CauseSameMember Cause = "same_member"
-	// CauseMembersUnreachable means that fewer than two members can be reached individually, as behind a load balancer
+	// CauseMembersUnreachable means that the client cannot reach each member individually, as behind a load balancer
 	// with session affinity.
 	CauseMembersUnreachable Cause = "members_unreachable"
 	// CauseMixedClusters means that the endpoints lead to more than one cluster, or to two leaders.

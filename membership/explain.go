@@ -89,7 +89,7 @@ func FailureOf(err error) Failure {
 // TimedOut reports whether the call timed out or was cancelled before the member answered.
 func (f Failure) TimedOut() bool { return f.kind == timedOut }
 
-// HasCause reports whether f is a failure for which [Failure.TimedOut] is false.
+// HasCause reports whether the call failed in any other way than by a timeout. A broken connection counts too.
 func (f Failure) HasCause() bool { return f.kind != noFailure && f.kind != timedOut }
 
 // After chooses which of two consecutive failures to report. It returns earlier if that is a failure and f is a broken
@@ -127,9 +127,9 @@ func causeOf(err error) string {
 	case is(err, rpctypes.ErrGRPCAuthFailed):
 		return "wrong user or password"
 	case is(err, rpctypes.ErrGRPCPermissionDenied): // reads pass with it, so this was a move of the leadership
-		return "the user may not do this: give one with the role root"
+		return "permission denied: log in as a user with the role root"
 	case refused(err):
-		return "etcd tells who leads to its users only: give one, it needs no role"
+		return "etcd requires a login for this call: set a user, which needs no role"
 	}
 	text := err.Error()
 	for _, c := range causes {

@@ -125,8 +125,8 @@ func TestExplainWhyThereIsNoConnection(t *testing.T) {
 // A user without a role may ask who leads, and not change it.
 func TestExplainWhichUserIsWanted(t *testing.T) {
 	for err, want := range map[error]string{
-		rpctypes.ErrGRPCUserEmpty:        "etcd tells who leads to its users only: give one, it needs no role",
-		rpctypes.ErrGRPCPermissionDenied: "the user may not do this: give one with the role root",
+		rpctypes.ErrGRPCUserEmpty:        "etcd requires a login for this call: set a user, which needs no role",
+		rpctypes.ErrGRPCPermissionDenied: "permission denied: log in as a user with the role root",
 	} {
 		if got := Explain(err); got != want {
 			t.Errorf("%v: %q, want %q", err, got, want)

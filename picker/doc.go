@@ -13,7 +13,7 @@
 //  1. Fill in a [Config]. Call [Config.Bind] for a channel of clientv3, or [Config.BindProxy] for one that forwards
 //     the calls of other clients, and use the dial options that it returns.
 //  2. After those options, add the interceptors [Unary] and [Stream].
-//  3. Pass grpc.WithDefaultServiceConfig a service config whose loadBalancingConfig maps [Name] to the Config as JSON.
+//  3. Pass grpc.WithDefaultServiceConfig the JSON {"loadBalancingConfig": [{NAME: CONFIG}]}, with [Name] and the Config.
 //     With clientv3, also pass grpc.WithDisableServiceConfig, because its resolver would select round robin.
 //
 // [Dial] and [LastOptions] are optional additions. [Snapshot] returns the members' health as the channel sees it.

@@ -19,7 +19,7 @@ import (
 
 // Unary is the [grpc.UnaryClientInterceptor] that the policy needs. It classifies each request, so that the policy can
 // choose a member for it. It retries reads and Authenticate calls when their member fails. It retries a write only if
-// that is certain to be in no raft log, because writes are not idempotent.
+// the failed attempt certainly had no effect, because writes are not idempotent.
 //
 // Unary does not forward the Lock, Unlock, Campaign and Resign RPCs to a member. It implements them with transactions,
 // reads and watches, which can fail over.

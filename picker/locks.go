@@ -11,8 +11,8 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 )
 
-// LastOptions returns dial options to pass after all of the application's interceptors. They are an optimization: if
-// any interceptor follows [Unary], they make the Lock, Unlock, Campaign and Resign RPCs cheaper.
+// LastOptions returns dial options to pass after all of the application's interceptors. They are only an optimization.
+// Without them, an interceptor after [Unary] adds overhead to each Lock, Unlock, Campaign and Resign RPC.
 func LastOptions() []grpc.DialOption {
 	return []grpc.DialOption{grpc.WithDefaultCallOptions(answeredLastOption{}), grpc.WithChainUnaryInterceptor(answerLocksLast)}
 }

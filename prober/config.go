@@ -24,7 +24,7 @@ type Endpoint struct {
 	// ServerName is the name that the member's TLS certificate must have. The default is the host of Address.
 	ServerName string
 	// Shim is the address of the member's shim. By default the prober looks for a shim on port 2378 of the member's
-	// host, and then for an embedded shim at Address.
+	// host, and then at Address for an embedded shim, which is one that runs inside etcd's own process.
 	Shim string
 	// Member selects one member behind a load balancer. The prober redials Address until it reaches that member, and
 	// looks only for an embedded shim unless Shim is set. Several endpoints can have the same Address and differ in
@@ -43,7 +43,7 @@ type Config struct {
 	Credentials credentials.TransportCredentials
 	// Dial opens a connection to an address. Nil means a [net.Dialer].
 	Dial func(context.Context, string) (net.Conn, error)
-	// Identity is a label for Credentials and Dial, which [Open] compares in their place to decide whether two
+	// Identity is a label for Credentials and Dial. [Open] compares it instead of those fields to decide whether two
 	// configurations can share a prober. If it is empty, Open compares Credentials and ignores Dial. So give different
 	// labels to dialers that reach different servers by the same address.
 	Identity string

@@ -73,8 +73,8 @@ func (h *Handle) Retarget(endpoints []Endpoint, login *membership.Login) {
 }
 
 // SetIntervals sets how often this handle needs the members to be checked. Longer intervals save CPU on the members,
-// but delay the detection of a failure. The interval all applies to every member, and the map can give single members a
-// shorter one. Its keys are matched by Address and Member only. The default is 250 ms for every member.
+// but delay the detection of a failure. The first argument applies to every member, and the map can give single members a
+// shorter interval. Its keys are matched by Address and Member only. The default is 250 ms for every member.
 //
 // A shared prober uses the shortest interval that any of its handles has set, limited to the range from 250 ms to 20 s.
 // It checks all members as soon as one check is late or fails.

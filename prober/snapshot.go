@@ -22,8 +22,9 @@ type Snapshot struct {
 	// Warnings lists the current warnings, at most one for each [Cause].
 	Warnings []Warning
 	// Resting is true if the loss of the leader could have gone unnoticed, because the leader is checked less than
-	// twice a second and no shim reports on it. If no healthy leader is known, the same applies to any healthy voting
-	// member. After [Handle.SetIntervals] has shortened the interval, Resting stays true until there is a recent check
+	// twice a second and no shim reports on it. If no healthy leader is known, it is true if any healthy voting
+	// member is checked that rarely.
+	// After [Handle.SetIntervals] has shortened the interval, Resting stays true until there is a recent check
 	// or heartbeat.
 	Resting bool
 	// CheckTime is the approximate latency of a quorum check at the leader, or at the fastest member if the leader's is

@@ -48,8 +48,8 @@ type Config struct {
 	Credentials credentials.TransportCredentials
 	// Dial makes the connections. Nil is a plain [net.Dialer].
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Identity is a label for Credentials, Dial and LookupHost, which [Open] compares in their place. If it is empty,
-	// Open compares Credentials and ignores the two functions. See [prober.Config.Identity].
+	// Identity is a label for Credentials, Dial and LookupHost. [Open] compares this label instead of those fields.
+	// If it is empty, Open compares Credentials and ignores the two functions. See [prober.Config.Identity].
 	Identity string
 	// Login authenticates the MemberList call if etcd requires that. Nil means no credentials.
 	Login *membership.Login

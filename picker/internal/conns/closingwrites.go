@@ -13,7 +13,7 @@ import (
 )
 
 // closingWritesTimeout is how long closing a client waits for the closing writes. The connections then get another 500 ms to
-// end, and docs/guarantees.md says that Close takes under a second.
+// end, and docs/client.md says that Close takes under a second.
 const closingWritesTimeout = 400 * time.Millisecond
 
 // SendClosingWrites deletes the keys of the Lock and Campaign calls that were still waiting when the client was closed. It

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-// A check costs etcd about 0.4 ms of CPU, and most checks tell nothing new. The gate checks before a write, and a
+// A check costs etcd as much CPU as any linearizable read, and most checks tell nothing new. The gate checks before a write, and a
 // linearizable read that is answered has passed a check itself. So a member is checked often only while something is late
 // or broken, or while it carries something, such as a watch, that would not show its failure by being late.
 
