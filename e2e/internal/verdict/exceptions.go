@@ -59,7 +59,7 @@ var exceptions = []exception{
 	{name: "a NAT forgets the gateway's connections", manual: "A NAT or firewall forgets the gateway's connections", applies: trial.wouldHaveDialedAgain, evenIfRepeated: true},
 	{name: "the gateway hands a stream over", manual: "The gateway ends a watch stream", applies: trial.isFinalProgress},
 	{name: "the gateway reopens a stream for a refused watch", manual: "A watch of clientv3 has lost its permission", applies: trial.waitedForReopenedStream},
-	{name: "a client of the gateway cannot log in again", manual: "The token of another client of the gateway has expired", applies: trial.isWatchWithoutLogin},
+	{name: "a client of the gateway cannot log in again", manual: "A watch's token has expired behind the gateway", applies: trial.isWatchWithoutLogin},
 	{name: "clientv3 waits for a mutex with an old token", manual: "clientv3 adds a watch to a stream", applies: trial.isLockOnStaleStream, eitherClient: true},
 	{name: "clientv3 hides an error from a slow reader", manual: "A watch of clientv3 ends while its reader is slow", applies: trial.isSilentEndBehindGateway, eitherClient: true},
 
