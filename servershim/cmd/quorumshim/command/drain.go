@@ -29,8 +29,8 @@ func newDrainCommand() *cobra.Command {
 
 Drain transfers the leadership, waits for clients to leave, and runs COMMAND, which might restart or
 defragment etcd. It ends when the member has quorum again, so COMMAND must not exit before etcd has
-stopped, as 'reboot' does. Without COMMAND it lasts until interrupted. If this process dies, the drain
-ends. MEMBER is a name, an ID or a client URL.
+stopped. For example, 'reboot' exits too early. Without COMMAND, the drain lasts until interrupted.
+If this process dies, the drain ends. MEMBER is a name, an ID or a client URL.
 
 Drain refuses if the other members would not form a quorum; see 'quorumshim status --without'. Clients
 move only if the member has a shim, whose --allow-drain says who may drain. With authentication

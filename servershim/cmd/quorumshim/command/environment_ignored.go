@@ -50,7 +50,7 @@ func warnOfUnusedVariables(log *slog.Logger, cmd *cobra.Command) {
 		case isOverridden(flag):
 			warnOfIgnored(log, variable, "the command line overrides it: remove the flag there, which under systemd is in ExecStart")
 		case !flag.Changed && etcdctlEnvironment.value(flag.Name) != "":
-			warnOfIgnored(log, etcdctlEnvironment.variable(flag.Name), "servers do not read etcdctl's variables: set "+variable+" if it is meant for this one")
+			warnOfIgnored(log, etcdctlEnvironment.variable(flag.Name), "servers do not read etcdctl's variables: set "+variable+" if the setting is meant for this shim or gateway")
 		}
 	})
 	for _, entry := range os.Environ() {

@@ -33,16 +33,17 @@ func newGatewayCommand() *cobra.Command {
 	var o gatewayOptions
 	cmd := &cobra.Command{
 		Use:   "gateway",
-		Short: "Give clients in any language failover",
-		Long: `Give clients in any language failover.
+		Short: "Run a proxy that provides failover for etcd clients in any language",
+		Long: `Run a proxy that provides failover for etcd clients in any language.
 
-With --grpc, the gateway serves etcd's gRPC and JSON APIs, and forwards each call as the Go client would.
-The client's connection, watches and leases survive a failover. Passwords pass through. The gateway ends
-the client's TLS, and lends its own client certificate only with --lend-certificate.
+With --grpc, the gateway serves etcd's gRPC and JSON APIs, and forwards each call to a healthy member.
+The client's connection, watches and leases survive a failover. Clients log in to etcd with their own
+passwords. The gateway terminates their TLS, so etcd sees only the gateway's certificate. Every client
+would gain the permissions of --cert, so that flag also requires --lend-certificate.
 
 Without --grpc it replaces 'etcd gateway start', with the same flags and defaults. It relays TCP, so TLS
-runs from the client to the member, and it fails over by closing the connection. Behind a load balancer
-it needs --cluster for that.
+runs from the client to the member, and it fails over by closing the connection. If the members are behind
+a load balancer, the relay needs --cluster to fail over.
 
 If one DNS name stands for the cluster, the gateway finds the members behind it. If etcd has authentication
 enabled, give --user, which is only for the gateway's own checks. The log and /health say when failover
@@ -60,10 +61,10 @@ cannot work, and why.`,
 	f.StringVar(&c.DiscoverySRV, "discovery-srv", "", "DNS `domain` whose SRV records name the members, instead of --endpoints")
 	f.StringVar(&c.DiscoverySRVName, "discovery-srv-name", "", "`suffix` of the service name in the SRV records")
 	f.BoolVar(&c.InsecureDiscovery, "insecure-discovery", false, "also use the SRV records of members without TLS")
-	f.BoolVar(&c.Cluster, "cluster", false, "use every member of the cluster, even if the endpoint is one member's")
+	f.BoolVar(&c.Cluster, "cluster", false, "use every member in etcd's member list, even if --endpoints names only one")
 	f.BoolVar(&c.NoDiscovery, "no-discovery", false, "do not look for the members behind a shared name or a load balancer")
 	f.StringVar((*string)(&c.Prefer), "prefer", string(gateway.Any), "where new relayed connections go: any (spread over healthy members), first (endpoint) or leader")
-	f.DurationVar(&c.RetryDelay, "retry-delay", time.Minute, "how long a member that could not be dialled is tried last")
+	f.DurationVar(&c.RetryDelay, "retry-delay", time.Minute, "how long the relay prefers other members after it has failed to connect to one")
 	f.DurationVar(&c.StallTolerance, "stall-tolerance", prober.DefaultStallTolerance, "how long a member may stall before clients leave it")
 	f.IntVar(&c.MaxConnections, "max-connections", 0, "refuse clients beyond this `number` (default: as many as the limit of open files allows)")
 	f.StringVar(&c.MetricsListen, "metrics-listen", "", "`host:port` to serve /metrics and /health on (default: none)")
@@ -150,7 +151,7 @@ func warnOfUnusedAddresses(log *slog.Logger, flags *pflag.FlagSet) {
 // warnOfOtherMode names the settings of the relay in the gRPC mode, and the reverse.
 func (o *gatewayOptions) warnOfOtherMode(log *slog.Logger, flags *pflag.FlagSet) {
 	if o.grpc.enabled {
-		warnOfIgnoredFlags(log, flags, "with --grpc it applies to no forwarded call, only to connections that are relayed", "prefer", "retry-delay")
+		warnOfIgnoredFlags(log, flags, "with --grpc it applies only to relayed connections, such as WebSocket, and not to gRPC calls", "prefer", "retry-delay")
 		return
 	}
 	warnOfIgnoredFlags(log, flags, "it needs --grpc", grpcOnlyFlags...)

@@ -20,12 +20,12 @@ type grpcFlags struct {
 }
 
 func (g *grpcFlags) register(f *pflag.FlagSet) {
-	f.BoolVar(&g.enabled, "grpc", false, "forward each call of gRPC or JSON, so that connections, watches and leases survive a failover")
+	f.BoolVar(&g.enabled, "grpc", false, "forward each gRPC or JSON call instead of relaying TCP, so that connections, watches and leases survive a failover")
 	f.StringVar(&g.server.Cert, "cert-file", "", "with --grpc, serve TLS with this certificate `file` (default: plain text)")
 	f.StringVar(&g.server.Key, "key-file", "", "private key `file` for --cert-file")
-	f.StringVar(&g.server.CA, "trusted-ca-file", "", "with --grpc, require client certificates signed by a CA in this `file`; otherwise the name that 'etcd gateway' has for --cacert")
-	f.BoolVar(&g.lendCertificate, "lend-certificate", false, "with --grpc, let every client do what --cert allows at etcd")
-	f.StringVar(&g.advertiseClientURL, "advertise-client-url", "", "with --grpc, list every member at this `URL`, which keeps clients with AutoSync on the gateway; auto is the address that it listens on")
+	f.StringVar(&g.server.CA, "trusted-ca-file", "", "with --grpc, require client certificates signed by a CA in this `file`; without --grpc, an alias of --cacert, as in 'etcd gateway'")
+	f.BoolVar(&g.lendCertificate, "lend-certificate", false, "with --grpc, give every client the permissions that --cert has in etcd")
+	f.StringVar(&g.advertiseClientURL, "advertise-client-url", "", "with --grpc, replace the client URLs in etcd's member list with this `URL`, which keeps clients with AutoSync on the gateway; 'auto' means the gateway's listen address")
 	f.IntVar(&g.maxRequestBytes, "max-request-bytes", 0, "with --grpc, refuse requests of more than this `number` of bytes (default: 16 MiB)")
 }
 

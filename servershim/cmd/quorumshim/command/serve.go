@@ -78,7 +78,7 @@ func (o *serveOptions) register(f *pflag.FlagSet) {
 	f.StringVar(&c.EtcdMetricsURL, "etcd-metrics-url", "", "`URL` of the member's metrics, for its disk latency (default: --etcd-endpoint)")
 	f.StringVar(&o.electionTimeout, "election-timeout", "1000", "etcd's election timeout, in milliseconds or as a `duration` such as 1s")
 
-	f.StringVar(&c.Listen, "listen", "localhost:"+endpoint.ShimPort, "`host:port` to serve health checks on; further ones may follow after commas")
+	f.StringVar(&c.Listen, "listen", "localhost:"+endpoint.ShimPort, "`host:port` to serve health checks on, or a comma-separated list of such addresses")
 	f.StringVar(&c.Server.Cert, "cert-file", "", "serve TLS with this certificate `file` (default: plain text)")
 	f.StringVar(&c.Server.Key, "key-file", "", "private key `file` for --cert-file")
 	f.StringVar(&c.Server.CA, "trusted-ca-file", "", "require client certificates signed by a CA in this `file`")

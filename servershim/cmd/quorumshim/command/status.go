@@ -38,7 +38,7 @@ func newStatusCommand() *cobra.Command {
 		Long: `Show the members' health, or whether one can be taken down.
 
   healthy    the member has quorum and accepts writes
-  suspect    it has only just lost quorum, as in an election
+  suspect    it has no quorum now, but its shim saw one within 2.5 election timeouts, as in an election
   unhealthy  it is unreachable, has had no quorum for 2.5 election timeouts, has an alarm,
              or has split off from the cluster, as after --force-new-cluster
   draining   its shim tells clients to move away
