@@ -24,7 +24,9 @@ const maxDrains = 100
 // headerHoldDrain is 1 in a Watch request that is meant to drain, whatever else its sender watches.
 const headerHoldDrain = "etcd-hold-drain"
 
-// Draining reports whether somebody other than a monitor of all services watches [Drain].
+// Draining reports whether a client is draining the member, by keeping a Watch of [Drain] open. A monitor that
+// merely watches every service does not count. The drain takes effect when the caller sets Draining in the state
+// that it passes to [Server.Publish].
 func (s *Server) Draining() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -36,7 +38,7 @@ func (s *Server) Draining() bool {
 	return false
 }
 
-// SetDrainPolicy says who may drain the member from now on. Unless log is nil, it receives the
+// SetDrainPolicy sets which clients may start a drain. Unless log is nil, it receives the
 // address and certificate name of each client that drains the member or is refused.
 func (s *Server) SetDrainPolicy(policy DrainPolicy, log *slog.Logger) {
 	s.mu.Lock()
@@ -83,8 +85,14 @@ func (s *Server) mayDrain(c caller) error {
 	return nil
 }
 
-// HoldDrain makes the member of the shim at conn drain until ctx ends, also past restarts of the shim. It calls
-// began each time that the shim says so. An error is the shim's refusal.
+// HoldDrain drains the member of the shim at conn: the shim tells clients to move to other members. It blocks until
+// ctx is done, and then releases the drain and returns nil. It neither transfers the leadership nor checks that the
+// other members form a quorum. The command "quorumshim drain" does both.
+//
+// If the shim is unreachable or restarts, HoldDrain retries with backoff. It calls began each time the shim
+// confirms the drain, which can be more than once. It returns [ErrNoShim] if the server does not support drains,
+// and an error with the gRPC code PermissionDenied if the shim does not allow this client to drain (see
+// [DrainPolicy]).
 func HoldDrain(ctx context.Context, conn grpc.ClientConnInterface, began func()) error {
 	retries := backoff.NewExponentialBackOff(backoff.WithInitialInterval(50*time.Millisecond),
 		backoff.WithMaxInterval(time.Second), backoff.WithMaxElapsedTime(0))

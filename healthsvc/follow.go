@@ -15,12 +15,17 @@ import (
 	"github.com/quorumwise/quorumwise/membership"
 )
 
-// ErrNoShim: something answers, but it sends no heartbeats.
+// ErrNoShim means that the server responded but is not a shim. An etcd member without an embedded shim is such a
+// server. Test for it with [errors.Is].
 var ErrNoShim = errors.New("no shim there")
 
-// Follow listens to etcd.quorum on conn and hands each heartbeat to each, until ctx or the stream
-// ends; it returns why. interval is when the next one is due. A server without heartbeats ends it
-// with [ErrNoShim].
+// Follow watches the service [Quorum] on conn, and calls the callback for every heartbeat, on the calling
+// goroutine. The callback receives the shim's report and the interval within which the next heartbeat is due. A
+// slow callback can miss intermediate states.
+//
+// Follow blocks until ctx is done or the stream fails, and always returns an error. That is [ErrNoShim] if the
+// server is not a shim, and otherwise the stream's error, which has the gRPC code Canceled if ctx was canceled.
+// Follow does not reconnect, and has no timeout for an overdue heartbeat. Both are left to the caller.
 func Follow(ctx context.Context, conn grpc.ClientConnInterface, each func(r membership.Report, interval time.Duration)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -41,8 +46,13 @@ func Follow(ctx context.Context, conn grpc.ClientConnInterface, each func(r memb
 	}
 }
 
-// FollowSparsely is like [Follow], for a caller that can learn late that the shim has fallen silent. Changes still
-// arrive at once, but heartbeats are more than a second apart. Older shims send them at the usual interval.
+// FollowSparsely is like [Follow], but asks for a heartbeat only every 2 s. This costs less CPU, but a stalled or
+// unreachable shim is noticed later, so use it for a member that you are not sending calls to. Older shims ignore
+// the request, and keep the usual interval.
+//
+// The shim still sends a change without waiting for the next heartbeat. However, it does so for at most 100 streams
+// per [Beat], and for sparse streams last, so a change can be delayed if the shim has more streams than that. See
+// [Server.Publish].
 func FollowSparsely(ctx context.Context, conn grpc.ClientConnInterface, each func(r membership.Report, interval time.Duration)) error {
 	return Follow(metadata.AppendToOutgoingContext(ctx, headerSparse, "1"), conn, each)
 }

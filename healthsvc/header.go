@@ -68,7 +68,8 @@ func (s *State) headers(now time.Time) metadata.MD {
 	return md
 }
 
-// Why is what an operator should know of a member that does not serve, or not in full; else "".
+// Why returns the main reason why the member is not fully serving, or "" if nothing is wrong. The text is for
+// display, and programs should not match it.
 func (s *State) Why() string {
 	switch {
 	case s.Draining:
@@ -93,8 +94,10 @@ func printable(s string) string {
 	}, s[:min(len(s), 512)])
 }
 
-// Ask asks once, and returns what is in the headers: Reason is what [State.Why] is there. A server
-// that is no shim is [ErrNoShim].
+// Ask returns the member's current state, with one List call to the shim at conn. It returns [ErrNoShim] if the
+// server is not a shim.
+//
+// In the result, Reason holds the shim's [State.Why]. Fault, Version and Revision are not set.
 func Ask(ctx context.Context, conn grpc.ClientConnInterface) (State, error) {
 	var md metadata.MD
 	list, err := healthpb.NewHealthClient(conn).List(ctx, &healthpb.HealthListRequest{}, grpc.Header(&md))

@@ -101,7 +101,8 @@ func decode(resp *healthpb.HealthCheckResponse) (r membership.Report, interval t
 
 const maxInterval = 60_000 // ms; a server cannot make a client wait longer
 
-// ShortestInterval is the time between two heartbeats where few listen.
+// ShortestInterval is the heartbeat interval of a shim with few open streams. With more streams, the interval grows
+// to as much as 1 s, so use the one that [Follow] reports.
 const ShortestInterval = 100 * time.Millisecond
 
 // budget is how many heartbeats a second all listeners would get together at the interval of one of them.

@@ -9,9 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Intercept returns the options by which a gRPC server that has a health service of its own, as
-// etcd has, answers for the services of this package too. All other names stay its own, also the
-// empty one.
+// Intercept returns options for [grpc.NewServer] that add this package's services to a server that already has a
+// health service, as etcd does. The existing service still handles all other names, including the empty name.
 func (s *Server) Intercept() []grpc.ServerOption {
 	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(s.unary), grpc.ChainStreamInterceptor(s.stream)}
 }

@@ -16,9 +16,13 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Server answers the health protocol for one member. Its owner calls [Server.Publish] every
-// [Beat] or more often: heartbeats are sent by that call alone, so that an owner that stands still
-// is silent. All methods may be called from any goroutine.
+// Server implements the gRPC health service for one member. It does not check the member itself: package servershim
+// does that. Create a Server with [NewServer], register it with [healthpb.RegisterHealthServer] or
+// [Server.Intercept], and call [Server.Publish] at least once per [Beat].
+//
+// The Server has no timer of its own, so the heartbeats stop if the caller of Publish stalls. After one second
+// without Publish, new calls get NOT_SERVING for every service except [Live]. All methods are safe for concurrent
+// use.
 type Server struct {
 	healthpb.UnimplementedHealthServer
 	stop context.CancelFunc
@@ -38,7 +42,8 @@ type Server struct {
 	refusalLog rate.Sometimes
 }
 
-// Beat is the time between two calls of Publish. Heartbeats are spread over these.
+// Beat is the interval at which [Server.Publish] should be called. The heartbeats of different streams are spread
+// over those calls.
 const Beat = 20 * time.Millisecond
 
 // maxChanges is to how many listeners one call of Publish tells a change before it is due. To tell
@@ -53,7 +58,8 @@ const maxListeners = 10_000
 
 var errStopped = status.Error(codes.Unavailable, "the health server of this member has stopped")
 
-// NewServer returns a server that is NOT_SERVING, but for etcd.live.
+// NewServer returns a server that reports NOT_SERVING for every service except [Live], until [Server.Publish] is
+// called.
 func NewServer() *Server {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Server{stop: cancel, done: ctx.Done(), listeners: make(map[*listener]struct{}),
@@ -61,21 +67,22 @@ func NewServer() *Server {
 		refusalLog: rate.Sometimes{Interval: 10 * time.Second}}
 }
 
-// Stop ends every Watch with Unavailable, which makes clients go elsewhere. Without it a graceful
-// stop of the gRPC server waits for them for ever.
+// Stop ends all Watch streams and fails later calls, with the gRPC code Unavailable. Call it before
+// [grpc.Server.GracefulStop], which would otherwise wait for those streams indefinitely.
 func (s *Server) Stop() { s.stop() }
 
-// Listeners is the number of open Watch streams.
+// Listeners returns the number of open Watch streams.
 func (s *Server) Listeners() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.listeners)
 }
 
-// Publish replaces the state, and sends the heartbeats that are due. It waits for no client.
+// Publish replaces the member's state, and sends the heartbeats that are due. It never blocks on a client.
 //
-// Each call also tells a change to at most maxChanges other listeners, the sparse ones last. The rest learn of it in the
-// following calls, which are a [Beat] apart.
+// If the state has changed, each call also notifies up to 100 streams that have no heartbeat due, and takes those
+// of [FollowSparsely] last. Later calls notify the rest. With one call per [Beat], a change thus reaches 1,000
+// streams within 200 ms.
 func (s *Server) Publish(state State) {
 	now := time.Now()
 	heartbeat := string(encode(state.Report))
@@ -154,7 +161,8 @@ func (s *Server) expire(now time.Time) {
 	}
 }
 
-// Watch implements the health protocol.
+// Watch implements [healthpb.HealthServer]. It sends the current status of a service, and then its changes. A Watch
+// of [Quorum] also gets heartbeats, and a Watch of [Drain] requests a drain.
 func (s *Server) Watch(req *healthpb.HealthCheckRequest, stream healthpb.Health_WatchServer) error {
 	l := &listener{service: name(req), answers: make(chan *healthpb.HealthCheckResponse, 1), phase: rand.N(sparseInterval)}
 	l.caller = callerOf(stream.Context())
@@ -210,7 +218,8 @@ func (s *Server) leave(l *listener) {
 	s.watches.add(l.caller, l.service, -1)
 }
 
-// Check implements the health protocol.
+// Check implements [healthpb.HealthServer]. The empty service name means [Serving], and an unknown name fails with
+// the gRPC code NotFound.
 func (s *Server) Check(ctx context.Context, req *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
 	service := name(req)
 	if !known(service) {
@@ -223,8 +232,9 @@ func (s *Server) Check(ctx context.Context, req *healthpb.HealthCheckRequest) (*
 	return &healthpb.HealthCheckResponse{Status: state.status(service)}, nil
 }
 
-// List implements the health protocol. It lists [Drain] only while the member drains: older
-// commands look for a drain there, and at other times a monitor must not be led to start one.
+// List implements [healthpb.HealthServer]. It includes [Drain] while the member is draining, because older versions
+// of quorumshim detect a drain that way. It omits Drain at other times, so that a monitor that watches every listed
+// service does not start a drain.
 func (s *Server) List(ctx context.Context, _ *healthpb.HealthListRequest) (*healthpb.HealthListResponse, error) {
 	state, err := s.answer(ctx)
 	if err != nil {

@@ -1,9 +1,30 @@
-// Package healthsvc is how the health of an etcd member is told: service names, headers and
-// heartbeats on the standard gRPC health protocol. [Server] tells, [Follow] and [Ask] listen.
+// Package healthsvc implements both sides of the protocol with which a shim, the optional process beside an etcd
+// member, reports that member's health. It is the standard gRPC health protocol (grpc.health.v1) with service names
+// such as [Serving] and [Quorum], and with details in response headers and extra message fields.
 //
-// Check and List answer with a status and with headers, Watch sends each change. Watch of
-// etcd.quorum also repeats the status as a heartbeat. A heartbeat carries these fields beside the
-// status, which other clients of the protocol skip:
+// Use this package to write a monitor or a maintenance tool. quorumwise's Go client and gateway already use it, and
+// a load balancer only needs a standard health check of "etcd.serving".
+//
+// A shim listens on port 2378 of its member's host or, if it is embedded, on the member's client port. [Follow]
+// streams its reports:
+//
+//	conn, err := grpc.NewClient("a:2378", grpc.WithTransportCredentials(insecure.NewCredentials()))
+//	if err != nil {
+//		return err
+//	}
+//	defer conn.Close()
+//	return healthsvc.Follow(ctx, conn, func(r membership.Report, _ time.Duration) {
+//		fmt.Println("member", r.Member, "has a quorum:", r.Quorum)
+//	})
+//
+// [Ask] reads the member's state once, and [HoldDrain] moves clients off the member. [Server] is the shim's side of
+// the protocol.
+//
+// # Wire format
+//
+// Check and List return statuses and headers, and Watch streams the changes of a status. A Watch of "etcd.quorum"
+// also repeats the status periodically, so that a client can detect a stalled or unreachable shim. These heartbeats
+// have extra fields, which standard health clients ignore:
 //
 //	message HealthCheckResponse {
 //	  ServingStatus status = 1;
@@ -18,6 +39,8 @@
 //	  uint64 interval_ms = 1009;  // when the next heartbeat is due
 //	  bool corrupt = 1010;        // a CORRUPT alarm names this member
 //	}
+//
+// docs/health-protocol.md in the repository specifies the whole protocol.
 package healthsvc
 
 import (
@@ -29,38 +52,59 @@ import (
 	"github.com/quorumwise/quorumwise/membership"
 )
 
-// Each service is SERVING exactly when its comment holds, else NOT_SERVING.
+// These are the service names for a HealthCheckRequest. A service is NOT_SERVING unless its condition holds.
 const (
-	Serving = "etcd.serving" // usable by a client that cannot compare members
-	Quorum  = "etcd.quorum"  // a quorum check begun within the window has passed
-	Leader  = "etcd.leader"  // leads, with quorum
-	Read    = "etcd.read"    // answers reads that need no other member
-	Write   = "etcd.write"   // quorum, and no alarm
-	Voter   = "etcd.voter"   // has a vote in its cluster
-	Live    = "etcd.live"    // the server of these services runs, whatever etcd does
-	Drain   = "etcd.drain"   // the member drains: it does for as long as somebody watches this
+	// Serving is SERVING if the member has passed a quorum check within about 2.5 election timeouts, and is not a
+	// learner, draining or corrupt. It outlasts a normal election, so use it for load balancers and readiness probes.
+	Serving = "etcd.serving"
+	// Quorum is SERVING if the member has recently passed a quorum check, which is a linearizable read. A check stays
+	// valid for 250 ms by default, or longer if checks are slow. All members fail it during an election, so it suits
+	// only clients that compare the members.
+	Quorum = "etcd.quorum"
+	// Leader is SERVING if the member is the leader and has a quorum.
+	Leader = "etcd.leader"
+	// Read is SERVING if the member serves serializable reads, which need no quorum, and is not corrupt.
+	Read = "etcd.read"
+	// Write is SERVING if the member has a quorum and the cluster has no alarm.
+	Write = "etcd.write"
+	// Voter is SERVING if the member is known to be a voting member, and not a learner.
+	Voter = "etcd.voter"
+	// Live is SERVING while the shim runs, even if etcd is down. Use it for the shim's liveness probe.
+	Live = "etcd.live"
+	// Drain is SERVING while the member is draining. A Watch of this service itself drains the member, for as long as
+	// the stream is open: see [HoldDrain]. A Check has no such effect.
+	Drain = "etcd.drain"
 )
 
 // services are those that List always returns.
 var services = []string{Serving, Quorum, Leader, Read, Write, Voter, Live}
 
-// State is all that a shim knows of its member.
+// State is what a shim knows about its member. A shim passes it to [Server.Publish], and a client gets it from
+// [Ask].
 type State struct {
+	// Report holds the part of the state that heartbeats carry too, such as the IDs, the leader and Quorum.
 	membership.Report
-	Serving   bool          // see [Serving]
-	Since     time.Time     // since when Serving, Quorum and Why are as they are; zero: not known
-	Read      bool          // see [Read]
-	Checked   time.Time     // when the newest quorum check that passed began; zero: none has
-	RoundTrip time.Duration // of quorum checks, smoothed
-	Fault     string        // what else is wrong, and does not keep the member from serving
+	// Serving is true if the service [Serving] is SERVING.
+	Serving bool
+	// Since is when Serving, Quorum or the result of [State.Why] last changed. It is zero if that is unknown.
+	Since time.Time
+	// Read is true if the service [Read] is SERVING.
+	Read bool
+	// Checked is when the latest successful quorum check began. It is zero if no check has passed.
+	Checked time.Time
+	// RoundTrip is the smoothed latency of successful quorum checks. It is zero if no check has passed.
+	RoundTrip time.Duration
+	// Fault describes a problem that does not keep the member from serving, such as a denied Status call. It is empty
+	// if there is none.
+	Fault string
 
 	// DiskLatency is the recent duration of a WAL fsync. It is zero when the shim cannot read
 	// etcd's metrics or the cluster has had too few writes lately. See [SlowDisk].
 	DiskLatency time.Duration
-	// LeaderMoved is when a shim of this cluster last began to replace a slow leader, as far as
-	// this shim knows. Shims pass it on to each other to share one cool-down.
+	// LeaderMoved is when a shim of this cluster last began to replace a slow leader, or zero if this shim knows of no
+	// attempt. Shims exchange this time, so that they all wait before the next attempt.
 	LeaderMoved time.Time
-	// Warnings lists what this shim cannot do as it is deployed.
+	// Warnings lists the problems with the shim's own setup, if there are any.
 	Warnings []Warning
 }
 

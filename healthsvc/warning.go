@@ -2,25 +2,37 @@ package healthsvc
 
 import "strings"
 
-// Warning describes something that a shim cannot do as it is deployed.
+// Warning reports that a feature of a shim does not work, usually because of its configuration or permissions.
 type Warning struct {
-	Cause  Cause
-	Detail string // what does not work, and why
-	Remedy string // what the operator can do
+	// Cause identifies the kind of problem. Programs should match this field, and not the texts.
+	Cause Cause
+	// Detail tells an operator what does not work, and why.
+	Detail string
+	// Remedy tells an operator how to fix it.
+	Remedy string
 }
 
 // Cause identifies the kind of a [Warning]. Newer shims may report further causes.
 type Cause string
 
-// The causes that a shim reports.
+// These are the causes that a shim reports.
 const (
-	CauseNoTLS           Cause = "no_tls"           // etcd uses TLS and the shim does not
-	CauseNoLogin         Cause = "no_login"         // etcd requires a login, and the shim has none that works
-	CauseCertificateUser Cause = "certificate_user" // the CN of the shim's client certificate is no etcd user
-	CauseLateWrites      Cause = "late_writes"      // the shim should drop late writes and cannot
-	CauseLateWritesOff   Cause = "late_writes_off"  // the shim is not configured to drop late writes
-	CauseNoMetrics       Cause = "no_metrics"       // the shim cannot read etcd's metrics
-	CauseLeaderTransfer  Cause = "leader_transfer"  // the shim should replace a slow leader and could not
+	// CauseNoTLS means that etcd uses TLS and the shim does not, so etcd's clients cannot use the shim.
+	CauseNoTLS Cause = "no_tls"
+	// CauseNoLogin means that etcd requires authentication, and the shim has no valid credentials.
+	CauseNoLogin Cause = "no_login"
+	// CauseCertificateUser means that the common name of the shim's client certificate is not an etcd user.
+	CauseCertificateUser Cause = "certificate_user"
+	// CauseLateWrites means that the shim cannot see or reset the member's peer connections. It therefore cannot drop
+	// late writes, which arrive after a partition has healed and after their callers saw them fail.
+	CauseLateWrites Cause = "late_writes"
+	// CauseLateWritesOff means that the shim does not drop late writes, because that is turned off or the shim is
+	// embedded in etcd.
+	CauseLateWritesOff Cause = "late_writes_off"
+	// CauseNoMetrics means that the shim cannot read etcd's metrics, so the disk latency is unknown.
+	CauseNoMetrics Cause = "no_metrics"
+	// CauseLeaderTransfer means that the shim is configured to replace a slow leader, but cannot do so.
+	CauseLeaderTransfer Cause = "leader_transfer"
 )
 
 func (w Warning) header() string {

@@ -11,62 +11,84 @@ import (
 	"github.com/quorumwise/quorumwise/healthsvc"
 )
 
-// Config is what [Serve] needs. Fields are named after the command's flags, which errors name.
+// Config configures [Serve]. Set at least EtcdEndpoint and Listen. Errors and logs refer to a field by the
+// corresponding flag of "quorumshim serve", such as --etcd-endpoint for EtcdEndpoint.
 type Config struct {
-	EtcdEndpoint string // client URL of the member beside us
-	Client       TLS    // towards etcd; files as etcdctl's --cacert, --cert, --key
-	User         string // of etcd's authentication; it needs no role, except root for Handover and MoveSlowLeader
-	Password     string
+	// EtcdEndpoint is the client URL or host:port of the member that the shim checks. It is required.
+	EtcdEndpoint string
+	// Client names the files for TLS connections to etcd, like etcdctl's --cacert, --cert and --key. Without files, the
+	// shim uses TLS only if the scheme of EtcdEndpoint asks for it.
+	Client TLS
+	// User is the etcd user as which the shim logs in. If etcd has authentication enabled, the shim needs one to learn
+	// the leader, the members and the alarms. The user needs no role, except root for Handover and MoveSlowLeader. By
+	// default, the shim does not log in.
+	User string
+	// Password is the password of User.
+	Password string
 
-	// Listen is a host:port, which further ones may follow after commas. If one of those is taken,
-	// Serve only logs a warning. One that is written as http://host:port serves plain text whatever
-	// Server says, and accepts no drain.
+	// Listen is a comma-separated list of host:port addresses on which to serve the health protocol. Clients look for
+	// the shim on port 2378. An empty value means a free port on all interfaces. Serve fails if it cannot listen on the
+	// first address, but only logs a warning for the others. An address other than the first may be written as
+	// http://host:port. It then serves plain text even if Server is set, and refuses requests to drain.
 	Listen string
 
-	Server        TLS    // towards clients; files as etcd's --trusted-ca-file, --cert-file, --key-file
-	MetricsListen string // host:port; empty: no metrics
+	// Server names the files with which the shim serves TLS, like etcd's --trusted-ca-file, --cert-file and --key-file.
+	// The default is plain text.
+	Server TLS
+	// MetricsListen is the host:port on which to serve /metrics over HTTP. By default, metrics are not served.
+	MetricsListen string
 
-	ElectionTimeout time.Duration // that of the cluster
-	DropLateWrites  bool          // reset connections to members that are cut off from ours; Linux with CAP_NET_ADMIN
-	DrainTime       time.Duration // how long to go on, draining, after the end of the context, while the member answers
-	Logger          *slog.Logger  // default: slog.Default()
+	// ElectionTimeout must match etcd's --election-timeout. The default is 1 s, as in etcd.
+	ElectionTimeout time.Duration
+	// DropLateWrites resets the member's TCP connections to partitioned peers. Otherwise, a write that is buffered in
+	// such a connection can be applied when the network heals, long after its caller saw it fail. This needs Linux,
+	// CAP_NET_ADMIN and etcd's network namespace. It is off by default, unlike the command's flag.
+	DropLateWrites bool
+	// DrainTime is how long Serve keeps running after its context is done, to tell clients to move away. Serve returns
+	// earlier if the member does not respond, or if a client is already draining it. The default is zero, unlike that
+	// of the command's flag, which is 5 s.
+	DrainTime time.Duration
+	// Logger receives warnings and each change of the member's health. The default is [slog.Default].
+	Logger *slog.Logger
 
 	// DialTimeout limits one attempt to connect to the member. The default is 1 s.
 	DialTimeout time.Duration
 	// EtcdMetricsURL is where the member serves its metrics, as in etcd's --listen-metrics-urls.
 	// The default is EtcdEndpoint.
 	EtcdMetricsURL string
-	// MoveSlowLeader transfers the leadership away from this member when its disk is persistently
-	// slower than that of a healthy voter.
+	// MoveSlowLeader transfers the leadership away from this member when its disk is persistently slower than that of a
+	// healthy voter. It needs shims at the other members, and is off by default.
 	MoveSlowLeader bool
-	// PeerShims is a comma-separated list of the other members' shims, for Handover and MoveSlowLeader. By
-	// default they are sought on the hosts of the members' client URLs, at port 2378 and that of Listen.
+	// PeerShims is a comma-separated list of the addresses of the other members' shims, for Handover and
+	// MoveSlowLeader. By default, the shim tries the host of each member's client URL at the port of Listen, at port
+	// 2378 and at the client port.
 	PeerShims string
 
 	// ServerRestrictions optionally limits TLS clients by version, cipher suite or VerifyConnection.
 	// The certificate and the CAs always come from Server.
 	ServerRestrictions *tls.Config
-	// AllowDrain says which clients may drain the member.
+	// AllowDrain says which clients may drain the member. The default is "local,verified".
 	AllowDrain healthsvc.DrainPolicy
 	// MaxConnections limits the connections that may watch the shim. The default and maximum is
 	// 10,000, or fewer if the file descriptor limit requires it.
 	MaxConnections int
 
-	// Interval is a fixed time between two quorum checks (--proof-interval). By default it is
-	// 100 ms, and longer where the members are far apart.
+	// Interval is a fixed time between two quorum checks (--proof-interval). The default is 100 ms, or longer if the
+	// RTT between the members is high. See [Options.Interval] for the limits.
 	Interval time.Duration
-	// WindowFloor is the least time for which a quorum check stays valid (--window). The default
-	// is 250 ms.
+	// WindowFloor is the minimum time for which a successful quorum check stays valid (--window). The default is
+	// 250 ms. See [Options.WindowFloor] for the limits.
 	WindowFloor time.Duration
 
 	// Registerer receives the metrics of a shim made by inproc.Attach. [Serve] ignores it, and
 	// serves its metrics at MetricsListen.
 	Registerer prometheus.Registerer
 
-	// Handover transfers the leadership away from this member when the context ends, so that no write is
-	// dropped when etcd stops afterwards. It takes at most 2.5 s, and at most half of a non-zero DrainTime.
+	// Handover transfers the leadership away from this member when Serve's context is done, so that no write is dropped
+	// when etcd stops afterwards. The attempt takes at most 2.5 s, and at most half of a non-zero DrainTime. It needs
+	// shims at the other members, and is off by default.
 	Handover bool
-	// HandoverSignal, unless it is nil, limits Handover to a stop before which the process has received
-	// this signal. Use it if the shim can also stop while etcd keeps running.
+	// HandoverSignal, if set, makes Handover take effect only if the process has received this signal before the
+	// context is done. Use it if the shim can also stop while etcd keeps running.
 	HandoverSignal os.Signal
 }

@@ -16,34 +16,38 @@ const (
 	minCheckInterval       = 10 * time.Millisecond
 )
 
-// Options of a [Shim]. The zero value works.
+// Options configures a [Shim]. The zero value is valid, and selects the defaults.
 type Options struct {
-	// ElectionTimeout is that of the cluster. Default: 1 s, as etcd's.
+	// ElectionTimeout must match etcd's --election-timeout. The default is 1 s, as in etcd.
 	ElectionTimeout time.Duration
-	// Logger gets a line for each change. Default: slog.Default().
+	// Logger receives warnings and each change of the member's health. The default is [slog.Default].
 	Logger *slog.Logger
-	// Registerer gets the metrics, and panics if it has them. Default: none.
+	// Registerer is where the shim registers its metrics. By default, they are not registered. They are never
+	// unregistered, and registering them twice panics, so give each shim its own registry.
 	Registerer prometheus.Registerer
 
-	// MoveSlowLeader transfers the leadership away from this member when its disk is persistently
-	// slower than that of a healthy voter. It works in [Serve] and package inproc, not with other sources.
+	// MoveSlowLeader transfers the leadership away from this member when its disk is persistently slower than that of a
+	// healthy voter. It needs shims at the other members, and works with package inproc but not with your own [Source].
+	// It is off by default.
 	MoveSlowLeader bool
-	// PeerShims is a comma-separated list of the other members' shims, for Handover and MoveSlowLeader. It is
-	// needed only if they do not answer at the members' client URLs.
+	// PeerShims is a comma-separated list of the addresses of the other members' shims, for Handover and
+	// MoveSlowLeader. By default, an embedded shim looks for them at the members' client URLs.
 	PeerShims string
-	// AllowDrain says which clients may drain the member. It replaces the health server's policy.
+	// AllowDrain says which clients may drain the member. It replaces any policy that was set with
+	// [healthsvc.Server.SetDrainPolicy]. The default is "local,verified".
 	AllowDrain healthsvc.DrainPolicy
 
-	// Interval is a fixed time between two quorum checks, from 10 ms to half of WindowFloor. It is
-	// rounded to a multiple of [healthsvc.Beat]. Default: 100 ms, and longer where members are far apart.
+	// Interval is a fixed time between two quorum checks. It can range from 10 ms to half of WindowFloor, or to half of
+	// ElectionTimeout if WindowFloor is zero, and is rounded to a multiple of [healthsvc.Beat]. The default is 100 ms,
+	// or longer if the RTT between the members is high.
 	Interval time.Duration
-	// WindowFloor is the least time for which a quorum check stays valid, at most ElectionTimeout.
-	// Default: 250 ms, or 2.5 intervals if that is longer.
+	// WindowFloor is the minimum time for which a successful quorum check stays valid. The shim reports a loss of
+	// quorum when no check is valid any more. It can range from 20 ms to ElectionTimeout. The default is 250 ms, or 2.5
+	// times Interval if that is longer.
 	WindowFloor time.Duration
 
-	// Handover makes [Shim.Drain] first transfer the leadership, if this member has it, so that no write is
-	// dropped when etcd stops. Like MoveSlowLeader, it needs shims at the other members, and does not
-	// work with a [Source] of your own.
+	// Handover makes [Shim.Drain] first transfer the leadership, if this member has it, so that no write is dropped
+	// when etcd stops. It has the same requirements as MoveSlowLeader, and is off by default.
 	Handover bool
 }
 

@@ -22,8 +22,11 @@ import (
 	"github.com/quorumwise/quorumwise/servershim/internal/connlimit"
 )
 
-// Serve runs a shim until ctx ends, drains, and returns nil. What cannot get better by waiting is an
-// error; an etcd that is not there yet is waited for.
+// Serve runs a shim and its gRPC server until ctx is done. It then reports the member as draining for up to
+// [Config.DrainTime], stops the server and returns nil.
+//
+// Serve returns an error if cfg is invalid, if a certificate file is unusable, or if it cannot listen. An
+// unreachable member is not an error: the shim reports it as not serving, and keeps trying to connect.
 func Serve(ctx context.Context, cfg Config) error {
 	if cfg.DrainTime < 0 {
 		return fmt.Errorf("--drain-time %v: want 0 or more", cfg.DrainTime)

@@ -1,9 +1,22 @@
-// Package servershim runs beside one etcd member and tells, through package healthsvc, what the
-// member cannot say of itself: whether it reaches a majority. [Serve] is the whole of it as a
-// server; package inproc puts a [Shim] into a program that embeds etcd.
+// Package servershim implements the shim, which runs beside one etcd member and reports whether that member has a
+// quorum. It checks the member with linearizable reads, whose ReadIndex needs a majority, and publishes the result
+// over the gRPC health protocol (see [healthsvc]). Shims are optional. They save each client from checking the
+// member itself, and let an operator drain the member, that is, move its clients away before maintenance.
 //
-// It reports facts, and leaves it to clients to compare members. It changes the cluster only on
-// request: see [Options.Handover] and [Options.MoveSlowLeader].
+// Most users run the command "quorumshim serve". To run the same server inside your own program, call [Serve],
+// which blocks until ctx is done and the member is drained:
+//
+//	err := servershim.Serve(ctx, servershim.Config{
+//		EtcdEndpoint: "http://127.0.0.1:2379",
+//		Listen:       ":2378",
+//		DrainTime:    5 * time.Second,
+//	})
+//
+// If your program embeds etcd, use [github.com/quorumwise/quorumwise/servershim/inproc] instead. You need [New]
+// only to check a member through your own [Source].
+//
+// A shim reports only on its own member. Clients compare the members, and decide when to fail over. The shim acts
+// on the cluster only if you set [Config.Handover], [Config.MoveSlowLeader] or [Config.DropLateWrites].
 package servershim
 
 import (
@@ -17,17 +30,20 @@ import (
 	"github.com/quorumwise/quorumwise/membership"
 )
 
-// Source asks one member. Each call ends soon after its context.
+// Source is the interface through which a [Shim] queries its member. The functions of the same names in package
+// [membership] make these queries over gRPC. Each method must be safe for concurrent use, and must return promptly
+// when its context is done.
 type Source interface {
-	// CheckQuorum completes a linearizable read.
+	// CheckQuorum makes a linearizable read. A nil error means that the member has a quorum, and the report should then
+	// have the Raft term. For a learner, it returns an error and a report with Learner set.
 	CheckQuorum(context.Context) (membership.Report, error)
-	// CheckRead completes a read that needs no other member.
+	// CheckRead makes a serializable read, which needs no quorum, and reports the cluster ID, member ID and term.
 	CheckRead(context.Context) (membership.Report, error)
-	// Status is what the member says of itself.
+	// Status reports the cluster ID, member ID, leader, term and alarms, as the member knows them.
 	Status(context.Context) (membership.Report, error)
 }
 
-// Shim watches one member. Make one with [New].
+// Shim checks one member and publishes its health. Create one with [New], and start it with [Shim.Run].
 type Shim struct {
 	src      Source
 	opts     Options
@@ -42,7 +58,8 @@ type Shim struct {
 	member member
 }
 
-// New returns a shim that asks src and publishes to health. It expects options that pass [Options.Validate].
+// New returns a shim that queries its member through src and publishes the results to health. The caller registers
+// health with a gRPC server. New does not validate opts, so call [Options.Validate] first.
 func New(src Source, health *healthsvc.Server, opts Options) *Shim {
 	log, metrics := cmp.Or(opts.Logger, slog.Default()), newMetrics(opts.Registerer, health)
 	health.SetDrainPolicy(opts.AllowDrain, log)
@@ -55,8 +72,9 @@ func New(src Source, health *healthsvc.Server, opts Options) *Shim {
 	}
 }
 
-// Drain says from now on that the member is about to stop. With [Options.Handover] it first transfers
-// the leadership, which takes at most 2.5 s, or logs why it cannot.
+// Drain marks the member as draining, which tells clients to move to other members. It does not wait for them, and
+// cannot be undone. With [Options.Handover], it first tries for up to 2.5 s to transfer the leadership, and logs a
+// failure.
 func (s *Shim) Drain() {
 	if s.opts.Handover {
 		s.handover.Do(func() { s.handOver(maxHandoverTime) })
@@ -88,8 +106,8 @@ func (s *Shim) state() healthsvc.State {
 	return s.member.state(time.Now())
 }
 
-// Run checks and publishes until ctx ends. It waits for no call, so that nothing that hangs delays
-// the next check or a heartbeat.
+// Run checks the member and publishes its health until ctx is done. Call it only once. Calls to the [Source] run
+// concurrently, so a slow call delays neither the next check nor a heartbeat.
 func (s *Shim) Run(ctx context.Context) {
 	if src, ok := s.src.(limitedSource); ok {
 		s.warnings.set(src.Limitation())

@@ -11,11 +11,21 @@ import (
 	"github.com/quorumwise/quorumwise/servershim/internal/connect"
 )
 
-// TLS names PEM files. They are read again for each connection, so that they can be renewed.
-type TLS struct{ CA, Cert, Key string }
+// TLS holds the paths of the PEM files of a TLS client or server. The files are read again for each new connection,
+// so certificates can be renewed without a restart.
+type TLS struct {
+	// CA is the file with the CAs that verify the other side. If it is empty, a client uses the system's CAs, and a
+	// server does not require client certificates.
+	CA string
+	// Cert is the file with the certificate to present. It is optional for a client.
+	Cert string
+	// Key is the file with the unencrypted private key for Cert.
+	Key string
+}
 
-// Dial returns a connection to a client URL of etcd or, if port is set, to that port on the same
-// host. It does not wait for the connection. A URL without a scheme is https if f names a file.
+// Dial returns a gRPC connection to etcd's clientURL or, if port is not empty, to that port on the same host, such
+// as the shim's "2378". Like [grpc.NewClient], it does not wait for the connection. An address without a scheme
+// uses TLS if any field of f is set.
 func (f TLS) Dial(clientURL, port string) (*grpc.ClientConn, error) {
 	e, err := endpoint.Parse(clientURL)
 	if err != nil {
@@ -27,7 +37,8 @@ func (f TLS) Dial(clientURL, port string) (*grpc.ClientConn, error) {
 	return f.dialer(connect.DefaultTimeout).Dial(e)
 }
 
-// ClientCredentials returns the credentials of a client, which are plain text unless secure is set.
+// ClientCredentials returns the transport credentials for a gRPC client. If secure is true, they use TLS with the
+// files of f. Otherwise they use plain text, and it is an error if f names a file.
 func (f TLS) ClientCredentials(secure bool) (credentials.TransportCredentials, error) {
 	return connect.Files(f).ClientCredentials(secure)
 }

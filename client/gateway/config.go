@@ -20,52 +20,93 @@ import (
 // minStallTolerance is the shortest stall that the prober can detect.
 const minStallTolerance = 200 * time.Millisecond
 
-// Prefer says where new connections go while several members are healthy. Among members that are
-// equally preferred, connections are spread.
+// Prefer selects the member for a new relayed connection when several members are healthy. Connections are spread
+// over the members that are equally preferred. It does not affect the calls that the gRPC mode forwards.
 type Prefer string
 
-// What can be preferred.
+// These are the values of [Config.Prefer].
 const (
-	Any    Prefer = "any"
-	First  Prefer = "first"  // of the endpoints: the member on the gateway's own host, for instance
-	Leader Prefer = "leader" // so that no write is forwarded
+	// Any spreads connections over all healthy members.
+	Any Prefer = "any"
+	// First prefers the first endpoint, which can be the member on the gateway's own host, for example.
+	First Prefer = "first"
+	// Leader prefers the leader, so that no follower has to forward writes.
+	Leader Prefer = "leader"
 )
 
-// Config says what [Run] relays. Fields are named after the command's flags, which errors name.
+// Config configures [Run]. Set at least ListenAddr, and either Endpoints or DiscoverySRV. Errors and logs refer to
+// a field by the corresponding flag of "quorumshim gateway", such as --listen-addr for ListenAddr.
 type Config struct {
-	ListenAddr    string   // host:port
-	MetricsListen string   // host:port for /metrics and /health; "": none
-	Endpoints     []string // host:port or client URLs of members, or one name that stands for all of them
+	// ListenAddr is the host:port that clients connect to. As with [net.Listen], an empty address means a free port on
+	// all interfaces.
+	ListenAddr string
+	// MetricsListen is the host:port on which to serve /metrics and /health over HTTP. By default, they are not served.
+	MetricsListen string
+	// Endpoints lists the members, each as host:port or as a client URL. It can also be one DNS name or load balancer
+	// that leads to all members. Credentials, and not the scheme of a URL, decides whether the gateway uses TLS.
+	Endpoints []string
 
-	DiscoverySRV      string // DNS domain whose SRV records name the members, instead of Endpoints
-	DiscoverySRVName  string // suffix of the service's name there
-	InsecureDiscovery bool   // also members without TLS
-	Cluster           bool   // also the members that the cluster lists
-	NoDiscovery       bool   // do not look for the members behind a shared name or a load balancer
+	// DiscoverySRV is a DNS domain whose SRV records list the members. If it is set, Endpoints is ignored.
+	DiscoverySRV string
+	// DiscoverySRVName is an optional suffix of the service name in the SRV records, like etcd's --discovery-srv-name.
+	DiscoverySRVName string
+	// InsecureDiscovery also accepts the SRV records of members without TLS. By default, those records are ignored.
+	InsecureDiscovery bool
+	// Cluster makes the gateway use every member in etcd's member list, and allows it to connect to their advertised
+	// client URLs. By default, it uses only the members that the endpoints lead to.
+	Cluster bool
+	// NoDiscovery turns off the default search for the members behind a shared DNS name or a load balancer. It cannot
+	// be combined with Cluster.
+	NoDiscovery bool
 
-	// These are for the gateway's own calls. Clients authenticate to etcd themselves.
-	Credentials    credentials.TransportCredentials // nil: plain text
-	User, Password string
+	// Credentials secures the gateway's own gRPC connections to etcd, which carry its quorum checks and, in gRPC mode,
+	// the clients' calls. The default is plain text.
+	Credentials credentials.TransportCredentials
+	// User is the etcd user for the gateway's own calls, such as Status and MemberList. Set it if etcd has
+	// authentication enabled. It is never used for a client's calls. By default, the gateway does not log in.
+	User string
+	// Password is the password of User.
+	Password string
 
-	Prefer         Prefer        // "": Any
-	RetryDelay     time.Duration // how long a member that could not be dialled comes last
-	DialTimeout    time.Duration // for one member, without the name lookup; 0: one second
-	StallTolerance time.Duration // how long a member may stall before it is ejected; 0: 400 ms
-	MaxConnections int           // further clients are refused; 0: as many as the descriptor limit allows
+	// Prefer selects the member for a new relayed connection. The default is [Any].
+	Prefer Prefer
+	// RetryDelay is how long the relay prefers other members after it has failed to connect to one. The default is
+	// zero, unlike that of the command's flag, which is one minute.
+	RetryDelay time.Duration
+	// DialTimeout is the relay's timeout for connecting to one member, excluding the DNS lookup. The default is 1 s.
+	DialTimeout time.Duration
+	// StallTolerance is how long a member may miss quorum checks before it is ejected. The default is 400 ms, and the
+	// minimum is 200 ms.
+	StallTolerance time.Duration
+	// MaxConnections limits the number of client connections. Any further connection is closed immediately. The default
+	// is as many as the process's file descriptor limit allows.
+	MaxConnections int
 
-	// GRPC, unless it is nil, has the calls of gRPC and JSON forwarded one by one. The rest is still relayed.
+	// GRPC turns on the gRPC mode. If it is nil, the gateway is a TCP relay.
 	GRPC *GRPCConfig
 }
 
-// GRPCConfig is for the gRPC mode. The gateway then ends the clients' TLS, and their calls reach etcd
-// with [Config.Credentials]. They thereby get whatever a client certificate in those allows.
+// GRPCConfig configures the gRPC mode. The zero value serves plain text.
+//
+// In this mode, calls reach etcd over the gateway's own connections, which use [Config.Credentials]. If those
+// include a client certificate, every client of the gateway gains the permissions of that certificate. In that
+// case, set LoopbackOnly or require client certificates in ServerTLS.
 type GRPCConfig struct {
-	ServerTLS *tls.Config // for clients; nil: plain text
-	// MemberTLS returns the settings of Config.Credentials, for requests in HTTP. It is nil for plain text.
-	MemberTLS          func() (*tls.Config, error)
-	LoopbackOnly       bool   // it is an error to listen where other hosts can connect
-	AdvertiseClientURL string // replaces the members' client URLs in the member list; "auto": the listener's URL; "": none
-	MaxRequestBytes    int    // 0: 16 MiB
+	// ServerTLS is the configuration with which the gateway terminates its clients' TLS. If it is nil, the gateway
+	// serves plain text, and relays a TLS connection to a member with the warning "tls_relayed".
+	ServerTLS *tls.Config
+	// MemberTLS returns the TLS configuration for the HTTP requests that the gateway sends to a member. It is called
+	// for each new connection, and should match [Config.Credentials]. If it is nil, those requests use plain text.
+	MemberTLS func() (*tls.Config, error)
+	// LoopbackOnly makes [Run] return an error if it would listen on a TCP address other than a loopback address. By
+	// default, any address is allowed.
+	LoopbackOnly bool
+	// AdvertiseClientURL replaces every member's client URLs in MemberList responses, which keeps clients that follow
+	// the member list on the gateway. The value "auto" stands for the URL of the listener, which must then be bound to
+	// one IP address. By default, the member list is not changed.
+	AdvertiseClientURL string
+	// MaxRequestBytes is the size of the largest request that the gateway accepts. The default is 16 MiB.
+	MaxRequestBytes int
 }
 
 func (c *GRPCConfig) validate() error {

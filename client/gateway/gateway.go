@@ -1,19 +1,43 @@
-// Package gateway brings programs that cannot use our client, in any language, to the healthy members of an
-// etcd cluster. It has two modes.
+// Package gateway is a proxy for etcd that keeps its clients on members that have a quorum. It gives failover to
+// programs that cannot use [github.com/quorumwise/quorumwise/client], such as those in other languages. Most users
+// run it as the command "quorumshim gateway". Import this package to run it inside your own program:
 //
-// The gRPC mode (grpcmode.go) forwards each call over a channel with the picker, so that the client's connection survives
-// a failover. The relay mode (relaymode.go) passes bytes on as they are, and fails over by closing connections.
-// Each mode has one view of the cluster, which publisher.go passes to the relay, the metrics and the health page.
+//	err := gateway.Run(ctx, gateway.Config{
+//		ListenAddr: "127.0.0.1:23790",
+//		Endpoints:  []string{"a:2379", "b:2379", "c:2379"},
+//		GRPC:       &gateway.GRPCConfig{AdvertiseClientURL: "auto"},
+//	})
+//
+// [Run] blocks until ctx is done. Clients use 127.0.0.1:23790 as their only etcd endpoint.
+//
+// # Modes
+//
+// If [Config.GRPC] is set, the gateway runs in gRPC mode. It serves etcd's gRPC and JSON APIs and chooses a member
+// for each call, so a client's connection, watches and leases survive a failover. Other traffic, such as WebSocket
+// connections, is relayed to one member.
+//
+// Otherwise the gateway is a TCP relay. It copies bytes between each client and one member, and fails over by
+// closing the connection, so that the client reconnects. Use the relay if clients authenticate to etcd with their
+// own certificates.
+//
+// # Logs and metrics
+//
+// The gateway logs to [slog.Default]. Importing this package registers the quorumwise_gateway_* metrics with
+// Prometheus's default registry. [Config.MetricsListen] serves those and, in gRPC mode, the metrics of calls and
+// failovers.
+package gateway
+
+// The gRPC mode is in grpcmode.go, and the relay mode in relaymode.go. Each mode has one view of the cluster, which
+// publisher.go passes to the relay, the metrics and the health page.
 //
 // The work is done by the packages under internal:
 //
 //   - seeds reads the endpoints that flags and SRV records name.
-//   - mux tells which protocol a connection speaks.
-//   - forward passes gRPC calls to the channel.
+//   - mux detects the protocol of a connection.
+//   - forward passes gRPC calls to a channel that uses the picker.
 //   - jsonapi translates etcd's JSON API into such calls.
 //   - pending counts the work that a stop waits for (stop.go).
-//   - relay connects to one member what cannot be forwarded call by call.
-package gateway
+//   - relay passes the traffic that cannot be forwarded call by call to one member.
 
 import (
 	"cmp"
@@ -70,7 +94,14 @@ type mode interface {
 	serve(ctx context.Context, client net.Conn)
 }
 
-// Run relays until ctx ends. What cannot get better by waiting is an error.
+// Run serves clients until ctx is done, and then closes their connections and returns nil. In gRPC mode, calls in
+// flight first get up to one second to finish.
+//
+// Run returns an error if c is invalid, if it cannot listen, or if DNS yields no address for any endpoint at
+// startup. An unreachable member is not an error: the gateway keeps trying to connect.
+//
+// If systemd has passed a socket to the process, Run serves that socket instead of [Config.ListenAddr]. In a
+// systemd service of Type=notify, Run also reports that the service is ready.
 func Run(ctx context.Context, c Config) (err error) {
 	if err := c.validate(); err != nil {
 		return err

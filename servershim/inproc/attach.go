@@ -31,9 +31,9 @@ type Shim struct {
 	draining bool
 }
 
-// Attach prepares cfg so that its etcd answers the health services. Call [Shim.Start] after
-// embed.StartEtcd, and [Shim.Close] before closing etcd. Of sc, only the fields that
-// [servershim.Options] has too are used.
+// Attach modifies cfg so that an etcd started with it serves the health services. Call [Shim.Start] after
+// [embed.StartEtcd], and [Shim.Close] before closing etcd. Attach uses only those fields of sc that also exist in
+// [servershim.Options].
 //
 // Deprecated: Use [StartEtcd].
 func Attach(cfg *embed.Config, sc servershim.Config) (*Shim, error) {
@@ -53,7 +53,7 @@ func Attach(cfg *embed.Config, sc servershim.Config) (*Shim, error) {
 	return &Shim{health: health, opts: opts, open: open, cancel: cancel}, nil
 }
 
-// Start begins to watch e, which was started with the attached configuration.
+// Start starts checking e, which must have been started with the configuration that was passed to [Attach].
 func (s *Shim) Start(e *embed.Etcd) error {
 	if e == nil || e.Server == nil {
 		return errors.New("inproc: Start needs the result of a successful embed.StartEtcd")
@@ -70,7 +70,7 @@ func (s *Shim) Start(e *embed.Etcd) error {
 	return nil
 }
 
-// Serve answers the health services on lis as well. It returns nil after Close.
+// Serve serves the health services on lis, in addition to etcd's client port. It returns nil after [Shim.Close].
 // If you give grpc.Creds, wrap the credentials with [endpoint.ServerCredentials].
 func (s *Shim) Serve(lis net.Listener, opts ...grpc.ServerOption) error {
 	defaults := []grpc.ServerOption{grpc.MaxHeaderListSize(16 << 10), grpc.Creds(endpoint.ServerCredentials(insecure.NewCredentials()))}
@@ -84,7 +84,7 @@ func (s *Shim) Serve(lis net.Listener, opts ...grpc.ServerOption) error {
 	return nil
 }
 
-// Drain says from now on that the member is about to stop.
+// Drain marks the member as draining, like [Etcd.Drain].
 func (s *Shim) Drain() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

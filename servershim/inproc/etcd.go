@@ -1,4 +1,21 @@
-// Package inproc runs an embedded etcd that tells its own quorum, on its own client port.
+// Package inproc adds a shim to an embedded etcd. The member then reports whether it has a quorum on its own client
+// port, over the gRPC health protocol (see [healthsvc]). quorumwise's Go client and gateway find the shim there
+// without configuration.
+//
+// Replace [embed.StartEtcd] with [StartEtcd]:
+//
+//	etcd, err := inproc.StartEtcd(cfg, servershim.Options{})
+//	if err != nil {
+//		return err
+//	}
+//	defer etcd.Close()
+//
+//	<-ctx.Done()                // Serve until the program has to stop.
+//	etcd.Drain()                // Tell clients to move to other members,
+//	time.Sleep(5 * time.Second) // and give them time to do so.
+//
+// An embedded shim needs no etcd user. Unlike a separate shim, it cannot drop late writes: see
+// [servershim.Config.DropLateWrites].
 package inproc
 
 import (
@@ -14,8 +31,9 @@ import (
 	"github.com/quorumwise/quorumwise/servershim"
 )
 
-// Etcd is an embedded etcd with a shim.
+// Etcd is an embedded etcd with a shim. Create one with [StartEtcd].
 type Etcd struct {
+	// Etcd is the running member. Stop it with the outer [Etcd.Close], which also stops the shim.
 	*embed.Etcd
 	shim   *servershim.Shim
 	cancel context.CancelFunc
@@ -24,9 +42,12 @@ type Etcd struct {
 	handsOver bool
 }
 
-// StartEtcd is embed.StartEtcd with a shim. etcd's port then answers for the services of package
-// healthsvc; the empty name stays etcd's, and a learner refuses them, as it refuses all health
-// calls. A zero ElectionTimeout means that of cfg.
+// StartEtcd is like [embed.StartEtcd], but also starts a shim. It does not wait until the member is ready; use
+// Server.ReadyNotify for that. If opts.ElectionTimeout is zero, it is taken from cfg.
+//
+// etcd's client port then serves the health services of package [healthsvc]. Checks of the empty service name are
+// still answered by etcd itself, so they say nothing about the quorum. While the member is a learner, etcd rejects
+// all health calls, including those for the shim.
 func StartEtcd(cfg *embed.Config, opts servershim.Options) (*Etcd, error) {
 	with := *cfg
 	health, err := addHealth(&with, &opts)
@@ -76,12 +97,13 @@ func startShim(etcd *embed.Etcd, health *healthsvc.Server, opts servershim.Optio
 	return e
 }
 
-// Drain says from now on that the member is about to stop. Give clients some seconds before Close.
-// With [servershim.Options.Handover], Drain first transfers the leadership, which takes at most 2.5 s.
+// Drain marks the member as draining, which tells clients to move to other members. It cannot be undone. It does
+// not wait for the clients, so allow a few seconds before you call [Etcd.Close]. With
+// [servershim.Options.Handover], Drain first tries for up to 2.5 s to transfer the leadership.
 func (e *Etcd) Drain() { e.shim.Drain() }
 
-// Close ends the shim, and then etcd, which would wait for the shim's streams otherwise.
-// With [servershim.Options.Handover], it calls Drain first.
+// Close stops the shim and then etcd, so that etcd does not wait for open health streams. With
+// [servershim.Options.Handover], it calls [Etcd.Drain] first.
 func (e *Etcd) Close() {
 	e.stopShim()
 	e.Etcd.Close()

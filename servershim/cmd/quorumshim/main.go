@@ -1,5 +1,18 @@
-// Command quorumshim tells over the standard gRPC health protocol what an etcd member cannot say of
-// itself: whether it reaches a majority. See its --help.
+// Quorumshim keeps etcd clients away from members that have lost their quorum.
+//
+// Usage:
+//
+//	quorumshim COMMAND [flags]
+//
+// The commands are:
+//
+//	gateway  run a proxy that provides failover for etcd clients in any language
+//	serve    run beside one member, and publish its health over the gRPC health protocol
+//	status   show the members' health, or whether one can be taken down
+//	drain    move clients away from a member while a maintenance command runs
+//	version  print the version
+//
+// Run "quorumshim COMMAND --help" for the flags and examples of a command.
 package main
 
 import (

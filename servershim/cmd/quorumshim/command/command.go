@@ -1,5 +1,12 @@
-// Package command is the quorumshim command as a function, for programs that re-execute themselves
-// as a shim.
+// Package command provides the quorumshim command as a function. Use it to build the command into another binary,
+// such as a test that starts copies of itself as shims:
+//
+//	if len(os.Args) > 1 && os.Args[1] == "quorumshim" {
+//		os.Exit(command.Run(os.Args[2:]))
+//	}
+//
+// [Run] handles signals, reads the environment and can change process-wide settings such as the default logger. To
+// run a shim or a gateway beside other work in one process, use [servershim.Serve] or [gateway.Run].
 package command
 
 import (
@@ -28,8 +35,9 @@ const (
 	exitBadInput = 3
 )
 
-// Run runs the command with args, which exclude the program's name, and returns the exit code: 3 for
-// bad input. SIGINT or SIGTERM stops the command, and a second signal ends the process.
+// Run runs the command with args, which exclude the program's name, and returns its exit code. That is 0 for
+// success and 3 for bad input; the help of status and drain lists their other codes. SIGINT or SIGTERM stops the
+// command gracefully, and a second signal terminates the process.
 func Run(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
