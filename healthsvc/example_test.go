@@ -18,7 +18,7 @@ import (
 	"github.com/quorumwise/quorumwise/membership"
 )
 
-// This example follows a shim's heartbeats until its member has a quorum, as a tool might after restarting that member.
+// This example follows a shim's heartbeats for up to a minute, until its member has a quorum.
 func ExampleFollow() {
 	address, stop := startFakeShim() // A real shim listens on port 2378 of its member's host.
 	defer stop()
@@ -29,7 +29,7 @@ func ExampleFollow() {
 	}
 	defer conn.Close()
 
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	var report membership.Report
 	err = healthsvc.Follow(ctx, conn, func(r membership.Report, _ time.Duration) {

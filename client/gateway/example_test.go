@@ -4,20 +4,21 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/url"
-	"os"
+	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.etcd.io/etcd/server/v3/embed"
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/client/gateway"
 )
 
 // This example runs a gateway in gRPC mode, and uses etcd through it with the official client.
 func ExampleRun() {
-	member, stopEtcd := startEtcd()
-	defer stopEtcd()
+	member, stopMember := startFakeMember()
+	defer stopMember()
 
 	config := gateway.Config{
 		ListenAddr: freeAddress(),    // Use a fixed address in your program, such as "127.0.0.1:23790".
@@ -29,7 +30,7 @@ func ExampleRun() {
 	tasks.Go(func() error { return gateway.Run(ctx, config) })
 	tasks.Go(func() error {
 		defer stopGateway()
-		return putAndGet(ctx, config.ListenAddr)
+		return printGreeting(ctx, config.ListenAddr)
 	})
 	if err := tasks.Wait(); err != nil {
 		fmt.Println(err)
@@ -37,16 +38,15 @@ func ExampleRun() {
 	// Output: greeting = hello
 }
 
-// putAndGet is an ordinary etcd client. Its first call waits until the gateway listens.
-func putAndGet(ctx context.Context, endpoint string) error {
+// printGreeting is an ordinary etcd client. Its first call waits until the gateway listens.
+func printGreeting(ctx context.Context, endpoint string) error {
 	cli, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}})
 	if err != nil {
 		return err
 	}
 	defer cli.Close()
-	if _, err := cli.Put(ctx, "greeting", "hello"); err != nil {
-		return err
-	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
 	resp, err := cli.Get(ctx, "greeting")
 	if err != nil {
 		return err
@@ -57,25 +57,24 @@ func putAndGet(ctx context.Context, endpoint string) error {
 	return nil
 }
 
-// startEtcd starts a temporary member, which stands in for your cluster.
-func startEtcd() (address string, stop func()) {
-	dir, err := os.MkdirTemp("", "etcd")
+// fakeMember stands in for your cluster, and has the same value for every key. With a real etcd in this example,
+// "go mod tidy" would download the etcd server's dependencies for everyone who imports the package.
+type fakeMember struct{ pb.UnimplementedKVServer }
+
+func (fakeMember) Range(_ context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
+	header := &pb.ResponseHeader{ClusterId: 1, MemberId: 1, Revision: 1}
+	return &pb.RangeResponse{Header: header, Kvs: []*mvccpb.KeyValue{{Key: r.Key, Value: []byte("hello")}}}, nil
+}
+
+func startFakeMember() (address string, stop func()) {
+	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		panic(err)
 	}
-	cfg := embed.NewConfig()
-	cfg.Dir, cfg.LogLevel, cfg.UnsafeNoFsync = dir, "panic", true
-	anyPort := []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
-	cfg.ListenClientUrls, cfg.AdvertiseClientUrls, cfg.ListenPeerUrls = anyPort, anyPort, anyPort
-	etcd, err := embed.StartEtcd(cfg)
-	if err != nil {
-		panic(err)
-	}
-	<-etcd.Server.ReadyNotify()
-	return etcd.Clients[0].Addr().String(), func() {
-		etcd.Close()
-		os.RemoveAll(dir)
-	}
+	server := grpc.NewServer()
+	pb.RegisterKVServer(server, fakeMember{})
+	go server.Serve(lis)
+	return lis.Addr().String(), server.Stop
 }
 
 // freeAddress lets the kernel choose a free port on loopback.

@@ -6,6 +6,7 @@ import (
 	"log"
 	"net/url"
 	"os"
+	"time"
 
 	"go.etcd.io/etcd/server/v3/embed"
 	"google.golang.org/grpc"
@@ -43,8 +44,10 @@ func ExampleStartEtcd() {
 		log.Fatal(err)
 	}
 	defer conn.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
 	request := &healthpb.HealthCheckRequest{Service: healthsvc.Serving}
-	stream, err := healthpb.NewHealthClient(conn).Watch(context.Background(), request, grpc.WaitForReady(true))
+	stream, err := healthpb.NewHealthClient(conn).Watch(ctx, request, grpc.WaitForReady(true))
 	if err != nil {
 		log.Fatal(err)
 	}
