@@ -137,8 +137,8 @@ func readTable(files fs.FS, table section) (citations, error) {
 			continue
 		}
 		statement, checks, _ := strings.Cut(cells, " | ")
-		for _, name := range namesIn(checks) {
-			rows[statement] = append(rows[statement], name)
+		if names := namesIn(checks); names != nil {
+			rows[statement] = append(rows[statement], names...)
 		}
 	}
 	return rows, err
