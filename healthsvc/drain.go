@@ -24,9 +24,11 @@ const maxDrains = 100
 // headerHoldDrain is 1 in a Watch request that is meant to drain, whatever else its sender watches.
 const headerHoldDrain = "etcd-hold-drain"
 
-// Draining reports whether a client is draining the member, by keeping a Watch of [Drain] open. A monitor that
-// merely watches every service does not count. The drain takes effect when the caller sets Draining in the state
-// that it passes to [Server.Publish].
+// Draining reports whether a client is draining the member, by keeping a Watch of [Drain] open. The drain takes effect
+// when the caller sets Draining in the state that it passes to [Server.Publish].
+//
+// A client that also watches all the other services is taken for a monitoring tool, and does not count. A Watch from
+// [HoldDrain] always counts.
 func (s *Server) Draining() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

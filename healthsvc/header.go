@@ -97,7 +97,8 @@ func printable(s string) string {
 // Ask returns the member's current state, with one List call to the shim at conn. It returns [ErrNoShim] if the
 // server is not a shim.
 //
-// In the result, Reason holds the shim's [State.Why]. Fault, Version and Revision are not set.
+// In the result, Reason holds the shim's [State.Why]. Fault is not set, and neither are Version and Revision of the
+// embedded Report.
 func Ask(ctx context.Context, conn grpc.ClientConnInterface) (State, error) {
 	var md metadata.MD
 	list, err := healthpb.NewHealthClient(conn).List(ctx, &healthpb.HealthListRequest{}, grpc.Header(&md))

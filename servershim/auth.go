@@ -47,7 +47,7 @@ func (s *Shim) watchCertificateUser(ctx context.Context, etcd *remote) {
 		}
 		s.warnings.set(healthsvc.Warning{
 			Cause:  healthsvc.CauseCertificateUser,
-			Detail: "the CN of the shim's client certificate is no etcd user, so etcd logs a stack trace for each quorum check",
+			Detail: "the CN of the shim's client certificate is not an etcd user, so etcd logs a stack trace for each quorum check",
 			Remedy: "give the shim a valid --user and password, or run: etcdctl user add CN --no-password",
 		})
 	})

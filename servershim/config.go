@@ -85,10 +85,10 @@ type Config struct {
 	Registerer prometheus.Registerer
 
 	// Handover transfers the leadership away from this member when Serve's context is done, so that no write is dropped
-	// when etcd stops afterwards. The attempt takes at most 2.5 s, and at most half of a non-zero DrainTime. It needs
-	// shims at the other members, and is off by default.
+	// when etcd stops afterwards. The attempt takes at most 2.5 s, and at most half of a non-zero DrainTime, towards
+	// which it counts. It needs shims at the other members, and is off by default.
 	Handover bool
 	// HandoverSignal, if set, makes Handover take effect only if the process has received this signal before the
-	// context is done. Use it if the shim can also stop while etcd keeps running.
+	// context is done. Use it if the shim can also stop while etcd keeps running. Serve calls signal.Notify for it.
 	HandoverSignal os.Signal
 }

@@ -4,7 +4,7 @@
 // member itself, and let an operator drain the member, that is, move its clients away before maintenance.
 //
 // Most users run the command "quorumshim serve". To run the same server inside your own program, call [Serve],
-// which blocks until ctx is done and the member is drained:
+// which blocks until ctx is done and [Config.DrainTime] has passed:
 //
 //	err := servershim.Serve(ctx, servershim.Config{
 //		EtcdEndpoint: "http://127.0.0.1:2379",
@@ -14,6 +14,7 @@
 //
 // If your program embeds etcd, use [github.com/quorumwise/quorumwise/servershim/inproc] instead. You need [New]
 // only to check a member through your own [Source].
+// Both inproc and New take [Options], a subset of the settings in [Config].
 //
 // A shim reports only on its own member. Clients compare the members, and decide when to fail over. The shim acts
 // on the cluster only if you set [Config.Handover], [Config.MoveSlowLeader] or [Config.DropLateWrites].

@@ -56,11 +56,11 @@ type Config struct {
 	// client URLs. By default, it uses only the members that the endpoints lead to.
 	Cluster bool
 	// NoDiscovery turns off the default search for the members behind a shared DNS name or a load balancer. It cannot
-	// be combined with Cluster.
+	// be combined with Cluster, and does not affect DiscoverySRV.
 	NoDiscovery bool
 
 	// Credentials secures the gateway's own gRPC connections to etcd, which carry its quorum checks and, in gRPC mode,
-	// the clients' calls. The default is plain text.
+	// the clients' calls. The default is plain text. With TLS in gRPC mode, also set [GRPCConfig.MemberTLS].
 	Credentials credentials.TransportCredentials
 	// User is the etcd user for the gateway's own calls, such as Status and MemberList. Set it if etcd has
 	// authentication enabled. It is never used for a client's calls. By default, the gateway does not log in.
@@ -75,8 +75,8 @@ type Config struct {
 	RetryDelay time.Duration
 	// DialTimeout is the relay's timeout for connecting to one member, excluding the DNS lookup. The default is 1 s.
 	DialTimeout time.Duration
-	// StallTolerance is how long a member may miss quorum checks before it is ejected. The default is 400 ms, and the
-	// minimum is 200 ms.
+	// StallTolerance is how long a member may leave the gateway's quorum checks, which are small linearizable reads,
+	// unanswered before its clients are moved. The default is 400 ms, and the minimum is 200 ms.
 	StallTolerance time.Duration
 	// MaxConnections limits the number of client connections. Any further connection is closed immediately. The default
 	// is as many as the process's file descriptor limit allows.
@@ -95,8 +95,9 @@ type GRPCConfig struct {
 	// ServerTLS is the configuration with which the gateway terminates its clients' TLS. If it is nil, the gateway
 	// serves plain text, and relays a TLS connection to a member with the warning "tls_relayed".
 	ServerTLS *tls.Config
-	// MemberTLS returns the TLS configuration for the HTTP requests that the gateway sends to a member. It is called
-	// for each new connection, and should match [Config.Credentials]. If it is nil, those requests use plain text.
+	// MemberTLS returns the TLS configuration for the HTTP requests that the gateway sends to a member, such as a
+	// client's request for /version. It is called for each new connection, and should match [Config.Credentials].
+	// If it is nil, those requests use plain text.
 	MemberTLS func() (*tls.Config, error)
 	// LoopbackOnly makes [Run] return an error if it would listen on a TCP address other than a loopback address. By
 	// default, any address is allowed.

@@ -5,7 +5,8 @@
 // Use cluster directly for what that package lacks, such as one-way partitions, latency, slow disks, crashes,
 // membership changes, DNS names and load balancers.
 //
-// Call [Main] first in main or TestMain. Then create a [Network], start a cluster on it, and inject a [Fault]:
+// Call [Main] first in main or TestMain, normally as Main(nil).
+// Then create a [Network], start a cluster on it, and inject a [Fault]:
 //
 //	network := cluster.NewRelays()
 //	defer network.Close()

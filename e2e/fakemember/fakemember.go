@@ -9,7 +9,7 @@
 //
 //	c := fakemember.New("a:2379", "b:2379", "c:2379")
 //	defer c.Close()
-//	// Connect a client through c.Dial, and then take a follower's quorum away.
+//	// Connect a client with grpc.WithContextDialer(c.Dial), and then take a follower's quorum away.
 //	c.Set(func() { c.Members[1].Lost = true })
 package fakemember
 

@@ -10,6 +10,7 @@
 // applications, which write separate keys. One uses quorumwise, and the other uses the official client. A parameter
 // named app takes the records of one of them:
 //
+//	p := result.Last().Play // The result is that of scenario.Run.
 //	violations := judge.Safety(p.Apps[load.Ours], p)
 //
 // [Safety] checks the properties that must hold under any fault, such as linearizability. [LateWrites] finds failed

@@ -2,7 +2,7 @@
 // port, over the gRPC health protocol (see [healthsvc]). quorumwise's Go client and gateway find the shim there
 // without configuration.
 //
-// Replace [embed.StartEtcd] with [StartEtcd]:
+// Replace [embed.StartEtcd] with [StartEtcd], which takes the same *embed.Config:
 //
 //	etcd, err := inproc.StartEtcd(cfg, servershim.Options{})
 //	if err != nil {
@@ -14,8 +14,8 @@
 //	etcd.Drain()                // Tell clients to move to other members,
 //	time.Sleep(5 * time.Second) // and give them time to do so.
 //
-// An embedded shim needs no etcd user. Unlike a separate shim, it cannot drop late writes: see
-// [servershim.Config.DropLateWrites].
+// An embedded shim needs no etcd user. Unlike a separate shim, it cannot protect clients from writes that a partition
+// has delayed: see [servershim.Config.DropLateWrites].
 package inproc
 
 import (
