@@ -30,7 +30,7 @@ func Clientv3Changed(broken compat.Broken) []prober.Warning {
 	if len(broken) == 0 {
 		return nil
 	}
-	detail := fmt.Sprintf("this release of clientv3 does not work as quorumwise expects (these assumptions about it do not hold: %q)", broken)
+	detail := fmt.Sprintf("this release of clientv3 does not work as quorumwise expects, because it breaks the assumptions %q", broken)
 	if !broken.AllowsMovingWatches() {
 		detail += "; watches do not fail over"
 	}
