@@ -18,7 +18,7 @@ const (
 // for the first attempt of a stream, which the caller has opened.
 type Move struct {
 	began  time.Time // When the first attempt of the series began.
-	latest time.Time // When this attempt began.
+	latest time.Time // When this attempt began, or the time given to [Move.Continue].
 }
 
 // Next returns the value for an attempt that begins now, given that of the previous attempt.
@@ -28,6 +28,10 @@ func (m Move) Next(now time.Time) Move {
 	}
 	return Move{began: m.began, latest: now}
 }
+
+// Continue returns the value for a move that has just met "no leader", and still waits for one. The retry then belongs to
+// the same move, however long the failed attempt has lasted. As a new move, it would wait for a second noLeaderGrace.
+func (m Move) Continue(now time.Time) Move { return Move{began: m.began, latest: now} }
 
 // IsFirstAttempt reports whether this attempt has begun the move.
 func (m Move) IsFirstAttempt() bool { return m.began.Equal(m.latest) }

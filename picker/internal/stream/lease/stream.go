@@ -158,6 +158,9 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 // other attempt, or on a new one if the options allow that.
 func (s *stream) onEnd(a *attempt, err error) {
 	awaitsLeader := a.move.AwaitsLeader(time.Now(), err)
+	if awaitsLeader {
+		s.latestMove = s.latestMove.Continue(time.Now())
+	}
 	reopens, fault := send.CanReopen(err) || awaitsLeader, token.FaultOf(err.Error())
 	if a.wasRejected = a.stream != nil && fault == token.Unknown; a.wasRejected {
 		s.rejectedBy, reopens = a.stream.Refused(s.rejectedBy)

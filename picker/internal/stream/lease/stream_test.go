@@ -370,6 +370,22 @@ func TestRefusedReplacementLeavesAWorkingStreamAlone(t *testing.T) {
 	})
 }
 
+// The new member accepts the stream and ends it later, and all further attempts are refused.
+func TestMoveWaitsForALeaderOnlyOnce(t *testing.T) {
+	const step = 700 * time.Millisecond
+	for lifetime := step; lifetime < 5*time.Second; lifetime += step {
+		withStream(t, gateway, func(f *fixture) {
+			began := time.Now()
+			f.first.fail(errBroken)
+			for f.sleep(lifetime); time.Since(began) < 3*time.Second; f.sleep(step) {
+				f.newest().fail(rpctypes.ErrGRPCNoLeader)
+			}
+			f.newest().fail(rpctypes.ErrGRPCNoLeader)
+			f.expectEnd(rpctypes.ErrGRPCNoLeader)
+		})
+	}
+}
+
 func TestRefusalEndsAStreamThatIsBeingReopened(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
 		f.first.fail(errBroken)

@@ -198,7 +198,11 @@ func (s *stream) openReplacement(why purpose, t tokenState) {
 // A new attempt is opened only after an error for which [send.CanReopen] or [handover.Move.AwaitsLeader] holds. If the
 // member rejects its token, see [attempt.renewToken] for clientv3 and [gatewayClient.nextToken] for the gateway.
 func (s *stream) onEnd(a *attempt, err error) {
-	reopens := send.CanReopen(err) || a.move.AwaitsLeader(time.Now(), err)
+	awaitsLeader := a.move.AwaitsLeader(time.Now(), err)
+	if awaitsLeader {
+		s.latestMove = s.latestMove.Continue(time.Now())
+	}
+	reopens := send.CanReopen(err) || awaitsLeader
 	isForClient := err == errResumeInClient || rpc.IsNoLeader(err) && !reopens
 	switch {
 	case s.ctx.Err() != nil:

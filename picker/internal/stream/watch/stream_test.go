@@ -1,7 +1,9 @@
 package watch
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -75,6 +77,7 @@ type fakeStream struct {
 	channel   *fakeChannel
 	requests  chan *pb.WatchRequest
 	responses chan *pb.WatchResponse // Closing it breaks the stream.
+	endsWith  error                  // If it is set before responses is closed, the stream ends with it instead.
 }
 
 func (s *fakeStream) SendMsg(m any) error {
@@ -86,7 +89,7 @@ func (s *fakeStream) RecvMsg(m any) error {
 	select {
 	case r, open := <-s.responses:
 		if !open {
-			return status.Error(codes.Unavailable, "broken")
+			return cmp.Or(s.endsWith, status.Error(codes.Unavailable, "broken"))
 		}
 		proto.Merge(m.(*pb.WatchResponse), r)
 		return nil
@@ -103,6 +106,11 @@ func (s *fakeStream) answer(refusal error) {
 		r.WatchId, r.Canceled, r.CancelReason = -1, true, refusal.Error()
 	}
 	s.responses <- r
+}
+
+func (s *fakeStream) fail(err error) {
+	s.endsWith = err
+	close(s.responses)
 }
 
 func (s *fakeStream) sendEvent(revision int64) {
@@ -187,6 +195,27 @@ func TestReplacementIsDroppedWhenTheMemberRecovers(t *testing.T) {
 			f.Error("the wrong stream is open")
 		}
 	})
+}
+
+// The new member accepts the stream and ends it later, and all further attempts are refused.
+func TestMoveWaitsForALeaderOnlyOnce(t *testing.T) {
+	for lifetime := time.Duration(0); lifetime < 5*time.Second; lifetime += 400 * time.Millisecond {
+		withOneWatch(t, func(f fixture) {
+			began := time.Now()
+			close(f.first.responses)
+			second := <-f.opened
+			second.answer(nil)
+			time.Sleep(lifetime)
+			second.fail(rpctypes.ErrGRPCNoLeader)
+			for synctest.Wait(); f.stream.ctx.Err() == nil && time.Since(began) < time.Minute; synctest.Wait() {
+				(<-f.opened).fail(rpctypes.ErrGRPCNoLeader)
+			}
+			err, took, want := f.awaitEnd(), time.Since(began), max(lifetime, 3*time.Second)
+			if !errors.Is(err, rpctypes.ErrGRPCNoLeader) || took < want || took > want+2*maxReopenPause {
+				f.Errorf("the member keeps the stream for %v: it ends with %v after %v, want no leader after %v", lifetime, err, took, want)
+			}
+		})
+	}
 }
 
 func TestWatchThatCannotMoveEndsOnlyAfterALongStall(t *testing.T) {
