@@ -15,13 +15,7 @@ import (
 // Even a release that fails forgets its key, because the caller may never try again.
 func TestReleaseForgetsOnlyItsOwnKey(t *testing.T) {
 	key, revisions := []byte("name/1"), recipe.Revisions{Create: 2, Mod: 3}
-	for name, tt := range map[string]struct {
-		release service
-		request proto.Message
-	}{
-		"Unlock": {(*call).unlock, asMessage(&unlockRequest{Key: key})},
-		"Resign": {(*call).resign, asMessage(&resignRequest{Leader: &leaderKey{Key: key, Rev: revisions.Create}})},
-	} {
+	for _, tt := range releasesOf(key, revisions.Create) {
 		synctest.Test(t, func(t *testing.T) {
 			request, err := proto.Marshal(tt.request)
 			if err != nil {
@@ -32,7 +26,7 @@ func TestReleaseForgetsOnlyItsOwnKey(t *testing.T) {
 			c.state.noteHeld("other/1", revisions)
 			_, _ = tt.release(c, t.Context())
 			if held := c.state.held; len(held) != 1 || held["other/1"] != revisions {
-				t.Errorf("after %s, the channel remembers %v, want only the other key", name, held)
+				t.Errorf("after %s, the channel remembers %v, want only the other key", tt.method, held)
 			}
 		})
 	}

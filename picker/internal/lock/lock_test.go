@@ -13,6 +13,21 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
+// releaseRPC is a call that gives up a key.
+type releaseRPC struct {
+	method  string
+	release service
+	request proto.Message
+}
+
+// releasesOf returns an Unlock and a Resign for the key.
+func releasesOf(key []byte, createRevision int64) []releaseRPC {
+	return []releaseRPC{
+		{rpc.UnlockMethod, (*call).unlock, asMessage(&unlockRequest{Key: key})},
+		{rpc.ResignMethod, (*call).resign, asMessage(&resignRequest{Leader: &leaderKey{Key: key, Rev: createRevision}})},
+	}
+}
+
 // A member's Unlock deletes the key without a comparison, so a late one can delete the key of the lease's next turn.
 func TestUnlockIsLeftToAMemberOnlyIfOurRequestsCannotSucceed(t *testing.T) {
 	fromMember := status.Error(codes.Aborted, "the member has run the Unlock")
@@ -25,21 +40,23 @@ func TestUnlockIsLeftToAMemberOnlyIfOurRequestsCannotSucceed(t *testing.T) {
 		"the member is overloaded": {rpctypes.ErrGRPCRequestTooManyRequests, overload},
 		"a proxy says so":          {rpctypes.ErrTooManyRequests, overload}, // grpc-proxy loses the code.
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			channel := channelFailingWith(t, func(method string) error {
-				if method == rpc.UnlockMethod {
-					return fromMember
+		for _, r := range releasesOf([]byte("name/1"), 2) {
+			synctest.Test(t, func(t *testing.T) {
+				channel := channelFailingWith(t, func(method string) error {
+					if method == r.method {
+						return fromMember
+					}
+					return tt.refusal
+				})
+				request, err := proto.Marshal(r.request)
+				if err != nil {
+					t.Fatal(err)
 				}
-				return tt.refusal
+				_, err = r.release(newCall(t.Context(), chain.Call{Method: r.method, Channel: channel}, request), t.Context())
+				if !proto.Equal(status.Convert(err).Proto(), status.Convert(tt.want).Proto()) {
+					t.Errorf("%s, %s: got %v, want %v", r.method, name, err, tt.want)
+				}
 			})
-			request, err := proto.Marshal(asMessage(&unlockRequest{Key: []byte("name/1")}))
-			if err != nil {
-				t.Fatal(err)
-			}
-			_, err = newCall(t.Context(), chain.Call{Method: rpc.UnlockMethod, Channel: channel}, request).unlock(t.Context())
-			if !proto.Equal(status.Convert(err).Proto(), status.Convert(tt.want).Proto()) {
-				t.Errorf("%s: got %v, want %v", name, err, tt.want)
-			}
-		})
+		}
 	}
 }
