@@ -159,7 +159,7 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 func (s *stream) onEnd(a *attempt, err error) {
 	awaitsLeader := a.move.AwaitsLeader(time.Now(), err)
 	if awaitsLeader {
-		s.latestMove = s.latestMove.Continue(time.Now())
+		s.latestMove = a.move.Continue(time.Now())
 	}
 	reopens, fault := send.CanReopen(err) || awaitsLeader, token.FaultOf(err.Error())
 	if a.wasRejected = a.stream != nil && fault == token.Unknown; a.wasRejected {

@@ -386,6 +386,19 @@ func TestMoveWaitsForALeaderOnlyOnce(t *testing.T) {
 	}
 }
 
+func TestHedgeDoesNotProlongTheWaitForALeader(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		f.first.fail(errBroken)
+		f.sleep(2400 * time.Millisecond)
+		moved := f.newest()
+		f.startRace(1).fail(rpctypes.ErrGRPCNoLeader)
+		moved.fail(rpctypes.ErrGRPCNoLeader)
+		f.sleep(300 * time.Millisecond) // The stream broke 3.2 s ago, and its retry has no hedge yet.
+		f.newest().fail(rpctypes.ErrGRPCNoLeader)
+		f.expectEnd(rpctypes.ErrGRPCNoLeader)
+	})
+}
+
 func TestRefusalEndsAStreamThatIsBeingReopened(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
 		f.first.fail(errBroken)

@@ -200,7 +200,7 @@ func (s *stream) openReplacement(why purpose, t tokenState) {
 func (s *stream) onEnd(a *attempt, err error) {
 	awaitsLeader := a.move.AwaitsLeader(time.Now(), err)
 	if awaitsLeader {
-		s.latestMove = s.latestMove.Continue(time.Now())
+		s.latestMove = a.move.Continue(time.Now())
 	}
 	reopens := send.CanReopen(err) || awaitsLeader
 	isForClient := err == errResumeInClient || rpc.IsNoLeader(err) && !reopens
