@@ -1,6 +1,7 @@
 package dial
 
 import (
+	"context"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -45,6 +46,7 @@ func Observe(conn net.Conn) (*Socket, net.Conn) {
 		return s, conn
 	}
 	s.observed = &observedConn{Conn: conn, opened: s.Dialed}
+	s.observed.lifetime, s.observed.endLifetime = context.WithCancel(context.Background())
 	return s, s.observed
 }
 
@@ -122,6 +124,9 @@ type observedConn struct {
 	net.Conn
 	opened   time.Time
 	lastRead atomic.Int64 // in nanoseconds since opened
+
+	lifetime    context.Context // It ends when gRPC has closed the connection.
+	endLifetime context.CancelFunc
 }
 
 // Read implements net.Conn.

@@ -164,6 +164,16 @@ func (m *Conn) AbandonWrite() {
 	}
 }
 
+// CloseWithin is for a connection that gRPC is about to close. It ends whatever is left of it after the timeout.
+func (m *Conn) CloseWithin(timeout time.Duration, why error) {
+	m.stopLatenessTimer()
+	if len(m.calls()) > 0 {
+		time.AfterFunc(timeout, func() { m.Close(why) })
+	} else if socket := m.Socket(); socket != nil {
+		socket.AbortUnlessClosedWithin(timeout)
+	}
+}
+
 // Close ends the calls and resets the socket. It is for a connection that the policy no longer has.
 func (m *Conn) Close(why error) {
 	for _, state := range m.calls() {

@@ -66,3 +66,18 @@ func TestConnectionIsOwedAnAnswerUntilAByteArrives(t *testing.T) {
 		expect("after a call that was given up", true)
 	})
 }
+
+func TestClosingEndsACallThatOutlastsTheTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, _, _ := dialedConn(t)
+		call := NewCall(t.Context(), rpc.Request{Kind: rpc.Write})
+		call.Track(m, Placement{Started: time.Now()})
+		m.CloseWithin(time.Second, net.ErrClosed)
+		if m.lateness.timer.Stop() {
+			t.Error("the timer for late calls still runs")
+		}
+		if time.Sleep(2 * time.Second); call.Err() == nil {
+			t.Error("the call goes on")
+		}
+	})
+}

@@ -99,6 +99,15 @@ func (m *Conn) checkLateness() {
 	}
 }
 
+// stopLatenessTimer is for a connection that gets no further call.
+func (m *Conn) stopLatenessTimer() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.lateness.timer != nil {
+		m.lateness.timer.Stop()
+	}
+}
+
 func (m *Conn) noteLateLocked(now time.Time) {
 	m.usage.note(now, Use{Late: true})
 	m.announceLocked(Use{Late: true})

@@ -184,12 +184,8 @@ func (l *Loop) Close() {
 		if conn.Count(rpc.Write) > 0 {
 			conn.AbandonWrite()
 		}
+		conn.CloseWithin(closeTimeout, errClosed)
 	}
-	time.AfterFunc(closeTimeout, func() {
-		for conn := range l.conns {
-			conn.Close(errClosed)
-		}
-	})
 }
 
 func endChecks(calls []inflight.CallState) {
