@@ -2,6 +2,7 @@ package dial
 
 import (
 	"context"
+	"net"
 	"time"
 )
 
@@ -19,10 +20,19 @@ func (s *Socket) AbortUnlessClosedWithin(timeout time.Duration) {
 		context.AfterFunc(s.observed.lifetime, func() { timer.Stop() })
 		return
 	}
-	// We do not see gRPC close a connection that is not wrapped, but the kernel shows whether a write can block.
-	if state, open := readTCPState(s.conn); open && state.written-state.acked > harmlessBacklog {
+	// We do not see gRPC close a connection that is not wrapped, so we could not stop its timer.
+	if state, open := readTCPState(s.conn); open && s.canWriteBlock(state) {
 		time.AfterFunc(timeout, s.Abort)
 	}
+}
+
+// canWriteBlock reports whether a small write may block. The kernel's backlog does not settle that for a type of the user's
+// dialer, which can wait by itself, or after an abandoned write, of which gRPC may still hold a part.
+func (s *Socket) canWriteBlock(state tcpState) bool {
+	_, isPlainTCP := s.conn.(*net.TCPConn)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !isPlainTCP || !s.abandoned.IsZero() || state.written-state.acked > harmlessBacklog
 }
 
 // Close implements net.Conn.

@@ -37,23 +37,37 @@ func TestWrappedSocketIsAbortedOnlyIfItIsNotClosedInTime(t *testing.T) {
 	}
 }
 
+// throttledConn stands for a dialer's own type, whose Write can block although the kernel has room.
+type throttledConn struct{ *net.TCPConn }
+
 func TestTCPSocketIsAbortedOnlyIfAWriteCanBlock(t *testing.T) {
-	for _, isFull := range []bool{true, false} {
+	for name, tt := range map[string]struct{ isFull, isThrottled, hasAbandonedWrite, staysOpen bool }{
+		"that is idle":             {staysOpen: true},
+		"with a full buffer":       {isFull: true},
+		"of the dialer's own type": {isThrottled: true},
+		"after an abandoned write": {hasAbandonedWrite: true},
+	} {
 		ours, _ := socketPair(t)
 		if _, ok := readTCPState(ours); !ok {
 			t.Skip("this kernel does not show the state of a socket")
 		}
-		for writes := 0; isFull && writes < 200 && !hasLastingBacklog(ours); writes++ {
+		for writes := 0; tt.isFull && writes < 200 && !hasLastingBacklog(ours); writes++ {
 			_ = ours.SetWriteDeadline(time.Now().Add(50 * time.Millisecond))
 			_, _ = ours.Write(make([]byte, 1<<20))
 		}
+		if tt.isThrottled {
+			ours = throttledConn{ours.(*net.TCPConn)}
+		}
 		synctest.Test(t, func(t *testing.T) {
 			socket, _ := Observe(ours)
+			if tt.hasAbandonedWrite {
+				socket.AbandonWrite()
+			}
 			socket.AbortUnlessClosedWithin(time.Second)
 			time.Sleep(2 * time.Second)
 		})
-		if _, open := readTCPState(ours); open == isFull {
-			t.Errorf("the send buffer is full: %t; the socket is open: %t", isFull, open)
+		if _, open := readTCPState(ours); open != tt.staysOpen {
+			t.Errorf("a socket %s is open: %t, want %t", name, open, tt.staysOpen)
 		}
 	}
 }
