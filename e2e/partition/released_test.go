@@ -1,6 +1,6 @@
 package main
 
-// These tests list what scripts written for the releases eba8bf5, 00099d6, a1c0de1, 30de249, 0fda215, 31e6106 and 59650d0
+// These tests list what scripts written for the releases eba8bf5, 00099d6, a1c0de1, 30de249, 0fda215, 31e6106, 59650d0 and 1394029
 // rely on. Entries may be added, but never changed or removed.
 
 import (

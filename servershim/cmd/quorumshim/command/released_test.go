@@ -1,7 +1,7 @@
 package command
 
 // These tests list what scripts, dashboards and health checkers written for the releases eba8bf5,
-// 00099d6, a1c0de1, 30de249, 0fda215, 31e6106 and 59650d0 rely on. Entries may be added, but never changed or removed.
+// 00099d6, a1c0de1, 30de249, 0fda215, 31e6106, 59650d0 and 1394029 rely on. Entries may be added, but never changed or removed.
 // `.ci/run api` checks the Go API. The tests that need real time are in released_acceptance_test.go.
 
 import (
@@ -91,6 +91,11 @@ var releasedFlags = []releasedFlag{
 
 	// This value came with 30de249.
 	{"serve", "listen", "localhost:2378", "127.0.0.1:2378,127.0.0.2:2378"},
+
+	// The flag --handover and the value auto came with 1394029.
+	{"serve", "handover", "never", "always"},
+	{"serve", "handover", "never", "announced"},
+	{"gateway", "advertise-client-url", "", "auto"},
 }
 
 // parsedFlag returns the value that a command would run with.
