@@ -3,7 +3,7 @@
 //
 // To test an application, start with [github.com/quorumwise/quorumwise/e2e/partitiontest], which wraps this package.
 // Use cluster directly for what that package lacks, such as one-way partitions, latency, slow disks, crashes,
-// membership changes, DNS names and load balancers.
+// membership changes, restores, DNS names and load balancers.
 //
 // Call [Main] first in main or TestMain, normally as Main(nil).
 // Then create a [Network], start a cluster on it, and inject a [Fault]:
@@ -87,6 +87,7 @@ type Cluster struct {
 	cfg     Config
 	members []*Member
 	made    int
+	token   string // etcd derives the IDs from this --initial-cluster-token.
 
 	name     string
 	balancer *balancer  // nil unless the topology has one
@@ -104,7 +105,7 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Members == 0 {
 		cfg.Members = 3
 	}
-	c := &Cluster{cfg: cfg, name: fmt.Sprintf("etcd%d%s", started.Add(1), testDomain)}
+	c := &Cluster{cfg: cfg, token: filepath.Clean(cfg.Dir), name: fmt.Sprintf("etcd%d%s", started.Add(1), testDomain)}
 	if err := c.start(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}

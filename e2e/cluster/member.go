@@ -100,11 +100,11 @@ func (m *Member) Start() error {
 func (m *Member) etcdFlags() []string {
 	cfg := m.cluster.cfg
 	args := []string{
-		"--name", m.Name, "--data-dir", filepath.Join(m.dir, "data"), "--logger", "zap", "--log-level", "warn",
+		"--name", m.Name, "--data-dir", m.dataDir(), "--logger", "zap", "--log-level", "warn",
 		"--listen-client-urls", m.cluster.URL(m.listen), "--advertise-client-urls", m.advertisedURLs(),
 		"--listen-peer-urls", "https://" + m.peerListen, "--initial-advertise-peer-urls", m.peerURL,
 		"--peer-auto-tls", // so that the relays carry bytes and not requests
-		"--initial-cluster", m.initial, "--initial-cluster-token", filepath.Dir(m.dir),
+		"--initial-cluster", m.initial, "--initial-cluster-token", m.cluster.token,
 		"--strict-reconfig-check=false", // else members can't be added or removed in the first 5 s after any start
 	}
 	if !cfg.SlowDisks {
@@ -202,6 +202,8 @@ func (m *Member) HealDisk() error {
 	return m.disk.heal()
 }
 
+func (m *Member) dataDir() string { return filepath.Join(m.dir, "data") }
+
 func (m *Member) log(program string) string { return m.dir + "-" + program + ".log" }
 
 // status uses the open connection, because Client.Status dials and logs in for each call.
@@ -221,7 +223,7 @@ func (m *Member) founded(ctx context.Context) {
 			return // Ready tells why
 		default:
 		}
-		if _, err := os.Stat(filepath.Join(m.dir, "data", "member", "wal")); err == nil {
+		if _, err := os.Stat(filepath.Join(m.dataDir(), "member", "wal")); err == nil {
 			return
 		}
 	}
