@@ -63,7 +63,7 @@ func (s *Shim) transferToSuccessor(ctx context.Context, self healthsvc.State) (m
 	switch {
 	case !ok:
 		return 0, errors.New("the source cannot transfer the leadership: use servershim.Serve or package inproc")
-	case !self.Quorum:
+	case hasLostQuorum(self):
 		return 0, fmt.Errorf("the member has no quorum: %s", self.Reason)
 	case self.Leader == 0:
 		return 0, fmt.Errorf("the shim does not know which member leads: if etcd has authentication, %s", rootRemedy)
@@ -79,6 +79,12 @@ func (s *Shim) transferToSuccessor(ctx context.Context, self healthsvc.State) (m
 		return 0, fmt.Errorf("transfer to %v: %w", successor, err)
 	}
 	return successor, nil
+}
+
+// hasLostQuorum tells a loss from a late quorum check, which a burst of writes can cause at a leader that still serves.
+func hasLostQuorum(self healthsvc.State) bool {
+	servesAsLeader := self.Serving && self.Leader == self.Member
+	return !self.Quorum && !servesAsLeader
 }
 
 // findSuccessor asks the other shims, because only they know whether their members are about to stop too.

@@ -3,13 +3,18 @@
 package acceptance
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 	"github.com/quorumwise/quorumwise/healthsvc"
 )
 
@@ -120,6 +125,74 @@ func TestHandoverChoosesTheVoterThatStays(t *testing.T) {
 		expectOrdinaryDrain(t, stopShims(t, leader))
 		if got := leaderOf(t, c); got != followers[3] {
 			t.Errorf("%s leads, want %s:\n%s", got.Name, followers[3].Name, leader.Shim().Output())
+		}
+	})
+}
+
+// restartWithShim stops a member after its shim, as systemd does, and starts both again.
+func restartWithShim(t *testing.T, m *cluster.Member) {
+	stopShims(t, m)
+	m.Etcd().Stop(setupTimeout)
+	must(t, m.Start())
+	must(t, m.StartShim())
+	must(t, m.Ready(harnessContext(t, setupTimeout)))
+}
+
+// keepWriting runs writers until the test ends. Each pauses between its writes, and ignores their errors.
+func keepWriting(t *testing.T, cli *clientv3.Client, writers int, pause time.Duration) {
+	var writing sync.WaitGroup
+	t.Cleanup(writing.Wait)
+	for range writers {
+		writing.Go(func() {
+			for clock.Sleep(t.Context(), pause) {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				cli.Put(ctx, "key", "")
+				cancel()
+			}
+		})
+	}
+}
+
+// A shim knows its member's disk latency only 6 s after a restart.
+func TestHandoverAvoidsASlowDiskAfterRestarts(t *testing.T) {
+	t.Parallel()
+	const slow, fast = 0, 1
+	for name, restarted := range map[string][]int{"none": nil, "slow": {slow}, "fast": {fast}, "both": {slow, fast}} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := start(t, cluster.Config{Shims: 3, SlowDisks: true, ShimFlags: []string{"--handover=always", "--drain-time=0"}})
+				leader, followers := awaitShims(t, c), followersOf(t, c)
+				must(t, followers[slow].SlowDisk(50*time.Millisecond))
+				keepWriting(t, newClient(t, c.ClientConfig()), 1, 40*time.Millisecond)
+				time.Sleep(9 * time.Second)
+				for _, i := range restarted {
+					restartWithShim(t, followers[i])
+				}
+				time.Sleep(3 * time.Second)
+				stopShims(t, leader)
+				if got := leaderOf(t, c); got != followers[fast] {
+					t.Errorf("%s leads, want the fast disk of %s:\n%s", got.Name, followers[fast].Name, leader.Shim().Output())
+				}
+			})
+		})
+	}
+}
+
+// A burst of writes after a rest delays the quorum checks beyond the shims' windows, which grow only slowly.
+func TestHandoverWorksInABurstOfWritesOnSlowDisks(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Shims: 3, SlowDisks: true, ShimFlags: []string{"--handover=always", "--drain-time=0"}})
+		cli, leader := newClient(t, c.ClientConfig()), awaitShims(t, c)
+		for _, m := range c.Members() {
+			must(t, m.SlowDisk(100*time.Millisecond))
+		}
+		keepWriting(t, cli, 20, time.Millisecond)
+		for _, m := range c.Members() {
+			shimAwait(t, c, m, "a quorum check is late", func(s healthsvc.State) bool { return !s.Quorum })
+		}
+		stopShims(t, leader)
+		if log := leader.Shim().Output(); !strings.Contains(log, handedOver) {
+			t.Errorf("want a handover:\n%s", log)
 		}
 	})
 }

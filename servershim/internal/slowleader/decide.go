@@ -50,8 +50,8 @@ type Facts struct {
 //     at once ends the wait early.
 //   - A peer is a voter, serves, and has just passed a quorum check under this leader. That rules out a learner, and a
 //     draining, corrupt or lagging member.
-//   - That peer's disk is at least four times as fast, which rules out that all members are slow. The fastest such peer
-//     is chosen.
+//   - That peer's disk is known to be at least four times as fast, which rules out that all members are slow. The fastest
+//     such peer is chosen.
 func Decide(now time.Time, f Facts) (Verdict, healthsvc.State) {
 	var none healthsvc.State
 	latency := f.sustainedLatency()
@@ -66,18 +66,11 @@ func Decide(now time.Time, f Facts) (Verdict, healthsvc.State) {
 		return CoolingDown, none
 	}
 	for _, peer := range f.Successors() {
-		if healthsvc.SlowDisk(latency, peer.DiskLatency) {
+		if peer.Quorum && healthsvc.SlowDisk(latency, peer.DiskLatency) {
 			return Transfer, peer
 		}
 	}
 	return NoTarget, none
-}
-
-// Successors returns the peers that are fit to take over the leadership, by rising disk latency.
-func (f Facts) Successors() []healthsvc.State {
-	fit := slices.DeleteFunc(slices.Clone(f.Peers), func(peer healthsvc.State) bool { return !isHealthyVoter(peer) || !f.isUpToDate(peer) })
-	slices.SortStableFunc(fit, func(a, b healthsvc.State) int { return cmp.Compare(a.DiskLatency, b.DiskLatency) })
-	return fit
 }
 
 // LastTransfer returns the time of the latest attempt that any shim knows of.
@@ -112,14 +105,4 @@ func CouldBeSlow(latency time.Duration) bool { return healthsvc.SlowDisk(latency
 // until its goroutine runs again, and the load would move with the leadership.
 func (f Facts) isOverloaded(latency time.Duration) bool {
 	return median(f.Samples, func(s Sample) time.Duration { return s.Ping }) > latency/cpuMargin
-}
-
-func isHealthyVoter(peer healthsvc.State) bool {
-	return peer.Serving && !peer.Learner && !peer.Draining && !peer.Corrupt
-}
-
-// isUpToDate reports whether the peer follows this member and has just passed a quorum check,
-// for which it had to apply every committed entry.
-func (f Facts) isUpToDate(peer healthsvc.State) bool {
-	return peer.Quorum && peer.Leader == f.Self.Member && peer.Term == f.Self.Term
 }

@@ -47,9 +47,11 @@ func TestDecide(t *testing.T) {
 		{"corrupt", func(_ *Facts, p *healthsvc.State) { p.Corrupt = true }, Transfer, 2},
 		{"not serving", func(_ *Facts, p *healthsvc.State) { p.Serving = false }, Transfer, 2},
 		{"lagging", func(_ *Facts, p *healthsvc.State) { p.Quorum = false }, Transfer, 2},
+		{"all lagging", func(f *Facts, p *healthsvc.State) { f.Peers[0].Quorum, p.Quorum = false, false }, NoTarget, 0},
 		{"other term", func(_ *Facts, p *healthsvc.State) { p.Term = 6 }, Transfer, 2},
 		{"other leader", func(_ *Facts, p *healthsvc.State) { p.Leader = 2 }, Transfer, 2},
 		{"unknown disk", func(_ *Facts, p *healthsvc.State) { p.DiskLatency = 0 }, Transfer, 2},
+		{"unknown and slow disks", func(f *Facts, p *healthsvc.State) { f.Peers[0].DiskLatency, p.DiskLatency = time.Second, 0 }, NoTarget, 0},
 	} {
 		facts := Facts{Self: voter(1, 200*ms), Samples: steady(200*ms, ms), Peers: []healthsvc.State{voter(2, 2*ms), voter(3, ms)}}
 		tt.change(&facts, &facts.Peers[1])
