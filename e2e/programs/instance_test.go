@@ -182,8 +182,13 @@ func (f *feed) change(ctx context.Context, cli *clientv3.Client) bool {
 }
 
 func (in *instance) startFeed(interval time.Duration) {
-	in.feed.stop = in.repeat(interval, func(ctx context.Context) { in.feed.change(ctx, in.admin) })
+	in.resumeFeed(interval)
 	in.awaitSuccess(changes)
+}
+
+// resumeFeed does not wait for the program to take in a change.
+func (in *instance) resumeFeed(interval time.Duration) {
+	in.feed.stop = in.repeat(interval, func(ctx context.Context) { in.feed.change(ctx, in.admin) })
 }
 
 func (in *instance) stopFeed() {

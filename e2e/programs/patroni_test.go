@@ -24,8 +24,8 @@ const (
 	// patroniLoop is the default of loop_wait. An idle Patroni renews its lease that often.
 	patroniLoop = 10 * time.Second
 
-	// gatewayOutage outlasts the ttl of the page's configuration, which is 30 s.
-	gatewayOutage = 35 * time.Second
+	// pastPatroniLease outlasts the ttl of the page's configuration, which is 30 s.
+	pastPatroniLease = 35 * time.Second
 
 	// nobody is the ID of the user and group that Patroni runs as under root, which PostgreSQL refuses.
 	nobody = 65534
@@ -62,9 +62,7 @@ func TestPatroniWithAnOldTokenSurvivesStalls(t *testing.T) {
 	for run := range runs {
 		t.Run(strconv.Itoa(run+1), func(t *testing.T) {
 			t.Parallel()
-			idle := program{stream: "Watch", hasTwoGateways: true, start: func(in *instance) {
-				startPatroni(in, root, "# username: USER", "username: "+cluster.AppUser, "# password: PASSWORD", "password: "+cluster.AppPassword)
-			}}
+			idle := program{stream: "Watch", hasTwoGateways: true, start: func(in *instance) { startPatroniWithPassword(in, root) }}
 			idle.cluster = cluster.Config{Auth: true, EtcdFlags: []string{"--auth-token-ttl", fmt.Sprint(tokenTTL.Seconds())}}
 			p := startPair(t, idle)
 			time.Sleep(tokenTTL + 2*time.Second) // etcd looks for expired tokens once a second.
@@ -109,7 +107,7 @@ func TestPatroniStaysProtectedAfterItsGatewaysRestart(t *testing.T) {
 			began := time.Now()
 			for _, g := range gateways {
 				g.process.Stop(setupTimeout)
-				time.Sleep(gatewayOutage)
+				time.Sleep(pastPatroniLease)
 				g.start()
 				time.Sleep(aftermath)
 				single.process.Kill() // It has had its outage, and its watch would be mistaken for the other's.
@@ -195,6 +193,10 @@ func startPatroni(in *instance, root string, edits ...string) {
 			f.losses = append(f.losses, "the primary was demoted")
 		}
 	}
+}
+
+func startPatroniWithPassword(in *instance, root string) {
+	startPatroni(in, root, "# username: USER", "username: "+cluster.AppUser, "# password: PASSWORD", "password: "+cluster.AppPassword)
 }
 
 // patroniHome returns a directory for Patroni's user, who could not enter those of TempDir.

@@ -61,11 +61,16 @@ func newStage(t *testing.T, cfg cluster.Config) *stage {
 	s.cluster, err = cluster.Start(s.setupContext(), cfg)
 	must(t, err)
 	t.Cleanup(func() { must(t, s.cluster.Close()) })
-	s.admin, err = client.New(s.cluster.AdminConfig(), client.WithLogger(slog.New(slog.DiscardHandler)))
-	must(t, err)
-	t.Cleanup(func() { s.admin.Close() })
+	s.connectAdmin()
 	s.gateway, s.secondGateway = s.newGateway(23790), s.newGateway(23792)
 	return s
+}
+
+func (s *stage) connectAdmin() {
+	admin, err := client.New(s.cluster.AdminConfig(), client.WithLogger(slog.New(slog.DiscardHandler)))
+	must(s, err)
+	s.Cleanup(func() { admin.Close() })
+	s.admin = admin
 }
 
 func (s *stage) setupContext() context.Context {
