@@ -24,7 +24,9 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
-func init() { roles["exec-app"], roles["exec-writer"] = execApp, execWriter }
+func init() {
+	roles["exec-app"], roles["exec-writer"], roles["exec-reporter"] = execApp, execWriter, execReporter
+}
 
 // execWriter is a user's application that only writes, and exits with 1 when that fails.
 func execWriter() {
@@ -37,9 +39,8 @@ func execWriter() {
 	log.Fatal("write failed: ", err)
 }
 
-// execApp is a user's application with the official client. It reads through the last endpoint only, so a fault
-// must be aimed to hit it, and exits with 1 when a read fails.
-func execApp() {
+// execConnect returns an official client of the last endpoint only, so a fault must be aimed to hit it.
+func execConnect() (*clientv3.Client, error) {
 	endpoints := strings.Split(os.Getenv("ETCDCTL_ENDPOINTS"), ",")
 	cfg := clientv3.Config{
 		Endpoints: endpoints[len(endpoints)-1:], Logger: zap.NewNop(),
@@ -49,7 +50,33 @@ func execApp() {
 		cfg.TLS, _ = cluster.Certs{CA: ca, Cert: os.Getenv("ETCDCTL_CERT"), Key: os.Getenv("ETCDCTL_KEY")}.Config()
 		fmt.Println("login in JSON:", logInWithJSON(cfg))
 	}
-	cli, err := clientv3.New(cfg)
+	return clientv3.New(cfg)
+}
+
+// execReporter is a user's application that outlasts failed reads. The file "failing" exists while they fail.
+// It exits when it has read a revision that only a restore can explain.
+func execReporter() {
+	cli, err := execConnect()
+	for ; err == nil; time.Sleep(50 * time.Millisecond) {
+		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+		resp, readErr := cli.Get(ctx, "key")
+		cancel()
+		switch {
+		case readErr != nil:
+			err = os.WriteFile("failing", nil, 0o600)
+		case resp.Header.Revision > 1:
+			fmt.Println("revision", resp.Header.Revision)
+			os.Exit(0)
+		default:
+			err = os.RemoveAll("failing")
+		}
+	}
+	log.Fatal(err)
+}
+
+// execApp is a user's application that reads, and exits with 1 when a read fails.
+func execApp() {
+	cli, err := execConnect()
 	fmt.Println("connected")
 	for ; err == nil; time.Sleep(50 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
@@ -119,6 +146,12 @@ func TestExec(t *testing.T) {
 			c.run(t, partition, app)
 		})
 	}
+	for _, c := range execRestores {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			c.run(t, partition, self)
+		})
+	}
 	for name, laterChecks := range map[string]string{"fails": "false", "hangs": "sleep 60"} {
 		t.Run("check "+name+" without a fault", func(t *testing.T) {
 			t.Parallel()
@@ -137,6 +170,34 @@ func TestExec(t *testing.T) {
 			t.Parallel()
 			execInterrupt(t, partition, app, sig)
 		})
+	}
+}
+
+// execRestore is a restore under execReporter.
+type execRestore struct {
+	name, args string
+	isShort    bool
+	status     int
+	output     string
+}
+
+var execRestores = []execRestore{
+	{"restore bumps the revision", "restore --after 1m", true, 0, `fault restore.*revision 100000000\d.*passed: the command succeeded`},
+	// Only the first seconds of this downtime are without a leader.
+	{"restore holds the token", "restore --tls --auth --strict --for 5s --after 12s", false, 1, `healed.*downtime: \d\d\.\d s \(\d\.\d s leaderless\).*did not recover`},
+	{"gateway outlasts a restore", "gateway-grpc-restore --tls --auth", false, 0, `login in JSON: 200 OK.*revision 100000000\d.*passed: the command succeeded`},
+}
+
+func (c execRestore) run(t *testing.T, partition, self string) {
+	if testing.Short() && !c.isShort {
+		t.Skip("is not one of the short cases")
+	}
+	args := strings.Fields("exec --warm-up 0 --for 1ms " + c.args + " --check")
+	cmd := exec.Command(partition, append(args, "test ! -e failing", "--", "env", "QUORUMWISE_ROLE=exec-reporter", self)...)
+	cmd.Dir = t.TempDir()
+	out, _ := cmd.CombinedOutput()
+	if cmd.ProcessState.ExitCode() != c.status || !regexp.MustCompile("(?s)"+c.output).Match(out) {
+		t.Errorf("%s, want %d and %q in:\n%s", cmd.ProcessState, c.status, c.output, out)
 	}
 }
 

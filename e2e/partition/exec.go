@@ -45,6 +45,9 @@ appear on one timeline. If the fault cannot hit a member that the command uses, 
   partition exec follower-cut -- etcdctl watch --prefix /
   partition exec leader-cut --gateway --check 'curl -fsS localhost:8080/ready' -- ./server
 
+The scenarios restore and gateway-grpc-restore kill all members, and restore them from a snapshot with a
+higher revision and a new cluster ID. Add --auth if your application has a password.
+
 --check measures downtime. --invariant checks a condition that must always hold, such as that there is at
 most one primary.
 
@@ -115,14 +118,14 @@ func (s execFlags) run(cmd *cobra.Command, args []string) error {
 
 // config validates all input before anything is started.
 func (s execFlags) config(name string, command []string) (cfg apprun.Config, err error) {
-	i := slices.IndexFunc(scenario.List, func(sc scenario.Scenario) bool { return sc.Name == name })
-	if i < 0 {
-		return cfg, fmt.Errorf("no scenario is called %q: exec takes one name from 'partition list'", name)
+	sc, isRestore, err := findForExec(name)
+	if err != nil {
+		return cfg, err
 	}
-	sc := scenario.List[i]
 	sc.For, sc.After = cmp.Or(s.lasts, sc.For), cmp.Or(s.after, sc.After, defaultAfter)
 	cfg = s.app
-	cfg.Scenario, cfg.Command, cfg.Gateway = sc, command, cfg.Gateway || sc.Gateway != nil
+	cfg.Scenario, cfg.Command, cfg.HasPast = sc, command, isRestore
+	cfg.Gateway = cfg.Gateway || sc.Gateway != nil || sc.GRPC
 	if err := s.checkDurations(); err != nil {
 		return cfg, err
 	}
@@ -137,6 +140,18 @@ func (s execFlags) config(name string, command []string) (cfg apprun.Config, err
 	}
 	_, err = exec.LookPath(command[0])
 	return cfg, err
+}
+
+// findForExec returns the scenario with that name, and whether it is one of [apprun.Restores].
+func findForExec(name string) (sc scenario.Scenario, isRestore bool, err error) {
+	hasName := func(sc scenario.Scenario) bool { return sc.Name == name }
+	if i := slices.IndexFunc(apprun.Restores, hasName); i >= 0 {
+		return apprun.Restores[i], true, nil
+	}
+	if i := slices.IndexFunc(scenario.List, hasName); i >= 0 {
+		return scenario.List[i], false, nil
+	}
+	return sc, false, fmt.Errorf("no scenario is called %q: exec takes one name from 'partition list', or restore or gateway-grpc-restore", name)
 }
 
 func (s execFlags) checkDurations() error {

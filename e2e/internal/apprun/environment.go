@@ -10,7 +10,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
-func newLauncher(c *cluster.Cluster, endpoints []string, inNamespace bool) (launcher, error) {
+func newLauncher(c *cluster.Cluster, endpoints []string, certs cluster.Certs, inNamespace bool) launcher {
 	l := launcher{endpointsVariable: "ETCDCTL_ENDPOINTS=" + strings.Join(endpoints, ",")}
 	if inNamespace {
 		l.network = c.Network()
@@ -18,10 +18,6 @@ func newLauncher(c *cluster.Cluster, endpoints []string, inNamespace bool) (laun
 	// Inherited settings could send the application to the user's real cluster, or with the wrong credentials.
 	l.env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ETCDCTL_") })
 	l.env = append(l.env, l.endpointsVariable)
-	certs, err := applicationCerts(c)
-	if err != nil {
-		return launcher{}, err
-	}
 	if certs.CA != "" {
 		l.env = append(l.env, "ETCDCTL_CACERT="+certs.CA, "ETCDCTL_CERT="+certs.Cert, "ETCDCTL_KEY="+certs.Key)
 	}
@@ -30,7 +26,7 @@ func newLauncher(c *cluster.Cluster, endpoints []string, inNamespace bool) (laun
 	}
 	direct := bypassProxy(cmp.Or(os.Getenv("NO_PROXY"), os.Getenv("no_proxy")), endpoints)
 	l.env = append(l.env, "NO_PROXY="+direct, "no_proxy="+direct)
-	return l, nil
+	return l
 }
 
 // applicationCerts returns the client certificate for the application, which is zero without TLS. With passwords it has

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 	"github.com/quorumwise/quorumwise/e2e/report"
 	"github.com/quorumwise/quorumwise/e2e/scenario"
 )
@@ -22,6 +23,7 @@ type Config struct {
 	Options      scenario.Options
 	Command      []string
 	Gateway      bool
+	HasPast      bool   // The cluster gets a long Raft log and a restart before the application starts.
 	Check        string // a shell command; empty for none
 	Invariant    string // a shell command that must never fail; empty for none
 	Strict       bool   // the check must pass at the end, even without MaxDowntime
@@ -85,25 +87,32 @@ func (r *run) runOnCluster(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.stage.Close()
+	if r.HasPast {
+		if err := fault.GivePast(setup, r.stage.Cluster, pastEntries); err != nil {
+			return err
+		}
+	}
+	certs, err := applicationCerts(r.stage.Cluster)
+	if err != nil {
+		return err
+	}
 	endpoints := r.stage.Cluster.Endpoints()
 	if r.Gateway {
-		gateway, url, err := r.startGateway(setup)
+		gateway, url, err := r.startGateway(setup, certs)
 		if err != nil {
 			return err
 		}
 		defer gateway.Kill()
 		endpoints = []string{url}
 	}
-	if r.launcher, err = newLauncher(r.stage.Cluster, endpoints, r.Options.Hosts); err != nil {
-		return err
-	}
+	r.launcher = newLauncher(r.stage.Cluster, endpoints, certs, r.Options.Hosts)
 	r.timeline.start = time.Now() // The cluster's start-up is not part of the timeline.
 	r.timeline.eventf("starting the command with %s", r.launcher.endpointsVariable)
 	return r.runApplication(ctx)
 }
 
 // startGateway returns the gateway and its URL, and notes how the meter can tell its checks from the application's calls.
-func (r *run) startGateway(ctx context.Context) (*cluster.Process, string, error) {
+func (r *run) startGateway(ctx context.Context, certs cluster.Certs) (*cluster.Process, string, error) {
 	flags := []string{"--prefer", "first"}
 	if r.gateway.isRelay = !r.Scenario.GRPC; r.Scenario.GRPC {
 		address, err := r.stage.Cluster.Network().Listen(cluster.ClientHost, gatewayMetricsPort)
@@ -111,6 +120,10 @@ func (r *run) startGateway(ctx context.Context) (*cluster.Process, string, error
 			return nil, "", err
 		}
 		flags, r.gateway.metricsURL = append(flags, "--metrics-listen", address), "http://"+address+"/metrics"
+		if r.Options.TLS {
+			// JSON calls with a password need the lent certificate to have no common name either.
+			flags = append(flags, "--cert", certs.Cert, "--key", certs.Key)
+		}
 	}
 	return r.stage.StartGateway(ctx, cluster.ClientHost, filepath.Join(r.Options.Dir, "gateway.log"), flags...)
 }
@@ -193,7 +206,10 @@ func (r *run) runScenario(ctx context.Context, meter *meter) error {
 	if err := meter.stop(); err != nil {
 		return err
 	}
-	stopObserver := observeQuorum(ctx, r.stage.Cluster.Members())
+	stopObserver, err := observeQuorum(ctx, r.stage.Cluster)
+	if err != nil {
+		return err
+	}
 	defer func() { r.outcome.endAt, r.outcome.leaderless = time.Now(), stopObserver() }()
 	if !clock.Sleep(ctx, leadIn) {
 		return ctx.Err()
