@@ -40,10 +40,11 @@ package picker
 //
 // The policy:
 //
-//	monitor  runs discovery and the prober for the client
-//	report   tells the application about the members, and warns
-//	conns    keeps one verified connection to each member
-//	login    gives the client's credentials to discovery and the prober
+//	monitor    runs discovery and the prober for the client
+//	report     tells the application about the members, and warns
+//	conns      keeps one verified connection to each member
+//	heldtoken  has a member reject a token from before a restore, for which it would wait
+//	login      gives the client's credentials to discovery and the prober, and shares concurrent logins
 //
 // The interceptors:
 //

@@ -69,12 +69,17 @@ func (s *channelState) updateLogin(endpoints []prober.Endpoint) {
 	c := s.config
 	c.firstUse.Do(func() {
 		c.path = login.NewPath(dialerOrDefault(s.opts.Dialer), s.opts.DialCreds, c.Identity)
-		if !c.targeted {
+		if c.targeted {
+			c.login = login.OfTargeted(s.opts.Target.String())
+		} else {
 			report.Log(c.logger, report.Clientv3Changed(c.broken)...)
 			c.login = login.Find(time.Now(), s.opts.Target.String(), c.credentials, c.path, endpoints)
 		}
 	})
 	c.login = c.login.WithEndpoints(endpoints)
+	if c.isGateway || c.login.Own != nil {
+		s.conns.DetectHeldTokens(c.login.Own)
+	}
 	if c.credentials.User != "" {
 		s.gatewayLogin.Store(c.login.Shared)
 	}

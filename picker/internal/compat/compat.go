@@ -22,6 +22,9 @@ const TargetPrefix = "etcd-endpoints://"
 // IsFirstLogin reports whether the current call is the login of clientv3.New.
 func IsFirstLogin() bool { return calledBy("New") }
 
+// IsTokenRefresh reports whether the current call is a login with which clientv3 fetches its own token.
+func IsTokenRefresh() bool { return calledBy("(*Client).getToken") }
+
 // IsTargetedDial reports whether the channel that is being made is for calls to one endpoint, such as Status.
 func IsTargetedDial() bool {
 	targeted := calledBy("(*Client).Dial")

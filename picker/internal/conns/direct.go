@@ -8,7 +8,11 @@ import (
 // callDirectly lets f make calls on one data connection, which is given by its readyPicker. The calls bypass the routing
 // and all interceptors, so the application does not see them.
 func callDirectly(ready balancer.Picker, f func(grpc.ClientConnInterface)) {
-	producer, release := ready.(*readyPicker).of.sub.GetOrBuildProducer(connProducer{})
+	ready.(*readyPicker).of.callDirectly(f)
+}
+
+func (s *subConn) callDirectly(f func(grpc.ClientConnInterface)) {
+	producer, release := s.sub.GetOrBuildProducer(connProducer{})
 	defer release()
 	f(producer.(grpc.ClientConnInterface))
 }

@@ -12,6 +12,7 @@
 //	subconn.go        the subchannel of a slot
 //	identify.go       the call that asks which member answers on a connection
 //	guard.go          keeping calls off a new connection until then
+//	credentials.go    the hook that shows each call to the guard and to package heldtoken
 //	pin.go            reconnecting through a load balancer until the right member answers
 //	liveness.go       pinging a silent connection, and replacing a dead one
 //	topology.go       what the set tells the other packages

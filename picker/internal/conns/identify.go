@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -69,7 +71,9 @@ func (i *identification) run(ctx context.Context, conn grpc.ClientConnInterface,
 		}
 		attempt, cancel := context.WithTimeout(ctx, identifyTimeout)
 		defer cancel()
-		peer, err := membership.Identify(forAnyPeer(attempt), conn)
+		call := inflight.NewCall(forAnyPeer(attempt), rpc.Request{Kind: rpc.Check}) // So it is ended if its token is held.
+		peer, err := membership.Identify(call, conn)
+		call.NoteResult(err)
 		i.peer.Store(&peer)
 		onResult()
 		return err

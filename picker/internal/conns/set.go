@@ -152,6 +152,7 @@ func (set *Set) Close() {
 	for _, s := range set.slots {
 		s.close()
 	}
+	set.connector.creds.tokens.Close()
 	set.background.Wait()
 }
 
@@ -189,7 +190,7 @@ func (set *Set) openSubConn(s *slot) {
 // come and go.
 func (set *Set) reconnect(s *slot) {
 	if s.origin != originGiven {
-		s.sub.guard.Store(&guard{next: set.connector.creds.perRPC})
+		s.sub.guard.Store(&guard{})
 	}
 	s.setState(connectingState)
 	s.sub.state.Store(&connectingState)

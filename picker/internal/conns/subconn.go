@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/resolver"
 
+	"github.com/quorumwise/quorumwise/picker/internal/heldtoken"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 )
 
@@ -36,6 +37,8 @@ type subConn struct {
 	owner atomic.Pointer[inflight.Conn]
 	// guard is that of the newest connection. The first connection needs none, because no call has picked the subchannel before.
 	guard atomic.Pointer[guard]
+	// tokens knows which tokens are held on the newest connection. It is nil if the calls have none.
+	tokens atomic.Pointer[heldtoken.Conn]
 }
 
 // subConnKey is the key of the address attribute that tells the handshake which *subConn a new socket belongs to.
@@ -69,7 +72,7 @@ func (c connector) open(address resolver.Address, owner *inflight.Conn) *subConn
 		c.onChange()
 	}}
 	//lint:ignore SA1019 The suggested attributes cannot wrap credentials that clientv3 has chosen.
-	opts.CredsBundle = hookedBundle{transport: c.creds.transport, perRPC: c.creds.perRPC, of: s}
+	opts.CredsBundle = hookedBundle{transport: c.creds.transport, perRPC: c.creds.perRPC, tokens: c.creds.tokens, of: s}
 	var err error
 	//lint:ignore SA1019 Only passing several addresses is deprecated.
 	if s.sub, err = c.channel.NewSubConn([]resolver.Address{address}, opts); err != nil {
@@ -102,6 +105,7 @@ func (s *subConn) onState(state balancer.SubConnState) {
 func (s *subConn) shutdown() {
 	if s != nil && s.sub != nil {
 		s.sub.Shutdown()
+		s.tokens.Swap(nil).Close()
 	}
 }
 
@@ -121,7 +125,8 @@ func (p *readyPicker) Pick(balancer.PickInfo) (balancer.PickResult, error) {
 type hookedBundle struct {
 	transport credentials.TransportCredentials
 	perRPC    credentials.PerRPCCredentials
-	of        *subConn // The subchannel that has the bundle.
+	tokens    *heldtoken.Detector // Nil if the calls have no token.
+	of        *subConn            // The subchannel that has the bundle.
 }
 
 func (b hookedBundle) TransportCredentials() credentials.TransportCredentials {
@@ -130,10 +135,15 @@ func (b hookedBundle) TransportCredentials() credentials.TransportCredentials {
 
 // PerRPCCredentials is called by gRPC for each new connection.
 func (b hookedBundle) PerRPCCredentials() credentials.PerRPCCredentials {
-	if g := b.of.guard.Load(); g != nil {
-		return g
+	hook := callHook{next: b.perRPC, guard: b.of.guard.Load()}
+	if b.tokens != nil {
+		hook.tokens = b.tokens.NewConn(b.of.callDirectly)
+		b.of.tokens.Swap(hook.tokens).Close()
 	}
-	return b.perRPC
+	if hook.guard == nil && hook.tokens == nil {
+		return b.perRPC // A hook costs each call some allocations.
+	}
+	return hook
 }
 
 func (b hookedBundle) NewWithMode(string) (credentials.Bundle, error) { return b, nil }

@@ -2,6 +2,7 @@
 // It decides nothing: package send makes the calls, and package route places and ends them.
 //
 //	call.go           one call, which is also its context; stream.go has what a stream adds, and the policy's advice to it
+//	wait.go           how long a call has waited for its first response
 //	conn.go           the calls on one connection, and its socket
 //	quorum.go         what the responses show about the member's quorum
 //	latency.go        how long the leader's writes take
@@ -50,6 +51,8 @@ type Call struct {
 	// send uses this one, so that Pick does not allocate.
 	spare     send
 	spareBusy atomic.Bool
+
+	wait atomic.Pointer[Wait] // That of the latest send, until it has a response. It is nil without a simple token.
 
 	mu      sync.Mutex // Guards the fields below, which describe the latest send and the next.
 	conn    *Conn
@@ -213,6 +216,7 @@ func (s *send) init(c *Call) *send {
 		if c.Kind == rpc.Write && rpc.EndsLikeAContext(info.Err) && s.wasDelayed() {
 			s.conn.Quorum.OnUnansweredWrite(time.Since(s.placed.Started))
 		}
+		c.NoteResult(info.Err)
 		s.conn.remove(s, info.Err)
 		if s == &c.spare {
 			c.spareBusy.Store(false)

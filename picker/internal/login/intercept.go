@@ -11,6 +11,8 @@ import (
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
+	"github.com/quorumwise/quorumwise/picker/internal/weakmap"
 )
 
 // ownCall is an Authenticate call that clientv3 makes with the credentials of its Config, normally in clientv3.New. As the
@@ -28,6 +30,8 @@ var (
 	// ownCalls holds each *ownCall that is in flight, under the target of its channel. clientv3 gives every client a
 	// different target.
 	ownCalls sync.Map
+	// ownTokens holds [Login.Own] under the same key.
+	ownTokens weakmap.Map[string, token.Own]
 	// requestingChannels is the set of each *grpc.ClientConn on which a login of [requestOwnCall] is in flight.
 	requestingChannels sync.Map
 )
@@ -41,7 +45,8 @@ type requestedKey struct{}
 // The call stack normally shows whether the call is that of clientv3.New. It does not if an interceptor of the application
 // has passed the call on from another goroutine. So before any unrecognized call may start the policy of an idle channel,
 // clientv3 is asked for a login that can be recognized by its context.
-func Intercept(ctx context.Context, cc *grpc.ClientConn, request *pb.AuthenticateRequest, reply *pb.AuthenticateResponse, invoke func() error) error {
+func Intercept(ctx context.Context, cc *grpc.ClientConn, request *pb.AuthenticateRequest, reply *pb.AuthenticateResponse, invoke func() error) (err error) {
+	defer func() { noteOwnToken(cc, request, reply, err) }()
 	if ctx.Value(requestedKey{}) != nil || compat.IsFirstLogin() {
 		return sendOwnCall(cc, request, reply, invoke)
 	}
@@ -82,4 +87,16 @@ func sendOwnCall(cc *grpc.ClientConn, request *pb.AuthenticateRequest, reply *pb
 		recipient.Adopt(request.GetName(), request.GetPassword(), "")
 	}
 	return err
+}
+
+// noteOwnToken records the result of a login if clientv3 is going to use it. An interceptor of the application can hide
+// the call stack, so every login of the client's user counts.
+func noteOwnToken(cc *grpc.ClientConn, request *pb.AuthenticateRequest, reply *pb.AuthenticateResponse, err error) {
+	own := ownTokens.Load(cc.CanonicalTarget())
+	if own == nil || err != nil {
+		return
+	}
+	if request.GetName() == own.User || compat.IsTokenRefresh() {
+		own.Set(reply.GetToken())
+	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
 	"github.com/quorumwise/quorumwise/picker/internal/weakmap"
 	"github.com/quorumwise/quorumwise/prober"
 )
@@ -56,6 +57,8 @@ type Login struct {
 	// Shared holds the token, and logs in again when etcd rejects it. It is nil if the client has no credentials.
 	Shared *membership.Login
 	key    shareKey
+	// Own follows the token of the application's calls. It is nil unless clientv3 adds one to them.
+	Own *token.Own
 
 	// firstCallDone is closed when the Authenticate call of clientv3.New has ended, and firstCallSeen is when [Find] found
 	// that call. Both are zero if the credentials were configured instead.
@@ -68,7 +71,12 @@ type Login struct {
 func Find(now time.Time, target string, configured Credentials, path Path, endpoints []prober.Endpoint) Login {
 	key := shareKey{Credentials: configured, path: path}.withEndpoints(endpoints)
 	if key.Token != "" || key.User != "" {
-		return key.login()
+		l := key.login()
+		if key.Token != "" {
+			l.Own = &token.Own{}
+			l.Own.Set(key.Token)
+		}
+		return l
 	}
 	found, ok := ownCalls.Load(target)
 	if !ok {
@@ -79,14 +87,20 @@ func Find(now time.Time, target string, configured Credentials, path Path, endpo
 	// The login starts empty, so that the prober does not log in beside the client. The call fills it when it ends.
 	shared := sharedLogins.LoadOrStore(key, membership.NewLogin("", ""))
 	call.recipient.Store(shared)
-	return Login{Shared: shared, key: key, firstCallDone: call.done, firstCallSeen: now}
+	own := ownTokens.LoadOrStore(target, &token.Own{User: key.User})
+	return Login{Shared: shared, key: key, Own: own, firstCallDone: call.done, firstCallSeen: now}
 }
+
+// OfTargeted returns the login of a channel of clientv3's Dial. That makes no checks, but has the token of its client.
+func OfTargeted(target string) Login { return Login{Own: ownTokens.Load(target)} }
 
 // WithEndpoints returns the login to use after the client's endpoints have changed. The new endpoints may belong to another
 // cluster, so they get the credentials, but not a token that came from a login.
 func (l Login) WithEndpoints(endpoints []prober.Endpoint) Login {
 	if key := l.key.withEndpoints(endpoints); l.Shared != nil && key != l.key {
-		return key.login()
+		next := key.login()
+		next.Own = l.Own
+		return next
 	}
 	return l
 }

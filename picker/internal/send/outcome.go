@@ -29,6 +29,8 @@ func outcome(caller context.Context, c *inflight.Call, err error) error {
 	}
 	why := context.Cause(c) // It is set if the policy ended the call.
 	switch {
+	case why == inflight.ErrTokenRejected:
+		return why
 	case c.Mutates() && why != nil:
 		return unanswered{why}
 	case c.Mutates() && rpc.EndsLikeAContext(err):

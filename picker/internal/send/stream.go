@@ -89,6 +89,7 @@ func (s *Stream) RecvMsg(m any) error {
 	if err := s.ClientStream.RecvMsg(m); err != nil {
 		return s.Fail(err)
 	}
+	s.call.NoteResult(nil)
 	if r, ok := m.(*pb.WatchResponse); ok {
 		s.call.Observe(r.GetHeader())
 		s.progress.onResponse(s.call, r)

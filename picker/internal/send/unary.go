@@ -116,6 +116,7 @@ func (u *unaryCall) failureOf(ctx context.Context, c *inflight.Call, err error) 
 	_, hasDeadline := ctx.Deadline()
 	f := failure{Request: c.Request, method: u.method, sent: conn != nil, ended: c.Err() != nil}
 	f.err = outcome(ctx, c, err)
+	f.ended = f.ended && f.err != inflight.ErrTokenRejected // That stands for the answer of the member.
 	f.callerGaveUp = ctx.Err() != nil
 	f.timedOut = f.sent && !hasDeadline && time.Since(placed.Started) >= rpc.RequestTimeout
 	f.refused = u.options.TryOtherMembers && c.Required == nil && hidesRefusal(ctx, CallerOf(u.opts), f.err)

@@ -6,7 +6,6 @@ package tokenrefresh
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"time"
 
@@ -22,8 +21,8 @@ import (
 const (
 	// tokenRefreshInterval is well below the 5 minutes for which etcd keeps an unused token by default.
 	tokenRefreshInterval = 20 * time.Second
-	// These bound the memory for what only looks like a token, as etcd accepts any while authentication is off.
-	maxSimpleTokenLength, maxRefreshedTokens = 64, 100_000
+	// maxRefreshedTokens bounds the memory for what only looks like a token, as etcd accepts any while authentication is off.
+	maxRefreshedTokens = 100_000
 )
 
 // Refresher holds the interceptors of one channel. The zero value is ready for use.
@@ -68,7 +67,7 @@ func (s renewalStream) RecvMsg(m any) error {
 // a simple token, and at most once per tokenRefreshInterval for each.
 func (r *Refresher) noteUse(ctx context.Context, cc *grpc.ClientConn) {
 	used := token.Of(ctx)
-	if !isSimpleToken(used) || !r.claim(used) {
+	if _, isSimple := token.ParseSimple(used); !isSimple || !r.claim(used) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(token.With(context.Background(), used), tokenRefreshInterval)
@@ -84,11 +83,6 @@ func (r *Refresher) noteUse(ctx context.Context, cc *grpc.ClientConn) {
 			go cc.Invoke(ctx, pb.KV_Range_FullMethodName, read, &pb.RangeResponse{}, send.OnConn(conn))
 		}
 	}()
-}
-
-// isSimpleToken tells "PREFIX.INDEX" from a JWT, which has three parts and a fixed lifetime.
-func isSimpleToken(token string) bool {
-	return len(token) <= maxSimpleTokenLength && strings.Count(token, ".") == 1
 }
 
 // claim reports whether the token is due, and makes it recent.

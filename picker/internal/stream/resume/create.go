@@ -96,9 +96,6 @@ func (st *Stream) recreating() bool {
 	return slices.ContainsFunc(st.sent, known) || slices.ContainsFunc(st.unsent, known)
 }
 
-// AwaitsCreation reports whether a create request is in flight.
-func (st *Stream) AwaitsCreation() bool { return len(st.sent) > 0 }
-
 // Creation says what a create request was sent for.
 type Creation int
 

@@ -180,14 +180,13 @@ func (a *attempt) deliver(opened *send.Stream, r *pb.WatchResponse) (continues, 
 	return continues, backlogged
 }
 
-// tick does the attempt's periodic work: it has the session request progress, and looks for a stale token.
+// tick does the attempt's periodic work: it has the session request progress.
 func (a *attempt) tick() {
 	now := time.Now()
 	a.ticker.Reset(a.state.Tick(now, a.stream.MemberRevision(now)))
 	if a.state.Complete() {
 		a.revisionsLearnedSince = a.opened
 	}
-	a.checkForStaleToken(now)
 }
 
 // startIO starts a goroutine for the requests and one for the key reads that the session has queued, unless they are

@@ -47,8 +47,6 @@ func (c *clientv3) onRejection(a *attempt, r *pb.WatchResponse, of resume.Creati
 	return a.state.OnResponse(r)
 }
 
-func (*clientv3) onStaleToken(a *attempt) { a.renewToken() }
-
 // prepareReplacement first makes clientv3 cancel the watches that the application has abandoned, so that they do not move.
 func (c *clientv3) prepareReplacement() send.Options {
 	c.stream.session.ConfirmWatches()
@@ -77,8 +75,7 @@ func (c *clientv3) receive(message *pb.WatchResponse) error {
 // renewToken has clientv3 log in, in the background, and then opens a replacement with the new token. The member's
 // rejections are held back meanwhile. If the login fails, the client gets them.
 //
-// It is called after a rejection for which [tokenState.loginMayHelp], and when a reused token gets no response for
-// staleTokenAfter.
+// It is called after a rejection for which [tokenState.loginMayHelp].
 func (a *attempt) renewToken() {
 	s := a.owner
 	a.token.renewing = true

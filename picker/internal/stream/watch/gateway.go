@@ -98,13 +98,6 @@ func (g *gatewayClient) beforeResponse(a *attempt, opened *send.Stream, r *pb.Wa
 	a.update(func() { a.state.OnCatchUpRead(r, caughtUp) })
 }
 
-// onStaleToken ends the stream, because only the client can log in.
-func (g *gatewayClient) onStaleToken(a *attempt) {
-	if s := g.stream; a == s.Current && token.Of(s.ctx) != "" {
-		s.fail(errResumeInClient)
-	}
-}
-
 // prepareReplacement makes the replacement fail if no member can be reached, so that the client learns of the outage. A
 // clientv3 keeps waiting instead. It would not tell its application, but only resume its watches from older revisions than
 // ours.

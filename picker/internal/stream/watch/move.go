@@ -62,6 +62,9 @@ type attemptStatus struct {
 // mustMove reports whether the attempt's member is draining, ejected or removed, or its connection is being replaced.
 func (s attemptStatus) mustMove() bool { return s.advice >= inflight.Leave }
 
+// needsReplacement reports whether the stream cannot simply stay on this attempt when its replacement fails.
+func (s attemptStatus) needsReplacement() bool { return s.mustMove() || !s.complete }
+
 // mayMove reports whether there is a reason for at least an optional replacement.
 func (s attemptStatus) mayMove() bool { return s.advice != inflight.Stay || s.stalled }
 
@@ -99,7 +102,7 @@ func planWithoutReplacement(now time.Time, current attemptStatus, optional optio
 // normally maxEjectedStay. One that is not needed is dropped when its reason has ended, or after optionalLifetime.
 func planWithReplacement(now time.Time, current, next attemptStatus) action {
 	stillUseful := (current.mayMove() || next.purpose == forToken) && now.Sub(next.began) < optionalLifetime
-	needed := current.mustMove() || !current.complete
+	needed := current.needsReplacement()
 	// A replacement for a stall waits until some member passes its checks, so it may never open.
 	awaitsMember := next.purpose == forStall && !next.open
 	switch {

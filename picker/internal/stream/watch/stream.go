@@ -44,8 +44,6 @@ type client interface {
 	// onRejection passes the member's rejection of a create request to the session, and returns the result of
 	// [resume.Stream.OnResponse]. It keeps the rejection from the client while an attempt with another token may succeed.
 	onRejection(a *attempt, r *pb.WatchResponse, of resume.Creation) (sameCluster bool)
-	// onStaleToken is called when a new attempt gets no response, probably because of its token.
-	onStaleToken(a *attempt)
 	// prepareReplacement returns the options for a replacement that is about to be opened.
 	prepareReplacement() send.Options
 	// receive waits for the next message for the client. It is called without the lock.
@@ -207,7 +205,7 @@ func (s *stream) onEnd(a *attempt, err error) {
 	switch {
 	case s.ctx.Err() != nil:
 		s.fail(err)
-	case a == s.Replacement && isForClient && s.Current.status().mustMove():
+	case a == s.Replacement && isForClient && s.Current.status().needsReplacement():
 		s.fail(err)
 	case a == s.Replacement && reopens && !s.Current.status().complete:
 		s.openReplacement(forAdvice, tokenState{}) // The current attempt does not carry all watches, so one is still needed.

@@ -233,12 +233,13 @@ func TestWatchThatCannotMoveEndsOnlyAfterALongStall(t *testing.T) {
 }
 
 func TestBrokenStreamIsReopenedWithANewTokenIfItHasTo(t *testing.T) {
-	for _, refuses := range []bool{true, false} { // A restored member does not answer an old token.
+	for _, isHeld := range []bool{false, true} {
 		withOneWatch(t, func(f fixture) {
 			close(f.first.responses)
-			if second := <-f.opened; refuses {
-				second.answer(rpctypes.ErrGRPCInvalidAuthToken)
+			if isHeld {
+				close((<-f.opened).responses) // Package heldtoken ends this attempt, and has the next one rejected.
 			}
+			(<-f.opened).answer(rpctypes.ErrGRPCInvalidAuthToken)
 			third := <-f.opened
 			third.answer(nil)
 			third.sendEvent(12)
@@ -277,6 +278,20 @@ func TestRestoredClusterIsLeftToClientv3(t *testing.T) {
 		second.answer(nil)
 		second.sendEvent(12)
 		if err := f.stream.RecvMsg(&pb.WatchResponse{}); err != errResumeInClient {
+			f.Errorf("got %v, want the stream to end", err)
+		}
+	})
+}
+
+// The current attempt gets no response, although nothing is wrong with its member.
+func TestRestoreThatOnlyTheReplacementFindsIsLeftToClientv3(t *testing.T) {
+	withOneWatch(t, func(f fixture) {
+		f.term.Store(2)
+		close(f.first.responses)
+		<-f.opened
+		f.advise(inflight.Spread)
+		(<-f.opened).answer(nil)
+		if err := f.awaitEnd(); err != errResumeInClient {
 			f.Errorf("got %v, want the stream to end", err)
 		}
 	})

@@ -38,10 +38,6 @@ func tokenFault(r *pb.WatchResponse) token.Fault { return token.FaultOf(r.GetCan
 
 var errTokenRejected = status.Error(codes.Unavailable, rpctypes.ErrGRPCInvalidAuthToken.Error())
 
-// staleTokenAfter is how long a new gRPC stream may get no response before its token is assumed to be the cause. A member of
-// a restored cluster does not reject a token from before the restore, but waits to reach the raft index that it contains.
-const staleTokenAfter = 2 * time.Second
-
 // tokenState is what is known about the token of one attempt. A gRPC stream keeps the token that it was opened with. A
 // replacement reuses the client's latest token, so a failover needs no login while that is valid.
 type tokenState struct {
@@ -79,13 +75,4 @@ func (t tokenState) afterLogin(fetched time.Time) tokenState {
 		return tokenState{loggedIn: fetched}
 	}
 	return tokenState{loggedIn: t.loggedIn}
-}
-
-// checkForStaleToken has the client log in if an attempt with a reused token gets no response, see staleTokenAfter.
-func (a *attempt) checkForStaleToken(now time.Time) {
-	reused := a.token.loggedIn.IsZero() && !a.token.renewing
-	if a.hasResponded || !reused || now.Sub(a.opened) < staleTokenAfter || !a.state.AwaitsCreation() {
-		return
-	}
-	a.owner.client.onStaleToken(a)
 }

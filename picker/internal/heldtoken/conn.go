@@ -1,0 +1,191 @@
+package heldtoken
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
+)
+
+const (
+	// overdueAfter is how long a call waits before its token is suspected. Reads have left a partitioned member by then, so
+	// the response to a probe does not break the silence that they wait for.
+	overdueAfter = 500 * time.Millisecond
+	// probePause limits the probes of an overloaded member, where calls become overdue all the time.
+	probePause = 100 * time.Millisecond
+	// maxRejectedWriteAge is less than a restore, its election and the probes take together. A connection to a proxy can
+	// outlast a restore, so an older write may have reached a member of the old cluster.
+	maxRejectedWriteAge = 2 * time.Second
+	// maxHeldTokens bounds the memory for made-up tokens. Forgetting a held one only costs more probes.
+	maxHeldTokens = 16384
+)
+
+var (
+	errHeld      = errors.New("quorumwise: the member waits for the raft index in the auth token, as after a restore: log in again")
+	errOtherConn = status.Error(codes.Unavailable, "quorumwise: the probed connection has ended")
+)
+
+// Conn knows which tokens the member on one connection holds. It is safe for concurrent use.
+type Conn struct {
+	detector *Detector
+	direct   Direct
+
+	mu       sync.Mutex // Guards the following.
+	held     map[string]bool
+	suspects suspects // They wait for the next probe.
+	probing  bool     // The goroutine of probeSuspects is running.
+}
+
+// suspects are the tokens that a member may hold, with the calls that wait with each.
+type suspects map[token.Simple][]*inflight.Wait
+
+// BeforeCall has to see every call just before it is sent on the connection. It returns the token to send in place of the
+// call's own, or "". The receiver may be nil.
+func (c *Conn) BeforeCall(ctx context.Context) (substitute string, _ error) {
+	if c == nil {
+		return "", nil
+	}
+	if p, isProbe := ctx.Value(probeKey{}).(probe); isProbe {
+		if p.of != c {
+			return "", errOtherConn
+		}
+		return p.token, nil
+	}
+	current, previous := c.detector.own.OfCall(ctx)
+	if current != "" && c.isHeld(current) {
+		return voidToken, nil
+	}
+	// etcd ignores the token of a login.
+	if call, tracked := inflight.CallOf(ctx); tracked && call.Kind != rpc.Login {
+		if suspect, isSimple := suspectOf(call, current, previous); isSimple {
+			call.AwaitResponse(overdueAfter, func(w *inflight.Wait) { c.suspect(suspect, w) })
+		}
+	}
+	return "", nil
+}
+
+// suspectOf returns the token to blame if a call gets no response. Just after a login, the call may still carry the previous
+// token. That one is blamed if the index has gone back, unless a mistake would fail a write.
+func suspectOf(call *inflight.Call, current, previous string) (_ token.Simple, isSimple bool) {
+	suspect, isSimple := token.ParseSimple(current)
+	if older, _ := token.ParseSimple(previous); older.Index > suspect.Index && !call.Mutates() {
+		return older, true
+	}
+	return suspect, isSimple
+}
+
+func (c *Conn) isHeld(value string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.held[value]
+}
+
+// suspect has the member probed for a token. w is the call that waits with it, or nil.
+func (c *Conn) suspect(t token.Simple, w *inflight.Wait) {
+	c.mu.Lock()
+	isKnown, wasProbing := c.held[t.Value], c.probing
+	if !isKnown {
+		c.addSuspectLocked(t, w)
+	}
+	c.mu.Unlock()
+	switch {
+	case isKnown:
+		c.end(w)
+	case !wasProbing:
+		c.detector.start(c.probeSuspects)
+	}
+}
+
+func (c *Conn) addSuspectLocked(t token.Simple, w *inflight.Wait) {
+	if c.suspects == nil {
+		c.suspects = make(suspects)
+	}
+	c.suspects[t], c.probing = append(c.suspects[t], w), true
+}
+
+// takeSuspects returns nil if there are none, and the caller's goroutine then has to end.
+func (c *Conn) takeSuspects() (taken suspects) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	taken, c.suspects = c.suspects, nil
+	c.probing = taken != nil
+	return taken
+}
+
+// probeSuspects works in batches, because a probe says nothing about a token that was issued after it began.
+func (c *Conn) probeSuspects() {
+	for batch := c.takeSuspects(); batch != nil; batch = c.takeSuspects() {
+		c.probeBatch(batch)
+		if !send.Sleep(c.detector.ctx, probePause) {
+			return
+		}
+	}
+}
+
+// probeBatch probes for one token at a time, from the lowest index up. A member that holds one token also holds those with
+// a higher index, so all clients from before a restore share one finding.
+func (c *Conn) probeBatch(batch suspects) {
+	byIndex := func(a, b token.Simple) int { return cmp.Compare(a.Index, b.Index) }
+	latest := answered
+	for _, t := range slices.SortedFunc(maps.Keys(batch), byIndex) {
+		waits := slices.DeleteFunc(batch[t], (*inflight.Wait).HasResponse)
+		found := held
+		if !c.isHeld(t.Value) {
+			if latest == answered && len(waits) > 0 {
+				latest = c.probeFor(t)
+			}
+			found = latest
+		}
+		if found == held && c.noteHeld(t) {
+			c.detector.suspectEverywhere(t)
+		}
+		for _, w := range waits {
+			if found != answered && w.IsPending() {
+				c.suspect(t, w) // That ends the call if its token is held, and otherwise keeps it for the next batch.
+			}
+		}
+	}
+}
+
+// noteHeld reports whether the finding is new. It lasts: a member that reaches the index later rejects the token anyway.
+func (c *Conn) noteHeld(t token.Simple) (isNew bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.held == nil || len(c.held) >= maxHeldTokens {
+		c.held = make(map[string]bool)
+	}
+	isNew, c.held[t.Value] = !c.held[t.Value], true
+	return isNew
+}
+
+// end ends a call whose token is held, unless it no longer waits.
+func (c *Conn) end(w *inflight.Wait) {
+	if w.IsPending() {
+		w.Call.End(causeFor(w.Call.Request, time.Since(w.Began), c.detector.own == nil))
+	}
+}
+
+// causeFor returns with which error to end a held call. That is normally the rejection which etcd would send in the end,
+// because etcd checks the token before a call has any effect. There are two exceptions:
+//
+//   - A watch or keepalive stream ends as if its connection had broken. It is then reopened, and gets etcd's own answer.
+//   - Clients repeat a rejected write, so a write keeps an unknown outcome unless it is certain to have been held. It is not
+//     in the library, which does not see the very token that clientv3 has sent.
+func causeFor(r rpc.Request, age time.Duration, tokenIsCertain bool) error {
+	certainlyHeld := tokenIsCertain && age < maxRejectedWriteAge
+	if r.Reopenable() || r.Mutates() && !certainlyHeld {
+		return errHeld
+	}
+	return inflight.ErrTokenRejected
+}

@@ -1,0 +1,44 @@
+package token
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// handoverTime is how long clientv3 may go on sending its previous token after we have seen the response to a login.
+const handoverTime = 100 * time.Millisecond
+
+// Own follows the token that clientv3 adds to all calls of one client. No interceptor can see that header, so the token is
+// taken from the responses to the client's logins. It is safe for concurrent use.
+type Own struct {
+	// User is the name in the client's first login, or empty if it has a fixed token.
+	User string
+
+	mu                sync.Mutex // Guards the following.
+	current, previous string
+	changed           time.Time
+}
+
+// Set records the token that the client is about to use.
+func (o *Own) Set(value string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if value != o.current {
+		o.previous, o.current, o.changed = o.current, value, time.Now()
+	}
+}
+
+// OfCall returns the token of a call that is being sent. Just after a login, it also returns the previous token, which the
+// call may have instead. With a nil receiver, it returns the token in the call's metadata.
+func (o *Own) OfCall(ctx context.Context) (current, previous string) {
+	if o == nil {
+		return Of(ctx), ""
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if time.Since(o.changed) < handoverTime {
+		return o.current, o.previous
+	}
+	return o.current, ""
+}

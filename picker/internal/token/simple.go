@@ -1,0 +1,28 @@
+package token
+
+import (
+	"strconv"
+	"strings"
+)
+
+// maxSimpleLength bounds the memory for what only looks like a token, as etcd accepts any while authentication is off.
+const maxSimpleLength = 64
+
+// Simple is a token of etcd's default kind, which each member keeps in its memory.
+type Simple struct {
+	Value string // The whole token, "PREFIX.INDEX".
+	Index uint64 // The raft index at its login.
+}
+
+// ParseSimple reports false for any other token, such as a JWT, which has three parts.
+func ParseSimple(value string) (_ Simple, isSimple bool) {
+	_, digits, hasDot := strings.Cut(value, ".")
+	if !hasDot || len(value) > maxSimpleLength {
+		return Simple{}, false
+	}
+	index, err := strconv.ParseUint(digits, 10, 64)
+	if err != nil {
+		return Simple{}, false
+	}
+	return Simple{Value: value, Index: index}, true
+}
