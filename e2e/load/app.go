@@ -70,9 +70,13 @@ type App struct {
 	finish func() // asks the application to end
 	kill   func() // ends it at once
 
+	enter    func(phase)   // It is nil for the clients of [Others].
+	standsBy chan struct{} // It is closed when the workload has ended.
+
 	mu      sync.Mutex
 	records []Record
-	rest    []byte // of a line that is not yet whole
+	checks  []Record // of the recovery check
+	rest    []byte   // of a line that is not yet whole
 	broken  error
 }
 
@@ -105,7 +109,7 @@ func startProcess(n cluster.Network, host string, cfg Config, log string) (*App,
 	if err != nil {
 		return nil, err
 	}
-	a := &App{}
+	a := &App{standsBy: make(chan struct{})}
 	cmd.Stdout = a
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
@@ -113,6 +117,9 @@ func startProcess(n cluster.Network, host string, cfg Config, log string) (*App,
 	}
 	a.Process, err = cluster.Spawn(cmd, log)
 	a.finish, a.kill = func() { stdin.Close() }, a.Process.Kill
+	if cfg.Client == Ours || cfg.Client == Official {
+		a.enter = func(next phase) { fmt.Fprintln(stdin, next) } // If the process has ended, Stop says so.
+	}
 	return a, err
 }
 
@@ -144,7 +151,7 @@ func (a *App) Write(p []byte) (int, error) {
 			a.broken = fmt.Errorf("the application printed %q: %w", line, err)
 			continue
 		}
-		a.records = append(a.records, r)
+		a.file(r)
 	}
 }
 
@@ -164,7 +171,7 @@ func (a *App) Stop() ([]Record, error) {
 	a.finish()
 	select {
 	case <-a.Done:
-	case <-time.After(callTimeout + 10*time.Second):
+	case <-time.After(stopTimeout):
 		a.Kill()
 		return a.Records(), errors.New("the application did not end; its log: " + a.Log)
 	}

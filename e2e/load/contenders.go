@@ -7,7 +7,6 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.etcd.io/etcd/client/v3/concurrency"
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
@@ -55,7 +54,7 @@ func (a *app) startContenders(workers *sync.WaitGroup) {
 func (c contender) run() {
 	a := c.app
 	for clock.Sleep(a.stop, pace) {
-		session, err := concurrency.NewSession(a.cli, concurrency.WithTTL(int(a.Profile.TTL/time.Second)))
+		session, err := a.newSession(a.calls)
 		if err != nil {
 			continue
 		}
@@ -161,7 +160,7 @@ func (c contender) release(ctx context.Context, release releaseFunc, r Record) {
 
 // releaseHastily reports whether a call has succeeded within [habit.LockHaste.UnlockDeadline]. To reach that is no loss.
 func (c contender) releaseHastily(release releaseFunc, r Record) bool {
-	ctx, cancel := context.WithTimeout(c.app.cli.Ctx(), c.app.Habits.Haste.UnlockDeadline)
+	ctx, cancel := context.WithTimeout(c.app.calls, c.app.Habits.Haste.UnlockDeadline)
 	defer cancel()
 	r.Begin = time.Now()
 	err := release(ctx)

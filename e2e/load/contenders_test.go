@@ -47,7 +47,7 @@ func TestContenderRepeatsWithTheSameLease(t *testing.T) {
 		var recorded App
 		a := &app{
 			Config: Config{Profile: standardProfile, LockDeadline: time.Second},
-			cli:    clientv3.NewCtxClient(t.Context()), out: &recorder{emit: recorded.add}, stop: stop,
+			cli:    clientv3.NewCtxClient(t.Context()), out: &recorder{emit: recorded.add}, stop: stop, calls: t.Context(),
 		}
 		a.cli.Lease = &countingLeases{}
 		var leases []clientv3.LeaseID
@@ -113,7 +113,7 @@ func TestHastyContender(t *testing.T) {
 				}
 				a := &app{
 					Config: Config{Profile: standardProfile, LockDeadline: time.Second, Habits: habit.Set{Haste: c.haste}},
-					cli:    clientv3.NewCtxClient(t.Context()), out: &recorder{emit: emit}, stop: stop,
+					cli:    clientv3.NewCtxClient(t.Context()), out: &recorder{emit: emit}, stop: stop, calls: t.Context(),
 				}
 				var calls atomic.Int32
 				serve := func(ctx context.Context) error {

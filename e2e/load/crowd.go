@@ -28,7 +28,7 @@ func (a *app) crowd(ready func()) {
 	}
 	defer watcher.Close()
 	if a.Profile.OutsideWatch {
-		watcher.Watch(a.stop, "outside/", clientv3.WithPrefix())
+		watcher.Watch(a.phases.open, "outside/", clientv3.WithPrefix())
 	}
 	var watches sync.WaitGroup
 	watches.Go(func() { a.recordBusy("watch c0", first) })
@@ -74,12 +74,14 @@ func (a *app) crowdWatch(w clientv3.Watcher, i int, key, prefix string) clientv3
 	if a.Profile.Prefixes && i%2 == 0 {
 		key, opts = prefix, append(opts, clientv3.WithPrefix())
 	}
-	return w.Watch(a.stop, key, opts...)
+	return w.Watch(a.phases.open, key, opts...)
 }
 
 func (a *app) recordBusy(worker string, responses clientv3.WatchChan) {
 	reason := habit.ClosedSilently
-	for resp := range responses {
+	tracked := a.watches.track(worker)
+	defer tracked.pass()
+	for resp := range tracked.during(a.stop, responses) {
 		if err := resp.Err(); err != nil {
 			reason = err.Error()
 		}

@@ -47,4 +47,5 @@ package load
 //   - jobs.go has the worker that does not retry Unlock or Resign.
 //   - contenders.go has the callers of the Lock and Campaign RPCs.
 //   - crowd.go has the additional watches of a Profile.
+//   - phases.go ends the workload, and recovery*.go have the check that follows it.
 //   - habits.go starts the workers of a habit.Set, and stub.go has the stubs, which use package wire.

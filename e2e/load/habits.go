@@ -24,7 +24,7 @@ func (a *app) startHabits(workers *sync.WaitGroup) {
 		workers.Go(a.readAtOwnRevision)
 	}
 	if h.ReadPause > 0 {
-		a.startSlowReader(workers)
+		a.startSlowReader()
 	}
 	if a.companions.rare != nil {
 		workers.Go(func() { a.callRarely(a.companions.rare) })

@@ -32,8 +32,7 @@ func startInProcess(cfg Config, dial dialFunc, log string) (*App, error) {
 		return nil, err
 	}
 	life, kill := context.WithCancel(context.Background())
-	stop, finish := context.WithCancel(life)
-	started := &App{Process: &cluster.Process{Log: log, Done: make(chan struct{})}, finish: finish}
+	started := &App{Process: &cluster.Process{Log: log, Done: make(chan struct{})}, standsBy: make(chan struct{})}
 	started.kill = func() {
 		kill()
 		<-started.Done
@@ -44,10 +43,12 @@ func startInProcess(cfg Config, dial dialFunc, log string) (*App, error) {
 		}
 	}
 	a := &app{Config: cfg, dial: dial, log: slog.New(slog.NewTextHandler(logFile, nil)), out: &recorder{emit: emit}}
+	a.prepare(life)
+	started.finish, started.enter = a.phases.closeDown, a.phases.enter
 	go func() {
 		defer close(started.Done)
 		defer logFile.Close()
-		closed, err := a.run(life, stop)
+		closed, err := a.run()
 		if err != nil {
 			fmt.Fprintln(logFile, err)
 			return
@@ -60,5 +61,5 @@ func startInProcess(cfg Config, dial dialFunc, log string) (*App, error) {
 func (a *App) add(r Record) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.records = append(a.records, r)
+	a.file(r)
 }

@@ -15,7 +15,7 @@ import (
 // Resign and goes on. The store's history shows whether that lock stayed held.
 func (a *app) runJobs() {
 	for job := 0; clock.Sleep(a.stop, pace); {
-		session, err := concurrency.NewSession(a.cli, concurrency.WithTTL(int(a.Profile.TTL/time.Second)))
+		session, err := a.newSession(a.calls)
 		if err != nil {
 			continue
 		}

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"runtime"
@@ -35,8 +34,16 @@ type app struct {
 	companions companions
 
 	life context.Context         // ends when the application is killed
-	stop context.Context         // ends when the application is to finish
+	stop context.Context         // ends when the workload is to finish
 	fail context.CancelCauseFunc // kills the application
+
+	// The workload's calls and sessions end with this context, while the clients stay open for the recovery check.
+	calls       context.Context
+	cancelCalls context.CancelFunc
+
+	phases  phases
+	watches *watchList
+	lasting *sync.WaitGroup // It has the goroutines that outlast the workload.
 }
 
 // main runs the application until its standard input ends.
@@ -46,13 +53,10 @@ func main() {
 	if err := json.Unmarshal([]byte(os.Args[1]), &a.Config); err != nil {
 		fatal(err)
 	}
-	stop, finish := context.WithCancel(context.Background())
-	go func() {
-		io.Copy(io.Discard, os.Stdin)
-		finish()
-	}()
+	a.prepare(context.Background())
+	go a.phases.follow(os.Stdin)
 	before := runtime.NumGoroutine()
-	closed, err := a.run(context.Background(), stop)
+	closed, err := a.run()
 	if err != nil {
 		fatal(err)
 	}
@@ -65,16 +69,20 @@ func fatal(err error) {
 	os.Exit(1)
 }
 
-// run works until stop ends, and returns the [Closed] record for the caller to complete. If life ends first, it gives
-// up all calls and returns an error.
-func (a *app) run(life, stop context.Context) (closed Record, err error) {
+// prepare makes what the application's starter and its workers share. The end of life kills the application.
+func (a *app) prepare(life context.Context) {
 	a.Profile = cmp.Or(a.Profile, standardProfile)
 	a.life, a.fail = context.WithCancelCause(life)
+	a.phases = newPhases(a.life)
+	a.stop = a.phases.working
+	a.calls, a.cancelCalls = context.WithCancel(a.life)
+	a.watches, a.lasting = &watchList{}, &sync.WaitGroup{}
+}
+
+// run goes through the phases, and returns the [Closed] record for the caller to complete. If the application is
+// killed, it gives up all calls and returns an error.
+func (a *app) run() (closed Record, err error) {
 	defer a.fail(nil)
-	var finish context.CancelFunc
-	a.stop, finish = context.WithCancel(a.life)
-	defer finish()
-	defer context.AfterFunc(stop, finish)()
 	if a.cli, err = a.openAtTarget(); err != nil {
 		return Record{}, err
 	}
@@ -88,9 +96,12 @@ func (a *app) run(life, stop context.Context) (closed Record, err error) {
 		a.work()
 	}()
 	a.awaitEnd(idle)
+	a.cancelCalls()
+	a.outliveWorkload()
 	closed = Record{Worker: "client", What: Closed, Begin: time.Now()}
 	a.cli.Close()
 	<-idle
+	a.lasting.Wait()
 	return closed, context.Cause(a.life)
 }
 
@@ -109,7 +120,7 @@ func (a *app) work() {
 	workers.Wait()
 }
 
-// awaitEnd returns when the client is to be closed.
+// awaitEnd returns when the workload has ended, or its last calls are to be cancelled.
 func (a *app) awaitEnd(idle <-chan struct{}) {
 	<-a.stop.Done()
 	var graceOver <-chan time.Time
@@ -135,17 +146,20 @@ func (a *app) everything(workers *sync.WaitGroup) {
 	}
 	if a.Profile.Watches > 0 {
 		ready := make(chan struct{})
-		workers.Go(func() { a.crowd(func() { close(ready) }) })
+		a.lasting.Go(func() { a.crowd(func() { close(ready) }) })
 		<-ready
 	}
-	kinds := []func(int, func()){a.lease, a.watch, a.quiet}
+	kinds := []struct {
+		group *sync.WaitGroup
+		run   func(i int, ready func())
+	}{{workers, a.lease}, {a.lasting, a.watch}, {a.lasting, a.quiet}}
 	if !a.Profile.Leases {
 		kinds = kinds[1:]
 	}
-	for _, streams := range kinds {
+	for _, kind := range kinds {
 		for i := range n {
 			ready := make(chan struct{})
-			workers.Go(func() { streams(i, sync.OnceFunc(func() { close(ready) })) })
+			kind.group.Go(func() { kind.run(i, sync.OnceFunc(func() { close(ready) })) })
 			<-ready
 			if i < n-1 && !a.Auth { // With a password, each stream's login takes this pick.
 				pick()
@@ -171,7 +185,7 @@ func (a *app) everything(workers *sync.WaitGroup) {
 
 // do makes a call with the profile's deadline.
 func (a *app) do(call func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(a.cli.Ctx(), a.Profile.Deadline)
+	ctx, cancel := context.WithTimeout(a.calls, a.Profile.Deadline)
 	defer cancel()
 	return call(ctx)
 }

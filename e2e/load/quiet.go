@@ -27,7 +27,7 @@ func (a *app) quiet(i int, ready func()) {
 	}
 	var watches sync.WaitGroup
 	watch := func(key string, opts ...clientv3.OpOption) {
-		responses := watcher.Watch(a.stop, key, append(opts, clientv3.WithCreatedNotify())...)
+		responses := watcher.Watch(a.phases.open, key, append(opts, clientv3.WithCreatedNotify())...)
 		watches.Go(func() { a.recordQuiet(fmt.Sprint("quiet ", i), key, responses) })
 	}
 	watch(QuietKey)
@@ -39,10 +39,10 @@ func (a *app) quiet(i int, ready func()) {
 }
 
 func (a *app) recordQuiet(worker, key string, responses clientv3.WatchChan) {
-	for resp := range responses {
+	tracked := a.watches.track(worker + " of " + key)
+	defer tracked.pass()
+	for resp := range tracked.during(a.stop, responses) {
 		switch {
-		case a.stop.Err() != nil:
-			return
 		case resp.Err() != nil:
 			a.out.add(Record{Worker: worker, What: QuietEnded, Key: key, Value: resp.Err().Error()})
 		case resp.Created:

@@ -113,6 +113,10 @@ type Play struct {
 	Beats []time.Time
 	// Elections is the increase of the Raft term since the first fault began.
 	Elections int
+	// Recovery holds each application's results of [App.CheckRecovery], which follows Ended. A record's Worker is a watch
+	// or a client, its Key says what was checked, and its Err is empty if that has worked. The check ends as soon as
+	// quorumwise has passed, so the official client's results can be unfinished.
+	Recovery map[string][]Record `json:",omitempty"`
 }
 
 // These names identify the two clients that a scenario compares. They are values of [Config.Client] and keys of

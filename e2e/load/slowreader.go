@@ -2,7 +2,6 @@ package load
 
 import (
 	"bytes"
-	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -13,14 +12,14 @@ import (
 )
 
 // startSlowReader watches the beats on a stream of its own. It does not reopen a watch that has ended.
-func (a *app) startSlowReader(workers *sync.WaitGroup) {
+func (a *app) startSlowReader() {
 	from := BeatPrefix
 	if a.Profile.OutsideWatch {
 		from = "." // The watch then needs the permission for keys outside "/".
 	}
 	watcher := clientv3.NewWatcher(a.cli)
-	responses := watcher.Watch(a.stop, from, clientv3.WithRange(clientv3.GetPrefixRangeEnd(BeatPrefix)))
-	workers.Go(func() {
+	responses := watcher.Watch(a.phases.open, from, clientv3.WithRange(clientv3.GetPrefixRangeEnd(BeatPrefix)))
+	a.lasting.Go(func() {
 		defer watcher.Close()
 		a.readSlowly(responses)
 	})
@@ -29,7 +28,9 @@ func (a *app) startSlowReader(workers *sync.WaitGroup) {
 // readSlowly reads for a second after each pause, which is enough to catch up.
 func (a *app) readSlowly(responses clientv3.WatchChan) {
 	worker, reason, resumed := habit.SlowReader.Worker(0), habit.ClosedSilently, time.Now()
-	for resp := range responses {
+	tracked := a.watches.track(worker)
+	defer tracked.pass()
+	for resp := range tracked.during(a.stop, responses) {
 		if err := resp.Err(); err != nil {
 			reason = err.Error()
 		}

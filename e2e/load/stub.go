@@ -41,7 +41,7 @@ func (s *stub) start(workers *sync.WaitGroup) {
 	habits := s.app.Habits
 	unanswered, answered := context.WithCancel(s.app.stop)
 	defer answered()
-	workers.Go(func() { s.watch(answered) })
+	s.app.lasting.Go(func() { s.watch(answered) })
 	<-unanswered.Done()
 	workers.Go(func() { s.repeat(habit.StubGet, Get) })
 	workers.Go(func() { s.repeat(habit.StubPut, Put) })

@@ -95,24 +95,30 @@ func isProgress(resp *pb.WatchResponse) bool {
 	return !resp.Created && !resp.Canceled && !hasEvents(resp)
 }
 
-// watch follows the beats. Where its stream ends, it opens another one after the last event.
+// watch follows the beats. Where its stream ends during the workload, it opens another one after the last event.
 func (s *stub) watch(answered func()) {
 	defer answered()
 	a, next := s.app, int64(0)
-	for a.stop.Err() == nil {
+	tracked := a.watches.track(habit.StubWatch.Worker(s.number))
+	defer tracked.pass()
+	for {
 		var err error
-		if next, err = s.follow(next, answered); err != nil && a.stop.Err() == nil {
-			a.out.add(Record{Worker: habit.StubWatch.Worker(s.number), What: Event, Key: BeatPrefix, Err: err.Error()})
-			answered()
-			clock.Sleep(a.stop, habitPace)
+		if next, err = s.follow(tracked, next, answered); err == nil {
+			continue
 		}
+		if a.stop.Err() != nil {
+			return
+		}
+		a.out.add(Record{Worker: tracked.worker, What: Event, Key: BeatPrefix, Err: err.Error()})
+		answered()
+		clock.Sleep(a.stop, habitPace)
 	}
 }
 
 // follow records the events of one stream from a revision on. It returns where to resume, and why the stream ended.
 // There is no error if the client has closed it, because it takes one response from each.
-func (s *stub) follow(next int64, answered func()) (int64, error) {
-	ctx, cancel := context.WithCancel(s.app.stop)
+func (s *stub) follow(tracked trackedWatch, next int64, answered func()) (int64, error) {
+	ctx, cancel := context.WithCancel(s.app.phases.open)
 	defer cancel()
 	beats := &pb.WatchCreateRequest{Key: []byte(BeatPrefix), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(BeatPrefix)), StartRevision: next}
 	stream, resp, err := s.openWatch(ctx, watchRequests{create: beats, halfClose: s.app.Habits.Stubs.HalfClose})
@@ -120,7 +126,10 @@ func (s *stub) follow(next int64, answered func()) (int64, error) {
 		answered()
 		for _, ev := range resp.Events {
 			next = ev.Kv.ModRevision + 1
-			s.app.out.add(eventRecord(habit.StubWatch.Worker(s.number), ev))
+			tracked.observe(ev)
+			if s.app.stop.Err() == nil {
+				s.app.out.add(eventRecord(tracked.worker, ev))
+			}
 		}
 		if hasEvents(resp) && s.usage.Watches == wire.StreamPerResponse {
 			return next, nil

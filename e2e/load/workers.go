@@ -42,7 +42,7 @@ func (a *app) call(r Record, call func(context.Context, *Record) error) error {
 
 func (a *app) callWithin(timeout time.Duration, r Record, call func(context.Context, *Record) error) error {
 	r.Begin = time.Now()
-	ctx, cancel := context.WithTimeout(a.cli.Ctx(), timeout)
+	ctx, cancel := context.WithTimeout(a.calls, timeout)
 	defer cancel()
 	err := call(ctx, &r)
 	if err != nil {
@@ -145,13 +145,16 @@ func (a *app) own(i int) {
 // watch watches the beats until their end. Where its watch ends early it begins another one after the last event.
 func (a *app) watch(i int, ready func()) {
 	worker, next := fmt.Sprint("watch ", i), int64(0)
+	tracked := a.watches.track(worker)
+	defer tracked.pass()
 	for first := true; first || clock.Sleep(a.stop, pace); first = false {
-		ctx, cancel := context.WithCancel(a.stop)
+		ctx, cancel := context.WithCancel(a.phases.open)
 		if i%2 == 1 {
 			ctx = clientv3.WithRequireLeader(ctx)
 		}
 		w := clientv3.NewWatcher(a.cli) // a stream of its own
-		for resp := range w.Watch(ctx, BeatPrefix, clientv3.WithPrefix(), clientv3.WithRev(next), clientv3.WithCreatedNotify()) {
+		responses := w.Watch(ctx, BeatPrefix, clientv3.WithPrefix(), clientv3.WithRev(next), clientv3.WithCreatedNotify())
+		for resp := range tracked.during(a.stop, responses) {
 			ready()
 			if err := resp.Err(); err != nil {
 				a.out.add(Record{Worker: worker, What: Event, Err: err.Error()})
@@ -207,7 +210,7 @@ func (a *app) lease(i int, ready func()) {
 func (a *app) lock(i int) {
 	worker := fmt.Sprint("lock ", i)
 	for clock.Sleep(a.stop, pace) {
-		s, err := concurrency.NewSession(a.cli, concurrency.WithTTL(int(a.Profile.TTL/time.Second)))
+		s, err := a.newSession(a.calls)
 		if err != nil {
 			continue
 		}

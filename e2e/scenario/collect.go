@@ -2,7 +2,6 @@ package scenario
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -16,46 +15,73 @@ import (
 // finalWriteTimeout is how long watches get to deliver the final write.
 const finalWriteTimeout = 5 * time.Second
 
-// collect makes the final write, stops the applications once their watches have delivered it, and
-// gathers their records and the store's history.
-func (r *run) collect(ctx context.Context) error {
+// endWorkload makes the final write, ends the workload once its watches have delivered that, and gathers the store's
+// history.
+func (r *run) endWorkload(ctx context.Context) error {
 	r.play.Beats = r.observer.stopWriting()
-	leader, err := r.Cluster.Leader(ctx)
-	if err != nil {
-		return err
-	}
-	var final []clientv3.Op
-	for _, key := range []string{load.BeatEnd, load.QuietKey, load.BusyKey} {
-		final = append(final, clientv3.OpPut(key, load.FinalValue))
-	}
-	if _, err := leader.Client().Txn(ctx).Then(final...).Commit(); err != nil {
+	if err := r.writeWatchedKeys(ctx, load.FinalValue); err != nil {
 		return err
 	}
 	r.play.Ended = time.Now()
 	if plan := r.scenario.plan; plan != nil {
 		clock.Sleep(ctx, timeForDistance(*plan)) // The stop must not cancel a call that is judged.
 	}
-	var stopping errgroup.Group
-	for _, app := range r.Apps {
-		stopping.Go(func() error { return stopAfterFinalWrite(ctx, app) })
+	if err := r.endApps(func(app *load.App) error { return endAfterFinalWrite(ctx, app) }); err != nil {
+		return err
 	}
-	stopErr := stopping.Wait()
+	leader, err := r.Cluster.Leader(ctx)
+	if err != nil {
+		return err
+	}
+	r.play.History, err = r.observer.historyUntilNow(ctx, leader.Client())
+	r.observer.close() // After a restore, it would log in again and again to resume its watch.
+	r.observer = nil
+	return err
+}
+
+// writeWatchedKeys gives every watch of the workload an event, in one transaction.
+func (s *Stage) writeWatchedKeys(ctx context.Context, value string) error {
+	leader, err := s.Cluster.Leader(ctx)
+	if err != nil {
+		return err
+	}
+	var puts []clientv3.Op
+	for _, key := range []string{load.BeatEnd, load.QuietKey, load.BusyKey} {
+		puts = append(puts, clientv3.OpPut(key, value))
+	}
+	_, err = leader.Client().Txn(ctx).Then(puts...).Commit()
+	return err
+}
+
+// collect stops the applications, which adds the closing of their clients to the records.
+func (r *run) collect(context.Context) error {
+	return r.endApps(func(app *load.App) error {
+		_, err := app.Stop()
+		return err
+	})
+}
+
+// endApps ends a phase of both applications at once, and gathers their records even if that fails.
+func (r *run) endApps(end func(*load.App) error) error {
+	var ending errgroup.Group
+	for _, app := range r.Apps {
+		ending.Go(func() error { return end(app) })
+	}
+	err := ending.Wait()
 	r.play.Apps = map[string][]load.Record{}
 	for client, app := range r.Apps {
 		r.play.Apps[client] = app.Records()
 	}
-	r.play.History, err = r.observer.historyUntilNow(ctx, leader.Client())
-	return errors.Join(stopErr, err)
+	return err
 }
 
-func stopAfterFinalWrite(ctx context.Context, app *load.App) error {
+func endAfterFinalWrite(ctx context.Context, app *load.App) error {
 	ctx, cancel := context.WithTimeout(ctx, finalWriteTimeout)
 	defer cancel()
 	for ctx.Err() == nil && !deliveredFinalWrite(app.Records()) {
 		clock.Sleep(ctx, 50*time.Millisecond)
 	}
-	_, err := app.Stop()
-	return err
+	return app.EndWorkload()
 }
 
 // deliveredFinalWrite reports whether no watch that is still open waits for the final write.

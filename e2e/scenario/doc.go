@@ -18,6 +18,13 @@
 // etcd's revision history. Its writes are called beats, and long gaps between them count as leaderless time. In a named
 // scenario, the observer also compacts the history periodically. A final write shows which watches have survived.
 //
+// # The recovery check
+//
+// After the final write, the applications end their workload, but keep their clients and watches. A simulated seed can
+// now restart, restore or move the members. Then the watched keys are written once more, and each application checks
+// that its watches and clients work: see [load.App.CheckRecovery]. What works with the official client has to work with
+// quorumwise.
+//
 // # Equal exposure in a seed
 //
 // A scenario from a seed compares the two applications, so its faults have to affect both alike. A fault affects either
@@ -43,5 +50,6 @@ package scenario
 //
 //   - play.go runs one attempt, observer.go has the observer, and collect.go makes the final write.
 //   - seed_setup.go, seed_faults.go and seed_events.go apply a seed's conditions, faults and events.
+//   - life.go and life_move.go apply the events of a cluster's life, and recovery.go runs the recovery check.
 //   - Package e2e/internal/draw says what a seed can generate.
 //   - Package e2e/internal/verdict has the rules, and the policy for further attempts.

@@ -8,7 +8,9 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/recovery"
 	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -66,7 +68,7 @@ type run struct {
 	resting bool
 }
 
-// play runs a scenario once: setup, fault and collection.
+// play runs a scenario once: setup, fault, recovery check and collection.
 func play(ctx context.Context, sc Scenario, o Options) (*run, error) {
 	ctx, cancel := context.WithTimeout(ctx, sc.timeLimit())
 	defer cancel()
@@ -77,7 +79,10 @@ func play(ctx context.Context, sc Scenario, o Options) (*run, error) {
 	defer stage.Close()
 	r := &run{Stage: stage, scenario: sc}
 	defer r.stopWorkload()
-	for _, step := range []func(context.Context) error{r.startWorkload, r.warmUp, r.applyFault, r.collect} {
+	steps := []func(context.Context) error{
+		r.givePast, r.startWorkload, r.warmUp, r.applyFault, r.endWorkload, r.applyLifeEvent, r.checkRecovery, r.collect,
+	}
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return r, err
 		}
@@ -86,7 +91,10 @@ func play(ctx context.Context, sc Scenario, o Options) (*run, error) {
 }
 
 func (sc Scenario) timeLimit() time.Duration {
-	limit := sc.Before + sc.For + sc.After + 2*time.Minute
+	limit := sc.Before + sc.For + sc.After + recovery.Timeout + 2*time.Minute
+	if sc.life.Event != draw.NoLifeEvent {
+		limit += maxLifeTime
+	}
 	if sc.plan != nil {
 		limit += sc.plan.Rest()
 	}
@@ -118,6 +126,7 @@ func (r *run) warmUp(ctx context.Context) error {
 // applyFault injects the fault, heals it and lets the applications recover.
 func (r *run) applyFault(ctx context.Context) error {
 	term := r.observer.term()
+	r.facts.Target = r.aimed.ID() // A restore can change it later.
 	r.play.Fault = time.Now()
 	r.note("the faults begin")
 	r.announce(Faulty)

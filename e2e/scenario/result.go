@@ -71,8 +71,8 @@ func (t Try) Late() bool {
 func (r Result) Last() Try { return r.Tries[len(r.Tries)-1] }
 
 // Run runs a scenario and checks its history. It makes another attempt if one was inconclusive, or failed in a way that
-// chance or an overloaded machine can explain. A safety violation fails the scenario at once. The logs and history of
-// each attempt that did not pass stay in a subdirectory of [Options.Dir].
+// chance or an overloaded machine can explain. A safety violation, or a client that stays stuck, fails the scenario at
+// once. The logs and history of each attempt that did not pass stay in a subdirectory of [Options.Dir].
 func Run(ctx context.Context, sc Scenario, o Options) Result {
 	r := Result{Scenario: sc}
 	if err := sc.Supported(o); err != nil {
@@ -109,6 +109,6 @@ func (sc Scenario) attempt(ctx context.Context, o Options) Try {
 	if err != nil {
 		return Try{Play: r.play, Status: Broken, Why: []string{err.Error()}}
 	}
-	r.facts.Simulated, r.facts.Target = o.simulation != nil, r.aimed.ID()
+	r.facts.Simulated = o.simulation != nil
 	return sc.judge(r.play, r.facts)
 }

@@ -100,6 +100,8 @@ type Scenario struct {
 
 	unsimulated limitation // why it shows nothing in virtual time, if it does not
 
+	life draw.Life // what happens to the cluster between the workload and the recovery check
+
 	plan *draw.Plan // nil unless it comes from FromSeed
 	seed uint
 }

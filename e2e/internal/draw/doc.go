@@ -28,7 +28,7 @@
 //
 // [Simulated] starts from the same plan. To save CPU time, it has at most 600 watches and half as many clusters of
 // five, and in most seeds a worker calls every 250 ms instead of every 100 ms. It adds the following, with the weights
-// in simulated.go and habits.go.
+// in simulated.go, habits.go and life.go.
 //
 //   - The applications rest, which means that they make no calls. In one seed of five they rest for 20 or 70 s around
 //     the faults, and in one of ten for 5 to 20 minutes in all. A rest can have bursts of calls, other writers or none,
@@ -46,4 +46,7 @@
 //     speak gRPC or, in about a third of their seeds, JSON. Each is compared with the same client on a connection of
 //     its own to a member. Habits with which that client would fail before any fault are not drawn, such as a
 //     connection per call where new connections are refused.
+//   - In two seeds of five, an event of the cluster's [Life] follows the workload. All members restart, or they are
+//     restored from a snapshot, with or without a revision bump, a new cluster ID and a past. Behind a DNS name, one
+//     member or all can move to a new address, and a member of another cluster can take the old one.
 package draw

@@ -21,6 +21,8 @@ type Simulation struct {
 	Bursts     habit.Bursts
 	Quiet      bool          // While they rest, nobody else writes either.
 	Compaction time.Duration // The history that etcd's automatic compaction keeps; 0 turns that off.
+
+	Life Life
 }
 
 // The kinds of fault that only the simulation draws.
@@ -65,6 +67,7 @@ func Simulated(seed uint) Plan {
 	p.drawHabits(seed)
 	p.App.TTL = p.leaseTTL()
 	p.Habits.Sparse = chance(seed, "sparse calls", 0.85)
+	p.Life = p.drawLife(seed)
 	return p
 }
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// String describes the plan in four sentences.
+// String describes the plan in four sentences, and a fifth for its [Life].
 func (p Plan) String() string {
 	deployment := list(fmt.Sprint("cluster of ", p.Members), "topology "+string(p.Topology),
 		when(p.TLS, "TLS"), when(p.Auth, "passwords"), when(p.JWT, "JWT"), when(p.Shims, "shims"),
@@ -30,8 +30,9 @@ func (p Plan) String() string {
 	if p.FinalRest > 0 {
 		faults = append(faults, fmt.Sprint("a rest of ", p.FinalRest))
 	}
-	return fmt.Sprintf("Deployment: %s. Application: %s. Latent: %s. Faults, with %s as the target: %s.", deployment, application,
-		cmp.Or(latent, "nothing"), cmp.Or(when(p.TargetLeads, "the leader"), "a follower"), strings.Join(faults, ", then "))
+	return fmt.Sprintf("Deployment: %s. Application: %s. Latent: %s. Faults, with %s as the target: %s.%s", deployment, application,
+		cmp.Or(latent, "nothing"), cmp.Or(when(p.TargetLeads, "the leader"), "a follower"), strings.Join(faults, ", then "),
+		when(p.Life.Event != NoLifeEvent, fmt.Sprintf(" Afterwards: %s.", p.Life)))
 }
 
 // Describe says what a kind of fault does in this plan. The text of a kind is part of its draw, and so cannot vary.

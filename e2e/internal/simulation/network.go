@@ -108,6 +108,14 @@ func (n *Network) ForgetConnections(host string) {
 	n.timeline.add("a NAT forgets its connections", host)
 }
 
+// RedirectClients implements [virtual.Network].
+func (n *Network) RedirectClients(from, to string) {
+	for _, port := range []cluster.Port{cluster.ClientPort, cluster.ShimPort} {
+		n.wires.Redirect(n.address(from, port), n.address(to, port))
+	}
+	n.timeline.add(fmt.Sprint("clients of ", n.wires.Address(from), " now reach"), to)
+}
+
 // SlowDisk implements [virtual.Network].
 func (n *Network) SlowDisk(host string, latency time.Duration) {
 	n.mu.Lock()

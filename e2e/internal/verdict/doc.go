@@ -2,7 +2,7 @@
 // does no I/O.
 //
 //   - [Judge] judges one attempt. It marks the losses that have an exception (exceptions.go), and applies the rules
-//     (rules.go, timing.go, lockrpcs.go, and those of package judge) to the rest.
+//     (rules.go, timing.go, lockrpcs.go, recovery.go, and those of package judge) to the rest.
 //   - A [Policy] says what several attempts amount to.
 //   - [Totals] judge a whole run, for what depends on chance.
 //
@@ -52,13 +52,20 @@
 // such an RTT, calls must fail over within 2 s even if the watches cannot, as long as new connections can be made. The
 // gateway with --grpc is judged as the library is.
 //
-// The comparison needs equal exposure. So unless it violates safety, an attempt is inconclusive if the watches had left
-// the target, or the official client had failed, before the fault (unequalExposure).
+// The comparison needs equal exposure. So unless it violates safety or recovery, an attempt is inconclusive if the
+// watches had left the target, or the official client had failed, before the fault (unequalExposure).
 //
 // A simulated seed has further workers, which [judge.Habits] judges. Their losses never excuse those of the standard
 // workload, and [FailoverRule] applies to their lock RPCs. Two of those calls with one lease can overlap. If the
 // clean-up of one deletes their key, the error of the other is no loss for either client (markDisplaced). Also, reads
 // and watches must leave a connection that a NAT has forgotten within 15 s (checkDeadConnections).
+//
+// # Recovery
+//
+// [RecoveryRule] applies to every scenario and seed. Within 45 s on the healthy cluster, each watch must deliver or end,
+// and each client must read, write, renew a new lease and take locks. The rule is broken if more of our watches or
+// clients of one kind fail a check than of the official client's, which gets 40 s. It has no exceptions, and does not
+// need equal exposure.
 //
 // # Exceptions
 //
@@ -75,8 +82,8 @@
 //
 // # Repeats
 //
-// One violation of safety is a failure everywhere. Other findings can come from chance or from a busy machine, so the
-// scenario or seed is run again:
+// One violation of safety or recovery is a failure everywhere. Other findings can come from chance or from a busy
+// machine, so the scenario or seed is run again:
 //
 //   - A named scenario on real processes fails at once by [GuaranteeRule]. It is run again if it was inconclusive, or
 //     broke only [FailoverRule] or [TimingRule], and fails if two attempts break either ([RealScenario]).

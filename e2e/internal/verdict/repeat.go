@@ -18,7 +18,8 @@ const (
 	Inconclusive Outcome = "inconclusive"
 )
 
-// Policy says how much evidence a failure needs. A finding of safety needs only one attempt under every policy.
+// Policy says how much evidence a failure needs. A finding of safety or recovery needs only one attempt under every
+// policy.
 type Policy struct {
 	attempts      int          // At most so many are judged.
 	confirmations int          // So many of them must break the same rule.
@@ -42,7 +43,7 @@ func Simulation(repeats int) Policy {
 
 // isCertain reports whether one finding of the rule is a failure.
 func (p Policy) isCertain(rule judge.Rule) bool {
-	return rule == judge.SafetyRule || slices.Contains(p.certain, rule)
+	return rule == judge.SafetyRule || rule == RecoveryRule || slices.Contains(p.certain, rule)
 }
 
 // Decide returns what the attempts so far amount to.

@@ -13,6 +13,7 @@ const (
 	FailoverRule  judge.Rule = "failover" // A call has failed that another member could have served.
 	GuaranteeRule judge.Rule = "guarantees"
 	TimingRule    judge.Rule = "timing"
+	RecoveryRule  judge.Rule = "recovery" // A client stays stuck on a healthy cluster, where the official one works.
 
 	// Only the simulation checks these.
 	HarnessRule judge.Rule = "harness" // The scenario could not be played to its end.
@@ -87,6 +88,11 @@ func Judge(p load.Play, want Expectation, facts Facts) Verdict {
 		v.Doubts = nil
 	default:
 		v.Doubts = append(v.Doubts, standard.missingEvidence()...)
+	}
+	// This comes last, because unequal exposure does not excuse it either.
+	if stuck := checkRecovery(p.Recovery); len(stuck) > 0 {
+		v.add(RecoveryRule, stuck...)
+		v.Doubts = nil
 	}
 	return v
 }

@@ -30,6 +30,8 @@ type Network interface {
 	HangDisk(host string, hangs bool)
 	// ForgetConnections drops all further packets of the connections that a host has dialled so far.
 	ForgetConnections(host string)
+	// RedirectClients leads new connections to the etcd and the shim of one host to another host, except from [Outside].
+	RedirectClients(from, to string)
 	// Note adds a line to the timeline of the run.
 	Note(text string)
 	// NoteFinding records that the run has broken a rule.

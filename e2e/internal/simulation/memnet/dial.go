@@ -65,10 +65,14 @@ func shareOfDeadline(ctx context.Context, attempts int) (context.Context, contex
 }
 
 // connect waits until packets pass in both directions, and then for one round trip.
-func (p *Process) connect(ctx context.Context, target netip.AddrPort) (net.Conn, error) {
+func (p *Process) connect(ctx context.Context, dialled netip.AddrPort) (net.Conn, error) {
 	n := p.network
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	target := dialled
+	if other, found := n.redirects[dialled]; found && p.host != virtual.Outside {
+		target = other
+	}
 	out, back := n.link(p.host, n.hosts[target.Addr()]), n.link(n.hosts[target.Addr()], p.host)
 	for !p.hasEnded() && (p.frozen || out.fault.Drop || out.fault.DropRequests || back.fault.Drop) {
 		if !n.awaitChange(ctx.Done()) {
@@ -91,7 +95,7 @@ func (p *Process) connect(ctx context.Context, target netip.AddrPort) (net.Conn,
 	n.dialled++
 	source := netip.AddrPortFrom(p.address, uint16(firstEphemeralPort+n.dialled%ephemeralPorts))
 	requests, responses := newPipe(out, true), newPipe(back, false)
-	near := &conn{process: p, in: responses, out: requests, local: source, remote: target}
+	near := &conn{process: p, in: responses, out: requests, local: source, remote: dialled}
 	far := &conn{process: l.process, in: requests, out: responses, local: target, remote: source}
 	n.conns[near], n.conns[far] = struct{}{}, struct{}{}
 	l.backlog = append(l.backlog, far)

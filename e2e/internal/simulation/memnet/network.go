@@ -30,6 +30,7 @@ type Network struct {
 	links     map[direction]*link
 	listeners map[netip.AddrPort]*listener
 	refusing  map[netip.AddrPort]bool
+	redirects map[netip.AddrPort]netip.AddrPort
 	conns     map[*conn]struct{} // The ends that are open.
 	dialled   int                // How many connections there have been.
 	changed   chan struct{}      // It is closed and replaced when a fault changes, or a process thaws or ends.
@@ -51,6 +52,7 @@ func New() *Network {
 		latencySeed: maphash.MakeSeed(), changed: make(chan struct{}),
 		addresses: map[string]netip.Addr{}, hosts: map[netip.Addr]string{}, links: map[direction]*link{},
 		listeners: map[netip.AddrPort]*listener{}, refusing: map[netip.AddrPort]bool{}, conns: map[*conn]struct{}{},
+		redirects: map[netip.AddrPort]netip.AddrPort{},
 	}
 }
 
@@ -100,6 +102,14 @@ func (n *Network) Refuse(address netip.AddrPort) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.refusing[address] = true
+}
+
+// Redirect leads new connections to one address to the listener of another, except those from [virtual.Outside]. The
+// dialer sees the address that it has dialled. A connection is redirected only once.
+func (n *Network) Redirect(from, to netip.AddrPort) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.redirects[from] = to
 }
 
 // Forget drops all further packets of the connections that a host has dialled so far to other hosts, as a NAT does

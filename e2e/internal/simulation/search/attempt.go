@@ -46,7 +46,7 @@ func playOnce(t *testing.T, j job, dir string) attempt {
 		a.Findings = append(a.Findings, judge.Finding{Rule: verdict.LeakRule, Text: "goroutines have outlived the run:\n" + leaked})
 	}
 	if len(a.Findings) > 0 {
-		a.Timeline = timeline(network.Timeline(), try.Play)
+		a.Timeline = timeline(network.Timeline(), try.Play, a.Broke(verdict.RecoveryRule) || a.Broke(verdict.HarnessRule))
 		if records, err := json.Marshal(try.Play); err == nil {
 			_ = os.WriteFile(filepath.Join(dir, "play.json"), records, 0o644) // The timeline has the most important ones.
 		}
@@ -54,14 +54,15 @@ func playOnce(t *testing.T, j job, dir string) attempt {
 	return a
 }
 
-// timeline adds the applications' losses to the events, and leaves out the start and the end of the run.
-func timeline(events []simulation.Event, p load.Play) []simulation.Event {
+// timeline adds the applications' losses to the events, and leaves out the start of the run. It ends with the
+// workload unless toTheEnd is set.
+func timeline(events []simulation.Event, p load.Play, toTheEnd bool) []simulation.Event {
 	for _, client := range []string{load.Ours, load.Official} {
 		events = append(events, losses(client, p.Apps[client])...)
 	}
 	slices.SortStableFunc(events, func(a, b simulation.Event) int { return a.At.Compare(b.At) })
 	return slices.DeleteFunc(events, func(e simulation.Event) bool {
-		return e.At.Before(p.Began) && !strings.Contains(e.What, "leader") || !p.Ended.IsZero() && e.At.After(p.Ended)
+		return e.At.Before(p.Began) && !strings.Contains(e.What, "leader") || !toTheEnd && !p.Ended.IsZero() && e.At.After(p.Ended)
 	})
 }
 

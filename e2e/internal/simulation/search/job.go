@@ -6,8 +6,9 @@
 //
 // [verdict.Simulation] decides what the attempts of a seed or scenario amount to:
 //
-//   - "failed" fails the test. An attempt has violated safety, failed a call where a failover was possible, leaked
-//     goroutines, panicked or stopped virtual time, or three quarters of the repeats have broken the same rule.
+//   - "failed" fails the test. An attempt has violated safety or recovery, failed a call where a failover was
+//     possible, leaked goroutines, panicked or stopped virtual time, or three quarters of the repeats have broken
+//     the same rule.
 //   - "rare" means that fewer repeats have broken the rule. That can be bad luck, as when an election drops a write of
 //     only one client, so it fails the test only by way of the [verdict.Totals].
 //   - "inconclusive" means that three attempts could not be judged. It fails the test for a named scenario, but not for

@@ -1,0 +1,47 @@
+package verdict
+
+import (
+	"fmt"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/recovery"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// recoveryGroup is what the recovery check compares: one check of one kind of worker. Single workers cannot be paired,
+// because chance decides which of them is at which member.
+type recoveryGroup struct {
+	kind  habit.Kind
+	check string
+}
+
+func groupOf(result load.Record) recoveryGroup {
+	return recoveryGroup{habit.KindOf(result.Worker), result.Key}
+}
+
+// checkRecovery reports each group in which more of our workers are stuck than of the official client's. It sees only
+// the results of the recovery check, so that no exception or expectation can apply.
+func checkRecovery(results map[string][]load.Record) (findings []string) {
+	ours, references := map[recoveryGroup]int{}, map[recoveryGroup]int{}
+	for _, r := range results[load.Official] {
+		if r.Err != "" || r.End.Sub(r.Begin) > recovery.ReferenceTimeout {
+			references[groupOf(r)]++
+		}
+	}
+	var examples []load.Record
+	for _, r := range results[load.Ours] {
+		if r.Err == "" {
+			continue
+		}
+		if ours[groupOf(r)]++; ours[groupOf(r)] == 1 {
+			examples = append(examples, r)
+		}
+	}
+	for _, r := range examples {
+		if group := groupOf(r); ours[group] > references[group] {
+			findings = append(findings, fmt.Sprintf("no recovery after %v on a healthy cluster: %s (%s): %s (%d of this kind, and %d with the official client)",
+				recovery.Timeout, r.Key, r.Worker, r.Err, ours[group], references[group]))
+		}
+	}
+	return findings
+}

@@ -1,0 +1,59 @@
+package verdict
+
+import (
+	"testing"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/recovery"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+func recovered(worker string, check recovery.Check, seconds float64) load.Record {
+	return load.Record{Worker: worker, What: recovery.Checked, Key: string(check), Begin: at(10), End: at(10 + seconds)}
+}
+
+func stuck(worker string, check recovery.Check) load.Record {
+	r := recovered(worker, check, 0)
+	r.Err = "it hangs"
+	return r
+}
+
+func TestOurClientsMustRecoverWhereTheirReferencesDo(t *testing.T) {
+	calls, session := recovery.Calls, recovery.Session
+	for name, c := range map[string]struct {
+		ours, official records
+		findings       int
+	}{
+		"ours is only slow":       {records{recovered("client", calls, 44)}, records{recovered("client", calls, 0)}, 0},
+		"only ours is stuck":      {records{stuck("client", calls)}, records{recovered("client", calls, 39)}, 1},
+		"both are stuck":          {records{stuck("client", calls)}, records{stuck("client", calls)}, 0},
+		"the reference only just": {records{stuck("client", calls)}, records{recovered("client", calls, 44)}, 0},
+		"another check is stuck":  {records{stuck("client", calls)}, records{recovered("client", calls, 0), stuck("client", session)}, 1},
+		"another kind is stuck":   {records{stuck("client", calls)}, records{recovered("client", calls, 0), stuck("stub 0", calls)}, 1},
+		"another of the kind":     {records{stuck("stub 0", calls)}, records{recovered("stub 0", calls, 0), stuck("stub 1", calls)}, 0},
+		"more of ours":            {records{stuck("stub 0", calls), stuck("stub 1", calls)}, records{stuck("stub 1", calls)}, 1},
+	} {
+		if got := checkRecovery(map[string]records{load.Ours: c.ours, load.Official: c.official}); len(got) != c.findings {
+			t.Errorf("%s: got %q, want %d findings", name, got, c.findings)
+		}
+	}
+}
+
+func TestNothingExcusesAMissingRecovery(t *testing.T) {
+	p := played(0, 0)
+	p.Recovery = map[string]records{load.Ours: {stuck("watch 0", recovery.Watch)}, load.Official: {recovered("watch 0", recovery.Watch, 0)}}
+	elsewhere := func(f *Facts) { f.Target = 7 }
+	for name, facts := range map[string]Facts{
+		"a scenario that shows nothing else": {},
+		"a seed with exceptions":             seed(draw.Gateway, draw.Partition, atLeader, compacted),
+		"unequal exposure":                   seed(draw.New, draw.Stall, elsewhere),
+	} {
+		v := Judge(p, Expectation{}, facts)
+		expect(t, name, v, Failed, "no recovery")
+		for _, policy := range []Policy{RealScenario, RealSeed, Simulation(4)} {
+			if got := policy.Decide([]Attempt{v.Attempt}); got != Failed {
+				t.Errorf("%s: %s after one attempt under %+v, want a failure", name, got, policy)
+			}
+		}
+	}
+}
