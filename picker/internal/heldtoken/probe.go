@@ -30,12 +30,15 @@ const (
 	// voidToken is rejected at once.
 	voidToken = madeUpPrefix + "0"
 
-	// A token is held if this many controls have been answered, one after another, and no probe has.
-	controls = 4
-	// probesPerControl keeps a proxy that alternates between two members from sending all probes to one that lags.
-	probesPerControl = 2
+	// A token is held if this many controls have been answered, one after another, and no probe has. Even if an
+	// overload gave each read an independent, exponential delay, that would happen by chance less than once in 100 million.
+	controls = 8
+	// probesPerControl also keeps a proxy that takes the members in turn from sending all probes to one that lags.
+	probesPerControl = 4
 	// headStart is how long the probes are ahead of their control.
-	headStart = 50 * time.Millisecond
+	headStart = 25 * time.Millisecond
+	// firstProbeWait is the extra time for the first probe, so that a distant member rarely gets a made-up token.
+	firstProbeWait = 100 * time.Millisecond
 )
 
 // finding is what the probes for one token have shown.
@@ -75,6 +78,7 @@ func (c *Conn) probeFor(t token.Simple) finding {
 	}
 
 	sendProbe(t.Value)
+	send.Sleep(unanswered, firstProbeWait)
 	for round := 1; c.awaitControl(unanswered); round++ {
 		if round == controls {
 			return held
