@@ -31,6 +31,8 @@ type binding struct {
 	// that service config, and the channel has another policy.
 	parsed   atomic.Bool
 	replaced report.ReplacedChannels
+
+	logins login.Sharing
 }
 
 var (
@@ -98,7 +100,11 @@ func (b *binding) unary(ctx context.Context, method string, req, reply any, cc *
 	}
 	if request, ok := req.(*pb.AuthenticateRequest); ok {
 		response, _ := reply.(*pb.AuthenticateResponse)
-		return login.Intercept(ctx, cc, request, response, func() error { return invoke(ctx, method, req, reply, cc, opts...) })
+		call := login.Call{
+			Channel: cc, Caller: send.CallerOf(opts), Request: request, Reply: response,
+			Send: func() error { return invoke(ctx, method, req, reply, cc, opts...) },
+		}
+		return login.Intercept(ctx, cc, request, response, func() error { return b.logins.Do(ctx, call) })
 	}
 	return invoke(ctx, method, req, reply, cc, opts...)
 }

@@ -7,6 +7,7 @@
 //
 //	login.go      the login of one channel, and which channels share it
 //	intercept.go  how the client's own Authenticate call is told from those of the application
+//	share.go      how the concurrent logins of a client share one call
 //	path.go       which channels connect in the same way
 package login
 

@@ -1,0 +1,66 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+)
+
+func TestWritersShareALoginAtARestartedLeader(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := start(t, cluster.Config{Auth: true})
+		cli := via.clientWithPassword(t, c)
+		must(t, putWithTimeout(t, cli, setupTimeout))
+		time.Sleep(2 * time.Second) // The members commit the login to their disks, so that a restart does not replay it.
+		expectFewLoginsAtNewLeader(t, c, cli, restartAFollower(t, c))
+	})
+}
+
+// Only the leader has seen the token for over 5 minutes, so it has expired at the followers.
+func TestWritersShareALoginWhenTheirTokenHasExpiredAtTheNewLeader(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{Auth: true})
+		cli := viaLibrary.clientWithPassword(t, c)
+		must(t, errorOf(cli.KeepAliveOnce(t.Context(), clientv3.LeaseID(grantLease(t, cli.ActiveConnection()))))) // The checks keep only the first token alive.
+		for range 33 {
+			must(t, putWithTimeout(t, cli, setupTimeout))
+			time.Sleep(10 * time.Second)
+		}
+		expectFewLoginsAtNewLeader(t, c, cli, followersOf(t, c)[0])
+	})
+}
+
+// expectFewLoginsAtNewLeader counts all logins at the members, which include those for our own checks.
+func expectFewLoginsAtNewLeader(t *testing.T, c *cluster.Cluster, cli *clientv3.Client, next *cluster.Member) {
+	must(t, c.Transfer(harnessContext(t, setupTimeout), next))
+	time.Sleep(50 * time.Millisecond)
+	logins := func() (sum float64) {
+		for _, m := range c.Members() {
+			count, _ := m.Metric(t.Context(), "grpc_server_started_total", `grpc_method="Authenticate"`) // It is missing before the first.
+			sum += count
+		}
+		return sum
+	}
+	before := logins()
+	var writers sync.WaitGroup
+	for range 60 {
+		writers.Go(func() {
+			for range 10 {
+				if err := putWithTimeout(t, cli, 5*time.Second); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	writers.Wait()
+	count := logins() - before
+	if t.Logf("%v logins", count); count < 1 || count > 3 {
+		t.Error("want 1 to 3 logins")
+	}
+}
