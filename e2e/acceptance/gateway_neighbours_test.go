@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
@@ -210,5 +211,33 @@ func TestSlowReadersCostNoOtherClientItsQuietWatch(t *testing.T) {
 
 		w.follower.Etcd().Kill()
 		w.mustDeliver(w.events, "quiet")
+	})
+}
+
+// A read leaves its member when the connection is silent, and a partitioned member still answers health checks.
+func TestHealthChecksOfOthersHoldNoReadAtAPartitionedMember(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		g := grpcGatewayStart(t, c)
+		cli, health := newOfficialClient(t, g.plainConfig()), healthpb.NewHealthClient(rawDial(t, g.address, nil))
+		var running sync.WaitGroup
+		defer running.Wait()
+		running.Go(func() {
+			for range 4 * 12 {
+				if _, err := health.Check(t.Context(), &healthpb.HealthCheckRequest{}); err != nil {
+					t.Error(err)
+				}
+				time.Sleep(time.Second / 12)
+			}
+		})
+		time.Sleep(time.Second)
+		must(t, c.SetPeerFault(followersOf(t, c)[0], cluster.Fault{Drop: true}))
+		for range 15 {
+			running.Go(func() {
+				if _, err := cli.Get(harnessContext(t, 2*time.Second), "key", clientv3.WithPrefix()); err != nil {
+					t.Errorf("a list has failed: %v", err)
+				}
+			})
+		}
 	})
 }

@@ -20,6 +20,9 @@ const (
 	// servingWait is how long the other members have to say SERVING, after one has said something else. They may be
 	// distant or briefly stalled.
 	servingWait = 2 * time.Second
+	// inUseWait is how long only the members in use are asked, unless all of them have said something else than SERVING.
+	// The answers of a partitioned member would break the silence after which reads leave it.
+	inUseWait = 500 * time.Millisecond
 	// servingRetry is how often a waiting health check looks for new connections, and repeats the attempts that were lost.
 	servingRetry = 50 * time.Millisecond
 	// servingLinger is how long a check may go on when its answer is no longer needed. etcd logs a warning if a call is
@@ -30,7 +33,7 @@ const (
 var errNoHealthAnswer = status.Error(codes.Unavailable, "quorumwise: no member of etcd answers the gateway's health check")
 
 // CheckServing is the gateway's interceptor for a gRPC health check of the empty service name, which stands for the whole
-// server. The gateway can serve while any member does, so all members are asked at once, and the first SERVING is the answer.
+// server. The gateway can serve while any member does, so the first SERVING is the answer.
 func CheckServing(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	request, isRequest := req.(*healthpb.HealthCheckRequest)
 	response, isResponse := reply.(*healthpb.HealthCheckResponse)
@@ -64,7 +67,7 @@ func bestServingAnswer(ctx context.Context, channel *grpc.ClientConn) servingAns
 	asked, answered := make(map[balancer.Picker]bool), make(map[balancer.Picker]bool)
 	isUnanswered := func(conn balancer.Picker) bool { return !answered[conn] }
 	best, timeout, retry := servingAnswer{err: errNoHealthAnswer}, time.After(rpc.RequestTimeout), time.Tick(servingRetry)
-	for {
+	for began := time.Now(); ; {
 		reach := route.ReachOf(ctx, channel)
 		switch {
 		case ctx.Err() != nil:
@@ -74,7 +77,11 @@ func bestServingAnswer(ctx context.Context, channel *grpc.ClientConn) servingAns
 		case len(answered) > 0 && !reach.Connecting && !slices.ContainsFunc(reach.Connections, isUnanswered):
 			return best
 		}
-		for _, conn := range reach.Connections {
+		toAsk := reach.InUse
+		if time.Since(began) >= inUseWait || !slices.ContainsFunc(reach.InUse, isUnanswered) {
+			toAsk = reach.Connections
+		}
+		for _, conn := range toAsk {
 			if !asked[conn] {
 				asked[conn] = true
 				go askServing(ctx, conn, answers)
