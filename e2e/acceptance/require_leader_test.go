@@ -144,3 +144,43 @@ func TestStreamsThatRequireALeaderOutlastAMoveDuringAnElection(t *testing.T) {
 		}
 	})
 }
+
+// An idle client checks the members rarely, so it still takes the partitioned follower for healthy.
+func TestIdleClientFindsAMemberWithALeader(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		lease := clientv3.LeaseID(grantLease(t, leaderOf(t, c).Client().ActiveConnection()))
+		ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(t.Context()))
+		defer cancel()
+		var calls []*timedCall
+		for name, run := range map[string]func(*clientv3.Client) error{
+			"watch": func(cli *clientv3.Client) error {
+				r := <-cli.Watch(ctx, "key", clientv3.WithCreatedNotify())
+				return r.Err()
+			},
+			"list": func(cli *clientv3.Client) error {
+				return errorOf(pb.NewKVClient(cli.ActiveConnection()).Range(ctx, &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("z")}))
+			},
+			"renewal": func(cli *clientv3.Client) error {
+				return keepAliveOpener(int64(lease)).receiveAtMost(ctx, cli.ActiveConnection(), 1)
+			},
+			"range stream": func(cli *clientv3.Client) error {
+				return streamOpener(openRangeStream).receiveAtMost(ctx, cli.ActiveConnection(), 1)
+			},
+		} {
+			for range 12 {
+				cli := newComparedClient(t, c.ClientConfig())
+				calls = append(calls, &timedCall{name: name, run: func() error { return run(cli) }})
+			}
+		}
+		time.Sleep(8 * time.Second)
+		must(t, c.SetPeerFault(followersOf(t, c)[0], cluster.Fault{Drop: true}))
+		time.Sleep(4 * time.Second)
+		runTogether(cancel, calls)
+		for _, call := range calls {
+			if call.err != nil {
+				t.Errorf("%s: %v", call.name, call)
+			}
+		}
+	})
+}

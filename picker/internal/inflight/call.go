@@ -87,6 +87,8 @@ type Policy interface {
 	Newest() *Newest
 	// HasUntried reports whether a member that is not among the refusers can take the request.
 	HasUntried(rpc.Request, Refusers) bool
+	// SeesOutage reports whether the cluster has had a leader, and no member passes its checks now.
+	SeesOutage() bool
 	// RunningSince returns since when the cluster has certainly not been restored, or nil.
 	RunningSince() *time.Time
 	// ClosingWrites returns what it sends when its channel is closed.
@@ -182,6 +184,13 @@ func (c *Call) Refused(earlier Refusers) (all Refusers, tryAnother bool) {
 	}
 	all = append(slices.Clip(earlier), conn)
 	return all, placed.Policy.HasUntried(c.Request, all)
+}
+
+// MayFindLeaderElsewhere reports whether err is a member's "no leader", while the other members may have one. An idle client
+// checks them so rarely that this refusal can be its first sign of a partition.
+func (c *Call) MayFindLeaderElsewhere(err error) bool {
+	_, placed := c.LatestSend()
+	return rpc.IsNoLeader(err) && placed.Policy != nil && !placed.Policy.SeesOutage()
 }
 
 // Track lists the call as in flight on a connection, until gRPC calls the returned function.

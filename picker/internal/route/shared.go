@@ -43,6 +43,9 @@ func (s *shared) HasUntried(r rpc.Request, refusers inflight.Refusers) bool {
 	return s.latest.Load().untried(r, refusers) != nil
 }
 
+// SeesOutage implements [inflight.Policy].
+func (s *shared) SeesOutage() bool { return leaderMayBeLost(s.latest.Load().snapshot) }
+
 // RunningSince implements [inflight.Policy].
 func (s *shared) RunningSince() *time.Time { return runningSince(s.latest.Load().all) }
 

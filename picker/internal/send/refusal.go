@@ -19,8 +19,8 @@ func hidesRefusal(ctx context.Context, caller Caller, err error) bool {
 	return token.FaultOf(err.Error()) == token.Unknown && !logsIn
 }
 
-// findOtherMember is for a call whose token a member has not known, see [hidesRefusal]. It returns the members that have
-// refused the token so far, and whether another one is left for the next attempt.
+// findOtherMember is for a call that a member has refused for lack of its token or a leader. It returns the members that have
+// refused it so far, and whether another one is left for the next attempt.
 //
 // It sends a read ahead of a write. The token has more often expired than been lost, and at a member that fails just
 // then, the write would end with an unknown outcome instead of the refusal.

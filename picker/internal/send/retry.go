@@ -24,7 +24,7 @@ type failure struct {
 	ended        bool // The policy has ended it.
 	callerGaveUp bool
 	timedOut     bool // It has no deadline, and has had all of etcd's request timeout at its member.
-	refused      bool // Its member has not known the token, and the caller is not to hear that yet.
+	refused      bool // Its member has not known the token or a leader, and the caller is not to hear that yet.
 }
 
 // nextStep is what follows a failure.

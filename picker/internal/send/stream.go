@@ -112,6 +112,15 @@ func (s *Stream) Refused(earlier inflight.Refusers) (all inflight.Refusers, tryA
 	return s.call.Refused(earlier)
 }
 
+// RefusedWithoutLeader is like [Stream.Refused], for a stream that has ended with err before its first response. There is
+// another member to try only if [inflight.Call.MayFindLeaderElsewhere]. The receiver may be nil.
+func (s *Stream) RefusedWithoutLeader(err error, earlier inflight.Refusers) (all inflight.Refusers, tryAnother bool) {
+	if s == nil || !s.call.MayFindLeaderElsewhere(err) {
+		return earlier, false
+	}
+	return s.call.Refused(earlier)
+}
+
 // SameMember returns the option for calls to the member of the stream, which must have had a response.
 // It reports false, and has no effect, if another policy has routed the stream.
 func (s *Stream) SameMember() (grpc.CallOption, bool) {

@@ -119,7 +119,9 @@ func (u *unaryCall) failureOf(ctx context.Context, c *inflight.Call, err error) 
 	f.ended = f.ended && f.err != inflight.ErrTokenRejected // That stands for the answer of the member.
 	f.callerGaveUp = ctx.Err() != nil
 	f.timedOut = f.sent && !hasDeadline && time.Since(placed.Started) >= rpc.RequestTimeout
-	f.refused = u.options.TryOtherMembers && c.Required == nil && hidesRefusal(ctx, CallerOf(u.opts), f.err)
+	lacksToken := u.options.TryOtherMembers && hidesRefusal(ctx, CallerOf(u.opts), f.err)
+	lacksLeader := c.Repeatable() && c.MayFindLeaderElsewhere(f.err) // The gate does that for writes.
+	f.refused = c.Required == nil && (lacksToken || lacksLeader)
 	return f
 }
 

@@ -80,6 +80,8 @@ func (s *singleRequestStream) prepareRepetition(of *send.Stream, err error) (rep
 		return true
 	case s.config.Options.TryOtherMembers && err != nil && token.FaultOf(err.Error()) == token.Unknown:
 		s.config.Refusers, repeats = of.Refused(s.config.Refusers)
+	default:
+		s.config.Refusers, repeats = of.RefusedWithoutLeader(err, s.config.Refusers)
 	}
 	return repeats
 }

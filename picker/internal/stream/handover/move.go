@@ -33,6 +33,9 @@ func (m Move) Next(now time.Time) Move {
 // the same move, however long the failed attempt has lasted. As a new move, it would wait for a second noLeaderGrace.
 func (m Move) Continue(now time.Time) Move { return Move{began: m.began, latest: now} }
 
+// IsZero reports whether the attempt belongs to no move, because it opens the stream for its caller.
+func (m Move) IsZero() bool { return m.began.IsZero() }
+
 // IsFirstAttempt reports whether this attempt has begun the move.
 func (m Move) IsFirstAttempt() bool { return m.began.Equal(m.latest) }
 

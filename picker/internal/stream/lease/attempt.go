@@ -28,8 +28,8 @@ type attempt struct {
 	advice inflight.Advice // The policy's latest advice about its member.
 	// broken is true if the gRPC stream has ended. The attempt then stays current until a replacement is open.
 	broken bool
-	// wasRejected is true if it has ended because its member did not know the token. Each member gets only one such attempt,
-	// so the next needs no pause.
+	// wasRejected is true if it has ended because its member did not know the token or a leader. Each member gets only one
+	// such attempt, so the next needs no pause.
 	wasRejected bool
 	// nextToSend is the number of the next renewal to send on this attempt. See [stream.firstPending].
 	nextToSend int

@@ -48,7 +48,7 @@ type stream struct {
 	latestMove handover.Move     // That of the newest replacement.
 	hedge      *time.Timer       // It runs while renewals are pending, and opens a replacement when it fires.
 	hedgeDelay time.Duration     // The current duration of that timer.
-	rejectedBy inflight.Refusers // The members that have rejected the token since the last response.
+	rejectedBy inflight.Refusers // The members that have rejected the stream since the last response.
 
 	// pending holds the renewals without a response, oldest first. etcd responds in that order.
 	pending []*pb.LeaseKeepAliveRequest
@@ -179,8 +179,21 @@ func (s *stream) onEnd(a *attempt, err error) {
 		s.DropReplacement()
 		a.advice, a.broken = inflight.Ejected, true
 	default:
-		s.fail(err)
+		s.tryOtherMemberOrFail(a, err)
 	}
+}
+
+// tryOtherMemberOrFail handles a final error. A new stream that is refused with "no leader" first tries each other member
+// once. That is no move, so it does not wait for an election.
+func (s *stream) tryOtherMemberOrFail(a *attempt, err error) {
+	refusers, tryAnother := a.stream.RefusedWithoutLeader(err, s.rejectedBy)
+	if isNew := a.move.IsZero() && s.firstPending == 0; !isNew || !tryAnother {
+		s.fail(err)
+		return
+	}
+	a.advice, a.broken, a.wasRejected, s.rejectedBy = inflight.Ejected, true, true, refusers
+	s.openReplacement()
+	s.Replacement.move = a.move
 }
 
 // fail ends the stream. The caller gets err after the responses that it has not read yet.

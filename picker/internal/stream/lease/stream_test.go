@@ -268,24 +268,29 @@ func TestFailureToOpenTheFirstStreamIsReturned(t *testing.T) {
 func TestRefusalEndsTheGatewaysStream(t *testing.T) {
 	for _, refusal := range []error{rpctypes.ErrGRPCNoLeader, rpctypes.ErrGRPCAuthOldRevision} {
 		withStream(t, gateway, func(f *fixture) {
+			f.renew(1)
+			f.first.answer(1)
+			f.expectAnswers(1)
 			f.first.fail(refusal)
 			f.expectEnd(refusal)
 		})
 	}
 }
 
-func TestUnknownTokenTriesEachMemberOnce(t *testing.T) {
-	withStream(t, gateway, func(f *fixture) {
-		refusers := map[*fakeMember]bool{}
-		for i := range 3 {
-			f.sleep(time.Second)
-			refusers[f.channel.streams[i].member] = true
-			f.channel.streams[i].fail(rpctypes.ErrGRPCInvalidAuthToken)
-		}
-		if f.expectEnd(rpctypes.ErrGRPCInvalidAuthToken); len(refusers) != 3 {
-			f.Errorf("%d members were tried, want all three", len(refusers))
-		}
-	})
+func TestRefusedNewStreamTriesEachMemberOnce(t *testing.T) {
+	for _, refusal := range []error{rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCNoLeader} {
+		withStream(t, gateway, func(f *fixture) {
+			refusers := map[*fakeMember]bool{}
+			for i := range 3 {
+				f.sleep(time.Second)
+				refusers[f.channel.streams[i].member] = true
+				f.channel.streams[i].fail(refusal)
+			}
+			if f.expectEnd(refusal); len(refusers) != 3 {
+				f.Errorf("%v: %d members were tried, want all three", refusal, len(refusers))
+			}
+		})
+	}
 }
 
 func TestCancellationEndsAStreamThatIsBeingReopened(t *testing.T) {

@@ -214,12 +214,27 @@ func (s *stream) onEnd(a *attempt, err error) {
 	case s.Replacement != nil && s.Replacement.stream != nil:
 		s.Promote()
 	case isForClient || !reopens:
-		s.fail(err)
+		s.tryOtherMemberOrFail(a, err)
 	default:
 		a.stream = nil // The broken stream no longer counts when the policy places the next.
 		if s.openReplacement(forAdvice, tokenState{}); s.err == nil {
 			s.Promote()
 		}
+	}
+}
+
+// tryOtherMemberOrFail handles a final error of the current attempt. A new stream that is refused with "no leader" first
+// tries each other member once. That is no move, so it does not wait for an election.
+func (s *stream) tryOtherMemberOrFail(a *attempt, err error) {
+	refusers, tryAnother := a.stream.RefusedWithoutLeader(err, a.token.rejectedBy)
+	if isNew := a.move.IsZero() && !a.hasResponded; !isNew || !tryAnother {
+		s.fail(err)
+		return
+	}
+	a.stream = nil
+	if s.openReplacement(forAdvice, tokenState{loggedIn: a.token.loggedIn, rejectedBy: refusers}); s.err == nil {
+		s.Promote()
+		s.Current.move = a.move
 	}
 }
 

@@ -46,11 +46,12 @@ type tokenState struct {
 	loggedIn time.Time
 	accepted bool // The member has created a watch with this token.
 	renewing bool // A login for the next attempt is in flight.
+	// rejectedBy has the members that have rejected this token as unknown, or the stream for lack of a leader.
+	rejectedBy inflight.Refusers
 
 	// The following fields are only for clients of the gateway, see gateway.go.
-	newer         *newerToken       // It is nil if the attempt has the client's own token.
-	rejectedBy    inflight.Refusers // The members that have rejected this token as unknown.
-	isForNewWatch bool              // The stream moves only because a new watch was rejected, for which no newerToken may be used.
+	newer         *newerToken // It is nil if the attempt has the client's own token.
+	isForNewWatch bool        // The stream moves only because a new watch was rejected, for which no newerToken may be used.
 }
 
 // loginMayHelp reports whether the member might accept a watch that it has rejected, if the client logged in again.
