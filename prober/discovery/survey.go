@@ -55,8 +55,7 @@ func survey(ctx context.Context, c Config, previous plan, earlier *findings) *fi
 	if f.clusterWasReplaced() {
 		return survey(ctx, c, plan{}, nil)
 	}
-	// In a list, the endpoints share the samples: a load balancer is unlikely there.
-	s.collect(ctx, f.possiblyShared(), max(contactAttempts, sharingSamples/len(c.Endpoints)))
+	s.collect(ctx, f.possiblyShared(), sharingSamples)
 	s.ruleOutProxies(ctx)
 	if !f.wantsMembers() {
 		return f
