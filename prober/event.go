@@ -23,6 +23,7 @@ const (
 	rpcPing      rpc = "ping"       // A call that needs neither disk nor quorum, answered by a pingResult.
 	rpcSlowCheck rpc = "slow-check" // A quorum check that counts in no round, answered by a slowCheckResult.
 	rpcIdentify  rpc = "identify"   // A call that needs neither quorum nor login, answered by an identityResult.
+	rpcRedial    rpc = "redial"     // The replacement of the connection, answered by a redialResult.
 )
 
 // request is an RPC for the I/O loop to start. Each is answered by exactly one event.
@@ -37,12 +38,16 @@ type request struct {
 // lookupTimeout is for Status and MemberList, and leaves time for a login.
 const lookupTimeout = 5 * time.Second
 
+// redialTimeout leaves time for a name lookup whose first DNS server is down.
+const redialTimeout = 10 * time.Second
+
 // These requests have fixed timeouts.
 var (
 	lookupRequests = map[identity.Question]request{
 		identity.AskStatus:   {rpc: rpcStatus, timeout: lookupTimeout},
 		identity.AskMembers:  {rpc: rpcList, timeout: lookupTimeout},
 		identity.AskIdentity: {rpc: rpcIdentify, timeout: timing.Ping},
+		identity.AskAnew:     {rpc: rpcRedial, timeout: redialTimeout},
 	}
 	pingRequest      = request{rpc: rpcPing, timeout: timing.Ping}
 	slowCheckRequest = request{rpc: rpcSlowCheck, timeout: 10 * time.Second} // Longer than etcd's own request timeout.
@@ -87,6 +92,8 @@ type identityResult struct {
 	report membership.Report // Empty if the call failed.
 }
 
+type redialResult struct{}
+
 type pingResult struct{ answered bool }
 
 type slowCheckResult struct{ passed bool }
@@ -104,3 +111,4 @@ func (identityResult) isEvent()  {}
 func (slowCheckResult) isEvent() {}
 func (heartbeat) isEvent()       {}
 func (shimClosed) isEvent()      {}
+func (redialResult) isEvent()    {}

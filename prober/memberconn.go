@@ -60,10 +60,13 @@ type memberConn struct {
 	endpoint Endpoint
 	links    chan *link.Link       // maintain offers the current link here, while there is one.
 	failure  atomic.Pointer[error] // Why there is none.
+
+	replacements  chan *link.Link                    // redial hands maintain the next link here.
+	endHeartbeats atomic.Pointer[context.CancelFunc] // It ends the latest stream from a shim. Nil before the first.
 }
 
 func newMemberConn(c Config, e Endpoint) *memberConn {
-	return &memberConn{config: c, endpoint: e, links: make(chan *link.Link)}
+	return &memberConn{config: c, endpoint: e, links: make(chan *link.Link), replacements: make(chan *link.Link)}
 }
 
 // Invoke implements [grpc.ClientConnInterface].
@@ -102,10 +105,12 @@ func (c *memberConn) awaitLink(ctx context.Context) (*link.Link, error) {
 // maintain provides links until ctx ends.
 func (c *memberConn) maintain(ctx context.Context) {
 	defer close(c.links)
-	if c.endpoint.Member == 0 && c.endpoint.Cluster == 0 {
-		if l, err := c.config.connect(c.endpoint.Address, c.endpoint.ServerName); err == nil {
-			c.offer(l, ctx.Done()) // gRPC reconnects by itself.
+	if !c.verifiesLinks() {
+		l, _ := c.config.connect(c.endpoint.Address, c.endpoint.ServerName) // Without a link, all calls fail.
+		for l != nil {
+			next := c.offer(l, ctx.Done()) // gRPC reconnects by itself.
 			l.Close()
+			l = next
 		}
 		return
 	}
@@ -121,13 +126,43 @@ func (c *memberConn) maintain(ctx context.Context) {
 	}
 }
 
-func (c *memberConn) offer(l *link.Link, until <-chan struct{}) {
+// verifiesLinks reports whether discovery has found the endpoint, and has said who must answer there.
+func (c *memberConn) verifiesLinks() bool { return c.endpoint.Member != 0 || c.endpoint.Cluster != 0 }
+
+// offer gives l to all calls. It returns the replacement of l, or nil when until is closed.
+func (c *memberConn) offer(l *link.Link, until <-chan struct{}) *link.Link {
 	for {
 		select {
 		case c.links <- l:
+		case next := <-c.replacements:
+			return next
 		case <-until:
-			return
+			return nil
 		}
+	}
+}
+
+// redial replaces the connections to a given endpoint and its shim, if a member answers on a new one. The addresses of
+// the other endpoints are discovery's job.
+func (c *memberConn) redial(ctx context.Context) {
+	if c.verifiesLinks() {
+		return
+	}
+	l, err := c.config.connect(c.endpoint.Address, c.endpoint.ServerName)
+	if err != nil {
+		return
+	}
+	if !ping(ctx, l) {
+		l.Close()
+		return
+	}
+	select {
+	case c.replacements <- l:
+		if end := c.endHeartbeats.Load(); end != nil {
+			(*end)()
+		}
+	case <-ctx.Done():
+		l.Close()
 	}
 }
 

@@ -43,6 +43,9 @@ func (p *peer) call(req request) event {
 	case rpcIdentify:
 		report, _ := membership.Identify(ctx, p.conn) // The machine asks again later.
 		return identityResult{report: report}
+	case rpcRedial:
+		p.conn.redial(ctx)
+		return redialResult{}
 	case rpcPing:
 		return pingResult{answered: ping(ctx, p.conn)}
 	case rpcSlowCheck:

@@ -80,6 +80,7 @@ func (c *memberConn) listen(ctx context.Context, address string, deliver func(ev
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	c.endHeartbeats.Store(&cancel)
 	silence := time.AfterFunc(firstHeartbeatTimeout, cancel)
 	defer silence.Stop()
 	_ = healthsvc.Follow(metadata.AppendToOutgoingContext(ctx, headerFleet, "1"), conn, func(report membership.Report, interval time.Duration) {

@@ -271,6 +271,8 @@ func (s *simulation) answer(member *simMember, req request, err error) event {
 	full := s.report(member)
 	header := membership.Report{Cluster: full.Cluster, Member: full.Member, Term: full.Term, Revision: full.Revision}
 	switch req.rpc {
+	case rpcRedial:
+		return redialResult{}
 	case rpcPing:
 		return pingResult{answered: err == nil}
 	case rpcSlowCheck:

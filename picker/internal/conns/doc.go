@@ -14,6 +14,7 @@
 //	guard.go          keeping calls off a new connection until then
 //	credentials.go    the hook that shows each call to the guard and to package heldtoken
 //	pin.go            reconnecting through a load balancer until the right member answers
+//	stray.go          finding a connection that has stayed at an address which its endpoint has left
 //	liveness.go       pinging a silent connection, and replacing a dead one
 //	topology.go       what the set tells the other packages
 //	direct.go         how the policy makes a call of its own on one connection

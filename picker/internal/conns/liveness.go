@@ -147,7 +147,7 @@ func (set *Set) checkLiveness(now time.Time, snapshot *prober.Snapshot, wake *sc
 		if s.isReady() && l.advance(now, s.conn, pingReasons{ejected: failing, outage: outage, someDead: someDead}, wake) {
 			set.startPing(s)
 		}
-		if l.dead && !failing {
+		if l.dead && !failing || s.needsNewAddress(snapshot, wake) {
 			set.slots[i] = set.replace(now, s, wake)
 		} else {
 			s.dropReplacement()
@@ -171,13 +171,14 @@ func ping(ctx context.Context, ready balancer.Picker) {
 	})
 }
 
-// replace takes the next step in replacing a slot whose connection is dead, and returns the slot to use from now on.
+// replace takes the next step in replacing a slot whose connection is dead or astray, and returns the slot to use from now on.
 // That is s itself until its replacement has been usable for replacementWait.
 func (set *Set) replace(now time.Time, s *slot, wake *schedule.Schedule) *slot {
 	switch next := s.replacement; {
 	case next == nil:
 		s.replacement = set.newSlot(s.endpoint, s.origin) // The state listener of its subchannel causes the next step.
-	case !next.isUsable(set.adoption.cluster):
+		s.replacement.hasRedialed = true
+	case !next.isUsable(set.adoption.cluster), s.isAstray && !next.isIdentified():
 	case next.usableSince.IsZero():
 		next.usableSince = now
 		wake.WakeIfPending(now.Add(replacementWait))

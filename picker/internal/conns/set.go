@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/attributes"
 	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/resolver"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -86,13 +87,15 @@ func (set *Set) Observe(discovered membership.ID, wake *schedule.Schedule) (newM
 		if s.isReady() && state.Picker != s.state.Picker {
 			s.conn.Changes.OnClose()
 		}
+		s.hasRedialed = s.hasRedialed || state == lostState || state.ConnectivityState == connectivity.TransientFailure
 		if state == lostState {
 			set.reconnect(s)
 			continue
 		}
 		s.setState(state)
-		// Without discovered members, the given endpoints are used whoever answers there, so there is no need to ask.
-		if discovered != 0 && s.isReady() && s.identity == nil {
+		// The peer matters for adopting discovered members, and for finding a connection that is astray.
+		needsIdentity := discovered != 0 || s.hasRedialed && len(set.slots) > 1
+		if needsIdentity && s.isReady() && s.identity == nil {
 			set.startIdentifying(s)
 		}
 	}
@@ -140,11 +143,13 @@ func closeRemoved(removed *slot, remaining []*slot) {
 	removed.close()
 }
 
-// Repair replaces the connections that have reached the wrong member through a load balancer, and those that have
-// stopped responding.
+// Repair replaces the connections that have reached the wrong member through a load balancer, those that are astray, and
+// those that have stopped responding.
 func (set *Set) Repair(snapshot *prober.Snapshot, wake *schedule.Schedule) {
 	set.redialPinned(wake.Now, snapshot, wake)
+	set.findStrays(snapshot)
 	set.checkLiveness(wake.Now, snapshot, wake)
+	set.findStrays(snapshot) // A replacement that has just taken over can be astray too.
 }
 
 // Close shuts all subchannels down, and waits for the set's goroutines.

@@ -37,8 +37,13 @@ type slot struct {
 	liveness liveness        // It finds out whether the current connection still responds.
 	search   pinSearch       // It paces the reconnects through a load balancer.
 
+	// hasRedialed is set once a connection or an attempt has failed. The next may reach another address than the prober's.
+	hasRedialed bool
+	wasExcluded bool // The endpoint has been outside the cluster while the current connection was open.
+	isAstray    bool // See stray.go.
+
 	// replacement is a second slot for the same endpoint, which takes over once it works. It is nil unless the current
-	// connection is dead.
+	// connection is dead or astray.
 	replacement *slot
 	// usableSince is used only in such a replacement. It is when that was first seen connected and verified.
 	usableSince time.Time
@@ -51,7 +56,7 @@ func (s *slot) setState(state balancer.State) {
 		if s.identity != nil {
 			s.identity.cancel()
 		}
-		s.identity = nil
+		s.identity, s.wasExcluded = nil, false
 		s.liveness.reset()
 	}
 	s.state = state
@@ -77,7 +82,7 @@ func (s *slot) isReady() bool { return s.state.ConnectivityState == connectivity
 func (s *slot) isUsable(cluster membership.ID) bool { return s.isReady() && s.isVerified(cluster) }
 
 func (s *slot) isWorking(cluster membership.ID) bool {
-	return s.isUsable(cluster) && !s.liveness.unresponsive
+	return s.isUsable(cluster) && !s.liveness.unresponsive && !s.isAstray
 }
 
 // isVerified reports whether the connection may carry calls that are meant for the given cluster. That depends on the IDs

@@ -105,6 +105,9 @@ func (s *slot) health(snapshot *prober.Snapshot) prober.Member {
 // its connection has reached a member that [isFailing] at another slot, it gets that member's health, so that its calls
 // fail over too. Otherwise its state is [route.StateFallback].
 func (s *slot) healthOfPeer(slots []*slot, snapshot *prober.Snapshot) prober.Member {
+	if s.isAstray {
+		return asStray(s.health(snapshot))
+	}
 	if s.origin != originFallback {
 		return s.health(snapshot)
 	}

@@ -4,11 +4,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober/internal/finding"
 )
 
-// When the evidence conflicts, the prober follows a live majority of the endpoints. If there is none it abstains: it
-// names no leader and judges no member, so that calls go round robin as with the official client.
+// When the evidence conflicts, the prober follows a live majority of the endpoints, and stays with that cluster for as long
+// as it has a quorum. Otherwise it abstains: it names no leader and judges no member, so that calls go round robin as
+// with the official client.
 //
 // Two members with a quorum "disagree" during every leader change. They "contradict" each other if no leader change
 // explains that. A "rival" contradicts a member, or is alive without a quorum in another cluster.
@@ -53,10 +55,61 @@ func (t *Tracker) isMajority(matches func(*member) bool) bool {
 
 func (t *Tracker) majorityDisagrees(mem *member) bool { return t.isMajority(mem.disagrees) }
 
-// hasMajority reports whether a member has a quorum, and so have most endpoints without contradicting it.
+// hasMajority reports whether a member has a quorum, and so have most members at the endpoints without contradicting it.
+// A member counts once, however many endpoints lead to it.
 func (t *Tracker) hasMajority(mem *member) bool {
 	speaks := func(mem *member) bool { return mem.claim.isLive() && mem.facts.cluster != 0 }
-	return speaks(mem) && t.isMajority(func(other *member) bool { return speaks(other) && !mem.contradicts(other) })
+	balance := 0
+	for i, other := range t.members {
+		switch {
+		case other.facts.learner, slices.ContainsFunc(t.members[:i], other.isSameAs):
+		case speaks(other) && !mem.contradicts(other):
+			balance++
+		default:
+			balance--
+		}
+	}
+	return speaks(mem) && balance > 0
+}
+
+// isSameAs reports whether two endpoints lead to one member with a quorum. Two installations can have the same IDs.
+func (mem *member) isSameAs(other *member) bool {
+	sameIDs := mem.facts.id != 0 && mem.facts.id == other.facts.id
+	bothLive := mem.claim.isLive() && other.claim.isLive()
+	return sameIDs && bothLive && !mem.contradicts(other)
+}
+
+// side is where an endpoint stood when a majority last decided. Unlike a claim, it outlasts an election or a restart.
+type side struct {
+	cluster membership.ID // The side no longer applies when the endpoint leads to another cluster.
+	won     bool
+}
+
+func (mem *member) hasWon() bool  { return mem.side == side{cluster: mem.facts.cluster, won: true} }
+func (mem *member) hasLost() bool { return mem.side == side{cluster: mem.facts.cluster, won: false} }
+
+func (t *Tracker) updateSides() {
+	for _, mem := range t.members {
+		if won := t.hasMajority(mem); won || t.isForeign(mem) {
+			mem.side = side{cluster: mem.facts.cluster, won: won}
+		}
+	}
+}
+
+// prevails reports whether we follow a member's cluster. It has the majority, or else it was the last to have it, still has a
+// quorum, and is contradicted only by members that have lost to it. So the loss of one of our members readmits no stranger.
+func (t *Tracker) prevails(mem *member) bool {
+	if t.anyMember(t.hasMajority) {
+		return t.hasMajority(mem)
+	}
+	isNewRival := func(other *member) bool { return mem.contradicts(other) && !t.hasLostTo(other, mem) }
+	return mem.claim.isLive() && mem.hasWon() && !t.anyMember(isNewRival)
+}
+
+// hasLostTo reports whether a majority has decided against a rival or, if its ID tells it apart, against its whole cluster.
+func (t *Tracker) hasLostTo(rival, winner *member) bool {
+	inLosingCluster := t.anyMember(func(mem *member) bool { return mem.side == side{cluster: rival.facts.cluster, won: false} })
+	return rival.hasLost() || inLosingCluster && differ(rival.facts.cluster, winner.facts.cluster)
 }
 
 // hasRival reports whether another member, which need not have a quorum, is alive in another cluster than this one.
@@ -67,11 +120,11 @@ func (mem *member) hasRival(other *member) bool {
 	return other.roll.answered && (differ(mem.facts.cluster, other.facts.cluster) || mem.claim.standing == outvoted)
 }
 
-// isForeign reports whether a majority of the endpoints has a quorum in another cluster than this member, which is then
-// excluded. Only live claims count, so a member has no vote after its ejection, or claimLifetime after its last quorum.
+// isForeign reports whether a member is the rival of a cluster that prevails, and so is excluded. Only live claims count, so
+// a member has no vote after its ejection, or claimLifetime after its last quorum.
 func (t *Tracker) isForeign(mem *member) bool {
-	outvotes := func(other *member) bool { return mem.contradicts(other) && t.hasMajority(other) }
-	return t.anyMember(outvotes) && !t.hasMajority(mem)
+	outvotes := func(other *member) bool { return other.hasRival(mem) && t.prevails(other) }
+	return t.anyMember(outvotes) && !t.prevails(mem)
 }
 
 // speaksForCluster reports whether we believe what a member says about the leader. A learner passes no quorum check, so
@@ -123,10 +176,10 @@ func (t *Tracker) FindProxy(now time.Time) (address string, found bool) {
 
 // resolveConflicts decides whether to abstain, and gives up a leader that the majority does not have.
 //
-// The prober abstains if the endpoints lead to several clusters and none has a majority. It also does if an endpoint is a
+// The prober abstains if the endpoints lead to several clusters and none prevails. It also does if an endpoint is a
 // proxy ([Tracker.FindProxy]), unless most endpoints are not. All members and the leader are then unknown.
 func (t *Tracker) resolveConflicts(now time.Time, verdicts []finding.Verdict) {
-	split := t.HasRivals() && !t.anyMember(t.hasMajority)
+	split := t.HasRivals() && !t.anyMember(t.prevails)
 	_, hasProxy := t.FindProxy(now)
 	proxied := hasProxy && !t.isMajority(func(mem *member) bool { return !mem.idChanges.showProxy(now) })
 	namedLeader := func(mem *member) bool { return t.namesLeader(mem) && t.isForeign(mem) }

@@ -12,6 +12,9 @@ import (
 // The bounds of the time between MemberList calls while a member is unhealthy.
 const minListInterval, maxListInterval = timing.MaxRound, 30 * time.Second
 
+// strangerInterval is how often an ejected member is asked who it is, and how often a stranger's endpoint is dialed anew.
+const strangerInterval = 15 * time.Second
+
 // Lookup is an RPC to start.
 type Lookup struct {
 	Member   int
@@ -26,6 +29,7 @@ const (
 	AskStatus   Question = iota // Answered by [Tracker.OnStatus].
 	AskMembers                  // Answered by [Tracker.OnMembers].
 	AskIdentity                 // Needs neither quorum nor login. Answered by [Tracker.OnIdentity].
+	AskAnew                     // Has the checks continue on a new connection. Their results are the answer.
 )
 
 // LookUp asks what a round has left open, once its verdicts are known.
@@ -34,6 +38,19 @@ func (t *Tracker) LookUp(now time.Time, round finding.Round, verdicts []finding.
 	t.lookUpDisputedLeaders(now)
 	t.lookUpMembers(now, round, verdicts)
 	t.lookUpIdentities(now, round, verdicts)
+	t.redialStrangers(now)
+}
+
+// redialStrangers has the name of a foreign endpoint resolved again. Its member may have moved, and the connection to the
+// stranger at the old address would never break.
+func (t *Tracker) redialStrangers(now time.Time) {
+	for i, mem := range t.members {
+		waited := min(now.Sub(mem.exclusion.Since), now.Sub(mem.redialed))
+		if mem.exclusion.Cause == Foreign && waited >= strangerInterval {
+			mem.redialed = now
+			t.news.Lookups = append(t.news.Lookups, Lookup{Member: i, Question: AskAnew})
+		}
+	}
 }
 
 // lookUpLearners watches for the promotion of learners, which get no checks.
@@ -74,8 +91,9 @@ type rollCall struct {
 	answered bool // It has answered the latest time, and has not had a quorum since.
 }
 
-// lookUpIdentities asks for what checks do not tell: the term of a member that denies them, and whether the majority of
-// endpoints is alive while only a minority has a quorum.
+// lookUpIdentities asks for what checks do not tell: the term of a member that denies them, whether the majority of
+// endpoints is alive while only a minority has a quorum, and whether an ejected member is a stranger. One with passwords
+// can fail all checks, because it waits for the raft index in our token.
 func (t *Tracker) lookUpIdentities(now time.Time, round finding.Round, verdicts []finding.Verdict) {
 	passes := func(mem *member) bool { return round.Results[slices.Index(t.members, mem)].Passed }
 	minorityPasses := t.anyMember(passes) && !t.isMajority(passes)
@@ -87,7 +105,9 @@ func (t *Tracker) lookUpIdentities(now time.Time, round finding.Round, verdicts 
 			due = t.anyMember(mem.mayDisagree) && min(idle, now.Sub(mem.claim.seen)) >= timing.MaxRound
 		} else {
 			failing := now.Sub(mem.claim.passed) >= claimLifetime-timing.Ping && verdicts[i].State != finding.Suspect
-			due = failing && (minorityPasses || mem.roll.answered) && idle >= timing.Memory
+			isRival := t.anyMember(func(other *member) bool { return other.hasRival(mem) })
+			mayBeStranger := verdicts[i].State == finding.Unhealthy && min(idle, now.Sub(verdicts[i].Ejected)) >= strangerInterval
+			due = mayBeStranger || failing && (minorityPasses || isRival) && idle >= timing.Memory
 		}
 		if due && !mem.facts.learner {
 			mem.roll.lastSent = now

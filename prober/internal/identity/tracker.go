@@ -36,9 +36,11 @@ type member struct {
 	facts     facts
 	idChanges idChanges
 	claim     claim
+	side      side
 	status    statusState
 	roll      rollCall
 	exclusion Exclusion
+	redialed  time.Time // When its endpoint was last dialed anew, see [Tracker.redialStrangers].
 }
 
 // News is what the other parts of the prober have to act on.
@@ -162,6 +164,7 @@ func (t *Tracker) OnStatus(now time.Time, i int, verdicts []finding.Verdict, sta
 // UpdateRoles compares the members' claims at the end of a round, before that is held against any of them.
 func (t *Tracker) UpdateRoles(now time.Time, round finding.Round, verdicts []finding.Verdict) {
 	t.updateClaims(now, round, verdicts)
+	t.updateSides()
 	t.resolveConflicts(now, verdicts)
 	t.shareLeader()
 	t.updateExclusions(now, verdicts)

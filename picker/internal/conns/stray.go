@@ -1,0 +1,59 @@
+package conns
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// A given endpoint is used without verification, because the prober checks who answers there. But the prober has a
+// connection of its own, and each connection stays at the address that the name had when it was made. So after a member has
+// moved, the checks can reach it while the data connection leads to whoever has taken its old address. Such a connection is
+// *astray*. It gets no calls, and is replaced once the endpoint passes its checks.
+
+// strayRedialInterval is the time between two replacements if each is astray too, as while DNS caches disagree.
+const strayRedialInterval = 5 * time.Second
+
+const strayReason = "the connection for calls was made when this endpoint led to another cluster"
+
+// findStrays marks the connections that are astray. That is one which has lasted through its endpoint's exclusion from the
+// cluster, or one whose peer has named another cluster than the prober's.
+func (set *Set) findStrays(snapshot *prober.Snapshot) {
+	ours := snapshot.Leader.Cluster
+	// After a restore, all connections name a new cluster before the prober does.
+	isConfirmed := ours != 0 && slices.ContainsFunc(set.slots, func(s *slot) bool { return s.isStillAt(ours) })
+	for _, s := range set.slots {
+		peer, _ := s.identity.result()
+		checked := s.health(snapshot)
+		isElsewhere := peer.Cluster != 0 && peer.Cluster != ours && peer.Member != checked.ID
+		s.wasExcluded = s.isReady() && (s.wasExcluded || checked.NotInCluster)
+		s.isAstray = s.origin == originGiven && (s.wasExcluded || isConfirmed && isElsewhere)
+	}
+}
+
+// isStillAt reports whether the slot has its first connection, or a later one whose peer has named the cluster.
+func (s *slot) isStillAt(cluster membership.ID) bool {
+	peer, _ := s.identity.result()
+	return s.isReady() && (!s.hasRedialed || peer.Cluster == cluster)
+}
+
+// needsNewAddress reports whether it is time to replace a connection that is astray.
+func (s *slot) needsNewAddress(snapshot *prober.Snapshot, wake *schedule.Schedule) bool {
+	return s.isAstray && !isFailing(s.health(snapshot)) && !wake.WakeIfPending(s.usableSince.Add(strayRedialInterval))
+}
+
+// asStray returns the health of a connection that is astray, given that of its endpoint.
+func asStray(checked prober.Member) prober.Member {
+	if checked.NotInCluster {
+		return checked
+	}
+	return prober.Member{Endpoint: checked.Endpoint, State: prober.Excluded, NotInCluster: true, Since: checked.Since, Reason: strayReason}
+}
+
+func (s *slot) isIdentified() bool {
+	peer, _ := s.identity.result()
+	return peer.Cluster != 0
+}
