@@ -110,9 +110,6 @@ func (s *site) startEtcd() {
 			"ETCD_INITIAL_CLUSTER=a=http://a:2380,b=http://b:2380,c=http://c:2380")
 		if s.setup == secure {
 			m.appendTo("/etc/default/etcd", "ETCD_CERT_FILE=/etc/quorumshim/server.pem", "ETCD_KEY_FILE=/etc/quorumshim/server.key")
-			// After a restart, clientv3 logs in once for each call and stream. At the default cost, those hashes would take
-			// the cores that all four hosts share, and the direct client would wait as long as ours.
-			m.appendTo("/etc/default/etcd", "ETCD_BCRYPT_COST=4")
 			m.run("ln -sf " + currentEtcd.onHost() + " /usr/bin/etcd")
 		}
 		m.run("systemctl enable --now --no-block etcd")
