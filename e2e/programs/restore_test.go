@@ -25,6 +25,9 @@ const (
 )
 
 // After a restore, etcd neither accepts nor rejects Patroni's simple token, and Patroni logs in again only after a rejection.
+//
+// The restore comes between two renewals of the lease. Unlike Patroni 4, Debian's 3.0.2 demotes its primary if a renewal is
+// rejected before another call has made it log in.
 func TestPatroniKeepsItsPrimaryInARestore(t *testing.T) {
 	root := setting(t, "QUORUMWISE_PATRONI")
 	skipIfShort(t)
