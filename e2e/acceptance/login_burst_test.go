@@ -18,7 +18,9 @@ func TestWritersShareALoginAtARestartedLeader(t *testing.T) {
 		cli := via.clientWithPassword(t, c)
 		must(t, putWithTimeout(t, cli, setupTimeout))
 		time.Sleep(2 * time.Second) // The members commit the login to their disks, so that a restart does not replay it.
-		expectFewLoginsAtNewLeader(t, c, cli, restartAFollower(t, c))
+		restarted := restartAFollower(t, c)
+		time.Sleep(3 * time.Second) // The official client takes that long to reconnect.
+		expectFewLoginsAtNewLeader(t, c, cli, restarted)
 	})
 }
 

@@ -2,6 +2,7 @@ package login
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -24,7 +25,7 @@ const hedgeAfter = 2 * time.Second
 //
 // The zero value is ready for use, and it is safe for concurrent use.
 type Sharing struct {
-	mu      sync.Mutex // Guards flights, and the number of callers of each.
+	mu      sync.Mutex // Guards flights, and their fields.
 	flights map[flightKey]*flight
 }
 
@@ -39,13 +40,25 @@ type flightKey struct {
 // flight is a set of concurrent logins. Each call is sent by one of their callers, with its own context and options, so a
 // login that is alone is sent unchanged.
 type flight struct {
-	callers int
-	turn    chan struct{} // Whoever takes the value from it sends a call.
+	waiting []*participant // In their order of arrival.
+	sender  *participant   // Who has sent the latest call.
+}
 
-	finish sync.Once
-	done   chan struct{} // It is closed when reply and err are set.
-	reply  *pb.AuthenticateResponse
-	err    error
+// participant is one login of a flight.
+type participant struct {
+	deadline time.Time // Zero if it has none.
+	// next has room for its only value: the shared result, or nil if the participant has to send a call.
+	next chan *result
+}
+
+type result struct {
+	reply *pb.AuthenticateResponse
+	err   error
+}
+
+// outlasts reports whether p has more time left than other.
+func (p *participant) outlasts(other *participant) bool {
+	return !other.deadline.IsZero() && (p.deadline.IsZero() || p.deadline.After(other.deadline))
 }
 
 // Call is an Authenticate call. Send makes it, and fills Reply.
@@ -71,66 +84,82 @@ func (s *Sharing) Do(ctx context.Context, c Call) error {
 		return c.Send()
 	}
 	key := flightKey{c.Channel, c.Caller, c.Request.GetName(), c.Request.GetPassword(), rpc.LeaderModeOf(ctx)}
-	f := s.join(key)
-	defer s.leave(key, f)
+	p := &participant{next: make(chan *result, 1)}
+	p.deadline, _ = ctx.Deadline()
+	f := s.join(key, p)
+	defer s.leave(key, f, p)
 	select {
-	case <-f.done:
-		proto.Merge(c.Reply, f.reply)
-		return f.err
-	case <-f.turn:
-		return f.send(c)
+	case shared := <-p.next:
+		if shared != nil {
+			proto.Merge(c.Reply, shared.reply)
+			return shared.err
+		}
 	case <-ctx.Done():
 		return status.FromContextError(ctx.Err()).Err()
 	}
-}
 
-// send makes a call for the flight. If its caller gives up, another one takes over.
-func (f *flight) send(c Call) error {
-	passTurn := sync.OnceFunc(func() { f.turn <- struct{}{} })
-	defer time.AfterFunc(hedgeAfter, passTurn).Stop()
+	defer time.AfterFunc(hedgeAfter, func() { s.leave(key, f, p) }).Stop()
 	err := c.Send()
-	if rpc.EndsLikeAContext(err) {
-		passTurn()
-		return err
+	if gaveUp := err != nil && (ctx.Err() != nil || rpc.EndsLikeAContext(err)); !gaveUp {
+		s.finish(key, f, &result{proto.CloneOf(c.Reply), err})
 	}
-	f.finish.Do(func() {
-		f.reply, f.err = proto.CloneOf(c.Reply), err
-		close(f.done)
-	})
 	return err
 }
 
-func (f *flight) isDone() bool {
-	select {
-	case <-f.done:
-		return true
-	default:
-		return false
-	}
-}
-
-// join never returns a flight that has its result, because that token may be the one that was just rejected.
-func (s *Sharing) join(key flightKey) *flight {
+// join adds a login to the flight of its key. The first one sends the call.
+func (s *Sharing) join(key flightKey, p *participant) *flight {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if f := s.flights[key]; f != nil {
+		f.waiting = append(f.waiting, p)
+		return f
+	}
 	if s.flights == nil {
 		s.flights = make(map[flightKey]*flight)
 	}
-	f := s.flights[key]
-	if f == nil || f.isDone() {
-		f = &flight{turn: make(chan struct{}, 1), done: make(chan struct{})}
-		f.turn <- struct{}{}
-		s.flights[key] = f
-	}
-	f.callers++
-	return f
+	s.flights[key] = &flight{sender: p}
+	p.next <- nil
+	return s.flights[key]
 }
 
-// leave forgets the flight with its last caller, and so the password.
-func (s *Sharing) leave(key flightKey, f *flight) {
+// leave removes a login from its flight. If it was the sender, the one with the most time left takes over, or else the
+// newest. The oldest would time out too, and under a steady load no login would ever finish.
+func (s *Sharing) leave(key flightKey, f *flight, p *participant) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f.callers--; f.callers == 0 && s.flights[key] == f {
+	if f.sender != p {
+		f.waiting = slices.DeleteFunc(f.waiting, func(other *participant) bool { return other == p })
+		return
+	}
+	if len(f.waiting) == 0 {
+		s.endLocked(key, f)
+		return
+	}
+	best := 0
+	for i, other := range f.waiting {
+		if !f.waiting[best].outlasts(other) {
+			best = i
+		}
+	}
+	f.sender = f.waiting[best]
+	f.waiting = slices.Delete(f.waiting, best, best+1)
+	f.sender.next <- nil
+}
+
+// finish gives the waiting logins a result. A later one needs a new call, because that token may just have been rejected.
+func (s *Sharing) finish(key flightKey, f *flight, r *result) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range f.waiting {
+		p.next <- r
+	}
+	s.endLocked(key, f)
+}
+
+// endLocked forgets a flight, and so the password.
+func (s *Sharing) endLocked(key flightKey, f *flight) {
+	f.waiting, f.sender = nil, nil
+	if s.flights[key] == f {
 		delete(s.flights, key)
 	}
 }

@@ -3,6 +3,7 @@ package login
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -73,14 +74,17 @@ func TestWhichLoginsShareACall(t *testing.T) {
 		logins []testLogin
 		want   string
 	}{
-		"equal ones":               {[]testLogin{{}, {}, {}}, "0 0 0"},
-		"another password":         {[]testLogin{{}, {password: "guess"}}, "0 1"},
-		"another user":             {[]testLogin{{}, {name: "other"}}, "0 1"},
-		"another connection":       {[]testLogin{{}, {caller: gatewayClient{id: 1}}}, "0 1"},
-		"unknown callers":          {[]testLogin{{caller: send.UnknownCaller{}}, {caller: send.UnknownCaller{}}}, "0 1"},
-		"after the response":       {[]testLogin{{}, {after: bcryptTime}}, "0 1"},
-		"a wrong password":         {[]testLogin{{failsWith: rpctypes.ErrGRPCAuthFailed}, {}}, "InvalidArgument InvalidArgument"},
-		"the first gives up":       {[]testLogin{{timeout: bcryptTime / 2}, {}, {after: bcryptTime}}, "DeadlineExceeded 1 1"},
+		"equal ones":         {[]testLogin{{}, {}, {}}, "0 0 0"},
+		"another password":   {[]testLogin{{}, {password: "guess"}}, "0 1"},
+		"another user":       {[]testLogin{{}, {name: "other"}}, "0 1"},
+		"another connection": {[]testLogin{{}, {caller: gatewayClient{id: 1}}}, "0 1"},
+		"unknown callers":    {[]testLogin{{caller: send.UnknownCaller{}}, {caller: send.UnknownCaller{}}}, "0 1"},
+		"after the response": {[]testLogin{{}, {after: bcryptTime}}, "0 1"},
+		"a wrong password":   {[]testLogin{{failsWith: rpctypes.ErrGRPCAuthFailed}, {}}, "InvalidArgument InvalidArgument"},
+		"the first gives up": {[]testLogin{{timeout: bcryptTime / 2}, {}, {after: bcryptTime}}, "DeadlineExceeded 1 1"},
+		"the most patient takes over": {
+			[]testLogin{{timeout: bcryptTime / 2}, {timeout: time.Second}, {timeout: time.Hour}, {timeout: time.Second}}, "DeadlineExceeded 2 2 2",
+		},
 		"the second gives up":      {[]testLogin{{}, {timeout: bcryptTime / 2}}, "0 DeadlineExceeded"},
 		"the first hangs":          {[]testLogin{{takes: time.Hour}, {timeout: 3 * time.Second}}, "DeadlineExceeded 1"},
 		"the first is merely slow": {[]testLogin{{takes: 3 * time.Second}, {takes: 3 * time.Second}, {after: hedgeAfter}}, "0 1 0"},
@@ -91,4 +95,14 @@ func TestWhichLoginsShareACall(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSteadyLoginsRecoverFromOneThatTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		logins := slices.Repeat([]testLogin{{after: 20 * time.Millisecond, timeout: time.Second}}, 500)
+		logins[0].takes = time.Hour
+		if failed := strings.Count(logInTogether(t, logins), "DeadlineExceeded"); failed > 10 {
+			t.Errorf("%d of %d logins have timed out", failed, len(logins))
+		}
+	})
 }
