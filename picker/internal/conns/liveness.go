@@ -177,7 +177,7 @@ func (set *Set) replace(now time.Time, s *slot, wake *schedule.Schedule) *slot {
 	switch next := s.replacement; {
 	case next == nil:
 		s.replacement = set.newSlot(s.endpoint, s.origin) // The state listener of its subchannel causes the next step.
-		s.replacement.hasRedialed = true
+		set.hasRedialed = true
 	case !next.isUsable(set.adoption.cluster), s.isAstray && !next.isIdentified():
 	case next.usableSince.IsZero():
 		next.usableSince = now

@@ -48,6 +48,8 @@ type Set struct {
 	adoption adoption
 	members  []prober.Endpoint // The result of the latest call of Connect.
 	slots    []*slot
+	// hasRedialed is set once a connection or an attempt has failed. The next may reach another address than the prober's.
+	hasRedialed bool
 }
 
 // NewSet returns an empty set that opens its subchannels on channel. The set calls onChange whenever something has
@@ -87,14 +89,14 @@ func (set *Set) Observe(discovered membership.ID, wake *schedule.Schedule) (newM
 		if s.isReady() && state.Picker != s.state.Picker {
 			s.conn.Changes.OnClose()
 		}
-		s.hasRedialed = s.hasRedialed || state == lostState || state.ConnectivityState == connectivity.TransientFailure
+		set.hasRedialed = set.hasRedialed || state == lostState || state.ConnectivityState == connectivity.TransientFailure
 		if state == lostState {
 			set.reconnect(s)
 			continue
 		}
 		s.setState(state)
 		// The peer matters for adopting discovered members, and for finding a connection that is astray.
-		needsIdentity := discovered != 0 || s.hasRedialed && len(set.slots) > 1
+		needsIdentity := discovered != 0 || set.hasRedialed && len(set.slots) > 1
 		if needsIdentity && s.isReady() && s.identity == nil {
 			set.startIdentifying(s)
 		}

@@ -37,8 +37,6 @@ type slot struct {
 	liveness liveness        // It finds out whether the current connection still responds.
 	search   pinSearch       // It paces the reconnects through a load balancer.
 
-	// hasRedialed is set once a connection or an attempt has failed. The next may reach another address than the prober's.
-	hasRedialed bool
 	wasExcluded bool // The endpoint has been outside the cluster while the current connection was open.
 	isAstray    bool // See stray.go.
 

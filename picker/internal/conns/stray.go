@@ -1,7 +1,6 @@
 package conns
 
 import (
-	"slices"
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -17,27 +16,31 @@ import (
 // strayRedialInterval is the time between two replacements if each is astray too, as while DNS caches disagree.
 const strayRedialInterval = 5 * time.Second
 
-const strayReason = "the connection for calls was made when this endpoint led to another cluster"
+const strayReason = "the connection for calls was made when this endpoint led outside the cluster"
 
 // findStrays marks the connections that are astray. That is one which has lasted through its endpoint's exclusion from the
 // cluster, or one whose peer has named another cluster than the prober's.
 func (set *Set) findStrays(snapshot *prober.Snapshot) {
-	ours := snapshot.Leader.Cluster
-	// After a restore, all connections name a new cluster before the prober does.
-	isConfirmed := ours != 0 && slices.ContainsFunc(set.slots, func(s *slot) bool { return s.isStillAt(ours) })
+	ours := set.confirmedCluster(snapshot)
 	for _, s := range set.slots {
 		peer, _ := s.identity.result()
 		checked := s.health(snapshot)
 		isElsewhere := peer.Cluster != 0 && peer.Cluster != ours && peer.Member != checked.ID
 		s.wasExcluded = s.isReady() && (s.wasExcluded || checked.NotInCluster)
-		s.isAstray = s.origin == originGiven && (s.wasExcluded || isConfirmed && isElsewhere)
+		s.isAstray = s.origin == originGiven && (s.wasExcluded || ours != 0 && isElsewhere)
 	}
 }
 
-// isStillAt reports whether the slot has its first connection, or a later one whose peer has named the cluster.
-func (s *slot) isStillAt(cluster membership.ID) bool {
-	peer, _ := s.identity.result()
-	return s.isReady() && (!s.hasRedialed || peer.Cluster == cluster)
+// confirmedCluster returns the cluster of a healthy member that both the checks and a data connection have reached, or zero.
+// There is none after a restore with new IDs until the prober has seen them, so no connection looks astray meanwhile.
+func (set *Set) confirmedCluster(snapshot *prober.Snapshot) membership.ID {
+	for _, s := range set.slots {
+		peer, _ := s.identity.result()
+		if checked := s.health(snapshot); checked.State == prober.Healthy && s.isIdentified() && peer.Member == checked.ID {
+			return peer.Cluster
+		}
+	}
+	return 0
 }
 
 // needsNewAddress reports whether it is time to replace a connection that is astray.
