@@ -40,6 +40,8 @@ var (
 type Conn struct {
 	detector *Detector
 	direct   Direct
+	// probeTime is how long the latest answer to a probe took. Only the goroutine of probeSuspects uses it.
+	probeTime time.Duration
 
 	mu       sync.Mutex // Guards the following.
 	held     map[string]bool
@@ -64,6 +66,7 @@ func (c *Conn) BeforeCall(ctx context.Context) (substitute string, _ error) {
 	}
 	current, previous := c.detector.own.OfCall(ctx)
 	if current != "" && c.isHeld(current) {
+		c.detector.own.OnRejection()
 		return voidToken, nil
 	}
 	// etcd ignores the token of a login.
@@ -139,16 +142,16 @@ func (c *Conn) probeBatch(batch suspects) {
 	byIndex := func(a, b token.Simple) int { return cmp.Compare(a.Index, b.Index) }
 	latest := answered
 	for _, t := range slices.SortedFunc(maps.Keys(batch), byIndex) {
-		waits := slices.DeleteFunc(batch[t], (*inflight.Wait).HasResponse)
+		waits := slices.DeleteFunc(slices.Clone(batch[t]), (*inflight.Wait).HasResponse)
 		found := held
 		if !c.isHeld(t.Value) {
 			if latest == answered && len(waits) > 0 {
-				latest = c.probeFor(t)
+				latest = c.probeFor(t, func() { c.shareSuspicion(batch) })
 			}
 			found = latest
 		}
-		if found == held && c.noteHeld(t) {
-			c.detector.suspectEverywhere(t)
+		if found == held {
+			c.noteHeld(t)
 		}
 		for _, w := range waits {
 			if found != answered && w.IsPending() {
@@ -158,15 +161,27 @@ func (c *Conn) probeBatch(batch suspects) {
 	}
 }
 
-// noteHeld reports whether the finding is new. It lasts: a member that reaches the index later rejects the token anyway.
-func (c *Conn) noteHeld(t token.Simple) (isNew bool) {
+// shareSuspicion has the other members probed for the tokens that calls have waited with here. A rejected call often tries
+// each of them next, and would otherwise wait there in turn.
+func (c *Conn) shareSuspicion(batch suspects) {
+	hasWaited := func(w *inflight.Wait) bool { return w != nil && !w.HasResponse() }
+	for _, other := range c.detector.allConns() {
+		for t, waits := range batch {
+			if other != c && slices.ContainsFunc(waits, hasWaited) {
+				other.suspect(t, nil)
+			}
+		}
+	}
+}
+
+// noteHeld records a finding. It lasts: a member that reaches the index later rejects the token anyway.
+func (c *Conn) noteHeld(t token.Simple) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.held == nil || len(c.held) >= maxHeldTokens {
 		c.held = make(map[string]bool)
 	}
-	isNew, c.held[t.Value] = !c.held[t.Value], true
-	return isNew
+	c.held[t.Value] = true
 }
 
 // end ends a call whose token is held, unless it no longer waits.

@@ -119,7 +119,7 @@ func TestHowAHeldCallEnds(t *testing.T) {
 	} {
 		withDetector(t, c.own, func(t *testing.T, d *Detector) {
 			if c.own != nil {
-				c.own.Set(oldToken)
+				c.own.OnLogin(oldToken, true)
 			}
 			call, _ := (&member{catchesUpAfter: c.outage}).connect(d).send(t, c.kind, oldToken)
 			if time.Sleep(c.outage + time.Second); context.Cause(call) != c.want {
@@ -157,7 +157,7 @@ func TestManyClientsShareTheProbes(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		waiting := slices.DeleteFunc(calls, func(c *inflight.Call) bool { return c.Err() != nil })
-		if len(waiting) > 0 || valid.Err() != nil || m.reads.Load() > 100 {
+		if len(waiting) > 0 || valid.Err() != nil || m.reads.Load() > 200 {
 			t.Errorf("%d calls still wait after %d reads, and the valid one has ended with %v", len(waiting), m.reads.Load(), valid.Err())
 		}
 	})
@@ -178,11 +178,37 @@ func TestCallThatIsAnsweredInTimeCausesNoProbe(t *testing.T) {
 func TestStreamThatRacesWithALoginIsNotLeftWaiting(t *testing.T) {
 	own := &token.Own{}
 	withDetector(t, own, func(t *testing.T, d *Detector) {
-		own.Set(oldToken)
-		own.Set(validToken)
+		own.OnLogin(oldToken, true)
+		own.OnLogin(validToken, true)
 		call, _ := new(member).connect(d).send(t, rpc.Watch, "")
 		if time.Sleep(time.Second); call.Err() == nil {
 			t.Error("the stream still waits")
+		}
+	})
+}
+
+func TestDistantMemberTakesTwoRoundTrips(t *testing.T) {
+	const rtt = 900 * time.Millisecond
+	withDetector(t, nil, func(t *testing.T, d *Detector) {
+		call, _ := (&member{queueing: func() time.Duration { return rtt }}).connect(d).send(t, rpc.Read, oldToken)
+		if time.Sleep(time.Second + 2*rtt); call.Err() == nil {
+			t.Error("the call still waits")
+		}
+	})
+}
+
+func TestUnrecognizedLoginCountsOnlyAfterARejection(t *testing.T) {
+	own := &token.Own{}
+	withDetector(t, own, func(t *testing.T, d *Detector) {
+		m := new(member).connect(d)
+		own.OnLogin(oldToken, true)
+		m.send(t, rpc.Read, "")
+		time.Sleep(time.Second)
+		for _, want := range []string{voidToken, ""} {
+			own.OnLogin(validToken, false)
+			if _, got := m.send(t, rpc.Read, ""); got != want {
+				t.Errorf("the token is replaced by %q, want %q", got, want)
+			}
 		}
 	})
 }

@@ -87,13 +87,8 @@ func (d *Detector) start(work func()) {
 	}
 }
 
-// suspectEverywhere has the other members probed for a token that one of them holds. A rejected call often tries each of
-// them next, and would otherwise wait there in turn.
-func (d *Detector) suspectEverywhere(held token.Simple) {
+func (d *Detector) allConns() []*Conn {
 	d.mu.Lock()
-	conns := slices.Collect(maps.Keys(d.conns))
-	d.mu.Unlock()
-	for _, c := range conns {
-		c.suspect(held, nil)
-	}
+	defer d.mu.Unlock()
+	return slices.Collect(maps.Keys(d.conns))
 }

@@ -22,7 +22,7 @@ import (
 //
 // A member answers the control only when it has a quorum and has applied all that is committed, which includes the index
 // of every valid token. So lag, a partition, a slow disk and an overload all delay the control at least as much as the
-// probe. Only an index that the cluster has not reached lets one control after another overtake all probes.
+// probe. Only an index that the cluster has not reached lets a series of controls overtake all probes.
 
 const (
 	// madeUpPrefix is shorter than the prefix of any token that etcd issues.
@@ -30,15 +30,16 @@ const (
 	// voidToken is rejected at once.
 	voidToken = madeUpPrefix + "0"
 
-	// A token is held if this many controls have been answered, one after another, and no probe has. Even if an
-	// overload gave each read an independent, exponential delay, that would happen by chance less than once in 100 million.
+	// A token is held if a series of this many controls has been answered, and no probe has. Even a member that answered
+	// them all in a random order would do that only once in 77 million series.
 	controls = 8
 	// probesPerControl also keeps a proxy that takes the members in turn from sending all probes to one that lags.
 	probesPerControl = 4
 	// headStart is how long the probes are ahead of their control.
 	headStart = 25 * time.Millisecond
-	// firstProbeWait is the extra time for the first probe, so that a distant member rarely gets a made-up token.
-	firstProbeWait = 100 * time.Millisecond
+	// The first probe is alone for twice the time that the previous one took, within these bounds. So a member that is only
+	// distant does not keep getting made-up tokens.
+	minFirstProbeWait, maxFirstProbeWait = 100 * time.Millisecond, 2 * time.Second
 )
 
 // finding is what the probes for one token have shown.
@@ -59,8 +60,9 @@ type probe struct {
 type probeKey struct{}
 
 // probeFor finds out whether the member holds a token. Its first probe has that very token, and normally settles the question
-// without the warning that etcd logs for a made-up one.
-func (c *Conn) probeFor(t token.Simple) finding {
+// without the warning that etcd logs for a made-up one. The series begins only when a control has overtaken that probe,
+// and onOvertaken is then called.
+func (c *Conn) probeFor(t token.Simple, onOvertaken func()) finding {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	unanswered, stop := context.WithCancel(c.detector.ctx)
@@ -77,31 +79,48 @@ func (c *Conn) probeFor(t token.Simple) finding {
 		})
 	}
 
+	began := time.Now()
 	sendProbe(t.Value)
-	send.Sleep(unanswered, firstProbeWait)
-	for round := 1; c.awaitControl(unanswered); round++ {
-		if round == controls {
-			return held
-		}
-		for range probesPerControl {
-			sendProbe(fmt.Sprint(madeUpPrefix, t.Index))
-		}
+	send.Sleep(unanswered, min(max(2*c.probeTime, minFirstProbeWait), maxFirstProbeWait))
+	if c.awaitControl(unanswered); unanswered.Err() == nil {
+		onOvertaken()
+		c.sendSeries(unanswered, func() { sendProbe(fmt.Sprint(madeUpPrefix, t.Index)) })
+	}
+	if unanswered.Err() == nil {
+		return held
 	}
 	if hasTimedOut := !timeout.Stop(); hasTimedOut {
 		return undecided
 	}
+	c.probeTime = time.Since(began)
 	return answered
 }
 
-// awaitControl reports whether the member has rejected a control before ctx ended. It repeats one that has failed
-// otherwise, as in an election.
-func (c *Conn) awaitControl(ctx context.Context) bool {
-	for send.Sleep(ctx, headStart) {
-		if err := c.read(ctx, rpc.QuorumRead(), voidToken); err != nil && token.FaultOf(err.Error()) == token.Unknown {
-			return ctx.Err() == nil
+// sendSeries returns when all controls have been answered, or ctx has ended. They overlap, so that the series takes only
+// one round trip at a distant member.
+func (c *Conn) sendSeries(ctx context.Context, sendProbe func()) {
+	var series sync.WaitGroup
+	for range controls {
+		for range probesPerControl {
+			sendProbe()
+		}
+		if send.Sleep(ctx, headStart) {
+			series.Go(func() { c.awaitControl(ctx) })
 		}
 	}
-	return false
+	series.Wait()
+	send.Sleep(ctx, headStart) // The answer to a probe may have arrived, and not been read yet.
+}
+
+// awaitControl returns when the member has rejected a control, or ctx has ended. It repeats one that has failed otherwise,
+// as in an election.
+func (c *Conn) awaitControl(ctx context.Context) {
+	for ctx.Err() == nil {
+		if err := c.read(ctx, rpc.QuorumRead(), voidToken); err != nil && token.FaultOf(err.Error()) == token.Unknown {
+			return
+		}
+		send.Sleep(ctx, probePause)
+	}
 }
 
 func (c *Conn) read(ctx context.Context, request *pb.RangeRequest, value string) (err error) {

@@ -90,13 +90,13 @@ func sendOwnCall(cc *grpc.ClientConn, request *pb.AuthenticateRequest, reply *pb
 }
 
 // noteOwnToken records the result of a login if clientv3 is going to use it. An interceptor of the application can hide
-// the call stack, so every login of the client's user counts.
+// the call stack, so another login of the client's user may be such a one too.
 func noteOwnToken(cc *grpc.ClientConn, request *pb.AuthenticateRequest, reply *pb.AuthenticateResponse, err error) {
 	own := ownTokens.Load(cc.CanonicalTarget())
 	if own == nil || err != nil {
 		return
 	}
-	if request.GetName() == own.User || compat.IsTokenRefresh() {
-		own.Set(reply.GetToken())
+	if isCertain := compat.IsTokenRefresh(); isCertain || request.GetName() == own.User {
+		own.OnLogin(reply.GetToken(), isCertain)
 	}
 }

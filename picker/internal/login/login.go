@@ -58,7 +58,8 @@ type Login struct {
 	// Shared holds the token, and logs in again when etcd rejects it. It is nil if the client has no credentials.
 	Shared *membership.Login
 	key    shareKey
-	// Own follows the token of the application's calls. It is nil unless clientv3 adds one to them.
+	// Own follows the token of the application's calls. It is nil unless clientv3 logs in. A fixed token could be
+	// replaced without our seeing it.
 	Own *token.Own
 
 	// firstCallDone is closed when the Authenticate call of clientv3.New has ended, and firstCallSeen is when [Find] found
@@ -72,12 +73,7 @@ type Login struct {
 func Find(now time.Time, target string, configured Credentials, path Path, endpoints []prober.Endpoint) Login {
 	key := shareKey{Credentials: configured, path: path}.withEndpoints(endpoints)
 	if key.Token != "" || key.User != "" {
-		l := key.login()
-		if key.Token != "" {
-			l.Own = &token.Own{}
-			l.Own.Set(key.Token)
-		}
-		return l
+		return key.login()
 	}
 	found, ok := ownCalls.Load(target)
 	if !ok {

@@ -12,18 +12,33 @@ const handoverTime = 100 * time.Millisecond
 // Own follows the token that clientv3 adds to all calls of one client. No interceptor can see that header, so the token is
 // taken from the responses to the client's logins. It is safe for concurrent use.
 type Own struct {
-	// User is the name in the client's first login, or empty if it has a fixed token.
+	// User is the name in the client's first login.
 	User string
 
 	mu                sync.Mutex // Guards the following.
 	current, previous string
 	changed           time.Time
+	isCertain         bool // current is known to be in use, and has not been rejected.
 }
 
-// Set records the token that the client is about to use.
-func (o *Own) Set(value string) {
+// OnRejection is for a client that is about to log in, whether or not we recognize that call. The receiver may be nil.
+func (o *Own) OnRejection() {
+	if o != nil {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.isCertain = false
+	}
+}
+
+// OnLogin records a token that the client is about to use. If that is not certain, the application may have fetched the token
+// for itself, so it does not replace a certain one.
+func (o *Own) OnLogin(value string, isCertain bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if o.isCertain && !isCertain {
+		return
+	}
+	o.isCertain = isCertain
 	if value != o.current {
 		o.previous, o.current, o.changed = o.current, value, time.Now()
 	}
