@@ -64,10 +64,17 @@ func (a adoption) hasMismatch() bool { return a.otherCluster != 0 }
 
 // fallbackHasLeft reports whether a shared endpoint now leads to another cluster than the given one, as after a
 // migration. The official client would follow the endpoint there, so the adopted members have to be given up.
+//
+// A name that still resolves to a healthy member has not left. One of its records is then the old address of a member that
+// has moved, and [Set.redialPinned] dials the name again until that record is gone.
 func fallbackHasLeft(cluster membership.ID, slots []*slot) bool {
 	return slices.ContainsFunc(slots, func(s *slot) bool {
 		peer, _ := s.identity.result()
-		return s.origin == originFallback && peer.Cluster != 0 && peer.Cluster != cluster
+		isElsewhere := s.origin == originFallback && peer.Cluster != 0 && peer.Cluster != cluster
+		return isElsewhere && !slices.ContainsFunc(slots, func(member *slot) bool {
+			works := member.isHealthy && member.isUsable(cluster)
+			return works && s.identity.resolvedTo(member.endpoint.Address)
+		})
 	})
 }
 

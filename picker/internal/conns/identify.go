@@ -34,6 +34,11 @@ type identification struct {
 	// dnsRecord is the endpoint of the connection if that may be used only while its server name resolves to its address.
 	// Otherwise it is zero.
 	dnsRecord prober.Endpoint
+	// fallback is the address of the connection if that is a shared endpoint, and cluster is where it should lead. If it
+	// leads elsewhere, records are what its name resolves to. They are set before peer.
+	fallback string
+	cluster  membership.ID
+	records  []netip.Addr
 	// peer is the result of the latest attempt: nil before the first has ended, and without IDs if it has failed.
 	peer atomic.Pointer[membership.Report]
 }
@@ -47,6 +52,9 @@ func (set *Set) startIdentifying(s *slot) {
 	identity, ready := &identification{cancel: cancel}, s.state.Picker
 	if s.origin == originDiscovered && set.options.RecheckDNS {
 		identity.dnsRecord = s.endpoint
+	}
+	if s.origin == originFallback && slices.ContainsFunc(set.slots, (*slot).isAtOwnIP) {
+		identity.fallback, identity.cluster = s.endpoint.Address, set.adoption.cluster
 	}
 	s.identity = identity
 	set.background.Go(func() {
@@ -74,6 +82,9 @@ func (i *identification) run(ctx context.Context, conn grpc.ClientConnInterface,
 		call := inflight.NewCall(forAnyPeer(attempt), rpc.Request{Kind: rpc.Check}) // So it is ended if its token is held.
 		peer, err := membership.Identify(call, conn)
 		call.NoteResult(err)
+		if err == nil && i.fallback != "" && peer.Cluster != i.cluster {
+			i.records = lookUp(ctx, i.fallback)
+		}
 		i.peer.Store(&peer)
 		onResult()
 		return err
@@ -85,13 +96,29 @@ func (i *identification) run(ctx context.Context, conn grpc.ClientConnInterface,
 // The official client looks the name up for each new connection, so we do too. Discovery's lookup can be older, and the IDs
 // would not show that the name now points to another cluster: two installations of one manifest have the same IDs.
 func isStaleRecord(ctx context.Context, e prober.Endpoint) bool {
-	address, addressErr := netip.ParseAddrPort(e.Address)
-	name, _, nameErr := net.SplitHostPort(e.ServerName)
-	if addressErr != nil || nameErr != nil {
+	if _, err := netip.ParseAddrPort(e.Address); err != nil {
 		return false
+	}
+	current := lookUp(ctx, e.ServerName)
+	return current != nil && !isAmong(e.Address, current)
+}
+
+// resolvedTo reports whether the name of a shared endpoint had an address when it turned out to lead to another cluster.
+func (i *identification) resolvedTo(address string) bool { return isAmong(address, i.records) }
+
+// lookUp returns the IP addresses of the host in a host:port, or nil if it cannot tell them in time.
+func lookUp(ctx context.Context, hostPort string) []netip.Addr {
+	name, _, err := net.SplitHostPort(hostPort)
+	if err != nil {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	current, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
-	return err == nil && !slices.ContainsFunc(current, func(ip netip.Addr) bool { return ip.Unmap() == address.Addr().Unmap() })
+	records, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
+	return records
+}
+
+func isAmong(address string, records []netip.Addr) bool {
+	parsed, err := netip.ParseAddrPort(address)
+	return err == nil && slices.ContainsFunc(records, func(ip netip.Addr) bool { return ip.Unmap() == parsed.Addr().Unmap() })
 }

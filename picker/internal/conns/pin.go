@@ -48,13 +48,20 @@ type pinSearch struct {
 // itself is replaced after a timeout that doubles from minPinTimeout to maxPinTimeout.
 func (set *Set) redialPinned(now time.Time, snapshot *prober.Snapshot, wake *schedule.Schedule) {
 	for _, s := range set.slotsAndReplacements() {
-		if !s.isPinned() || s.isVerified(set.adoption.cluster) || isFailing(s.health(snapshot)) {
+		if !s.searches() || s.isVerified(set.adoption.cluster) || isFailing(s.health(snapshot)) {
 			s.search.stop()
 		} else if _, wrongMember := s.identity.result(); s.search.advance(now, wrongMember, wake) {
 			s.search.discard(s.sub, wrongMember)
 			set.openSubConn(s)
 		}
 	}
+}
+
+// searches reports whether the slot connects again while it is not verified. Apart from a pinned slot, a fallback does so
+// once it has reached a stranger, see [fallbackHasLeft].
+func (s *slot) searches() bool {
+	hasMetStranger := s.isIdentified() || !s.search.began.IsZero()
+	return s.isPinned() || s.origin == originFallback && hasMetStranger
 }
 
 // advance starts or continues the search, and reports whether the slot's connection is to be replaced now.

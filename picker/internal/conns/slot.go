@@ -1,6 +1,7 @@
 package conns
 
 import (
+	"net/netip"
 	"time"
 
 	"google.golang.org/grpc/balancer"
@@ -37,6 +38,7 @@ type slot struct {
 	liveness liveness        // It finds out whether the current connection still responds.
 	search   pinSearch       // It paces the reconnects through a load balancer.
 
+	isHealthy   bool // The state of its endpoint in the latest snapshot.
 	wasExcluded bool // The endpoint has been outside the cluster while the current connection was open.
 	isAstray    bool // See stray.go.
 
@@ -103,3 +105,9 @@ func (s *slot) isVerified(cluster membership.ID) bool {
 
 // isPinned reports whether the slot has to reach one particular member through a load balancer.
 func (s *slot) isPinned() bool { return s.endpoint.Member != 0 }
+
+// isAtOwnIP reports whether the slot is for one member at an IP address, which can so be a record of a shared name.
+func (s *slot) isAtOwnIP() bool {
+	_, err := netip.ParseAddrPort(s.endpoint.Address)
+	return err == nil && s.origin == originDiscovered && !s.isPinned()
+}

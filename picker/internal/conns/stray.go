@@ -26,6 +26,7 @@ func (set *Set) findStrays(snapshot *prober.Snapshot) {
 		peer, _ := s.identity.result()
 		checked := s.health(snapshot)
 		isElsewhere := peer.Cluster != 0 && peer.Cluster != ours && peer.Member != checked.ID
+		s.isHealthy = checked.State == prober.Healthy
 		s.wasExcluded = s.isReady() && (s.wasExcluded || checked.NotInCluster)
 		s.isAstray = s.origin == originGiven && (s.wasExcluded || ours != 0 && isElsewhere)
 	}
