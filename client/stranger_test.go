@@ -84,6 +84,18 @@ func TestLossOfAMemberSendsNoCallToAnExcludedCluster(t *testing.T) {
 	}
 }
 
+// No connection of this client has ever failed, so only the exclusion tells that the one for calls is astray.
+func TestClientThatStartsDuringAMoveLeavesTheStranger(t *testing.T) {
+	duringAMove(t, func(move) {}, func(t *testing.T, m move) {
+		m.cli.Close()
+		m.cli = m.connect(t, clientv3.Config{Endpoints: m.cli.Endpoints()})
+		time.Sleep(5 * time.Second)
+		m.updateDNS()
+		m.expectOnlyOurs(t, 25*time.Second)
+		expectAnswers(t, m.cli, localGet, 1, 2, 3)
+	})
+}
+
 // The calls reconnect at once, and the checks only when the next one is due.
 func TestCallsLeaveAStrangerThatTheChecksHaveNeverReached(t *testing.T) {
 	duringAMove(t, func(move) {}, func(t *testing.T, m move) {

@@ -149,9 +149,9 @@ func closeRemoved(removed *slot, remaining []*slot) {
 // those that have stopped responding.
 func (set *Set) Repair(snapshot *prober.Snapshot, wake *schedule.Schedule) {
 	set.redialPinned(wake.Now, snapshot, wake)
-	set.findStrays(snapshot)
+	set.findStrays(snapshot, wake)
 	set.checkLiveness(wake.Now, snapshot, wake)
-	set.findStrays(snapshot) // A replacement that has just taken over can be astray too.
+	set.findStrays(snapshot, wake) // A replacement that has just taken over can be astray too.
 }
 
 // Close shuts all subchannels down, and waits for the set's goroutines.

@@ -39,7 +39,7 @@ type slot struct {
 	search   pinSearch       // It paces the reconnects through a load balancer.
 
 	isHealthy   bool // The state of its endpoint in the latest snapshot.
-	wasExcluded bool // The endpoint has been outside the cluster while the current connection was open.
+	wasExcluded bool // The endpoint has long been outside the cluster while the current connection was open.
 	isAstray    bool // See stray.go.
 
 	// replacement is a second slot for the same endpoint, which takes over once it works. It is nil unless the current

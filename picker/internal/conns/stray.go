@@ -16,18 +16,23 @@ import (
 // strayRedialInterval is the time between two replacements if each is astray too, as while DNS caches disagree.
 const strayRedialInterval = 5 * time.Second
 
+// minStrayExclusion is less than the time after which the prober dials an excluded endpoint anew. A shorter exclusion, as
+// while the prober learns the new IDs of a restored cluster, says nothing against the connection.
+const minStrayExclusion = 10 * time.Second
+
 const strayReason = "the connection for calls was made when this endpoint led outside the cluster"
 
-// findStrays marks the connections that are astray. That is one which has lasted through its endpoint's exclusion from the
-// cluster, or one whose peer has named another cluster than the prober's.
-func (set *Set) findStrays(snapshot *prober.Snapshot) {
+// findStrays marks the connections that are astray. That is one which has lasted through a long exclusion of its
+// endpoint, or one whose peer has named another cluster than the prober's.
+func (set *Set) findStrays(snapshot *prober.Snapshot, wake *schedule.Schedule) {
 	ours := set.confirmedCluster(snapshot)
 	for _, s := range set.slots {
 		peer, _ := s.identity.result()
 		checked := s.health(snapshot)
 		isElsewhere := peer.Cluster != 0 && peer.Cluster != ours && peer.Member != checked.ID
 		s.isHealthy = checked.State == prober.Healthy
-		s.wasExcluded = s.isReady() && (s.wasExcluded || checked.NotInCluster)
+		isLongExcluded := checked.NotInCluster && !wake.WakeIfPending(checked.Since.Add(minStrayExclusion))
+		s.wasExcluded = s.isReady() && (s.wasExcluded || isLongExcluded)
 		s.isAstray = s.origin == originGiven && (s.wasExcluded || ours != 0 && isElsewhere)
 	}
 }
