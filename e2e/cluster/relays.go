@@ -177,7 +177,8 @@ func (r *Relays) Set(from, to string, f Fault) error {
 	return nil
 }
 
-// RefuseClients makes all members permanently refuse new connections from clients. Existing connections stay open.
+// RefuseClients makes all members refuse new connections from clients, until [Relays.AcceptClients] is called. Existing
+// connections stay open.
 func (r *Relays) RefuseClients() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -188,6 +189,25 @@ func (r *Relays) RefuseClients() error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// AcceptClients undoes [Relays.RefuseClients], which must have been called.
+func (r *Relays) AcceptClients() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for d, closed := range r.doors {
+		if d.to.port != ClientPort {
+			continue
+		}
+		lis, err := net.Listen("tcp", closed.Addr().String())
+		if err != nil {
+			return fmt.Errorf("relay from %s to %s: %w", d.from, d.to.host, err)
+		}
+		target := r.listen[d.to]
+		r.doors[d] = lis
+		acceptAll(lis, &r.wg, func(conn net.Conn) { r.carry(conn, conn, d.from, d.to.host, target) })
+	}
+	return nil
 }
 
 // Close implements [Network].

@@ -1,6 +1,8 @@
 package load
 
 import (
+	"crypto/tls"
+
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
@@ -16,7 +18,7 @@ func (a *app) open() (*clientv3.Client, error) {
 	cfg.MaxCallRecvMsgSize, cfg.Context = a.Profile.MaxReceive, a.life
 	if a.Certs != (cluster.Certs{}) {
 		var err error
-		if cfg.TLS, err = a.Certs.Config(); err != nil {
+		if cfg.TLS, err = reloadingTLS(a.Certs); err != nil {
 			return nil, err
 		}
 	}
@@ -57,4 +59,17 @@ func (a *app) open() (*clientv3.Client, error) {
 // as truthful as those of our client.
 func (a *app) maybe(err error) bool {
 	return a.Client == Official && !a.GRPC || client.OutcomeUnknown(err)
+}
+
+// reloadingTLS reads the client's certificate for each connection, as etcd's own TLS settings do.
+func reloadingTLS(files cluster.Certs) (*tls.Config, error) {
+	config, err := files.Config()
+	if err != nil {
+		return nil, err
+	}
+	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		pair, err := tls.LoadX509KeyPair(files.Cert, files.Key)
+		return &pair, err
+	}
+	return config, nil
 }

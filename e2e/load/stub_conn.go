@@ -30,7 +30,7 @@ type stubConn struct {
 func newStubConn(a *app, address string) (_ *stubConn, err error) {
 	var config *tls.Config
 	if a.Certs != (cluster.Certs{}) {
-		if config, err = a.Certs.Config(); err != nil {
+		if config, err = reloadingTLS(a.Certs); err != nil {
 			return nil, err
 		}
 	}

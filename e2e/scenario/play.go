@@ -80,7 +80,8 @@ func play(ctx context.Context, sc Scenario, o Options) (*run, error) {
 	r := &run{Stage: stage, scenario: sc}
 	defer r.stopWorkload()
 	steps := []func(context.Context) error{
-		r.givePast, r.startWorkload, r.warmUp, r.applyFault, r.endWorkload, r.applyLifeEvent, r.checkRecovery, r.collect,
+		r.givePast, r.startWorkload, r.warmUp, r.applyFault, r.endWorkload,
+		r.allowConnections, r.applyLifeEvent, r.checkRecovery, r.collect,
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -96,7 +97,7 @@ func (sc Scenario) timeLimit() time.Duration {
 		limit += maxLifeTime
 	}
 	if sc.plan != nil {
-		limit += sc.plan.Rest()
+		limit += sc.plan.Rest() + maxReconnectBackoff
 	}
 	return limit
 }

@@ -31,10 +31,7 @@ func (r *run) startDrawnApps(ctx context.Context) error {
 
 // issueDrawnCerts gives the applications and the gateway the certificate that the plan needs.
 func (r *run) issueDrawnCerts() (err error) {
-	plan, commonName := r.scenario.plan, "client"
-	if plan.Auth && plan.Habits.Stubs.Wire.API == wire.JSON {
-		commonName = "" // With passwords, etcd refuses JSON under a certificate that has one.
-	}
+	plan, commonName := r.scenario.plan, r.commonName()
 	switch {
 	case plan.Obstacle == draw.CertificateExpired:
 		const timeToConnect = 4 * time.Second
@@ -44,6 +41,13 @@ func (r *run) issueDrawnCerts() (err error) {
 		r.certs, err = r.Cluster.IssueCert(commonName)
 	}
 	return err
+}
+
+func (r *run) commonName() string {
+	if plan := r.scenario.plan; plan.Auth && plan.Habits.Stubs.Wire.API == wire.JSON {
+		return "" // With passwords, etcd refuses JSON under a certificate that has one.
+	}
+	return "client"
 }
 
 // applyLatent is the warm-up of a seed. The RTT begins only here, because clientv3 creates one watch
@@ -67,10 +71,16 @@ func (r *run) applyLatent(ctx context.Context) error {
 	return nil
 }
 
+// refusingNetwork can make the members refuse new connections.
+type refusingNetwork interface {
+	RefuseClients() error
+	AcceptClients() error
+}
+
 func (r *run) applyObstacle(ctx context.Context) error {
 	switch r.scenario.plan.Obstacle {
 	case draw.ConnectionsRefused:
-		network, ok := r.Network.(interface{ RefuseClients() error })
+		network, ok := r.Network.(refusingNetwork)
 		if !ok {
 			return errors.New("needs --network relay")
 		}

@@ -89,7 +89,7 @@ func (n *Network) Set(from, to string, f cluster.Fault) error {
 	return nil
 }
 
-// RefuseClients makes all members refuse new connections from clients, for good. Open connections stay.
+// RefuseClients makes all members refuse new connections from clients. Open connections stay.
 func (n *Network) RefuseClients() error {
 	n.mu.Lock()
 	members := slices.Clone(n.members)
@@ -98,6 +98,12 @@ func (n *Network) RefuseClients() error {
 		n.wires.Refuse(n.address(host, cluster.ClientPort))
 		n.timeline.add("refuses new clients", host)
 	}
+	return nil
+}
+
+// AcceptClients undoes [Network.RefuseClients].
+func (n *Network) AcceptClients() error {
+	n.wires.EndRefusals()
 	return nil
 }
 

@@ -97,11 +97,18 @@ func (n *Network) Set(from, to string, f cluster.Fault) (changed bool) {
 	return true
 }
 
-// Refuse makes an address refuse new connections for good, except those from [virtual.Outside].
+// Refuse makes an address refuse new connections, except those from [virtual.Outside].
 func (n *Network) Refuse(address netip.AddrPort) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.refusing[address] = true
+}
+
+// EndRefusals undoes all calls of [Network.Refuse].
+func (n *Network) EndRefusals() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	clear(n.refusing)
 }
 
 // Redirect leads new connections to one address to the listener of another, except those from [virtual.Outside]. The
