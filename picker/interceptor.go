@@ -8,12 +8,12 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/picker/internal/chain"
-	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/picker/internal/lock"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/download"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/election"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/lease"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/watch"
 )
 
@@ -38,7 +38,7 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 // interceptor moves its watch, lease keepalive and election Observe streams to another member. It lets the policy
 // cancel other streams, such as a snapshot download, without closing their connection.
 func Stream() grpc.StreamClientInterceptor {
-	watches := &watch.Interceptor{}
+	watches := watch.NewInterceptor()
 	return func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 		opts, first := interceptOnce(cc, opts)
 		opener := func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) }
@@ -49,9 +49,9 @@ func Stream() grpc.StreamClientInterceptor {
 		case method == pb.Watch_Watch_FullMethodName:
 			return watches.Intercept(ctx, desc, cc, method, open, opts...)
 		case method == pb.Lease_LeaseKeepAlive_FullMethodName:
-			return lease.Open(ctx, opener, config.Options)
+			return lease.Open(ctx, opener, config.Options, reopen.NewClient(ctx, reopen.Renewals, cc, send.CallerOf(opts)))
 		case method == election.ObserveMethod:
-			return election.Open(ctx, config, func(ctx context.Context) { _ = compat.LogIn(ctx, cc) })
+			return election.Open(ctx, config, reopen.NewClient(ctx, reopen.Observe, cc, send.CallerOf(opts)))
 		}
 		return download.Open(ctx, config)
 	}

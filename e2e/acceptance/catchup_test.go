@@ -142,3 +142,27 @@ func TestMemberThatCaughtUpBySnapshotTakesAMovingWatch(t *testing.T) {
 		}
 	})
 }
+
+// Patroni 4 takes an older term for a sign of stale data, and tries its next host.
+func TestMemberThatCaughtUpBySnapshotShowsNoOldTermThroughTheGateway(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := startForCatchUp(t, cluster.Config{})
+		g := grpcGatewayStart(t, c)
+		catchUpBySnapshot(t, c, func() {})
+		g.awaitHealthy()
+		current, err := leaderOf(t, c).Client().Get(t.Context(), "key")
+		must(t, err)
+		expectTerm := func(r interface{ GetHeader() *pb.ResponseHeader }, err error) {
+			if must(t, err); r.GetHeader().GetRaftTerm() < current.Header.RaftTerm {
+				t.Errorf("a %T has the term %d, want %d", r, r.GetHeader().GetRaftTerm(), current.Header.RaftTerm)
+			}
+		}
+		conn := rawDial(t, g.address, nil)
+		for range 6 {
+			expectTerm(pb.NewClusterClient(conn).MemberList(t.Context(), &pb.MemberListRequest{}))
+			expectTerm(pb.NewKVClient(conn).Range(t.Context(), &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("z"), Serializable: true}))
+			expectTerm(openRawWatch(t, conn, &pb.WatchCreateRequest{Key: []byte("key")}).Recv())
+			time.Sleep(2 * time.Second)
+		}
+	})
+}

@@ -150,6 +150,7 @@ func TestIdleClientFindsAMemberWithALeader(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := start(t, cluster.Config{})
 		lease := clientv3.LeaseID(grantLease(t, leaderOf(t, c).Client().ActiveConnection()))
+		must(t, errorOf(leaderOf(t, c).Client().Put(t.Context(), listener{name: lockName}.holderKey(), newsValue)))
 		ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(t.Context()))
 		defer cancel()
 		var calls []*timedCall
@@ -163,6 +164,9 @@ func TestIdleClientFindsAMemberWithALeader(t *testing.T) {
 			},
 			"renewal": func(cli *clientv3.Client) error {
 				return keepAliveOpener(int64(lease)).receiveAtMost(ctx, cli.ActiveConnection(), 1)
+			},
+			"Observe": func(cli *clientv3.Client) error {
+				return listener{conn: cli.ActiveConnection(), name: lockName}.observe(ctx)
 			},
 			"range stream": func(cli *clientv3.Client) error {
 				return streamOpener(openRangeStream).receiveAtMost(ctx, cli.ActiveConnection(), 1)

@@ -11,6 +11,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
@@ -109,6 +110,29 @@ func TestSmallReceiveLimitOutlastsAStreamThatEndsForALogin(t *testing.T) {
 		history := w.app.Watch(t.Context(), "quiet", clientv3.WithRev(revisions[changes-batch]))
 		if r := w.next(history); !*useOfficial && len(r.Events) != batch {
 			t.Errorf("a later request for history got %d events at once (%v), want %d", len(r.Events), r.Err(), batch)
+		}
+	})
+}
+
+// Rust's HTTP/2 library closes a connection on which too many frames of under 256 bytes are unread.
+func TestSmallRevisionsAreJoinedAfterAMove(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const changes, smallFrame, smallestLimit = 300, 256, 2 << 10
+		c := start(t, cluster.Config{})
+		conn := rawDial(t, grpcGatewayStart(t, c).address, nil)
+		watch := openRawWatch(t, conn, &pb.WatchCreateRequest{Key: []byte("key")})
+		follower := asFollower(t, c, watch.expectCreated(0))
+		w := &watchTest{T: t, admin: leaderOf(t, c).Client()}
+		must(t, c.SetPeerFault(follower, cluster.Fault{Drop: true}))
+		for range changes {
+			w.put("key", "v")
+		}
+		for received := 0; received < changes; {
+			r := watch.next()
+			received += len(r.Events)
+			if size := proto.Size(r); size > smallestLimit || size < smallFrame && received < changes {
+				t.Fatalf("a response has %d events in %d bytes", len(r.Events), size)
+			}
 		}
 	})
 }

@@ -78,8 +78,8 @@ type Placement struct {
 	Policy   Policy
 }
 
-// spansElection reports whether the call has outlasted an election, see [Policy.ElectedSince].
-func (p Placement) spansElection() bool { return p.Policy != nil && p.Policy.ElectedSince(p.Started) }
+// SpansElection reports whether the call has outlasted an election, see [Policy.ElectedSince].
+func (p Placement) SpansElection() bool { return p.Policy != nil && p.Policy.ElectedSince(p.Started) }
 
 // Policy is what a call can ask the policy that has placed it. The answers follow its latest routes.
 type Policy interface {
@@ -87,6 +87,8 @@ type Policy interface {
 	Newest() *Newest
 	// HasUntried reports whether a member that is not among the refusers can take the request.
 	HasUntried(rpc.Request, Refusers) bool
+	// HasLaterTerm reports whether a usable member, other than the sender and the refusers, is in a later term than a header.
+	HasLaterTerm(header *pb.ResponseHeader, sender *Conn, refusers Refusers) bool
 	// SeesOutage reports whether the cluster has had a leader, and no member passes its checks now.
 	SeesOutage() bool
 	// RunningSince returns since when the cluster has certainly not been restored, or nil.
@@ -153,7 +155,7 @@ func (c *Call) Succeeded() {
 	c.End(nil)
 	switch m, placed := c.LatestSend(); {
 	case m == nil:
-	case c.ShowsQuorum(), c.Kind == rpc.Write && placed.spansElection():
+	case c.ShowsQuorum(), c.Kind == rpc.Write && placed.SpansElection():
 		m.Quorum.OnRead(time.Now())
 	case c.Kind == rpc.Write:
 		now := time.Now()
@@ -174,6 +176,12 @@ func (c *Call) Observe(header *pb.ResponseHeader) {
 	if m.Changes.onTerm(header.GetRaftTerm()) && m.OnUse != nil {
 		m.OnUse()
 	}
+}
+
+// IsFromOldTerm reports whether another member would answer the call with a later raft term, see [Policy.HasLaterTerm].
+func (c *Call) IsFromOldTerm(header *pb.ResponseHeader) bool {
+	m, placed := c.LatestSend()
+	return placed.Policy != nil && placed.Policy.HasLaterTerm(header, m, c.Refusers)
 }
 
 // Refused adds the member of the call to its refusers, and reports whether there is another member to try.
@@ -240,7 +248,7 @@ func (s *send) wasDelayed() bool {
 	const noticeablePart = 20
 	deadline, hasDeadline := s.call.Deadline()
 	waited := s.call.Timeout - deadline.Sub(s.placed.Started)
-	return hasDeadline && waited >= s.call.Timeout/noticeablePart && !s.placed.spansElection()
+	return hasDeadline && waited >= s.call.Timeout/noticeablePart && !s.placed.SpansElection()
 }
 
 // CallState is a copy of what the pure rules need to know about a call.

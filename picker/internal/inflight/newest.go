@@ -10,21 +10,22 @@ import (
 // MaxLag is more than a member that passes its checks lags the others.
 const MaxLag = time.Second
 
-// Sighting is the revision in one response.
+// Sighting is the revision and the raft term in one response.
 type Sighting struct {
-	Conn     *Conn
-	Revision int64
-	At       time.Time
+	Conn          *Conn
+	Revision      int64
+	Cluster, Term uint64
+	At            time.Time
 }
 
-// yieldsTo counts a write as newer at the same revision, because a new lease or token does not raise it. A revision
-// that stays lower is that of a restored cluster, or of another one.
-func (s *Sighting) yieldsTo(revision int64, wrote bool) bool {
+// yieldsTo counts a write or a later term as newer at the same revision, which a new lease, token or leader does not raise.
+// A revision that stays lower is that of a restored cluster, or of another one.
+func (s *Sighting) yieldsTo(revision int64, term uint64, wrote bool) bool {
 	switch {
 	case s == nil, revision > s.Revision:
 		return true
 	case revision == s.Revision:
-		return wrote
+		return wrote || term > s.Term
 	}
 	return time.Since(s.At) >= MaxLag
 }
@@ -34,12 +35,12 @@ type Newest struct{ atomic.Pointer[Sighting] }
 
 // Observe takes the header of a response, which may be nil.
 func (n *Newest) Observe(from *Conn, header *pb.ResponseHeader, wrote bool) {
-	revision := header.GetRevision()
+	revision, term := header.GetRevision(), header.GetRaftTerm()
 	if revision == 0 || header.GetMemberId() == 0 { // grpc-proxy makes up headers, also with future revisions.
 		return
 	}
-	for known := n.Load(); known.yieldsTo(revision, wrote); known = n.Load() {
-		if n.CompareAndSwap(known, &Sighting{Conn: from, Revision: revision, At: time.Now()}) {
+	for known := n.Load(); known.yieldsTo(revision, term, wrote); known = n.Load() {
+		if n.CompareAndSwap(known, &Sighting{Conn: from, Revision: revision, Cluster: header.GetClusterId(), Term: term, At: time.Now()}) {
 			return
 		}
 	}

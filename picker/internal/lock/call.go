@@ -86,7 +86,7 @@ func (c *call) step(ctx context.Context, machine recipe.Machine) error {
 		machine.OnWrite(response)
 	case recipe.Read:
 		if step.After != nil {
-			c.awaitDeletion(ctx, step.After)
+			c.awaitDeletion(ctx, step)
 		}
 		response, err := request[pb.RangeResponse](ctx, c, pb.KV_Range_FullMethodName, step.Request)
 		if err != nil {

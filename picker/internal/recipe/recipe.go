@@ -21,6 +21,8 @@
 package recipe
 
 import (
+	"bytes"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
@@ -46,6 +48,13 @@ type Read struct {
 	Request *pb.RangeRequest
 	// After, unless it is nil, is the deletion to wait for first. Reading earlier costs a request, but does no harm.
 	After *Deletion
+}
+
+// StillWaits reports whether an early response to a read with After would only lead to the same read again: the caller's key
+// has kept its place, behind the same key.
+func (r Read) StillWaits(queue *pb.RangeResponse) bool {
+	own, ahead := keyAt(queue, 0), keyAt(queue, 1)
+	return own.GetCreateRevision() == r.Request.GetMaxCreateRevision() && bytes.Equal(ahead.GetKey(), r.After.Key)
 }
 
 // Deletion is that of a key which still existed at a revision.

@@ -155,7 +155,7 @@ func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 	case s.verdict == keep, s.health.State == StateFallback:
 		// Nothing is wrong with a shared endpoint, so only what the application cannot notice moves.
 		return time.Time{}, false
-	case c.Reopenable(): // A stream without a Mover, such as the watch of a waiting lock. Its caller opens another.
+	case c.Reopenable(): // A stream without a Mover, such as a raw watch stream. Its caller opens another.
 		return time.Time{}, s.verdict >= vacate
 	case c.Repeatable(), c.Kind == rpc.Download && !c.Downloading:
 		return s.repeatAt(c)

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 )
 
@@ -25,6 +27,25 @@ func (r *routes) memberAhead(now time.Time, seen *inflight.Sighting) *candidate 
 	}
 	if i := slices.IndexFunc(r.calls, showed); i >= 0 && !leaderMayBeLost(r.snapshot) {
 		return &r.calls[i]
+	}
+	return nil
+}
+
+// memberInLaterTerm returns a usable member that is known to be in a later raft term than a header shows, or nil. That is the
+// leader, or else the member with the newest response: a gateway without a login may know no leader.
+//
+// A member that has caught up by snapshot reports its old term until the next write, which may be hours away. Patroni takes
+// that for stale data and tries its next host, but we would choose the same member again.
+func (r *routes) memberInLaterTerm(header *pb.ResponseHeader, seen *inflight.Sighting) *inflight.Conn {
+	precedes := func(cluster, term uint64) bool {
+		return header.GetClusterId() == cluster && header.GetRaftTerm() != 0 && header.GetRaftTerm() < term
+	}
+	if leader := r.snapshot.Leader; r.leader >= 0 && precedes(uint64(leader.Cluster), leader.Term) {
+		return r.calls[r.leader].conn
+	}
+	showed := func(c candidate) bool { return c.conn == seen.Conn }
+	if seen != nil && precedes(seen.Cluster, seen.Term) && slices.ContainsFunc(r.calls, showed) {
+		return seen.Conn
 	}
 	return nil
 }

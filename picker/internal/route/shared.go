@@ -2,8 +2,11 @@ package route
 
 import (
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
@@ -41,6 +44,12 @@ func (s *shared) Newest() *inflight.Newest { return &s.newest }
 // HasUntried implements [inflight.Policy].
 func (s *shared) HasUntried(r rpc.Request, refusers inflight.Refusers) bool {
 	return s.latest.Load().untried(r, refusers) != nil
+}
+
+// HasLaterTerm implements [inflight.Policy].
+func (s *shared) HasLaterTerm(header *pb.ResponseHeader, sender *inflight.Conn, refusers inflight.Refusers) bool {
+	later := s.latest.Load().memberInLaterTerm(header, s.newest.Load())
+	return later != nil && later != sender && !slices.Contains(refusers, later)
 }
 
 // SeesOutage implements [inflight.Policy].

@@ -9,10 +9,10 @@ import (
 // Options is a call option for callers that need more than clientv3 does. The zero value is for clientv3.
 type Options struct {
 	grpc.EmptyCallOption
-	// MonotonicReads keeps a read that a member answers by itself from being older than an earlier response.
+	// MonotonicReads keeps a read that a member answers by itself from being older than an earlier response, and any read
+	// from showing an old raft term.
 	MonotonicReads bool
-	// RetryUnavailable repeats reads that fail as unavailable and calls that found no connection, and reopens a broken
-	// keepalive stream. clientv3 does that by itself.
+	// RetryUnavailable repeats reads that fail as unavailable and calls that found no connection. clientv3 does that by itself.
 	RetryUnavailable bool
 	// FailWithoutMembers ends a stream that waits for a connection, once no member has had one for a while.
 	FailWithoutMembers bool
@@ -30,6 +30,8 @@ type Caller interface {
 	UserOf(token string) string
 	// NewestToken returns the token from the latest login of the user, or "".
 	NewestToken(user string) string
+	// NextLogin returns a channel that is closed when a further login has succeeded.
+	NextLogin() <-chan struct{}
 	// CanLogIn reports whether the latest login has succeeded.
 	CanLogIn() bool
 	// NoteInterruption records that we have ended a watch stream on which the client had been told this revision.
@@ -46,12 +48,13 @@ func CallerOf(opts []grpc.CallOption) Caller { return lastOption[Caller](opts) }
 // UnknownCaller is a client about which the gateway tells nothing.
 type UnknownCaller struct{ grpc.EmptyCallOption }
 
-func (UnknownCaller) UserOf(string) string      { return "" }
-func (UnknownCaller) NewestToken(string) string { return "" }
-func (UnknownCaller) CanLogIn() bool            { return false }
-func (UnknownCaller) NoteInterruption(int64)    {}
-func (UnknownCaller) InterruptedAt() int64      { return 0 }
-func (UnknownCaller) AtStop(func()) func() bool { return func() bool { return true } }
+func (UnknownCaller) UserOf(string) string       { return "" }
+func (UnknownCaller) NewestToken(string) string  { return "" }
+func (UnknownCaller) NextLogin() <-chan struct{} { return nil }
+func (UnknownCaller) CanLogIn() bool             { return false }
+func (UnknownCaller) NoteInterruption(int64)     {}
+func (UnknownCaller) InterruptedAt() int64       { return 0 }
+func (UnknownCaller) AtStop(func()) func() bool  { return func() bool { return true } }
 
 type onConnOption struct {
 	grpc.EmptyCallOption

@@ -106,20 +106,33 @@ func (s *Stream) WasEnded() bool {
 	return s.caller.Err() == nil && why != nil && why != context.Canceled
 }
 
-// Refused is for a stream whose token its member has not known. It returns the refusers for the next
-// stream, and whether there is a member left for that.
+// Refused is for a stream that its member has refused. It returns the refusers for the next stream, and whether there is a
+// member left for that. The receiver is nil for a stream that could not be opened, as with the next two methods.
 func (s *Stream) Refused(earlier inflight.Refusers) (all inflight.Refusers, tryAnother bool) {
-	return s.call.Refused(earlier)
-}
-
-// RefusedWithoutLeader is like [Stream.Refused], for a stream that has ended with err before its first response. There is
-// another member to try only if [inflight.Call.MayFindLeaderElsewhere]. The receiver may be nil.
-func (s *Stream) RefusedWithoutLeader(err error, earlier inflight.Refusers) (all inflight.Refusers, tryAnother bool) {
-	if s == nil || !s.call.MayFindLeaderElsewhere(err) {
+	if s == nil {
 		return earlier, false
 	}
 	return s.call.Refused(earlier)
 }
+
+// SeesOutage reports whether the cluster has had a leader, and no member passes its checks now.
+func (s *Stream) SeesOutage() bool {
+	policy := s.placement().Policy
+	return policy != nil && policy.SeesOutage()
+}
+
+// SpansElection reports whether a leader has been lost and replaced since the stream was opened.
+func (s *Stream) SpansElection() bool { return s.placement().SpansElection() }
+
+func (s *Stream) placement() (placed inflight.Placement) {
+	if s != nil {
+		_, placed = s.call.LatestSend()
+	}
+	return placed
+}
+
+// IsFromOldTerm is [inflight.Call.IsFromOldTerm] for a response on the stream.
+func (s *Stream) IsFromOldTerm(header *pb.ResponseHeader) bool { return s.call.IsFromOldTerm(header) }
 
 // SameMember returns the option for calls to the member of the stream, which must have had a response.
 // It reports false, and has no effect, if another policy has routed the stream.

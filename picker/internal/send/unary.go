@@ -75,8 +75,12 @@ func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool,
 		c := inflight.NewCall(ctx, r)
 		c.Attempt, c.Required, c.Refusers = attempt-len(refusers), RequiredConn(u.opts), refusers
 		c.Caller = CallerOf(u.opts)
-		err := u.sendOnce(c)
+		err := u.invoke(c, u.method, u.req, u.reply, u.cc, u.opts...)
 		if err == nil {
+			var repeats bool
+			if refusers, repeats = u.takeResponse(c); repeats {
+				continue
+			}
 			return true, nil
 		}
 		f, repeats := u.failureOf(ctx, c, err), true
@@ -98,16 +102,20 @@ func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool,
 	}
 }
 
-// sendOnce releases the attempt if it succeeds.
-func (u *unaryCall) sendOnce(c *inflight.Call) error {
-	if err := u.invoke(c, u.method, u.req, u.reply, u.cc, u.opts...); err != nil {
-		return err
-	}
+// takeResponse releases an attempt that has succeeded. If it was a read for a client of the gateway, and shows an old raft
+// term, another member has to repeat it.
+func (u *unaryCall) takeResponse(c *inflight.Call) (_ inflight.Refusers, repeats bool) {
+	var header *pb.ResponseHeader
 	if r, hasHeader := u.reply.(response); hasHeader {
-		c.Observe(r.GetHeader())
+		header = r.GetHeader()
 	}
+	c.Observe(header)
 	c.Succeeded()
-	return nil
+	suitsAnyMember := c.Kind == rpc.Read && !c.OfMember && c.Required == nil
+	if u.options.MonotonicReads && suitsAnyMember && c.IsFromOldTerm(header) {
+		return c.Refused(c.Refusers)
+	}
+	return nil, false
 }
 
 // failureOf releases an attempt that has failed, and describes it.

@@ -62,6 +62,8 @@ type logins struct {
 	mu      sync.Mutex
 	recent  []login // Newest first.
 	refused bool    // A password has been wrong since.
+	// next is closed at the next successful login. It is nil unless a stream has asked for it.
+	next chan struct{}
 	// interruptedAt is the newest revision at which a watch stream of the caller was ended, usually to make it log in.
 	interruptedAt int64
 }
@@ -70,6 +72,10 @@ func (l *logins) noteSuccess(newest login) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.recent, l.refused = slices.Insert(l.recent[:min(len(l.recent), maxLogins-1)], 0, newest), false
+	if l.next != nil {
+		close(l.next)
+		l.next = nil
+	}
 }
 
 func (l *logins) noteFailure(err error) {
@@ -96,6 +102,16 @@ func (l *logins) UserOf(token string) string {
 // NewestToken returns the token from the latest login of the user, or "".
 func (l *logins) NewestToken(user string) string {
 	return l.find(func(known login) bool { return known.user == user }).token
+}
+
+// NextLogin returns a channel that is closed when a further login has succeeded.
+func (l *logins) NextLogin() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.next == nil {
+		l.next = make(chan struct{})
+	}
+	return l.next
 }
 
 // CanLogIn reports whether the latest login has succeeded.

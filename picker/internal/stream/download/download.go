@@ -78,10 +78,9 @@ func (s *singleRequestStream) prepareRepetition(of *send.Stream, err error) (rep
 	case of.WasEnded():
 		s.config.Attempt++
 		return true
-	case s.config.Options.TryOtherMembers && err != nil && token.FaultOf(err.Error()) == token.Unknown:
+	case err == nil:
+	case s.config.Options.TryOtherMembers && token.FaultOf(err.Error()) == token.Unknown, rpc.IsNoLeader(err) && !of.SeesOutage():
 		s.config.Refusers, repeats = of.Refused(s.config.Refusers)
-	default:
-		s.config.Refusers, repeats = of.RefusedWithoutLeader(err, s.config.Refusers)
 	}
 	return repeats
 }

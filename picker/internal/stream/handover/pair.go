@@ -1,4 +1,5 @@
-// Package handover has what the streams that move between members have in common: watch, keepalive and Observe streams.
+// Package handover has what the streams that move between members have in common: watch, keepalive and Observe streams, and
+// the watches of waiting locks.
 //
 // The caller sees one unbroken stream. Behind it are up to two gRPC streams, which are called *attempts*: the current one,
 // and a *replacement* on another member. The policy never ends such a stream. It only gives advice (inflight.Advice), and
@@ -10,7 +11,8 @@
 //     If the old member recovers first, or the replacement fails, the replacement is *dropped*.
 //
 // So a replacement that is dropped costs the application nothing. What it takes for one to work differs between the kinds
-// of streams, and each of the packages watch, lease and election decides that for itself.
+// of streams, and each of the packages watch, lease and follow decides that for itself. Package reopen decides for all of
+// them what follows a failure.
 package handover
 
 // Attempt is a pointer to the state of one gRPC stream.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
-	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 )
 
 // failurePause is the pause before and after a replacement that has failed. It keeps replacements from being opened in a
@@ -23,20 +23,19 @@ type attempt struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	stream *send.Stream    // It is nil until the gRPC stream is open.
-	move   handover.Move   // The move that it belongs to, if it is a replacement.
+	stream *send.Stream // It is nil until the gRPC stream is open.
+	plan   reopen.Plan
 	advice inflight.Advice // The policy's latest advice about its member.
 	// broken is true if the gRPC stream has ended. The attempt then stays current until a replacement is open.
 	broken bool
-	// wasRejected is true if it has ended because its member did not know the token or a leader. Each member gets only one
-	// such attempt, so the next needs no pause.
-	wasRejected bool
+	// needsPause is true if it has broken, and its replacement has to wait for failurePause.
+	needsPause bool
 	// nextToSend is the number of the next renewal to send on this attempt. See [stream.firstPending].
 	nextToSend int
 }
 
-func (s *stream) newAttempt() *attempt {
-	a := &attempt{owner: s}
+func (s *stream) newAttempt(plan reopen.Plan) *attempt {
+	a := &attempt{owner: s, plan: plan}
 	a.ctx, a.cancel = context.WithCancel(s.ctx)
 	return a
 }

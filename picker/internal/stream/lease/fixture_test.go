@@ -18,6 +18,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -172,7 +173,10 @@ const (
 	gateway
 )
 
-var ofGateway = send.Options{RetryUnavailable: true, FailWithoutMembers: true}
+func (f *fixture) open(ctx context.Context, by caller) (grpc.ClientStream, error) {
+	client := reopen.NewClient(ctx, reopen.Renewals, nil, map[caller]send.Caller{gateway: send.UnknownCaller{}}[by])
+	return Open(ctx, f.channel.open, send.Options{FailWithoutMembers: by == gateway}, client)
+}
 
 // withStream runs a test in a bubble, which ends well only if the stream leaves no goroutine behind.
 func withStream(t *testing.T, openedBy caller, test func(*fixture)) {
@@ -181,7 +185,7 @@ func withStream(t *testing.T, openedBy caller, test func(*fixture)) {
 		f.loop = route.NewLoop(f.channel.updateState, nil)
 		f.setHealth(healthy, f.members...)
 		ctx, cancel := context.WithCancel(t.Context())
-		stream, err := Open(ctx, f.channel.open, map[caller]send.Options{gateway: ofGateway}[openedBy])
+		stream, err := f.open(ctx, openedBy)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -22,7 +22,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
-	"github.com/quorumwise/quorumwise/picker/internal/token"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 )
 
 const (
@@ -45,10 +45,10 @@ type stream struct {
 
 	// The current attempt is open, or else it is broken and its replacement is being opened.
 	handover.Pair[*attempt]
-	latestMove handover.Move     // That of the newest replacement.
-	hedge      *time.Timer       // It runs while renewals are pending, and opens a replacement when it fires.
-	hedgeDelay time.Duration     // The current duration of that timer.
-	rejectedBy inflight.Refusers // The members that have rejected the stream since the last response.
+	planner    reopen.Planner
+	nextPlan   reopen.Plan   // That of the next replacement. It has the members that have refused the stream since the last response.
+	hedge      *time.Timer   // It runs while renewals are pending, and opens a replacement when it fires.
+	hedgeDelay time.Duration // The current duration of that timer.
 
 	// pending holds the renewals without a response, oldest first. etcd responds in that order.
 	pending []*pb.LeaseKeepAliveRequest
@@ -61,13 +61,10 @@ type stream struct {
 }
 
 // Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails.
-//
-// If the connection breaks, the caller gets the error unless options.RetryUnavailable is set. clientv3 then opens a new
-// stream by itself and logs in for it, which a replacement would not.
-func Open(ctx context.Context, open send.Opener, options send.Options) (grpc.ClientStream, error) {
-	s := &stream{ctx: ctx, open: open, options: options, hedgeDelay: minHedgeDelay}
+func Open(ctx context.Context, open send.Opener, options send.Options, client reopen.Client) (grpc.ClientStream, error) {
+	s := &stream{ctx: ctx, open: open, options: options, planner: reopen.Planner{Client: client}, hedgeDelay: minHedgeDelay}
 	s.changed.L = &s.mu
-	first := s.newAttempt()
+	first := s.newAttempt(reopen.First(time.Now()))
 	opened, err := first.open(send.StreamConfig{})
 	if err != nil {
 		first.cancel()
@@ -107,10 +104,9 @@ func (s *stream) update(change func()) {
 // healthy, so the policy is asked to choose another.
 func (s *stream) openReplacement() {
 	s.DropReplacement()
-	s.Replacement, s.latestMove = s.newAttempt(), s.latestMove.Next(time.Now())
-	s.Replacement.move = s.latestMove
-	needsPause := s.Current.broken && !s.Current.wasRejected
-	go s.Replacement.run(needsPause, send.StreamConfig{Replaces: s.Current.stream, Refusers: s.rejectedBy, Elsewhere: s.Current.advice < inflight.Leave})
+	s.Replacement = s.newAttempt(s.planner.Begin(time.Now(), s.nextPlan))
+	config := send.StreamConfig{Replaces: s.Current.stream, Refusers: s.nextPlan.Refusers, Elsewhere: s.Current.advice < inflight.Leave}
+	go s.Replacement.run(s.Current.needsPause, config)
 }
 
 func (s *stream) promoteAndRestartTimer() {
@@ -150,50 +146,41 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	if len(s.pending) > 0 {
 		s.pending, s.firstPending = s.pending[1:], s.firstPending+1
 	}
-	s.responses, s.hedgeDelay, s.rejectedBy = append(s.responses, r), minHedgeDelay, nil
+	s.responses, s.hedgeDelay, s.nextPlan = append(s.responses, r), minHedgeDelay, reopen.Plan{}
 	s.restartHedgeTimer()
 }
 
 // onEnd handles an attempt that has failed with err. Unless the caller has to see that error, the stream continues on the
-// other attempt, or on a new one if the options allow that.
+// other attempt, or on a new one.
 func (s *stream) onEnd(a *attempt, err error) {
-	awaitsLeader := a.move.AwaitsLeader(time.Now(), err)
-	if awaitsLeader {
-		s.latestMove = a.move.Continue(time.Now())
+	a.plan.Refusers = s.nextPlan.Refusers // The other attempt may have been refused meanwhile.
+	step, plan := s.planner.After(time.Now(), a.plan, reopen.Failure{Err: err, Standing: s.standing(), Member: a.stream})
+	if step == reopen.RetryNow || step == reopen.TellClient {
+		s.nextPlan = plan
 	}
-	reopens, fault := send.CanReopen(err) || awaitsLeader, token.FaultOf(err.Error())
-	if a.wasRejected = a.stream != nil && fault == token.Unknown; a.wasRejected {
-		s.rejectedBy, reopens = a.stream.Refused(s.rejectedBy)
-	}
-	// A replacement would carry the same token. Only the gateway's client can get a new one, and clientv3 does so for each
-	// stream that it opens.
-	needsLogin := s.options.RetryUnavailable && fault != token.NotAtFault && !reopens
 	switch next := s.Replacement; {
-	case s.ctx.Err() != nil, needsLogin && a == s.Current:
+	case s.ctx.Err() != nil:
 		s.fail(err)
-	case a == next && (reopens || !s.Current.broken):
+	case a == next && (step.Retries() || !s.Current.broken):
 		s.DropReplacement()
+	case step == reopen.TellClient: // The replacement has the same token, and the lease cannot wait.
+		s.fail(err)
 	case a != next && next != nil && next.stream != nil:
 		s.promoteAndRestartTimer()
-	case s.options.RetryUnavailable && reopens, awaitsLeader:
+	case step.Retries():
 		s.DropReplacement()
-		a.advice, a.broken = inflight.Ejected, true
+		a.advice, a.broken, a.needsPause = inflight.Ejected, true, step == reopen.RetryLater
 	default:
-		s.tryOtherMemberOrFail(a, err)
+		s.fail(err)
 	}
 }
 
-// tryOtherMemberOrFail handles a final error. A new stream that is refused with "no leader" first tries each other member
-// once. That is no move, so it does not wait for an election.
-func (s *stream) tryOtherMemberOrFail(a *attempt, err error) {
-	refusers, tryAnother := a.stream.RefusedWithoutLeader(err, s.rejectedBy)
-	if isNew := a.move.IsZero() && s.firstPending == 0; !isNew || !tryAnother {
-		s.fail(err)
-		return
+// standing is never [reopen.Allowed], because etcd checks the token for each renewal.
+func (s *stream) standing() reopen.Standing {
+	if s.firstPending == 0 {
+		return reopen.Unanswered
 	}
-	a.advice, a.broken, a.wasRejected, s.rejectedBy = inflight.Ejected, true, true, refusers
-	s.openReplacement()
-	s.Replacement.move = a.move
+	return reopen.Answered
 }
 
 // fail ends the stream. The caller gets err after the responses that it has not read yet.

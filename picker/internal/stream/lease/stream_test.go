@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
-	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -46,7 +45,7 @@ func TestAnswersInTimeCauseNoReplacement(t *testing.T) {
 func TestReplacementGoesToAnotherMember(t *testing.T) {
 	withStream(t, officialClient, func(f *fixture) {
 		for range 2 { // With a stream on every member, the load speaks for none of them.
-			if _, err := Open(f.Context(), f.channel.open, send.Options{}); err != nil {
+			if _, err := f.open(f.Context(), officialClient); err != nil {
 				f.Fatal(err)
 			}
 		}
@@ -259,7 +258,7 @@ func TestLateAdviceDoesNotKeepABrokenStream(t *testing.T) {
 func TestFailureToOpenTheFirstStreamIsReturned(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
 		f.channel.refuse(errBroken)
-		if _, err := Open(f.Context(), f.channel.open, ofGateway); !errors.Is(err, errBroken) {
+		if _, err := f.open(f.Context(), gateway); !errors.Is(err, errBroken) {
 			f.Errorf("got %v, want %v", err, errBroken)
 		}
 	})

@@ -12,6 +12,7 @@ const eventOverhead = 128
 // PartSizes are the approximate sizes at which a response is split. The zero value splits none.
 type PartSizes struct {
 	Revisions int // A larger response is split between its revisions.
+	AfterMove int // It replaces Revisions for a watch that [subscription.hasMoved].
 	Fragments int // A larger revision is split if its watch has asked for fragments.
 }
 
@@ -27,16 +28,15 @@ func (s *Session) followsInterruption(r *pb.WatchCreateRequest) bool {
 	return s.interruptedAt > 0 && r.GetStartRevision() > 0 && r.GetStartRevision() <= s.interruptedAt+1
 }
 
-// splitsEveryRevision reports whether several revisions in one response can be the result of a move, whether we have resumed
+// hasMoved reports whether several revisions in one response can be the result of a move, whether we have resumed
 // the watch or have left that to the client. The next member sends up to 1,000 missed revisions at once. On the client's own
-// connection they would have come one by one, so its limit may be too small for even two.
+// connection they would have come one by one, so its limit may be too small for even two large ones.
 //
 // History that the client has asked for keeps etcd's batches. Some clients take one response and then watch again, and
-// would advance by only one revision each time.
-func (sub *subscription) splitsEveryRevision() bool { return sub.resumed || sub.watch.resumedByClient }
+// would advance by only a few revisions each time.
+func (sub *subscription) hasMoved() bool { return sub.resumed || sub.watch.resumedByClient }
 
-// respondInParts queues a response for the client, split as [Session.SplitResponses] has asked. The sizes are maxGRPCBatch
-// and maxPart in package watch. After a move, each revision is a part of its own, see [subscription.splitsEveryRevision].
+// respondInParts queues a response for the client, split as [Session.SplitResponses] has asked.
 func (s *Session) respondInParts(sub *subscription, r *pb.WatchResponse) {
 	for s.partSizes != (PartSizes{}) {
 		n := s.firstPart(sub, r.GetEvents())
@@ -56,14 +56,17 @@ func (s *Session) respondInParts(sub *subscription, r *pb.WatchResponse) {
 
 // firstPart returns how many events go into the first part, which is empty only if there are none.
 func (s *Session) firstPart(sub *subscription, events []*mvccpb.Event) int {
-	size, inWholeRevisions := 0, 0
+	size, inWholeRevisions, limit := 0, 0, s.partSizes.Revisions
+	if sub.hasMoved() {
+		limit = s.partSizes.AfterMove
+	}
 	for i, e := range events {
 		if i > 0 && revisionOf(e) != revisionOf(events[i-1]) {
 			inWholeRevisions = i
 		}
 		size += eventSize(e)
 		switch {
-		case inWholeRevisions > 0 && (size > s.partSizes.Revisions || sub.splitsEveryRevision()):
+		case inWholeRevisions > 0 && size > limit:
 			return inWholeRevisions
 		case i > 0 && size > s.partSizes.Fragments && sub.watch.request.GetFragment():
 			return i

@@ -9,9 +9,8 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
-	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
-	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
 // attempt is one of the gRPC streams behind a watch stream. Its goroutines end with its context. The lock of its owner
@@ -23,7 +22,7 @@ type attempt struct {
 	state   *resume.Stream // The watches on this gRPC stream, and the requests to send on it.
 	began   time.Time      // When it was decided to open the attempt.
 	purpose purpose        // Why it was opened, if it is a replacement.
-	move    handover.Move  // The move that it belongs to, if it is a replacement.
+	plan    reopen.Plan    // Its token, and the members that it avoids.
 
 	stream *send.Stream // It is nil until the gRPC stream is open.
 	opened time.Time    // When the gRPC stream was opened.
@@ -33,21 +32,21 @@ type attempt struct {
 	ticker                *time.Timer     // It calls tick, which requests progress.
 	advice                inflight.Advice // The policy's latest advice about its member.
 	adviceSince           time.Time       // When that advice last changed.
-	token                 tokenState
-	ejectedStayLimit      time.Duration // See attemptStatus. It is lowered when there is no token left to try.
+	ejectedStayLimit      time.Duration   // See attemptStatus. It is lowered when there is no token left to try.
 
-	hasResponded     bool // The member has sent at least one response.
-	sending, reading bool // The goroutine of sendRequests, or that of readKeys, is running.
-	stopped          bool // It has been canceled, and its responses no longer count.
+	hasResponded           bool // The member has sent at least one response.
+	isForNewWatch          bool // It was opened only because a new watch was rejected.
+	loggingIn, awaitsLogin bool // The goroutine of logIn is running, or that of awaitLogin has been started.
+	sending, reading       bool // The goroutine of sendRequests, or that of readKeys, is running.
+	stopped                bool // It has been canceled, and its responses no longer count.
 }
 
 // newAttempt adds an attempt to the session, which queues the creation of all watches for it. It is not open yet.
-func (s *stream) newAttempt(why purpose, t tokenState) *attempt {
-	a := &attempt{owner: s, state: s.session.Open(), began: time.Now(), purpose: why, token: t, ejectedStayLimit: maxEjectedStay}
-	a.ctx, a.cancel = context.WithCancel(s.ctx)
-	if t.newer != nil {
-		a.ctx = token.With(a.ctx, t.newer.value)
-		a.state.RejectNewWatches(t.newer.rejection)
+func (s *stream) newAttempt(why purpose, plan reopen.Plan) *attempt {
+	a := &attempt{owner: s, state: s.session.Open(), began: time.Now(), purpose: why, plan: plan, ejectedStayLimit: maxEjectedStay}
+	a.ctx, a.cancel = context.WithCancel(plan.Context(s.ctx))
+	if plan.IsBorrowed() {
+		a.state.RejectNewWatches(plan.OwnRejection())
 	}
 	a.revisionsLearnedSince = a.began
 	return a
@@ -69,6 +68,19 @@ func (a *attempt) status() attemptStatus {
 		complete: a.stream != nil && a.state.Complete(), stalled: a.state.Stalled(),
 		backlogged: a.owner.isBacklogged(), ejectedStayLimit: a.ejectedStayLimit,
 	}
+}
+
+// after returns what follows a failure of the attempt, or of one of its watches.
+func (a *attempt) after(err error, standing reopen.Standing) (reopen.Step, reopen.Plan) {
+	return a.owner.planner.After(time.Now(), a.plan, reopen.Failure{Err: err, Standing: standing, Member: a.stream})
+}
+
+// standing is that of the whole gRPC stream. etcd allows only its single watches.
+func (a *attempt) standing() reopen.Standing {
+	if a.hasResponded {
+		return reopen.Answered
+	}
+	return reopen.Unanswered
 }
 
 func (a *attempt) isInUse() bool { return !a.stopped }
@@ -164,9 +176,9 @@ func (a *attempt) deliver(opened *send.Stream, r *pb.WatchResponse) (continues, 
 		a.hasResponded = true
 		switch {
 		case r.GetCreated() && r.GetCanceled(): // The member has rejected a create request.
-			continues = a.owner.client.onRejection(a, r, a.state.NextCreation())
-		case r.GetCreated() && !a.token.accepted: // It has created the first watch on this attempt.
-			a.token.accepted, a.token.rejectedBy = true, nil
+			continues = a.onRejection(r)
+		case r.GetCreated() && !a.plan.IsAccepted(): // It has created the first watch on this attempt.
+			a.plan.NoteAccepted()
 			a.startVersionCheck(opened, r.GetHeader().GetMemberId())
 			fallthrough
 		default:

@@ -17,6 +17,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 	"github.com/quorumwise/quorumwise/prober"
 )
@@ -61,9 +62,9 @@ func TestStreamWithARefusedTokenEndsTheSoonerTheLikelierALoginIs(t *testing.T) {
 		want     time.Duration
 	}{
 		{"a clientv3 that has logged in here", ofClientv3, true, 0},
-		{"another clientv3", ofClientv3, false, maxStayForToken},
-		{"another client that has logged in here", ofRawClient, true, maxEjectedStay},
-		{"a JSON client", metadata.Join(ofRawClient, metadata.Pairs(jsonHeader, "*/*")), true, maxJSONStayForToken},
+		{"another clientv3", ofClientv3, false, reopen.MediumStay},
+		{"another client that has logged in here", ofRawClient, true, reopen.LongStay},
+		{"a JSON client", metadata.Join(ofRawClient, metadata.Pairs("grpcgateway-accept", "*/*")), true, reopen.ShortStay},
 	} {
 		withOneWatchOf(t, fakeCaller{canLogIn: tt.canLogIn}, tt.md, func(f fixture) {
 			began := time.Now()
@@ -188,7 +189,7 @@ func TestRefusedTokenOfANewWatchDoesNotShortenTheStayOfAnother(t *testing.T) {
 		second.answer(rpctypes.ErrGRPCPermissionDenied)
 		f.requestAnotherWatch()
 		second.answer(rpctypes.ErrGRPCInvalidAuthToken)
-		if time.Sleep(maxStayForToken); f.first.ctx.Err() != nil {
+		if time.Sleep(reopen.MediumStay); f.first.ctx.Err() != nil {
 			f.Error("the stream has left its member")
 		}
 	})

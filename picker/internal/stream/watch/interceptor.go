@@ -19,7 +19,8 @@
 //	attempt.go      the goroutines of one gRPC stream
 //	clientv3.go     what is special if the client is clientv3 in this process
 //	gateway.go      what is special if it is a client of the gateway
-//	token.go        when a rejected watch calls for a new token
+//	token.go        what follows a rejected watch
+//	shutdown.go     what a stopping gateway tells its clients
 //	history.go      the reads that detect a restored cluster, or let a compacted watch continue
 //	version.go      the call that finds out whether the member's progress replies are reliable
 //
@@ -41,10 +42,14 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/stream/download"
 )
 
-// Interceptor opens the watch streams of one client, and holds the state that they share. The zero value is ready for use.
+// Interceptor opens the watch streams of one client, and holds the state that they share.
 type Interceptor struct {
 	rejections tokenRejections
+	compaction *compactionSearch
 }
+
+// NewInterceptor returns the interceptor for one client.
+func NewInterceptor() *Interceptor { return &Interceptor{compaction: newCompactionSearch()} }
 
 // Intercept is the grpc.StreamClientInterceptor for watch streams. The streams of clientv3's Watcher and of the gateway's
 // clients move by themselves. Any other caller gets a plain stream, which the policy ends when its member fails.
@@ -61,7 +66,7 @@ func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *
 	reopen := opener(append(slices.Clip(opts), grpc.MaxCallRecvMsgSize(math.MaxInt32))...)
 	switch caller := send.CallerOf(opts); {
 	case caller != nil:
-		return openForGateway(ctx, cc, opener(opts...), reopen, caller)
+		return w.openForGateway(ctx, cc, opener(opts...), reopen, caller)
 	case !compat.Check().AllowsMovingWatches():
 		return download.Open(ctx, send.StreamConfig{Method: method, Open: opener(opts...), Mover: immobile{}})
 	case compat.IsWatcher(ctx):

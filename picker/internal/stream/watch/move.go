@@ -9,11 +9,9 @@ import (
 const (
 	// maxEjectedStay is how long a stream stays on an ejected member for the sake of a watch that no other member can serve,
 	// such as one whose revision is compacted there. The replacement serves the other watches meanwhile. The official client
-	// would wait forever, but the application has to learn of the loss at some point.
+	// would wait forever, but the application has to learn of the loss at some point. If the token of a gateway's client is the
+	// obstacle, reopen.Client.StayForToken applies instead.
 	maxEjectedStay = 30 * time.Second
-	// maxStayForToken and maxJSONStayForToken apply instead if the token of a gateway's client is the obstacle, see
-	// [gatewayClient.stayForToken]. The latter outlasts a stall of a second, and ends the stream within 3 s of a loss.
-	maxStayForToken, maxJSONStayForToken = 10 * time.Second, 1500 * time.Millisecond
 	// A replacement is *optional* if the current member is only suspect or silent, or if the stream is placed again to
 	// spread the load. It is dropped unless it catches up within optionalLifetime, and the next one waits for
 	// optionalInterval. An overloaded cluster makes members suspect, and these limits keep the replacements from adding to

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 )
 
 var now = time.Unix(1000, 0)
@@ -56,8 +57,8 @@ func TestRaceBetweenAStreamAndItsReplacement(t *testing.T) {
 		"a required one takes long":               {on(inflight.Ejected, maxEjectedStay-time.Second), old, wait},
 		"the old member stays lost":               {on(inflight.Ejected, maxEjectedStay), old, promote},
 		"only the client can log in":              {on(inflight.Ejected, 0), attemptStatus{ejectedStayLimit: 0}, promote},
-		"the client may have a fixed token":       {on(inflight.Ejected, 7*time.Second), attemptStatus{ejectedStayLimit: maxStayForToken}, wait},
-		"or it logs in at another proxy":          {on(inflight.Ejected, maxStayForToken), attemptStatus{ejectedStayLimit: maxStayForToken}, promote},
+		"the client may have a fixed token":       {on(inflight.Ejected, 7*time.Second), attemptStatus{ejectedStayLimit: reopen.MediumStay}, wait},
+		"or it logs in at another proxy":          {on(inflight.Ejected, reopen.MediumStay), attemptStatus{ejectedStayLimit: reopen.MediumStay}, promote},
 		"a draining member still serves":          {on(inflight.Leave, time.Hour), old, wait},
 		"both members are ejected":                {on(inflight.Ejected, 0), on(inflight.Ejected, 0), open},
 		"only that of the replacement is":         {on(inflight.Stay, 0), on(inflight.Ejected, 0), drop},

@@ -20,6 +20,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
 )
 
@@ -41,9 +42,6 @@ type client interface {
 	beforeRequest()
 	// beforeResponse is called, without the lock, before the session gets a response of the member. It may delay that.
 	beforeResponse(a *attempt, opened *send.Stream, r *pb.WatchResponse)
-	// onRejection passes the member's rejection of a create request to the session, and returns the result of
-	// [resume.Stream.OnResponse]. It keeps the rejection from the client while an attempt with another token may succeed.
-	onRejection(a *attempt, r *pb.WatchResponse, of resume.Creation) (sameCluster bool)
 	// prepareReplacement returns the options for a replacement that is about to be opened.
 	prepareReplacement() send.Options
 	// receive waits for the next message for the client. It is called without the lock.
@@ -52,13 +50,12 @@ type client interface {
 
 // stream is the grpc.ClientStream that the client gets. It stays the same while the attempts behind it change.
 type stream struct {
-	ctx     context.Context
-	cancel  context.CancelFunc
-	conn    grpc.ClientConnInterface // The channel, for our own reads. They pass clientv3's interceptors, which renew the token.
-	reopen  send.Opener              // It opens the gRPC stream of a replacement.
-	began   time.Time
-	client  client
-	running sync.WaitGroup // It counts the goroutines of the attempts. RecvMsg waits for them before it fails.
+	ctx      context.Context
+	cancel   context.CancelFunc
+	conn     grpc.ClientConnInterface // The channel, for our own reads. They pass clientv3's interceptors, which renew the token.
+	openNext send.Opener              // It opens the gRPC stream of a replacement.
+	client   client
+	running  sync.WaitGroup // It counts the goroutines of the attempts. RecvMsg waits for them before it fails.
 
 	mu       sync.Mutex      // Guards the following fields, and those of all attempts.
 	readable sync.Cond       // It is signaled when the client has a response or an error to read.
@@ -71,14 +68,15 @@ type stream struct {
 	handover.Pair[*attempt]
 	latestOpen    *send.Stream // The gRPC stream that was opened last, which provides the header and the trailer.
 	optionalMoves optionalMoves
-	latestMove    handover.Move // That of the newest replacement.
+	planner       reopen.Planner
 	reopenBackoff backoff.BackOff
 }
 
 // newStream returns a stream that is not open yet. The caller has to set its client, and then call start.
-func newStream(ctx context.Context, conn grpc.ClientConnInterface, reopen send.Opener) *stream {
+func newStream(ctx context.Context, conn grpc.ClientConnInterface, openNext send.Opener, caller send.Caller) *stream {
 	s := &stream{
-		conn: conn, reopen: reopen, began: time.Now(), session: resume.NewSession(),
+		conn: conn, openNext: openNext, session: resume.NewSession(),
+		planner:       reopen.Planner{Client: reopen.NewClient(ctx, reopen.Watch, conn, caller)},
 		reopenBackoff: backoff.NewExponentialBackOff(backoff.WithInitialInterval(minReopenPause), backoff.WithMaxInterval(maxReopenPause), backoff.WithMaxElapsedTime(0)),
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
@@ -88,7 +86,7 @@ func newStream(ctx context.Context, conn grpc.ClientConnInterface, reopen send.O
 
 // start opens the first gRPC stream.
 func (s *stream) start(config send.StreamConfig) error {
-	first := s.newAttempt(forAdvice, tokenState{loggedIn: s.began})
+	first := s.newAttempt(forAdvice, reopen.First(time.Now()))
 	s.Current = first
 	opened, err := first.open(config)
 	if err != nil {
@@ -144,11 +142,11 @@ func (s *stream) takeAction() bool {
 	}
 	switch decision {
 	case open:
-		s.openReplacement(forAdvice, tokenState{})
+		s.openReplacement(forAdvice, reopen.Plan{})
 	case openOptional:
 		*s.optionalMoves.latest(current) = now
 		if s.session.Resumable() && s.session.Replay() <= maxOptionalReplay {
-			s.openReplacement(optionalPurpose(current), tokenState{})
+			s.openReplacement(optionalPurpose(current), reopen.Plan{})
 		}
 	case promote:
 		s.Promote()
@@ -168,39 +166,32 @@ func optionalPurpose(current attemptStatus) purpose {
 // newest returns the replacement, or the current attempt if there is none.
 func (s *stream) newest() *attempt { return cmp.Or(s.Replacement, s.Current) }
 
-// openReplacement opens a new replacement with the given token, in place of any earlier one. The new one joins the session
+// openReplacement opens a new replacement with the given plan, in place of any earlier one. The new one joins the session
 // before the earlier one leaves it, because a watch ends as soon as it has failed on every attempt in the session.
-func (s *stream) openReplacement(why purpose, t tokenState) {
+func (s *stream) openReplacement(why purpose, plan reopen.Plan) {
 	if !s.session.Resumable() {
 		s.fail(errResumeInClient)
 		return
 	}
-	next := s.newAttempt(why, t)
+	next := s.newAttempt(why, s.planner.Begin(time.Now(), plan))
 	next.revisionsLearnedSince = s.Current.revisionsLearnedSince
 	s.DropReplacement()
 	s.Replacement = next
 	options := s.client.prepareReplacement()
 	s.Current.state.RequestProgress(next.began) // A reply may advance the watches past a recent compaction.
-	s.latestMove = s.latestMove.Next(next.began)
-	if next.move = s.latestMove; next.move.IsFirstAttempt() {
+	if next.plan.BeginsMove() {
 		s.reopenBackoff.Reset()
 	}
 	pause := s.reopenBackoff.NextBackOff()
-	config := send.StreamConfig{Open: s.reopen, Options: options, Replaces: s.Current.stream, Refusers: t.rejectedBy, Elsewhere: why == forStall}
+	config := send.StreamConfig{Open: s.openNext, Options: options, Replaces: s.Current.stream, Refusers: plan.Refusers, Elsewhere: why == forStall}
 	s.running.Go(func() { next.run(pause, config) })
 }
 
 // onEnd handles an attempt that has failed with err. Unless the client has to see that error, the stream continues on the
 // other attempt, or on a new one.
-//
-// A new attempt is opened only after an error for which [send.CanReopen] or [handover.Move.AwaitsLeader] holds. If the
-// member rejects its token, see [attempt.renewToken] for clientv3 and [gatewayClient.nextToken] for the gateway.
 func (s *stream) onEnd(a *attempt, err error) {
-	awaitsLeader := a.move.AwaitsLeader(time.Now(), err)
-	if awaitsLeader {
-		s.latestMove = a.move.Continue(time.Now())
-	}
-	reopens := send.CanReopen(err) || awaitsLeader
+	step, plan := a.after(err, a.standing())
+	reopens := step.Retries()
 	isForClient := err == errResumeInClient || rpc.IsNoLeader(err) && !reopens
 	switch {
 	case s.ctx.Err() != nil:
@@ -208,33 +199,23 @@ func (s *stream) onEnd(a *attempt, err error) {
 	case a == s.Replacement && isForClient && s.Current.status().needsReplacement():
 		s.fail(err)
 	case a == s.Replacement && reopens && !s.Current.status().complete:
-		s.openReplacement(forAdvice, tokenState{}) // The current attempt does not carry all watches, so one is still needed.
+		s.openReplacement(forAdvice, plan) // The current attempt does not carry all watches, so one is still needed.
 	case a == s.Replacement:
 		s.DropReplacement()
 	case s.Replacement != nil && s.Replacement.stream != nil:
 		s.Promote()
 	case isForClient || !reopens:
-		s.tryOtherMemberOrFail(a, err)
+		s.fail(err)
 	default:
-		a.stream = nil // The broken stream no longer counts when the policy places the next.
-		if s.openReplacement(forAdvice, tokenState{}); s.err == nil {
-			s.Promote()
-		}
+		s.replaceCurrent(plan)
 	}
 }
 
-// tryOtherMemberOrFail handles a final error of the current attempt. A new stream that is refused with "no leader" first
-// tries each other member once. That is no move, so it does not wait for an election.
-func (s *stream) tryOtherMemberOrFail(a *attempt, err error) {
-	refusers, tryAnother := a.stream.RefusedWithoutLeader(err, a.token.rejectedBy)
-	if isNew := a.move.IsZero() && !a.hasResponded; !isNew || !tryAnother {
-		s.fail(err)
-		return
-	}
-	a.stream = nil
-	if s.openReplacement(forAdvice, tokenState{loggedIn: a.token.loggedIn, rejectedBy: refusers}); s.err == nil {
+// replaceCurrent closes the current attempt, and continues on a new one.
+func (s *stream) replaceCurrent(plan reopen.Plan) {
+	s.Current.stream = nil // It no longer counts when the policy places the next.
+	if s.openReplacement(forAdvice, plan); s.err == nil {
 		s.Promote()
-		s.Current.move = a.move
 	}
 }
 

@@ -9,14 +9,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
-
-// tokenPropagationDelay is how long after a login a lagging member may still reject the new token. clientv3 logs in for each
-// watch stream, and would abandon a watch that reaches such a member. So within this time a rejection is retried.
-const tokenPropagationDelay = 2 * time.Second
 
 // tokenRejections records when the members began to reject the client's token as unknown, in Unix nanoseconds. It is zero
 // while they accept it.
@@ -31,49 +27,92 @@ func (f *tokenRejections) shouldReopen(now time.Time, r *pb.WatchResponse) bool 
 		return false
 	}
 	f.since.CompareAndSwap(0, now.UnixNano())
-	return now.Sub(time.Unix(0, f.since.Load())).Abs() < tokenPropagationDelay // The clock can be set back.
+	return now.Sub(time.Unix(0, f.since.Load())).Abs() < reopen.TokenPropagationDelay // The clock can be set back.
 }
 
 func tokenFault(r *pb.WatchResponse) token.Fault { return token.FaultOf(r.GetCancelReason()) }
 
 var errTokenRejected = status.Error(codes.Unavailable, rpctypes.ErrGRPCInvalidAuthToken.Error())
 
-// tokenState is what is known about the token of one attempt. A gRPC stream keeps the token that it was opened with. A
-// replacement reuses the client's latest token, so a failover needs no login while that is valid.
-type tokenState struct {
-	// loggedIn is when the token was fetched for this attempt, or zero if an older one is reused. After a series of logins
-	// whose tokens were all rejected, it is the time of the first.
-	loggedIn time.Time
-	accepted bool // The member has created a watch with this token.
-	renewing bool // A login for the next attempt is in flight.
-	// rejectedBy has the members that have rejected this token as unknown, or the stream for lack of a leader.
-	rejectedBy inflight.Refusers
-
-	// The following fields are only for clients of the gateway, see gateway.go.
-	newer         *newerToken // It is nil if the attempt has the client's own token.
-	isForNewWatch bool        // The stream moves only because a new watch was rejected, for which no newerToken may be used.
+// onRejection passes the member's rejection of a create request to the session, and returns the result of
+// [resume.Stream.OnResponse]. It keeps the rejection from the client while another attempt may succeed.
+func (a *attempt) onRejection(r *pb.WatchResponse) (sameCluster bool) {
+	s, of := a.owner, a.state.NextCreation()
+	if of == resume.Unwanted || a.loggingIn {
+		return a.state.OnResponse(r)
+	}
+	// A stream that moves only for the sake of a new watch borrows no token, because that could not create the watch.
+	standing := reopen.Allowed
+	if of == resume.New || a.isForNewWatch && a != s.Current {
+		standing = reopen.Answered
+	}
+	switch step, plan := a.after(reopen.Rejection(r.GetCancelReason()), standing); {
+	case step == reopen.GiveUp:
+	case a != s.newest():
+		return a.holdRejection(r, func() {})
+	case step == reopen.RetryNow:
+		return a.holdRejection(r, func() {
+			s.openReplacement(forToken, plan)
+			s.newest().isForNewWatch = standing != reopen.Allowed
+		})
+	case step == reopen.LogIn:
+		a.logIn(plan)
+	case of == resume.Recreated:
+		a.ejectedStayLimit = s.planner.StayForToken()
+		if step == reopen.AwaitLogin {
+			a.awaitLogin(plan)
+		}
+	}
+	return a.state.OnResponse(r)
 }
 
-// loginMayHelp reports whether the member might accept a watch that it has rejected, if the client logged in again.
-func (t tokenState) loginMayHelp(now time.Time, rejection *pb.WatchResponse, of resume.Creation) bool {
-	mayHaveAged := t.loggedIn.IsZero() || t.accepted
-	switch fault := tokenFault(rejection); {
-	case of == resume.Unwanted:
-		return false
-	case fault == token.Unknown:
-		return mayHaveAged || now.Sub(t.loggedIn) < tokenPropagationDelay
-	case fault == token.Useless:
-		return mayHaveAged
+// holdRejection passes a rejection to the session and then calls meanwhile, which may open a replacement. Only a rejection by
+// the replacement is final.
+func (a *attempt) holdRejection(r *pb.WatchResponse, meanwhile func()) (sameCluster bool) {
+	a.state.HoldRejections(true)
+	if sameCluster = a.state.OnResponse(r); sameCluster {
+		meanwhile()
 	}
-	// Old releases of etcd give no reason for a rejection. The official client would have logged in before resuming the
-	// watch.
-	return of == resume.Recreated && t.loggedIn.IsZero()
+	if a.isInUse() {
+		a.state.HoldRejections(false)
+	}
+	return sameCluster
 }
 
-// afterLogin returns the state for the token that replaces this one, and was fetched at the given time.
-func (t tokenState) afterLogin(fetched time.Time) tokenState {
-	if t.loggedIn.IsZero() || t.accepted {
-		return tokenState{loggedIn: fetched}
+// logIn has clientv3 log in, in the background, and then opens a replacement with the new token. The member's rejections are
+// held back meanwhile. If the login fails, the client gets them.
+func (a *attempt) logIn(next reopen.Plan) {
+	s := a.owner
+	a.loggingIn = true
+	a.state.HoldRejections(true)
+	s.running.Go(func() {
+		err := s.planner.LogIn(a.ctx)
+		a.update(func() {
+			a.loggingIn = false
+			a.plan.NoteLogin(time.Now())
+			if next.NoteLogin(time.Now()); err == nil && a == s.newest() {
+				s.openReplacement(forToken, next)
+			}
+			if a.isInUse() {
+				a.state.HoldRejections(false)
+			}
+		})
+	})
+}
+
+// awaitLogin opens another replacement when the gateway's client logs in, if this attempt is still the replacement then.
+func (a *attempt) awaitLogin(next reopen.Plan) {
+	if a.awaitsLogin {
+		return
 	}
-	return tokenState{loggedIn: t.loggedIn}
+	s := a.owner
+	a.awaitsLogin = true
+	s.running.Go(func() {
+		next := s.planner.AwaitLogin(a.ctx, next)
+		a.update(func() {
+			if a == s.Replacement {
+				s.openReplacement(forToken, next)
+			}
+		})
+	})
 }

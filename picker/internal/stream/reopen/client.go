@@ -1,0 +1,122 @@
+package reopen
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
+)
+
+// These are the results of [Client.StayForToken]. The shortest outlasts a stall of a second, and ends the stream within 3 s
+// of a loss.
+const ShortStay, MediumStay, LongStay = 1500 * time.Millisecond, 10 * time.Second, 30 * time.Second
+
+// jsonHeader is what grpc-gateway makes of the Accept header, which our gateway gives every JSON request.
+const jsonHeader = "grpcgateway-accept"
+
+// Kind is the purpose of a stream.
+type Kind int
+
+// The kinds of stream. Lock is the watch of a waiting Lock or Campaign call.
+const (
+	Watch Kind = iota
+	Renewals
+	Observe
+	Lock
+)
+
+// Client is the owner of one stream: the library's own client, or a client of the gateway. It is safe for concurrent use.
+type Client struct {
+	kind    Kind
+	ctx     context.Context // It has the metadata of the stream.
+	channel grpc.ClientConnInterface
+	caller  send.Caller // It is nil for the library.
+	user    string      // The user whose token the stream carries, or empty if the gateway does not know that.
+}
+
+// NewClient describes who opens a stream with ctx. The caller is nil for the library.
+func NewClient(ctx context.Context, kind Kind, channel grpc.ClientConnInterface, caller send.Caller) Client {
+	c := Client{kind: kind, ctx: ctx, channel: channel, caller: caller}
+	if caller != nil {
+		c.user = caller.UserOf(token.Of(ctx))
+	}
+	return c
+}
+
+func (c Client) isLibrary() bool { return c.caller == nil }
+
+// isLeftToClientv3 holds for the library's renewals. clientv3 logs in and opens that stream again, and loses nothing by it.
+func (c Client) isLeftToClientv3() bool { return c.isLibrary() && c.kind == Renewals }
+
+// IsClientv3 reports whether the gateway's client is the official one.
+func (c Client) IsClientv3() bool { return compat.IsForwardedClientv3(c.ctx) }
+
+// IsJSON reports whether the stream was translated from a JSON request. etcd tells that by the same header.
+func (c Client) IsJSON() bool {
+	md, _ := metadata.FromOutgoingContext(c.ctx)
+	return len(md[jsonHeader]) > 0
+}
+
+// WillLogIn reports whether the gateway's client is certain to recover if its stream ends. clientv3 logs in unless it was
+// configured with a fixed token. It then resumes its watches and repeats its calls, but reopens no Observe stream.
+func (c Client) WillLogIn() bool {
+	if c.isLibrary() || c.kind == Observe {
+		return false
+	}
+	return c.IsClientv3() && c.caller.CanLogIn()
+}
+
+// StayForToken returns how long a stream stays on an ejected member when no other member accepts its token. The client may
+// learn that it has to log in only when the stream ends. The more that end may cost it, the longer a stalled member gets to
+// recover.
+func (c Client) StayForToken() time.Duration {
+	switch {
+	case c.WillLogIn():
+		return 0
+	case c.kind != Watch:
+		return MediumStay // jetcd repeats a call only twice, but a standby that stays longer delays its own failover.
+	case c.IsJSON():
+		return ShortStay // Its watch is one HTTP response, and it has to expect that to end.
+	case c.IsClientv3():
+		return MediumStay // It may log in through another gateway, or have a fixed token.
+	}
+	return LongStay // It may never open another stream, like python3-etcd3.
+}
+
+// LogIn carries out the step of that name: it has clientv3 fetch a new token. It retries while etcd is unavailable.
+func (c Client) LogIn(ctx context.Context) error {
+	for pauses := (send.Pauses{Endless: true}); ; {
+		if err := compat.LogIn(ctx, c.channel); !send.CanReopen(err) || !pauses.Wait(ctx) {
+			return err
+		}
+	}
+}
+
+// AwaitLogin carries out the step of that name. It returns the plan with a borrowed token as soon as the gateway has seen
+// one, or else the given plan when ctx ends.
+func (c Client) AwaitLogin(ctx context.Context, plan Plan) Plan {
+	for {
+		nextLogin := c.caller.NextLogin()
+		if newer, exists := c.withNewerToken(plan); exists {
+			return newer
+		}
+		select {
+		case <-nextLogin:
+		case <-ctx.Done():
+			return plan
+		}
+	}
+}
+
+// withNewerToken gives the plan the newest token of the stream's user, and reports whether that is another one.
+func (c Client) withNewerToken(plan Plan) (_ Plan, exists bool) {
+	rejected := cmp.Or(plan.borrowed, token.Of(c.ctx))
+	plan.borrowed = c.caller.NewestToken(c.user)
+	return plan, plan.borrowed != "" && plan.borrowed != rejected
+}

@@ -1,0 +1,177 @@
+// Package reopen decides how a stream continues after a broken connection or a refusal. Watches, lease renewals, Observe
+// streams and waiting locks all ask [Planner.After], and carry out its answer. Package handover explains attempts.
+//
+//	reopen.go  the decision
+//	plan.go    what one attempt is opened with
+//	client.go  whose stream it is: where a new token comes from, and how long to wait for one
+//	move.go    how long a moving stream waits for a leader
+package reopen
+
+import (
+	"errors"
+	"time"
+
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
+)
+
+// Step is what a stream does after one of its attempts has failed.
+type Step int
+
+const (
+	// GiveUp means that no further attempt would help. The caller gets the error, unless another attempt is still open.
+	GiveUp Step = iota
+	// RetryLater means that the same request may succeed after a pause.
+	RetryLater
+	// RetryNow means that another member or another token is left to try. There are only a few of each.
+	RetryNow
+	// LogIn means that the next attempt needs [Client.LogIn] first.
+	LogIn
+	// TellClient is like GiveUp, for a token that no member accepts. The gateway's client has to log in and ask again.
+	TellClient
+	// AwaitLogin is like TellClient, but the login alone would be enough. While another attempt is still open, the
+	// stream waits for that with [Client.AwaitLogin], for at most [Client.StayForToken] on an ejected member.
+	AwaitLogin
+)
+
+// Retries reports whether the next attempt needs no login.
+func (s Step) Retries() bool { return s == RetryLater || s == RetryNow }
+
+// These errors stand for the refusals that are no errors of gRPC.
+var (
+	// ErrUnexplained is a refusal without a reason, which may be the token. etcd simply ends an Observe stream.
+	ErrUnexplained = errors.New("the member has refused the stream")
+	// ErrOldTerm is a first response for which [send.Stream.IsFromOldTerm].
+	ErrOldTerm = errors.New("the member reports an old raft term")
+)
+
+// Rejection is the reason with which a member has refused to create a watch.
+type Rejection string
+
+func (r Rejection) Error() string { return string(r) }
+
+// Standing is how far the caller's request had got before a failure.
+type Standing int
+
+const (
+	// Unanswered means that the stream has had no response.
+	Unanswered Standing = iota
+	// Answered means that the stream has had a response, but the request still needs etcd's consent. That holds for each
+	// new watch and each renewal.
+	Answered
+	// Allowed means that etcd has accepted the request with the caller's own token, and would not check that again.
+	Allowed
+)
+
+// Failure is how an attempt has failed.
+type Failure struct {
+	Err      error
+	Standing Standing
+	Member   Member
+}
+
+// Member is where an attempt has failed. A *send.Stream implements it, even a nil one.
+type Member interface {
+	// Refused adds the member to the refusers, and reports whether another one is left.
+	Refused(earlier inflight.Refusers) (all inflight.Refusers, tryAnother bool)
+	// SeesOutage reports whether no member passes its checks.
+	SeesOutage() bool
+	// SpansElection reports whether a leader has been lost and replaced since the attempt began.
+	SpansElection() bool
+}
+
+// Planner makes the plans of one stream. It does no I/O, and is not safe for concurrent use.
+type Planner struct {
+	Client
+	latestMove move // That of the newest attempt.
+}
+
+// Begin completes the plan of a replacement that is opened now.
+func (p *Planner) Begin(now time.Time, plan Plan) Plan {
+	if !plan.isOpening {
+		p.latestMove = p.latestMove.next(now)
+		plan.move = p.latestMove
+	}
+	return plan
+}
+
+// After returns what follows the failure of an attempt, and the plan for the next one.
+func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
+	failed.isOpening = failed.isOpening && f.Standing == Unanswered
+	switch {
+	case rpc.IsNoLeader(f.Err):
+		return p.afterNoLeader(now, failed, f)
+	case f.Err == ErrOldTerm:
+		return tryOtherMember(failed, f)
+	case p.isLeftToClientv3():
+		return GiveUp, Plan{}
+	case f.Err == ErrUnexplained && (f.Member.SeesOutage() || f.Member.SpansElection()):
+		return afterOutage(failed)
+	case send.CanReopen(f.Err):
+		return RetryLater, Plan{}
+	}
+	return p.afterRefusal(now, failed, f)
+}
+
+// afterNoLeader lets a moving stream wait for an election. A new stream does not wait, but tries the other members, because
+// this refusal can be an idle client's first sign of a partition.
+func (p *Planner) afterNoLeader(now time.Time, failed Plan, f Failure) (Step, Plan) {
+	switch {
+	case failed.move.awaitsLeader(now):
+		p.latestMove = failed.move.continued(now)
+		return RetryLater, Plan{}
+	case failed.isOpening && !f.Member.SeesOutage():
+		return tryOtherMember(failed, f)
+	}
+	return GiveUp, Plan{}
+}
+
+// afterOutage is for a stream that needs a quorum to begin, and has probably lacked one. A new stream fails as it would at
+// a member. An established one would have waited there.
+func afterOutage(failed Plan) (Step, Plan) {
+	if failed.isOpening {
+		return GiveUp, Plan{}
+	}
+	return RetryLater, Plan{}
+}
+
+// afterRefusal looks for a token and a member that go together. The library logs in, after which all members know its
+// token. The gateway cannot, so it first tries each other member: one that has restarted has forgotten the simple tokens.
+func (p *Planner) afterRefusal(now time.Time, failed Plan, f Failure) (Step, Plan) {
+	if p.isLibrary() && failed.loginMayHelp(now, f) {
+		return LogIn, failed.forLogin()
+	}
+	fault := faultOf(f.Err)
+	switch step, elsewhere := tryOtherMember(failed, f); {
+	case fault == token.Unknown && step == RetryNow:
+		return RetryNow, elsewhere
+	case fault == token.NotAtFault, p.isLibrary():
+		return GiveUp, Plan{}
+	case f.Standing != Allowed:
+		return TellClient, elsewhere
+	}
+	next := Plan{borrowed: failed.borrowed, ownRejection: f.Err.Error()}
+	if newer, exists := p.withNewerToken(next); exists {
+		return RetryNow, newer
+	}
+	return AwaitLogin, next
+}
+
+func faultOf(err error) token.Fault {
+	if err == ErrUnexplained {
+		return token.Unknown
+	}
+	return token.FaultOf(err.Error())
+}
+
+// tryOtherMember gives each member one attempt with the same token.
+func tryOtherMember(failed Plan, f Failure) (Step, Plan) {
+	refusers, tryAnother := f.Member.Refused(failed.Refusers)
+	failed.Refusers, failed.accepted = refusers, false
+	if !tryAnother {
+		return GiveUp, failed
+	}
+	return RetryNow, failed
+}
