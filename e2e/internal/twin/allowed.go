@@ -127,14 +127,6 @@ var allowedDifferences = []allowedDifference{
 		applies: func(p pair) bool { return p.entry != viaLibrary && p.ours.isSecondOfMany && p.isLateByAtMost(1) },
 	},
 	{
-		name: "a half-closed watch stream ends",
-		page: "gateway.md", line: "A half-closed gRPC watch stream ends with its last watch.",
-		applies: func(p pair) bool {
-			hasEnded := p.ours.subject == streamEnd && p.direct.text == stillOpen && p.ours.text == orderlyEnd
-			return hasEnded && p.habits.API == wire.GRPC && p.ours.isSpent
-		},
-	},
-	{
 		name: "a JSON stream does not act under the member's certificate",
 		page: "gateway.md", line: "A JSON stream without a token is rejected, where etcd with TLS may run it under the name in its own certificate.",
 		applies: func(p pair) bool {

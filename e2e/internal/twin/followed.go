@@ -2,7 +2,6 @@ package twin
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -31,7 +30,6 @@ type followedStream struct {
 
 	// The program's goroutine owns these.
 	watches          []int64 // The IDs of those that have been created and not cancelled.
-	isHalfClosed     bool
 	hasFutureWatch   bool    // Some watch has begun at a revision that did not exist yet.
 	progressRequests int     // How many have been sent.
 	expectsProgress  []int64 // The IDs of the watches that get periodic notifications within the time of a program.
@@ -239,6 +237,5 @@ func (f *followedStream) close() ([]delivery, observation) {
 		header, _ := f.stream.Header()
 		end.head = f.headOf(header, trailer)
 	}
-	end.isSpent = f.isHalfClosed && (len(f.watches) == 0 || slices.ContainsFunc(f.deliveries, delivery.isCancellation))
 	return f.deliveries, end
 }

@@ -47,7 +47,6 @@ type observation struct {
 	hasStartRevision bool // It is the creation of a watch that names its first revision.
 	isSecondOfMany   bool // It is the creation of the second of three or more watches that were requested together.
 	mayBeLateReply   bool // It is a reply to a progress request, on a stream that has had a watch from a future or compacted revision.
-	isSpent          bool // It is the end of a stream that was half-closed, and had no watch left.
 }
 
 // subject is the full name of a method, or one of the following.

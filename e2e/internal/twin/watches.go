@@ -120,7 +120,6 @@ func (s *side) endWatch(which int) {
 	f.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: f.watches[i]}}})
 	if f.watches = slices.Delete(f.watches, i, i+1); len(f.watches) == 0 && usage.Cancel == wire.CancelAndHalfClose {
 		_ = f.stream.CloseSend()
-		f.isHalfClosed = true
 		s.awaitQuietStreams()
 		s.endStream(f)
 	}
@@ -244,7 +243,6 @@ func (s *side) follow(method string, requests []proto.Message, readerPause time.
 		creations: make(chan *pb.WatchResponse, maxWatchesPerStep), ended: make(chan struct{}),
 	}
 	f.reopens = !f.isObserver() && s.habits.Usage.Watches == wire.StreamPerResponse
-	f.isHalfClosed = !s.habits.IsDuplex()
 	f.replays = f.reopens || readerPause > 0
 	f.ctx, f.cancel = context.WithCancel(s.withToken(s.token))
 	s.must(f.open(requests))

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
 
@@ -22,8 +23,12 @@ const maxLogins = 16
 type connection struct {
 	net.Addr
 	open   context.Context // It ends when the connection is closed.
-	calls  atomic.Int32
+	remote net.Addr
+	calls  openCalls
+	spent  spentStreams
 	logins atomic.Pointer[logins] // The connections of one JSON client share them, see [tokenIndex].
+
+	manyCallsWarning rate.Sometimes
 }
 
 type trackedConn struct {
@@ -44,7 +49,7 @@ func (c trackedConn) LocalAddr() net.Addr { return c.local }
 // Count prepares a connection for the server, which counts its calls and notes its logins.
 func Count(conn net.Conn) net.Conn {
 	open, onClose := context.WithCancel(context.Background())
-	local := &connection{Addr: conn.LocalAddr(), open: open}
+	local := &connection{Addr: conn.LocalAddr(), open: open, remote: conn.RemoteAddr(), manyCallsWarning: rate.Sometimes{Interval: manyCallsInterval}}
 	local.logins.Store(&logins{})
 	return trackedConn{conn, local, onClose}
 }

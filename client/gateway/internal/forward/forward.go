@@ -7,7 +7,9 @@ package forward
 
 import (
 	"context"
+	"errors"
 	"io"
+	"log/slog"
 	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -46,6 +48,7 @@ const (
 type Config struct {
 	Channel         grpc.ClientConnInterface
 	MaxRequestBytes int
+	Log             *slog.Logger
 	// AdvertiseURL, unless it is empty, replaces the client URLs in the member list.
 	AdvertiseURL string
 	// OnPlainMemberList is called when a client has been told the members' own URLs.
@@ -68,13 +71,23 @@ var errTooManyCalls = status.Errorf(codes.ResourceExhausted,
 func (c *Config) handle(s grpc.ServerStream, name string) error {
 	defer c.beginCall(name)()
 	m := methodOf(name)
-	return m.measure(s, func(_ any, s grpc.ServerStream) error { return c.forward(s, name, m) })
+	return m.measure(s, func(_ any, s grpc.ServerStream) error {
+		err := c.forward(s, name, m)
+		if spent, isSpent := errors.AsType[spentError](err); isSpent {
+			return c.holdSpent(s.Context(), spent)
+		}
+		return err
+	})
 }
 
 func (c *Config) forward(s grpc.ServerStream, name string, m *method) error {
 	client := connectionOf(s.Context())
-	defer client.calls.Add(-1)
-	if client.calls.Add(1) > MaxCalls {
+	open := client.calls.add(name, 1)
+	defer client.calls.add(name, -1)
+	if open >= manyCalls {
+		client.warnOfManyCalls(s.Context(), c.Log)
+	}
+	if open > MaxCalls {
 		return errTooManyCalls
 	}
 	md, _ := metadata.FromIncomingContext(s.Context())
@@ -152,7 +165,10 @@ func (c *Config) forwardStream(ctx context.Context, client grpc.ServerStream, na
 	if err != nil {
 		return err
 	}
-	if name == pb.Lease_LeaseKeepAlive_FullMethodName {
+	switch name {
+	case pb.Watch_Watch_FullMethodName:
+		member = &watchStream{ClientStream: member}
+	case pb.Lease_LeaseKeepAlive_FullMethodName:
 		member = &renewalStream{ClientStream: member, work: c.work}
 	}
 	go forwardRequests(client, member, m) // It can end only after the handler, which closes the client's stream.

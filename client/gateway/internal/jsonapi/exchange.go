@@ -101,8 +101,8 @@ func (s *observedStream) RecvMsg(m message) error {
 	return io.EOF
 }
 
-// CloseSend implements grpc.ClientStream. The gateway would end a half-closed watch stream with its last watch,
-// whereas etcd keeps the response open.
+// CloseSend implements grpc.ClientStream. A watch stream is not half-closed, so that it stays with a member after its last
+// watch, and the response ends only where etcd would end it.
 func (s *observedStream) CloseSend() error {
 	if s.isWatch {
 		return nil

@@ -74,6 +74,9 @@ func (w *Work) AtStop(prepare func()) (cancel func() bool) {
 	})
 }
 
+// Stopping returns a channel that is closed when the stop begins.
+func (w *Work) Stopping() <-chan struct{} { return w.stopping.Done() }
+
 // IsLate reports whether a request that arrives now was sent after its client had been told to leave.
 func (w *Work) IsLate() bool { return w.isLate.Load() }
 

@@ -1,0 +1,116 @@
+package forward
+
+import (
+	"container/list"
+	"context"
+	"io"
+	"sync"
+	"sync/atomic"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// A watch stream is spent when its client has half-closed it and it has no watch left. The picker then releases the stream
+// to the member. etcd would keep the client's stream open, and jetcd depends on that: it reports an orderly end as a second
+// completion of the watch. So we hold such a stream too, but only up to a bound, because jetcd never cancels it.
+
+// maxSpentStreams is how many a connection keeps. They do not count towards [MaxCalls], but towards [MaxStreams].
+const maxSpentStreams = MaxCalls / 4
+
+var (
+	errTooManySpent = status.Errorf(codes.Canceled,
+		"quorumwise: the gateway keeps %d half-closed watch streams without a watch on a connection: cancel a stream that is no longer needed", maxSpentStreams)
+	errStopping = status.Error(codes.Unavailable, "quorumwise: the gateway is stopping")
+)
+
+// spentError takes the place of io.EOF at the end of a spent stream. It never reaches a client.
+type spentError struct{ wasRefused bool }
+
+func (spentError) Error() string { return "the watch stream is spent" }
+
+// evictionStatus returns the end that does least harm beyond the bound. jetcd ignores an error once a watch is over. But it
+// retries a refused watch on a new stream, and an error on the old one would then close or duplicate that watch.
+func (e spentError) evictionStatus() error {
+	if e.wasRefused {
+		return nil
+	}
+	return errTooManySpent
+}
+
+// watchStream is a watch stream to the members. It tells a spent stream from one that a peer has ended, whose client has
+// to learn of that.
+type watchStream struct {
+	grpc.ClientStream
+	isHalfClosed atomic.Bool
+
+	// Only RecvMsg uses these.
+	watches    int  // It falls below zero if a compacted watch is also cancelled.
+	wasRefused bool // The latest creation request has failed.
+}
+
+// CloseSend implements grpc.ClientStream.
+func (s *watchStream) CloseSend() error {
+	s.isHalfClosed.Store(true)
+	return s.ClientStream.CloseSend()
+}
+
+// RecvMsg implements grpc.ClientStream.
+func (s *watchStream) RecvMsg(m message) error {
+	switch r, err := m.(*pb.WatchResponse), s.ClientStream.RecvMsg(m); {
+	case err == io.EOF && s.isHalfClosed.Load() && s.watches <= 0:
+		return spentError{wasRefused: s.wasRefused}
+	case err != nil:
+		return err
+	case r.GetCreated() && r.GetCanceled():
+		s.wasRefused = true
+	case r.GetCreated():
+		s.watches, s.wasRefused = s.watches+1, false
+	case r.GetCanceled():
+		s.watches--
+	}
+	return nil
+}
+
+// holdSpent returns the status of a spent stream when its client has left, when it is the oldest beyond the bound, or when
+// the gateway stops. A connection that has only spent streams thus does not delay a stop.
+func (c *Config) holdSpent(ctx context.Context, spent spentError) error {
+	evicted, remove := connectionOf(ctx).spent.add()
+	defer remove()
+	select {
+	case <-ctx.Done():
+		return status.FromContextError(ctx.Err()).Err()
+	case <-evicted:
+		return spent.evictionStatus()
+	case <-c.work.Stopping():
+		return errStopping
+	}
+}
+
+// spentStreams are those of one connection. The zero value is ready for use.
+type spentStreams struct {
+	mu    sync.Mutex
+	byAge list.List // Oldest first. Each value is the chan struct{} that is closed to evict its stream.
+}
+
+// add evicts the oldest stream if the new one exceeds the bound.
+func (s *spentStreams) add() (evicted <-chan struct{}, remove func()) {
+	own := make(chan struct{})
+	var oldest chan struct{}
+	s.mu.Lock()
+	entry := s.byAge.PushBack(own)
+	if s.byAge.Len() > maxSpentStreams {
+		oldest = s.byAge.Remove(s.byAge.Front()).(chan struct{})
+	}
+	s.mu.Unlock()
+	if oldest != nil {
+		close(oldest)
+	}
+	return own, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.byAge.Remove(entry) // It does nothing after an eviction.
+	}
+}
