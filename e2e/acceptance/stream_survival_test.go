@@ -45,6 +45,15 @@ var losses = []loss{
 		play: func(l *lossTest) { l.listen(); l.loseQuorum() },
 	},
 	{
+		// A watch has to end, so that its application reads the keys again.
+		name: "the cluster is restored", mayEnd: []streamKind{watchStream}, mayEndInLibrary: []streamKind{watchStream},
+		play: func(l *lossTest) {
+			l.listen()
+			restoreSnapshot(l.T, l.cluster, advisedRestore)
+			time.Sleep(settlingTime)
+		},
+	},
+	{
 		name: "a follower has forgotten the token", tokens: simpleTokens,
 		play: func(l *lossTest) { l.restart(l.follower()); l.listen() },
 	},

@@ -17,6 +17,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
 // ErrDone is the error with which a [Source] ends the whole stream, and not only one attempt.
@@ -56,7 +57,9 @@ type Stream[T any] struct {
 	standing reopen.Standing
 	attempts handover.Pair[*attempt[T]]
 	newest   *attempt[T] // The latest attempt, also after it has been promoted. It is nil before the first call of Next.
-	err      error       // Why the stream has ended, or nil.
+	// tokenError is the latest refusal since the last response that has named the token. It explains those without a reason.
+	tokenError error
+	err        error // Why the stream has ended, or nil.
 }
 
 // Open opens a stream, whose goroutines end with ctx or when [Stream.Next] fails. The probation is how
@@ -161,6 +164,7 @@ func (s *Stream[T]) followAdvice() <-chan time.Time {
 // take describes a response, and lets its attempt wait for the next.
 func (s *Stream[T]) take(r result[T]) Response[T] {
 	a := r.from
+	s.tokenError = nil
 	response := Response[T]{Message: r.response, IsBorrowed: a.plan.IsBorrowed(), from: a}
 	if a.firstResponse.IsZero() {
 		a.firstResponse, response.IsFresh = time.Now(), a == s.newest
@@ -186,7 +190,13 @@ func (s *Stream[T]) onEnd(a *attempt[T], err error) {
 	default:
 		s.continueAfter(a, reopen.ErrUnexplained)
 	}
-	if s.err == reopen.ErrUnexplained && a.plan.IsOpening() {
+	switch {
+	case token.FaultOf(err.Error()) != token.NotAtFault:
+		s.tokenError = err
+	case s.err != reopen.ErrUnexplained:
+	case s.tokenError != nil:
+		s.err = s.tokenError
+	case a.plan.IsOpening():
 		s.err = io.EOF
 	}
 }

@@ -108,7 +108,7 @@ func (s *stream) isBacklogged() bool {
 }
 
 // isExhausted reports whether the stream is half-closed and has no watch left, so that nothing can arrive any more. It is
-// then ended. etcd would keep it open, but unlike etcd the gateway limits the number of streams.
+// then ended with io.EOF, which frees the stream at the member. The gateway keeps its client's side open, as etcd would.
 func (s *stream) isExhausted() bool { return s.halfClosed && !s.session.HasWatches() }
 
 // update calls change under the lock, unless the stream has ended. It then does whatever follows from the new state: it
