@@ -3,6 +3,7 @@ package gateway
 import (
 	"fmt"
 	"net"
+	"strings"
 
 	"github.com/quorumwise/quorumwise/membership/endpoint"
 )
@@ -19,17 +20,39 @@ func (c *GRPCConfig) scheme() endpoint.Scheme {
 	return endpoint.HTTP
 }
 
-func (c *GRPCConfig) validateAdvertisedURL() error {
-	if c.AdvertiseClientURL == "" || c.AdvertiseClientURL == advertiseOwnAddress {
+// advertisedURLs splits AdvertiseClientURL. A client that follows the member list forgets its other endpoints, so it
+// can fail over between gateways only if each of them advertises all.
+func (c *GRPCConfig) advertisedURLs() []string {
+	if c.AdvertiseClientURL == "" {
 		return nil
 	}
-	e, err := endpoint.Parse(c.AdvertiseClientURL)
+	urls := strings.Split(c.AdvertiseClientURL, ",")
+	for i, url := range urls {
+		urls[i] = strings.TrimSpace(url)
+	}
+	return urls
+}
+
+func (c *GRPCConfig) validateAdvertisedURLs() error {
+	if c.AdvertiseClientURL == advertiseOwnAddress {
+		return nil
+	}
+	for _, url := range c.advertisedURLs() {
+		if err := c.validateAdvertisedURL(url); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *GRPCConfig) validateAdvertisedURL(url string) error {
+	e, err := endpoint.Parse(url)
 	if err != nil {
 		return fmt.Errorf("--advertise-client-url: %w", err)
 	}
 	host, _, _ := net.SplitHostPort(e.Address())
 	if e.Scheme != c.scheme() || net.ParseIP(host).IsUnspecified() {
-		return fmt.Errorf("--advertise-client-url %s: want %s://HOST:PORT, where clients reach this gateway", c.AdvertiseClientURL, c.scheme())
+		return fmt.Errorf("--advertise-client-url %s: want %s://HOST:PORT, where clients reach this gateway", url, c.scheme())
 	}
 	return nil
 }

@@ -36,3 +36,12 @@ func TestAdvertisedURLIsNotGuessed(t *testing.T) {
 		}
 	}
 }
+
+func TestEachAdvertisedURLIsValidated(t *testing.T) {
+	for _, second := range []string{"", "auto", "b:2", "https://b:2", "http://0.0.0.0:2"} {
+		config := GRPCConfig{AdvertiseClientURL: "http://a:1," + second}
+		if err := config.validate(); err == nil || !strings.Contains(err.Error(), "--advertise-client-url") {
+			t.Errorf("%s: got %v, want an error that names the flag", config.AdvertiseClientURL, err)
+		}
+	}
+}

@@ -104,7 +104,8 @@ type GRPCConfig struct {
 	LoopbackOnly bool
 	// AdvertiseClientURL replaces every member's client URLs in MemberList responses, which keeps clients that follow
 	// the member list on the gateway. The value "auto" stands for the URL of the listener, which must then be bound to
-	// one IP address. By default, the member list is not changed.
+	// one IP address. Several URLs, separated by commas, let those clients fail over between gateways. By default, the
+	// member list is not changed.
 	AdvertiseClientURL string
 	// MaxRequestBytes is the size of the largest request that the gateway accepts. The default is 16 MiB.
 	MaxRequestBytes int
@@ -117,7 +118,7 @@ func (c *GRPCConfig) validate() error {
 	if c.MaxRequestBytes < 0 || c.MaxRequestBytes > math.MaxInt32 {
 		return fmt.Errorf("--max-request-bytes %d: want a positive number below 2 GiB, such as etcd's own", c.MaxRequestBytes)
 	}
-	return c.validateAdvertisedURL()
+	return c.validateAdvertisedURLs()
 }
 
 // validateListener looks at the socket, which may come from systemd instead of --listen-addr.

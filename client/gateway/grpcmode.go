@@ -71,7 +71,7 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 	maxRequestBytes := cmp.Or(c.GRPC.MaxRequestBytes, defaultMaxRequestBytes)
 	m.calls = forward.NewServer(forward.Config{
 		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Log: p.log,
-		AdvertiseURL: c.GRPC.AdvertiseClientURL, OnPlainMemberList: func() { m.warnings.raise(plainMemberList) },
+		AdvertiseURLs: c.GRPC.advertisedURLs(), OnPlainMemberList: func() { m.warnings.raise(plainMemberList) },
 	})
 	// After a restart, JSON requests arrive before the first view. Their probe would find no endpoint, and back off.
 	p.relay.SetView(view{given: given, shared: given.Addresses()}.forRelay())

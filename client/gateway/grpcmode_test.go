@@ -142,10 +142,14 @@ func TestGRPCCheckBeforeAWriteCarriesTheGatewaysToken(t *testing.T) {
 }
 
 func TestGRPCMemberListNamesTheGatewayOnRequest(t *testing.T) {
-	for advertised, want := range map[string]string{"": "http://10.0.0.2:2379", "http://gateway:23790": "http://gateway:23790"} {
+	for advertised, want := range map[string][]string{
+		"":                       {"http://10.0.0.2:2379"},
+		"http://gateway:23790":   {"http://gateway:23790"},
+		"http://a:1, http://b:2": {"http://a:1", "http://b:2"},
+	} {
 		playGRPC(t, Config{GRPC: &GRPCConfig{AdvertiseClientURL: advertised}}, func(s *story, conn *grpc.ClientConn) {
 			list, err := pb.NewClusterClient(conn).MemberList(s.Context(), &pb.MemberListRequest{})
-			if err != nil || len(list.Members) != 3 || !slices.Equal(list.Members[1].ClientURLs, []string{want}) {
+			if err != nil || len(list.Members) != 3 || !slices.Equal(list.Members[1].ClientURLs, want) {
 				s.Errorf("got %v (%v), want the second member at %s", list, err, want)
 			}
 			time.Sleep(time.Second)

@@ -49,8 +49,8 @@ type Config struct {
 	Channel         grpc.ClientConnInterface
 	MaxRequestBytes int
 	Log             *slog.Logger
-	// AdvertiseURL, unless it is empty, replaces the client URLs in the member list.
-	AdvertiseURL string
+	// AdvertiseURLs, unless it is empty, replaces the client URLs in the member list.
+	AdvertiseURLs []string
 	// OnPlainMemberList is called when a client has been told the members' own URLs.
 	OnPlainMemberList func()
 
@@ -144,13 +144,13 @@ func (c *Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) err
 	if err := c.invoke(ctx, s, pb.Cluster_MemberList_FullMethodName, &rawRequest{}, list); err != nil {
 		return err
 	}
-	if c.AdvertiseURL == "" {
+	if len(c.AdvertiseURLs) == 0 {
 		c.OnPlainMemberList()
 		return s.SendMsg(list)
 	}
 	for _, member := range list.GetMembers() {
 		if len(member.GetClientURLs()) > 0 { // A member that has not started has none.
-			member.ClientURLs = []string{c.AdvertiseURL}
+			member.ClientURLs = c.AdvertiseURLs
 		}
 	}
 	return s.SendMsg(list)
