@@ -65,6 +65,9 @@ func TestPatroniFailsOverAtOnceWhenItsHostShutsDown(t *testing.T) {
 	s.install()
 	primary, replica := s.app, s.members[0]
 	s.installGateways(replica)
+	for _, h := range []*host{primary, replica} {
+		h.run(manual.CodeBlock(t, "programs.md", "echo QUORUMSHIM_ADVERTISE_CLIENT_URL=http://127.0.0.1:23790,http://"+secondGateway+" |"))
+	}
 	both := []patroni{patroniByRecipe, patroniDirect}
 	for _, p := range both {
 		p.start(primary)

@@ -47,8 +47,8 @@ type program struct {
 	// cluster says whether etcd has TLS and passwords.
 	cluster cluster.Config
 
-	// hasTwoGateways says that the program's configuration lists a second gateway.
-	hasTwoGateways bool
+	// gateways configures and returns those that the program uses. Without it, that is the first gateway as it is.
+	gateways func(*stage) []*gateway
 
 	// stream is the method of the stream that the program keeps open. Without one, any member can be the target,
 	// because reads of a range go to all members in turn.
@@ -62,6 +62,13 @@ type program struct {
 
 	// short names the faults that also run with -short.
 	short []string
+
+	// extra are faults for this program alone.
+	extra []disruption
+
+	// loginErrors are parts of the messages that the program logs when it has to log in again. Each excuses one
+	// failure in a disruption that drops the tokens.
+	loginErrors []string
 }
 
 // disruption is done to the target, which is the member that both instances use.
@@ -69,16 +76,17 @@ type disruption struct {
 	name   string
 	inject func(*pair)
 
-	hitsLeader bool // The target leads. Otherwise it is a follower.
-	cuts       bool // The target stays without a quorum for so long that the direct instance must notice.
-	elects     bool // The cluster changes its leader, which delays any client and can fail a write in flight.
+	hitsLeader  bool // The target leads. Otherwise it is a follower.
+	cuts        bool // The target stays without a quorum for so long that the direct instance must notice.
+	elects      bool // The cluster changes its leader, which delays any client and can fail a write in flight.
+	dropsTokens bool // Every member forgets its simple tokens, so any client has to log in again.
 }
 
 var disruptions = []disruption{
 	{name: "stall", inject: func(p *pair) { p.stall(p.target) }},
 	{name: "follower-cut", inject: (*pair).cut, cuts: true},
 	{name: "leader-cut", inject: (*pair).cut, hitsLeader: true, cuts: true, elects: true},
-	{name: "rolling-restart", inject: (*pair).restartAll, elects: true},
+	{name: "rolling-restart", inject: (*pair).restartAll, elects: true, dropsTokens: true},
 }
 
 // pair is a program that runs through the gateway and direct, with both streams at one member.
@@ -93,7 +101,7 @@ type pair struct {
 // compare runs a program through each fault, on a new cluster each.
 func compare(t *testing.T, prog program) {
 	t.Parallel()
-	for _, f := range disruptions {
+	for _, f := range slices.Concat(disruptions, prog.extra) {
 		if testing.Short() && !slices.Contains(prog.short, f.name) {
 			continue
 		}
@@ -121,9 +129,12 @@ func compare(t *testing.T, prog program) {
 // startPair lets the gateway choose the target, and then steers the direct instance to it.
 func startPair(t *testing.T, prog program) *pair {
 	p := &pair{stage: newStage(t, prog.cluster), program: prog}
-	p.gateway.start()
-	if prog.hasTwoGateways {
-		p.secondGateway.start()
+	gateways := []*gateway{p.gateway}
+	if prog.gateways != nil {
+		gateways = prog.gateways(p.stage)
+	}
+	for _, g := range gateways {
+		g.start()
 	}
 	p.behind = p.newInstance("behind", p.gateway.address)
 	prog.start(p.behind)
@@ -141,6 +152,14 @@ func startPair(t *testing.T, prog program) *pair {
 	holdsWithin(t.Context(), patience, func() bool { return p.hasStreams(p.target, 2) }) // Otherwise aim mends it.
 	p.setFaultAtOthers(cluster.ClientHost, cluster.Fault{})
 	return p
+}
+
+// awaitHealthyGateways waits for each gateway that the program may be using.
+func (p *pair) awaitHealthyGateways() {
+	p.gateway.awaitHealthy()
+	if p.secondGateway.process != nil {
+		p.secondGateway.awaitHealthy()
+	}
 }
 
 func hostPorts(members []*cluster.Member) (addresses []string) {
@@ -172,7 +191,7 @@ func (p *pair) aim(leads bool) {
 		// A write that the change of roles has dropped takes up to 7 s to fail, which must not count against the fault.
 		settled := time.Now()
 		p.await("both instances work", func() bool { return p.direct.worksSince(settled) && p.behind.worksSince(settled) })
-		p.gateway.awaitHealthy()
+		p.awaitHealthyGateways()
 		return (p.leader() == p.target) == leads && p.hasStreams(p.target, 2)
 	})
 }
@@ -188,7 +207,7 @@ func (p *pair) reunite() bool {
 		p.setFaultAtOthers(gatewayHost, cluster.Fault{Drop: true})
 		united := holdsWithin(p.Context(), slowFailover, func() bool { return p.hasStreams(m, 2) })
 		p.setFaultAtOthers(gatewayHost, cluster.Fault{})
-		p.gateway.awaitHealthy()
+		p.awaitHealthyGateways()
 		if united {
 			return true
 		}
@@ -257,7 +276,7 @@ func (p *pair) restartAll() {
 		m.Etcd().Stop(setupTimeout)
 		must(p, m.Start())
 		must(p, m.Ready(p.setupContext()))
-		p.gateway.awaitHealthy()
+		p.awaitHealthyGateways()
 		time.Sleep(aftermath) // Direct clients reconnect with a backoff.
 	}
 }
@@ -265,6 +284,16 @@ func (p *pair) restartAll() {
 // lostOneWrite reports whether a write is all that has failed. A program has one in flight, and chance
 // decides whose a change of leader drops.
 func (f figures) lostOneWrite() bool { return len(f.failures) == 1 && f.failures[0].activity == writes }
+
+// without removes, for each text, the first failure whose message contains it.
+func (f figures) without(texts []string) figures {
+	for _, text := range texts {
+		if i := slices.IndexFunc(f.failures, func(f failure) bool { return strings.Contains(f.message, text) }); i >= 0 {
+			f.failures = slices.Concat(f.failures[:i], f.failures[i+1:])
+		}
+	}
+	return f
+}
 
 // judge fails the test if the program has done worse through the gateway. A direct instance can do very badly,
 // so the gateway must also keep within fixed limits. It returns what chance or a busy machine can explain.
@@ -276,6 +305,9 @@ func (p *pair) judge(f disruption, direct, behind figures) error {
 		return errors.New("a split vote has prolonged the election, so timeouts and waits say nothing about the gateway")
 	}
 
+	if f.dropsTokens {
+		direct, behind = direct.without(p.program.loginErrors), behind.without(p.program.loginErrors)
+	}
 	maxFailures, maxWait := 0, p.program.failoverLimit
 	if f.elects {
 		maxFailures, maxWait = min(len(direct.failures), 1), maxWait+electionTime

@@ -9,6 +9,7 @@
 //
 //	QUORUMWISE_PYTHON    a Python that has the module etcd3gw
 //	QUORUMWISE_PATRONI   a directory into which Debian's Patroni and PostgreSQL are unpacked
+//	QUORUMWISE_PATRONI4  a directory into which pip has installed Patroni 4, with --target
 //	QUORUMWISE_VAULT     the program vault
 //	QUORUMWISE_COREDNS   the program coredns
 //	QUORUMWISE_TRAEFIK   the program traefik

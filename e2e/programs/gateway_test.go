@@ -24,6 +24,9 @@ type gateway struct {
 
 	// socket stands for a socket unit of systemd. If it is nil, the gateway listens by itself.
 	socket *os.File
+
+	// flags override those of the page's command.
+	flags []string
 }
 
 // newGateway reserves the addresses that stand for a port, and for the next one, which serves the metrics.
@@ -45,6 +48,12 @@ func (g *gateway) holdSocket() {
 
 // start runs the page's command, and returns when all members are healthy. The edits are pairs of old and new text.
 func (g *gateway) start(edits ...string) {
+	g.launch(edits...)
+	g.awaitHealthy()
+}
+
+// launch is like start, but does not wait for the members.
+func (g *gateway) launch(edits ...string) {
 	s, args := g.stage, g.arguments(edits)
 	cmd, err := cluster.Role(s.cluster.Network(), gatewayHost, "shim", args...)
 	must(s, err)
@@ -57,7 +66,6 @@ func (g *gateway) start(edits ...string) {
 		cmd.Path, cmd.ExtraFiles = "/bin/sh", []*os.File{g.socket}
 	}
 	g.process = s.spawn("the gateway at "+g.address, cmd)
-	g.awaitHealthy()
 }
 
 // arguments adapts the page's command to the addresses, certificates and passwords of the cluster.
@@ -80,7 +88,7 @@ func (g *gateway) arguments(edits []string) []string {
 	if certs := s.cluster.Members()[0].Certs(); certs != (cluster.Certs{}) {
 		args = append(args, "--cert-file", certs.Cert, "--key-file", certs.Key, "--lend-certificate")
 	}
-	return args
+	return append(args, g.flags...)
 }
 
 // page returns /health or /metrics, or nothing while the gateway does not serve it.

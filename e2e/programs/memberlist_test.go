@@ -10,7 +10,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
-// Vault lists the members by gRPC, and Patroni without use_proxies by JSON. Both then use the URLs in that list.
+// Vault lists the members by gRPC, and Patroni by JSON. Both then use the URLs in that list.
 func TestMemberListLeadsAwayFromTheGatewayUnlessItIsAdvertised(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -19,8 +19,8 @@ func TestMemberListLeadsAwayFromTheGatewayUnlessItIsAdvertised(t *testing.T) {
 		start                  func(in *instance, setting string)
 	}{
 		{"Vault", "QUORUMWISE_VAULT", "LeaseKeepAlive", startVault},
-		{"Patroni", "QUORUMWISE_PATRONI", "Watch", func(in *instance, root string) {
-			startPatroni(in, root, ","+pageSecondGateway, "", "use_proxies: true", "use_proxies: false")
+		{"Patroni", "QUORUMWISE_PATRONI", "Watch", func(in *instance, _ string) {
+			patroni3(in).start(in, pageHosts, in.gateway.address)
 		}},
 	} {
 		for name, advertised := range map[string]bool{"advertised": true, "default": false} {

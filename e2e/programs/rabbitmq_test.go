@@ -96,19 +96,24 @@ func startErlang(in *instance, root string) *erlang {
 	}
 	must(in, os.WriteFile(filepath.Join(home, "inetrc"), []byte(hosts), 0o600))
 
-	// Debian's script erl only works at its installed path. It sets these variables and runs erlexec.
-	must(in, os.Symlink(filepath.Join(vm.bin, "erlexec"), filepath.Join(home, "erl")))
-	vm.env = []string{
-		"ROOTDIR=" + root + "/usr/lib/erlang", "BINDIR=" + vm.bin, "EMU=beam", "PROGNAME=erl", "PATH=" + home + ":/usr/bin:/bin",
-		"LANG=C.UTF-8", "ERL_INETRC=" + filepath.Join(home, "inetrc"), "ERL_EPMD_ADDRESS=127.0.0.1", "ERL_EPMD_PORT=" + in.port(epmdPort),
+	vm.env = append(linkErl(in, root, home), "PATH="+home+":/usr/bin:/bin",
+		"LANG=C.UTF-8", "ERL_INETRC="+filepath.Join(home, "inetrc"), "ERL_EPMD_ADDRESS=127.0.0.1", "ERL_EPMD_PORT="+in.port(epmdPort),
 		// Unlike RabbitMQ's own variables, this one also reaches the helper nodes that it starts. It keeps the
 		// port for other nodes on loopback, and the socket that the syslog client opens during a boot.
-		"ERL_FLAGS=-start_epmd false -setcookie " + vm.cookie +
+		"ERL_FLAGS=-start_epmd false -setcookie "+vm.cookie+
 			" -kernel inet_dist_use_interface {127,0,0,1} -syslog protocol {rfc3164,udp,[{ip,{127,0,0,1}}]}",
-	}
+	)
 	in.spawn("epmd", vm.command(home, filepath.Join(vm.bin, "epmd")))
 	in.await("epmd answers", func() bool { return vm.command(home, filepath.Join(vm.bin, "epmd"), "-names").Run() == nil })
 	return vm
+}
+
+// linkErl puts erl into a directory, and returns the variables that it needs. Debian's script of that name only works
+// at its installed path. It sets these variables and runs erlexec.
+func linkErl(t testing.TB, root, directory string) (env []string) {
+	bin := onlyMatch(t, root+"/usr/lib/erlang/erts-*/bin")
+	must(t, os.Symlink(filepath.Join(bin, "erlexec"), filepath.Join(directory, "erl")))
+	return []string{"ROOTDIR=" + root + "/usr/lib/erlang", "BINDIR=" + bin, "EMU=beam", "PROGNAME=erl"}
 }
 
 func (vm *erlang) command(home, program string, args ...string) *exec.Cmd {
@@ -153,10 +158,8 @@ func (vm *erlang) startRabbitMQ(in *instance, clusterName string, settings ...st
 		"RUNNING_UNDER_SYSTEMD=true")
 	in.process = in.spawn(in.name, cmd)
 	in.await(node.name+" boots", func() bool {
-		select {
-		case <-in.process.Done:
+		if hasExited(in.process) {
 			in.Fatalf("%s has exited instead of booting", node.name)
-		default:
 		}
 		return strings.Contains(in.process.Output(), "Server startup complete")
 	})

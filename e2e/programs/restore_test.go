@@ -29,17 +29,24 @@ const (
 // The restore comes between two renewals of the lease. Unlike Patroni 4, Debian's 3.0.2 demotes its primary if a renewal is
 // rejected before another call has made it log in.
 func TestPatroniKeepsItsPrimaryInARestore(t *testing.T) {
-	root := setting(t, "QUORUMWISE_PATRONI")
 	skipIfShort(t)
 	t.Parallel()
-	s := newStage(t, cluster.Config{Auth: true})
+	t.Run("3", func(t *testing.T) { restoreUnderPatroni(t, patroni3(t), useProxies...) })
+	t.Run("4", func(t *testing.T) { restoreUnderPatroni(t, patroni4(t)) })
+}
+
+func restoreUnderPatroni(t *testing.T, release patroniRelease, edits ...string) {
+	t.Parallel()
+	release.cluster.Auth = true
+	s := newStage(t, release.cluster)
 	must(t, fault.GivePast(s.setupContext(), s.cluster, pastEntries))
-	s.gateway.start()
-	s.secondGateway.start()
+	for _, g := range s.patroniGateways() {
+		g.start()
+	}
 	behind, direct := s.newInstance("behind", s.gateway.address), s.newInstance("direct", hostPorts(s.cluster.Members())...)
 	instances := []*instance{behind, direct}
 	for _, in := range instances {
-		startPatroniWithPassword(in, root)
+		release.start(in, edits...)
 		in.startFeed(reloadInterval)
 	}
 	for _, in := range instances {

@@ -99,6 +99,15 @@ func (s *stage) spawn(name string, cmd *exec.Cmd) *cluster.Process {
 	return p
 }
 
+func hasExited(p *cluster.Process) bool {
+	select {
+	case <-p.Done:
+		return true
+	default:
+		return false
+	}
+}
+
 // await ends the test unless the condition comes to hold.
 func (s *stage) await(what string, condition func() bool) {
 	s.Helper()
