@@ -1,0 +1,127 @@
+//go:build acceptance && linux
+
+package programs
+
+import (
+	"crypto/tls"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+)
+
+// rehearsal is a user's scratch directory and environment, for one script of docs/rehearsal.
+type rehearsal struct {
+	*testing.T
+	home string
+	path []string // These directories come first in PATH.
+	env  []string
+}
+
+// The rehearsals run all at once, because they mostly wait. They run apart from the parallel tests, whose timing
+// their checks would disturb.
+func TestRehearsalsWorkAsWritten(t *testing.T) {
+	skipIfShort(t)
+	patroni, rabbitMQ, weed := patroni4(t), setting(t, "QUORUMWISE_RABBITMQ"), setting(t, "QUORUMWISE_SEAWEEDFS")
+	if os.Getuid() != 0 {
+		t.Skip("the scripts have fixed ports, so each needs a network namespace, which needs root")
+	}
+	tools := unprivilegedHome(t)
+	if output, err := exec.Command("go", "build", "-ldflags=-w", "-o", tools, "../partition", "../../servershim/cmd/quorumshim").CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, output)
+	}
+
+	var running sync.WaitGroup
+	for name, prepare := range map[string]func(*rehearsal){
+		"Patroni":   func(r *rehearsal) { r.preparePatroni(patroni) },
+		"RabbitMQ":  func(r *rehearsal) { r.prepareRabbitMQ(rabbitMQ) },
+		"SeaweedFS": func(r *rehearsal) { r.prepareSeaweedFS(weed) },
+	} {
+		running.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				r := &rehearsal{T: t, home: unprivilegedHome(t), path: []string{tools}}
+				prepare(r)
+				r.write("gateway.sh", r.readDoc("rehearsal/gateway.sh"))
+				r.write("rehearse.sh", r.readDoc("rehearsal/"+strings.ToLower(name)+".sh"))
+				r.run(r.checkOf(name))
+				r.checkCertificate()
+			})
+		})
+	}
+	running.Wait()
+}
+
+func (r *rehearsal) preparePatroni(release patroniRelease) {
+	r.write("patroni.yml", replace(r, recipe(r, "Patroni"), "/usr/lib/", release.postgresRoot+"/usr/lib/", "/run/postgresql", r.home,
+		"/dev/watchdog", filepath.Join(r.home, "no-watchdog")))
+	r.path, r.env = append(r.path, release.bin), []string{"PYTHONPATH=" + release.modules}
+}
+
+func (r *rehearsal) prepareRabbitMQ(root string) {
+	r.write("rabbitmq.conf", recipe(r, "RabbitMQ"))
+	r.path = append(r.path, r.home, onlyMatch(r, root+"/usr/lib/rabbitmq/lib/*/sbin"), onlyMatch(r, root+"/usr/lib/erlang/erts-*/bin"))
+	// The address of the machine's own name does not exist in the namespace.
+	r.env = append(linkErl(r, root, r.home), "LANG=C.UTF-8", "RABBITMQ_NODENAME=rabbit@localhost")
+}
+
+func (r *rehearsal) prepareSeaweedFS(weed string) {
+	r.write("filer.toml", recipe(r, "SeaweedFS"))
+	r.path = append(r.path, filepath.Dir(weed))
+	// The servers leave their Unix sockets behind.
+	r.Cleanup(func() {
+		must(r, exec.Command("find", "/tmp", "-maxdepth", "1", "-ignore_readdir_race", "-name", "seaweedfs-*.sock", "-uid", fmt.Sprint(nobody), "-delete").Run())
+	})
+}
+
+func (r *rehearsal) write(name, contents string) {
+	must(r, os.WriteFile(filepath.Join(r.home, name), []byte(contents), 0o644))
+}
+
+func (r *rehearsal) readDoc(name string) string {
+	contents, err := os.ReadFile(filepath.Join("../../docs", name))
+	must(r, err)
+	return string(contents)
+}
+
+// checkOf returns the page's CHECK for a program.
+func (r *rehearsal) checkOf(program string) string {
+	row := regexp.MustCompile(`(?m)^\| ` + program + " \\| `(.*?)`").FindStringSubmatch(r.readDoc("programs.md"))
+	if row == nil {
+		r.Fatalf("docs/programs.md has no CHECK for %s", program)
+	}
+	return row[1]
+}
+
+// run runs the page's command as nobody, with a loopback of its own. The PID namespace ends all that it starts.
+func (r *rehearsal) run(check string) {
+	const end = "-- sh rehearse.sh"
+	line, _, _ := strings.Cut(strings.TrimPrefix(recipe(r, "Rehearse a partition"), "$ "), end)
+	enter := fmt.Sprintf(`ip link set lo up && exec setpriv --pdeathsig KILL --reuid %d --regid %[1]d --clear-groups sh -c "$0"`, nobody)
+	cmd := command(r.home, "unshare", "--net", "--ipc", "--pid", "--mount-proc", "--kill-child", "sh", "-c", enter, line+"--strict "+end)
+	cmd.Env = append(cmd.Env, "PATH="+strings.Join(r.path, ":")+":/usr/bin:/bin", "TMPDIR="+r.home, "CHECK="+check)
+	cmd.Env = append(cmd.Env, r.env...)
+	p, err := cluster.Spawn(cmd, filepath.Join(r.TempDir(), "log"))
+	must(r, err)
+	defer p.Kill()
+	if !holdsWithin(r.Context(), 2*setupTimeout, func() bool { return hasExited(p) }) || p.ExitCode() != 0 {
+		r.Fatalf("the rehearsal has not passed:\n%s", p.Output())
+	}
+	r.Log(regexp.MustCompile("downtime: .*").FindString(p.Output()))
+	if starts := strings.Count(p.Output(), "msg=listening"); starts != 2 {
+		r.Errorf("the gateway has started %d times, want 2:\n%s", starts, p.Output())
+	}
+}
+
+func (r *rehearsal) checkCertificate() {
+	served, err := tls.LoadX509KeyPair(filepath.Join(r.home, "test.pem"), filepath.Join(r.home, "test.key"))
+	must(r, err)
+	if served.Leaf.IsCA {
+		r.Error("the gateway's certificate is a CA's, which rustls rejects")
+	}
+}
