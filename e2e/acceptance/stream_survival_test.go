@@ -164,14 +164,16 @@ type lossTest struct {
 }
 
 func startLossTest(t *testing.T, via entry, tokens tokenKind) *lossTest {
-	l := &lossTest{T: t, ctx: t.Context(), results: map[listener]chan error{}}
 	if tokens == jwtTokens {
-		l.cluster = startWithTokens(t, tokens)
-	} else {
-		l.cluster = startWatchCluster(t, cluster.Config{Auth: tokens == simpleTokens})
+		return newLossTest(t, via, startWithTokens(t, tokens))
 	}
-	l.conn, l.cli = via.connect(t, l.cluster)
-	if via == viaGateway && tokens != "" {
+	return newLossTest(t, via, startWatchCluster(t, cluster.Config{Auth: tokens == simpleTokens}))
+}
+
+func newLossTest(t *testing.T, via entry, c *cluster.Cluster) *lossTest {
+	l := &lossTest{T: t, cluster: c, ctx: t.Context(), results: map[listener]chan error{}}
+	l.conn, l.cli = via.connect(t, c)
+	if via == viaGateway && c.ClientConfig().Username != "" {
 		l.ctx = logInOnce(t, l.conn, headerToken, cluster.AppUser, cluster.AppPassword).ctx
 		time.Sleep(time.Second) // A member that restarts before it has stored the login would apply it again.
 	}

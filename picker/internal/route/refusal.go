@@ -12,9 +12,10 @@ import (
 // drain, as one of them may be the last to accept it. A stream would leave them again at once.
 func (r *routes) untried(request rpc.Request, refusers inflight.Refusers) *candidate {
 	var best *candidate
+	wouldLeave := request.Reopenable() || request.Moves
 	for i := range r.all {
 		c := &r.all[i]
-		usable := slices.ContainsFunc(r.calls, c.is) || !request.Reopenable() && c.mayStillAnswer()
+		usable := slices.ContainsFunc(r.calls, c.is) || !wouldLeave && c.mayStillAnswer()
 		isBetter := best == nil || c.rank() < best.rank()
 		if usable && isBetter && !slices.Contains(refusers, c.conn) {
 			best = c

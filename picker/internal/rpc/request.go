@@ -36,6 +36,7 @@ type Request struct {
 	Ranged       bool          // a read that can return many keys
 	OfMember     bool          // it concerns the member that gets it, such as Status
 	OfKeys       bool          // a read of keys, as opposed to one of members or leases
+	Moves        bool          // a stream that follows the policy's advice by itself
 	Size         int           // how many bytes of values a write carries
 	Timeout      time.Duration // of a write, when it began; zero without a deadline
 }

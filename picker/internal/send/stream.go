@@ -44,6 +44,7 @@ type Stream struct {
 // OpenStream opens a tracked stream.
 func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 	r := rpc.OfMethod(config.Method)
+	r.Moves = config.Mover != nil
 	if config.Options.MonotonicReads {
 		r = r.Monotonic(config.Method)
 	}

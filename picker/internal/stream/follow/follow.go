@@ -141,7 +141,7 @@ func (s *Stream[T]) awaitResult() (_ result[T], arrived bool) {
 // promotion of that replacement, or nil.
 //
 // A replacement is promoted after its first response and the probation. It may never get one, because the members refuse
-// its token, or because an election has no leader. So after [reopen.Client.StayForToken] on an ejected member, it is
+// its token, or because an election has no leader. So after [reopen.Client.StayForToken], it is
 // promoted without one, and its next refusal ends the stream.
 func (s *Stream[T]) followAdvice() <-chan time.Time {
 	advice, since := s.attempts.Current.latestAdvice()
@@ -155,7 +155,7 @@ func (s *Stream[T]) followAdvice() <-chan time.Time {
 	switch answered := s.attempts.Replacement.firstResponse; {
 	case !answered.IsZero():
 		return time.After(time.Until(answered.Add(s.probation)))
-	case advice == inflight.Ejected:
+	case advice >= s.planner.StayBeginsAt():
 		return time.After(time.Until(since.Add(s.planner.StayForToken())))
 	}
 	return nil
@@ -211,6 +211,7 @@ func (s *Stream[T]) continueAfter(a *attempt[T], err error) {
 	case a == s.attempts.Current, rpc.IsNoLeader(err):
 		s.err = err
 	default:
+		// No member takes the replacement now, but the stream still has to move. So all are asked again after refusalPause.
 		s.replace(a, step, a.plan.Again())
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
@@ -87,6 +88,15 @@ func (c Client) StayForToken() time.Duration {
 		return MediumStay // It may log in through another gateway, or have a fixed token.
 	}
 	return LongStay // It may never open another stream, like python3-etcd3.
+}
+
+// StayBeginsAt returns the advice from which [Client.StayForToken] counts. A waiting lock also leaves a draining member,
+// because its caller keeps its place. Other streams may be lost if they end, so they stay for as long as the member works.
+func (c Client) StayBeginsAt() inflight.Advice {
+	if c.kind == Lock {
+		return inflight.Leave
+	}
+	return inflight.Ejected
 }
 
 // LogIn carries out the step of that name: it has clientv3 fetch a new token. It retries while etcd is unavailable.

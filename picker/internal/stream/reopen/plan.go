@@ -51,7 +51,7 @@ func (p Plan) OwnRejection() string { return p.ownRejection }
 // BeginsMove reports whether no other attempt has closely preceded this one.
 func (p Plan) BeginsMove() bool { return p.move.began.Equal(p.move.latest) }
 
-// IsOpening reports whether the attempt opens the stream for its caller, as opposed to moving it.
+// IsOpening reports whether the attempt was made to open the stream for its caller, as opposed to moving it.
 func (p Plan) IsOpening() bool { return p.isOpening }
 
 // IsAccepted reports whether [Plan.NoteAccepted] has been called.

@@ -21,7 +21,7 @@ import (
 type Step int
 
 const (
-	// GiveUp means that no further attempt would help. The caller gets the error, unless another attempt is still open.
+	// GiveUp means that no further attempt would help now. The caller gets the error, unless another attempt is still open.
 	GiveUp Step = iota
 	// RetryLater means that the same request may succeed after a pause.
 	RetryLater
