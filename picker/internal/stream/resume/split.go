@@ -9,10 +9,14 @@ import (
 // eventOverhead is an upper bound for the encoded size of an event with its previous value, apart from keys and values.
 const eventOverhead = 128
 
+// minBacklogToJoin is how many unread responses show that a client has fallen behind. One that keeps up gets each revision
+// as etcd has sent it.
+const minBacklogToJoin = 8
+
 // PartSizes are the approximate sizes at which a response is split. The zero value splits none.
 type PartSizes struct {
 	Revisions int // A larger response is split between its revisions.
-	AfterMove int // It replaces Revisions for a watch that [subscription.hasMoved].
+	Backlog   int // It replaces Revisions for a watch that [subscription.hasMoved], and limits [Session.joinToBacklog].
 	Fragments int // A larger revision is split if its watch has asked for fragments.
 }
 
@@ -51,14 +55,35 @@ func (s *Session) respondInParts(sub *subscription, r *pb.WatchResponse) {
 		s.respond(Plain, part)
 		r.Events = r.Events[n:]
 	}
-	s.respond(Plain, r)
+	if !s.joinToBacklog(r) {
+		s.respond(Plain, r)
+	}
 }
+
+// joinToBacklog adds the events of a response to the last queued one, if both are small and the client has fallen behind. It
+// reports whether it has done so. After a stall, a member sends a burst with one response for each revision. Passed on
+// as it is, that has more small frames than Rust's HTTP/2 library tolerates.
+func (s *Session) joinToBacklog(r *pb.WatchResponse) bool {
+	if len(s.responses) < minBacklogToJoin {
+		return false
+	}
+	last, added := s.responses[len(s.responses)-1], eventsSize(r.GetEvents())
+	continues := last.GetWatchId() == r.GetWatchId() && hasWholeRevisions(last.WatchResponse) && hasWholeRevisions(r)
+	if !continues || eventsSize(last.GetEvents())+added > s.partSizes.Backlog {
+		return false
+	}
+	last.Header, last.Events = r.GetHeader(), append(last.Events, r.GetEvents()...)
+	s.eventBytes += added
+	return true
+}
+
+func hasWholeRevisions(r *pb.WatchResponse) bool { return len(r.GetEvents()) > 0 && !r.GetFragment() }
 
 // firstPart returns how many events go into the first part, which is empty only if there are none.
 func (s *Session) firstPart(sub *subscription, events []*mvccpb.Event) int {
 	size, inWholeRevisions, limit := 0, 0, s.partSizes.Revisions
 	if sub.hasMoved() {
-		limit = s.partSizes.AfterMove
+		limit = s.partSizes.Backlog
 	}
 	for i, e := range events {
 		if i > 0 && revisionOf(e) != revisionOf(events[i-1]) {

@@ -18,9 +18,10 @@ const (
 	// maxGRPCBatch applies instead between the revisions for a client of gRPC, whose limit may be far lower. When the gateway
 	// restarts or ends its stream, such a client asks for what it has missed, and that looks like any request for history.
 	maxGRPCBatch = 64 << 10
-	// maxBatchAfterMove applies to the revisions that a watch has missed in a move. Every client takes that much, and it still
-	// joins small revisions: Rust's HTTP/2 library closes a connection with too many unread frames of under 256 bytes.
-	maxBatchAfterMove = 2 << 10
+	// maxBacklogBatch applies to the revisions that a watch has missed in a move or a stall. Every client takes that much,
+	// and it still joins small revisions: Rust's HTTP/2 library closes a connection with too many unread frames of under
+	// 256 bytes.
+	maxBacklogBatch = 2 << 10
 	// maxRequestBacklog is how many messages may be queued for a client before its further requests have to wait. It bounds
 	// the memory for a client that sends requests but does not read the responses.
 	maxRequestBacklog = 1024
@@ -30,9 +31,9 @@ const (
 // gateway cannot log in for it, and the gateway can shut down while the client keeps running. In both cases the stream may
 // have to end. endWithProgress then tells the client from where to resume.
 type gatewayClient struct {
-	stream     *stream
-	caller     send.Caller
-	compaction *compactionSearch
+	stream *stream
+	caller send.Caller
+	stop   *sharedStop
 	// toldRevision is the newest revision in any response that the client has been given. Only receive uses it.
 	toldRevision int64
 }
@@ -41,7 +42,7 @@ type gatewayClient struct {
 // replacements.
 func (w *Interceptor) openForGateway(ctx context.Context, conn grpc.ClientConnInterface, open, openNext send.Opener, caller send.Caller) (*stream, error) {
 	s := newStream(ctx, conn, openNext, caller)
-	g := &gatewayClient{stream: s, caller: caller, compaction: w.compaction}
+	g := &gatewayClient{stream: s, caller: caller, stop: w.stop}
 	s.client = g
 	s.session.SplitResponses(g.partSizes())
 	s.session.SetInterruptedAt(caller.InterruptedAt())
@@ -57,7 +58,7 @@ func (g *gatewayClient) partSizes() resume.PartSizes {
 	if g.stream.planner.IsJSON() {
 		return resume.PartSizes{Revisions: maxPart, Fragments: maxPart} // After a move, each revision is a part.
 	}
-	return resume.PartSizes{Revisions: maxGRPCBatch, AfterMove: maxBatchAfterMove, Fragments: maxPart}
+	return resume.PartSizes{Revisions: maxGRPCBatch, Backlog: maxBacklogBatch, Fragments: maxPart}
 }
 
 // beforeRequest waits while the client's backlog is full. It then records the newest revision that any client of the gateway

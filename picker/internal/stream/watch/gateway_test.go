@@ -343,3 +343,29 @@ func TestHalfClosedStreamThatCannotMoveEndsWithAnError(t *testing.T) {
 		}
 	})
 }
+
+func TestSmallResponsesAreJoinedOnlyForAClientThatHasFallenBehind(t *testing.T) {
+	for burst, maxResponses := range map[int64]int{8: 8, 100: 15} {
+		withOneWatchOf(t, fakeCaller{}, ofRawClient, func(f fixture) {
+			const first = 12
+			go func() {
+				for i := range burst {
+					f.first.sendEvent(first + i)
+				}
+			}()
+			synctest.Wait()
+			responses := 0
+			for next := int64(first); next < first+burst; responses++ {
+				for _, e := range f.receive().Events {
+					if e.Kv.ModRevision != next {
+						f.Fatalf("got revision %d, want %d", e.Kv.ModRevision, next)
+					}
+					next++
+				}
+			}
+			if responses < 8 || responses > maxResponses {
+				f.Errorf("%d revisions came in %d responses, want 8 to %d", burst, responses, maxResponses)
+			}
+		})
+	}
+}

@@ -45,11 +45,11 @@ import (
 // Interceptor opens the watch streams of one client, and holds the state that they share.
 type Interceptor struct {
 	rejections tokenRejections
-	compaction *compactionSearch
+	stop       *sharedStop
 }
 
 // NewInterceptor returns the interceptor for one client.
-func NewInterceptor() *Interceptor { return &Interceptor{compaction: newCompactionSearch()} }
+func NewInterceptor() *Interceptor { return &Interceptor{stop: newSharedStop()} }
 
 // Intercept is the grpc.StreamClientInterceptor for watch streams. The streams of clientv3's Watcher and of the gateway's
 // clients move by themselves. Any other caller gets a plain stream, which the policy ends when its member fails.
@@ -63,14 +63,14 @@ func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *
 	}
 	// On a replacement, etcd sends all events that a watch has missed in one message. The application's limit on the message
 	// size was not chosen for that, so it is lifted. Asking for fragments would not do, because they can have 2 MiB.
-	reopen := opener(append(slices.Clip(opts), grpc.MaxCallRecvMsgSize(math.MaxInt32))...)
+	openNext := opener(append(slices.Clip(opts), grpc.MaxCallRecvMsgSize(math.MaxInt32))...)
 	switch caller := send.CallerOf(opts); {
 	case caller != nil:
-		return w.openForGateway(ctx, cc, opener(opts...), reopen, caller)
+		return w.openForGateway(ctx, cc, opener(opts...), openNext, caller)
 	case !compat.Check().AllowsMovingWatches():
 		return download.Open(ctx, send.StreamConfig{Method: method, Open: opener(opts...), Mover: immobile{}})
 	case compat.IsWatcher(ctx):
-		return openForClientv3(ctx, cc, opener(opts...), reopen)
+		return openForClientv3(ctx, cc, opener(opts...), openNext)
 	}
 	s, err := send.OpenStream(ctx, send.StreamConfig{Method: method, Open: opener(opts...)})
 	if err != nil {

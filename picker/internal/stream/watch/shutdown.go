@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -18,11 +19,16 @@ const (
 	// lastProgressWait is the longest that a gateway which is shutting down waits for the reply to its last progress request,
 	// after the read in endAtShutdown has failed. It looks for the reply every lastProgressPoll.
 	lastProgressWait, lastProgressPoll = 300 * time.Millisecond, 25 * time.Millisecond
-	// maxShutdownWait limits the whole of endAtShutdown. The gateway waits for at most a second.
+	// maxShutdownWait limits how long endAtShutdown waits for the members. The gateway waits for at most a second.
 	maxShutdownWait = 800 * time.Millisecond
-	// maxCompactionReads is how many reads a [compactionSearch] has in flight. The streams come in no particular order, so
+	// deliveryPerStream is the time that a stop allows for passing on the end of one stream, and for a client to read it.
+	// Nothing tells us when that has happened, and closing the connection discards whatever is still queued.
+	deliveryPerStream = 500 * time.Microsecond
+	// maxCompactionReads is how many reads a [sharedStop] has in flight. The streams come in no particular order, so
 	// each round trip leaves about one in that many undecided.
 	maxCompactionReads = 16
+	// maxSlotWait is when a stream makes its own read all the same. The reads with other expired tokens decide nothing for it.
+	maxSlotWait = 200 * time.Millisecond
 )
 
 // endAtShutdown prepares the client for resuming at the next gateway. It reads at the oldest revision from which the client
@@ -42,7 +48,7 @@ func (g *gatewayClient) endAtShutdown() {
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, maxShutdownWait)
 	defer cancel()
-	if g.compaction.isKept(ctx, s.conn, check) {
+	if g.stop.isKept(ctx, s.conn, check) {
 		return
 	}
 	ctx, cancel = context.WithTimeout(ctx, lastProgressWait)
@@ -52,12 +58,14 @@ func (g *gatewayClient) endAtShutdown() {
 		s.update(func() { mayAdvance = isReplyDue() || s.newest() != asked }) // A replacement requests progress by itself.
 	}
 	s.update(g.endWithProgress)
+	time.Sleep(g.stop.takeDeliveryTime())
 }
 
-// compactionSearch lets the streams of a stopping gateway share what their reads have shown. jetcd has a stream for each
+// sharedStop lets the streams of a stopping gateway share what their reads have shown. jetcd has a stream for each
 // watch, and thousands of reads would not end in time. Each read has the token and a key of its own stream.
-type compactionSearch struct {
-	slots chan struct{} // It has a value for each read in flight.
+type sharedStop struct {
+	slots    chan struct{} // It has a value for each read in flight.
+	notified atomic.Int64  // How many streams have ended with notifications.
 
 	mu              sync.Mutex // Guards the following fields.
 	newestCompacted int64
@@ -65,16 +73,16 @@ type compactionSearch struct {
 	rejectedTokens  map[string]bool
 }
 
-func newCompactionSearch() *compactionSearch {
-	return &compactionSearch{slots: make(chan struct{}, maxCompactionReads), rejectedTokens: map[string]bool{}}
+func newSharedStop() *sharedStop {
+	return &sharedStop{slots: make(chan struct{}, maxCompactionReads), rejectedTokens: map[string]bool{}}
 }
 
 // isKept reports whether etcd certainly still has the revision of a read. It sends that read unless others have decided it.
-func (c *compactionSearch) isKept(ctx context.Context, conn grpc.ClientConnInterface, read *pb.RangeRequest) bool {
+func (c *sharedStop) isKept(ctx context.Context, conn grpc.ClientConnInterface, read *pb.RangeRequest) bool {
 	select {
 	case c.slots <- struct{}{}:
 		defer func() { <-c.slots }()
-	case <-ctx.Done():
+	case <-time.After(maxSlotWait):
 	}
 	if isKept, isDecided := c.lookUp(token.Of(ctx), read.GetRevision()); isDecided {
 		return isKept
@@ -84,7 +92,7 @@ func (c *compactionSearch) isKept(ctx context.Context, conn grpc.ClientConnInter
 	return err == nil
 }
 
-func (c *compactionSearch) lookUp(ownToken string, revision int64) (isKept, isDecided bool) {
+func (c *sharedStop) lookUp(ownToken string, revision int64) (isKept, isDecided bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -98,7 +106,7 @@ func (c *compactionSearch) lookUp(ownToken string, revision int64) (isKept, isDe
 	return false, c.rejectedTokens[ownToken]
 }
 
-func (c *compactionSearch) record(ownToken string, revision int64, err error) {
+func (c *sharedStop) record(ownToken string, revision int64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -109,4 +117,9 @@ func (c *compactionSearch) record(ownToken string, revision int64, err error) {
 	case token.FaultOf(err.Error()) != token.NotAtFault:
 		c.rejectedTokens[ownToken] = true
 	}
+}
+
+// takeDeliveryTime counts a stream that has ended with notifications, and returns the time for those that are queued before it.
+func (c *sharedStop) takeDeliveryTime() time.Duration {
+	return min(time.Duration(c.notified.Add(1)-1)*deliveryPerStream, maxShutdownWait)
 }
