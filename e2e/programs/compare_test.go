@@ -107,20 +107,27 @@ func compare(t *testing.T, prog program) {
 		}
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()
-			for attempt, again := 1, true; again; attempt++ {
-				again = false
-				t.Run(strconv.Itoa(attempt), func(t *testing.T) {
-					p := startPair(t, prog)
-					p.aim(f.hitsLeader)
-					direct, behind := p.play(f.inject)
-					if doubt := p.judge(f, direct, behind); doubt != nil {
-						t.Log(doubt)
-						again = !t.Failed() && attempt < maxAttempts
-						if !again {
-							t.Fail()
-						}
-					}
-				})
+			repeatInDoubt(t, func(t *testing.T) error {
+				p := startPair(t, prog)
+				p.aim(f.hitsLeader)
+				direct, behind := p.play(f.inject)
+				return p.judge(f, direct, behind)
+			})
+		})
+	}
+}
+
+// repeatInDoubt runs a test up to maxAttempts times, while it returns an error that chance or a busy machine can explain.
+func repeatInDoubt(t *testing.T, test func(*testing.T) (doubt error)) {
+	for attempt, again := 1, true; again; attempt++ {
+		again = false
+		t.Run(strconv.Itoa(attempt), func(t *testing.T) {
+			if doubt := test(t); doubt != nil {
+				t.Log(doubt)
+				again = !t.Failed() && attempt < maxAttempts
+				if !again {
+					t.Fail()
+				}
 			}
 		})
 	}
@@ -155,10 +162,10 @@ func startPair(t *testing.T, prog program) *pair {
 }
 
 // awaitHealthyGateways waits for each gateway that the program may be using.
-func (p *pair) awaitHealthyGateways() {
-	p.gateway.awaitHealthy()
-	if p.secondGateway.process != nil {
-		p.secondGateway.awaitHealthy()
+func (s *stage) awaitHealthyGateways() {
+	s.gateway.awaitHealthy()
+	if s.secondGateway.process != nil {
+		s.secondGateway.awaitHealthy()
 	}
 }
 
@@ -273,12 +280,20 @@ func (p *pair) restartAll() {
 	leader := p.leader()
 	follower := slices.DeleteFunc(p.others(leader), func(m *cluster.Member) bool { return m == p.target })[0]
 	for _, m := range []*cluster.Member{p.target, follower, leader} {
-		m.Etcd().Stop(setupTimeout)
-		must(p, m.Start())
-		must(p, m.Ready(p.setupContext()))
-		p.awaitHealthyGateways()
-		time.Sleep(aftermath) // Direct clients reconnect with a backoff.
+		p.restart(m)
 	}
+}
+
+func (s *stage) restart(m *cluster.Member) {
+	m.Etcd().Stop(setupTimeout)
+	s.startAgain(m)
+}
+
+func (s *stage) startAgain(m *cluster.Member) {
+	must(s, m.Start())
+	must(s, m.Ready(s.setupContext()))
+	s.awaitHealthyGateways()
+	time.Sleep(aftermath) // Direct clients reconnect with a backoff.
 }
 
 // lostOneWrite reports whether a write is all that has failed. A program has one in flight, and chance
