@@ -16,6 +16,12 @@
 //	QUORUMWISE_SEAWEEDFS the program weed
 //	QUORUMWISE_RABBITMQ  a directory into which Debian's RabbitMQ and Erlang are unpacked
 //
+// The step "libraries" builds the drivers in testdata, which use the Java and Rust clients, and sets these:
+//
+//	QUORUMWISE_JETCD     a directory with the jars of jetcd, and the classes of the Java driver
+//	QUORUMWISE_OLD_JETCD the same for jetcd 0.7.7
+//	QUORUMWISE_RUST      the Rust driver
+//
 // QUORUMWISE_QUORUMSHIM and QUORUMWISE_WATCH_ETCD name programs to run instead of the built-in quorumshim and etcd.
 // With -short, only the short cases of the JSON API run. With -v, the tests print their figures.
 package programs

@@ -180,7 +180,7 @@ func replace(t testing.TB, text string, pairs ...string) string {
 func setting(t testing.TB, variable string) string {
 	value := os.Getenv(variable)
 	if value == "" {
-		t.Skipf("%s is not set: run .ci/run programs", variable)
+		t.Skipf("%s is not set: run .ci/run programs libraries", variable)
 	}
 	return value
 }
