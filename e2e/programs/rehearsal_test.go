@@ -68,6 +68,8 @@ func (r *rehearsal) prepareRabbitMQ(root string) {
 	r.path = append(r.path, r.home, onlyMatch(r, root+"/usr/lib/rabbitmq/lib/*/sbin"), onlyMatch(r, root+"/usr/lib/erlang/erts-*/bin"))
 	// The address of the machine's own name does not exist in the namespace.
 	r.env = append(linkErl(r, root, r.home), "LANG=C.UTF-8", "RABBITMQ_NODENAME=rabbit@localhost")
+	// Erlang's idle schedulers spin and yield by default, which on a busy machine delays the boot past the start timeout.
+	r.env = append(r.env, "ERL_FLAGS=+sbwt none +sbwtdcpu none +sbwtdio none")
 }
 
 func (r *rehearsal) prepareSeaweedFS(weed string) {
