@@ -15,6 +15,7 @@ func TestThreeHundredSimulatedSeedsDrawEveryHabit(t *testing.T) {
 		"Health every", "Health of an idle client", "TokenHeader: token", "TokenHeader: authorization", "half-closed watches",
 		"reads after writes", "before `created`", "10100 abandoned streams", "for 22 s",
 		"API: gRPC", "API: JSON", "StatedLength: all calls", "a stream per response", "Login: once", "Login: after a refusal",
+		"SessionsRequireLeader", "ConnWindow",
 		"without a pause", "an overlap of 1ms", "an overlap of 600ms", "repeated after 1ms", "repeated after 300ms",
 	} {
 		if !strings.Contains(all.String(), words) {

@@ -28,6 +28,10 @@ func (s *side) record(observations ...observation) {
 	followsRest := time.Since(s.lastCall) > time.Minute
 	for _, o := range observations {
 		o.step, o.followsRest = s.step, followsRest
+		if s.habits.Usage.ChecksTerm && o.term > 0 && o.term < s.newestTerm {
+			o.text += ", with an older raft term than before"
+		}
+		s.newestTerm = max(s.newestTerm, o.term)
 		if s.transcript = append(s.transcript, o); o.isCall() && o.subject != pb.Maintenance_HashKV_FullMethodName { // JSON relays it.
 			s.lastCall = time.Now()
 		}
@@ -73,13 +77,11 @@ func isAboutToken(failure string) bool {
 // withLogin logs in as the client does: before the attempt, after it has been refused for its token, or not at all.
 // The attempt returns its failure as text.
 func (s *side) withLogin(attempt func() (failure string)) {
-	login := s.habits.Usage.Login
-	if login == wire.LoginPerCall {
+	if s.habits.Usage.Login == wire.LoginPerCall {
 		s.logIn()
 	}
-	if isAboutToken(attempt()) && login != wire.LoginOnce {
+	for retries := s.habits.Usage.Retries(); isAboutToken(attempt()) && retries > 0; retries-- {
 		s.logIn()
-		attempt()
 	}
 }
 

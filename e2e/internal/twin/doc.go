@@ -7,10 +7,11 @@
 // the wire.
 //
 // In a third of the seeds, etcd has a short progress interval, and the program waits for its notifications. The clusters
-// are healthy, except that about a third of the programs end with an outage, in which no member has a leader.
+// are healthy, except that about a third of the programs end with an outage, in which no member has a leader. Some of
+// the others end with an incident, such as the crash of a follower that does not have the direct connection.
 //
-// The deployment, the habits, the program and the outage each have their own random stream. So a new draw in one of them
-// leaves the streams of the others as they were, but shifts all later draws in its own.
+// The deployment, the habits, the program, the outage and the incident each have their own random stream. So a new draw
+// in one of them leaves the streams of the others as they were, but shifts all later draws in its own.
 //
 // # What is compared
 //
@@ -35,6 +36,7 @@
 //	progress.go     the waits for periodic progress notifications
 //	outage.go       the calls and streams without a leader
 //	invalid.go      the writes that are not compared without a leader
+//	incident.go     the faults that the gateway has to hide; backlog.go has that for a slow reader
 //	side.go         starts one cluster, and plays the program on it
 //	calls.go        the client's calls and logins
 //	watches.go      its watches and observers; followed.go reads their streams

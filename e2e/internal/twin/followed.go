@@ -24,6 +24,7 @@ type followedStream struct {
 	method      string
 	readerPause time.Duration
 	reopens     bool // The client has the habit [wire.StreamPerResponse].
+	halfCloses  bool // It has the habit [wire.Usage.HalfClosesEnded].
 	headOf      func(header, trailer metadata.MD) string
 	ctx         context.Context
 	cancel      context.CancelFunc
@@ -88,6 +89,11 @@ func (d delivery) watchID() int64 {
 	return r.GetWatchId()
 }
 
+func (d delivery) events() int {
+	r, _ := d.message.(*pb.WatchResponse)
+	return len(r.GetEvents())
+}
+
 func (d delivery) isCancellation() bool {
 	r, _ := d.message.(*pb.WatchResponse)
 	return r.GetCanceled()
@@ -131,6 +137,9 @@ func (f *followedStream) read(first proto.Message) {
 		}
 		d := delivery{message: message, at: time.Now()}
 		f.note(d)
+		if f.halfCloses && d.isCancellation() {
+			_ = f.stream.CloseSend()
+		}
 		switch r, _ := message.(*pb.WatchResponse); {
 		case r.GetCreated() && !isReopened:
 			f.onCreation(r)

@@ -33,6 +33,7 @@ type observation struct {
 	code    codes.Code
 	text    string // The normalized message, or the text of the error.
 	head    string // The headers and trailers.
+	term    uint64 // The raft term of the response to a call. It differs between the clusters.
 
 	took  time.Duration // For a call, until its response. For an event, since its write.
 	size  int           // How many bytes had to be transferred in that time, at most.
@@ -61,6 +62,8 @@ const (
 	periodicProgress subject = "periodic progress notifications"
 	streamEnd        subject = "end of a stream"
 	lockQueue        subject = "left in the queue of the lock"
+	waitingCall      subject = "call that waits for a lock"
+	backlog          subject = "backlog of a slow reader"
 	leftovers        subject = "left in the cluster"
 )
 
@@ -97,6 +100,9 @@ func observeCall(what subject, result proto.Message, err error, began time.Time)
 		o.code, o.text = status.Code(err), sizeError.ReplaceAllString(status.Convert(err).Message(), "$1")
 	case result != nil:
 		o.text, o.size = textOf(result), proto.Size(result)
+		if r, hasHeader := result.(interface{ GetHeader() *pb.ResponseHeader }); hasHeader {
+			o.term = r.GetHeader().GetRaftTerm()
+		}
 	}
 	return o
 }

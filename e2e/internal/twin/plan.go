@@ -15,6 +15,8 @@ type plan struct {
 	deployment
 	habits wire.Habits
 	steps  []step
+
+	incidentFlags []string // What its incident needs of etcd.
 }
 
 // deployment is the same on both sides, except for what stands between the client and the members.
@@ -99,10 +101,15 @@ func drawPlan(seed uint64) plan {
 	if p.entry == viaLibrary {
 		p.habits = wire.Habits{Model: "clientv3", API: wire.GRPC, Version: wire.HTTP2, Connections: wire.OneConnection, Usage: p.habits.Usage}
 		p.habits.Usage.TokenHeader = "token"
+		p.habits.Usage.HalfClosesEnded = false // In grpc-go, the reader must not half-close while the program may send.
 	}
 	p.steps = drawSteps(newDice(seed, 3), p)
 	if d := newDice(seed, 4); p.members > 1 && d.chance(0.4) {
 		p.steps = append(p.steps, drawOutage(d, p)...)
+		return p
+	}
+	if i, isDrawn := drawIncident(newDice(seed, 5), p); isDrawn && p.members > 1 && p.entry == viaGateway {
+		p.steps, p.incidentFlags = append(p.steps, i.step), i.etcdFlags
 	}
 	return p
 }

@@ -49,6 +49,7 @@ type connection interface {
 // side is one cluster with its client. Only the goroutine of the program uses it, except where a field says otherwise.
 type side struct {
 	plan
+	route   route
 	t       *testing.T
 	ctx     context.Context
 	network *simulation.Network
@@ -67,6 +68,7 @@ type side struct {
 	written        sync.Map // For each revision, the time.Time at which the leader had it.
 
 	step       int
+	newestTerm uint64
 	lastCall   time.Time
 	transcript []observation
 }
@@ -76,7 +78,7 @@ var productCode = regexp.MustCompile(`quorumwise/(client|picker|prober|servershi
 // play returns what the client of a new cluster observes.
 func play(t *testing.T, p plan, r route) (transcript []observation) {
 	leaked := simulation.RunLeaking(t, func(t *testing.T, n *simulation.Network) {
-		s := &side{plan: p, t: t, ctx: t.Context(), network: n}
+		s := &side{plan: p, route: r, t: t, ctx: t.Context(), network: n}
 		s.startCluster()
 		s.prepareRoute(r)
 		s.conn = s.connect()
@@ -135,6 +137,7 @@ func (s *side) etcdFlags() []string {
 	flags := []string{"--grpc-keepalive-min-time=100ms", fmt.Sprint("--auth-token-ttl=", tokenTTL.Seconds())}
 	// etcd keeps this interval in a package variable, so without the flag a cluster would have that of the previous seed.
 	flags = append(flags, fmt.Sprint("--watch-progress-notify-interval=", s.progressInterval))
+	flags = append(flags, s.incidentFlags...)
 	if s.tokens != jwt {
 		return flags
 	}

@@ -243,6 +243,7 @@ func (s *side) follow(method string, requests []proto.Message, readerPause time.
 		creations: make(chan *pb.WatchResponse, maxWatchesPerStep), ended: make(chan struct{}),
 	}
 	f.reopens = !f.isObserver() && s.habits.Usage.Watches == wire.StreamPerResponse
+	f.halfCloses = s.habits.Usage.HalfClosesEnded && s.habits.Usage.Watches == wire.StreamPerWatch
 	f.replays = f.reopens || readerPause > 0
 	f.ctx, f.cancel = context.WithCancel(s.withToken(s.token))
 	s.must(f.open(requests))

@@ -84,7 +84,7 @@ func (c *Client) newTransport(config *tls.Config, dial virtual.Dial) http.RoundT
 	protocols.SetUnencryptedHTTP2(h.Version == HTTP2 && config == nil)
 	return &http.Transport{
 		Protocols: protocols, TLSClientConfig: config.Clone(), DisableCompression: true, DisableKeepAlives: h.Connections == ConnectionPerCall,
-		HTTP2: &http.HTTP2Config{SendPingTimeout: h.Ping, MaxReceiveBufferPerStream: h.Window},
+		HTTP2: &http.HTTP2Config{SendPingTimeout: h.Ping, MaxReceiveBufferPerStream: h.Window, MaxReceiveBufferPerConnection: h.ConnWindow},
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
 			conn, err := dial(ctx, address)
 			if err != nil {
@@ -160,6 +160,9 @@ func (c *Client) roundTrip(ctx context.Context, verb, path string, body io.ReadC
 	request.ContentLength = int64(length)
 	for _, h := range c.habits.Headers {
 		request.Header.Add(h.Name, h.Value)
+	}
+	if c.habits.SessionsRequireLeader && isOfSession(path) {
+		request.Header.Set(requiresLeader.Name, requiresLeader.Value)
 	}
 	if request.UserAgent() == "" {
 		request.Header.Set("User-Agent", "") // Otherwise net/http would add its own.

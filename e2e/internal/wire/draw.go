@@ -22,8 +22,11 @@ var (
 var realClients = []Habits{
 	{
 		Model: "jetcd", API: GRPC, Ping: 30 * time.Second, Window: 1 << 20, ReceiveLimit: defaultReceiveLimit,
-		Headers: grpcHeaders("grpc-java-netty/1.70.0", Header{"grpc-accept-encoding", "gzip"}, requiresLeader),
-		Usage:   Usage{Watches: StreamPerWatch, Cancel: CancelAndHalfClose, SharesRenewals: true, Login: LoginAfterRefusal, TokenHeader: "token"},
+		Headers: grpcHeaders("grpc-java-netty/1.70.0", Header{"grpc-accept-encoding", "gzip"}), SessionsRequireLeader: true,
+		Usage: Usage{
+			Watches: StreamPerWatch, Cancel: CancelAndHalfClose, HalfClosesEnded: true, SharesRenewals: true,
+			Login: LoginAfterRefusal, RetriesTwice: true, TokenHeader: "token",
+		},
 	},
 	{
 		Model: "dotnet-etcd", API: GRPC, Ping: 30 * time.Second, InPieces: true, ReceiveLimit: defaultReceiveLimit,
@@ -45,6 +48,7 @@ var realClients = []Habits{
 	},
 	{
 		Model: "etcd-client for Rust", API: GRPC, Headers: grpcHeaders("tonic/0.14.2"), InPieces: true, ReceiveLimit: defaultReceiveLimit,
+		Window: 2 << 20, ConnWindow: 5 << 20, SmallFrameBudget: (5 << 20) / 2,
 		Usage: Usage{Watches: StreamPerWatch, Cancel: CancelRequest, SharesRenewals: true, Login: LoginOnce, TokenHeader: "token"},
 	},
 	{
@@ -63,8 +67,8 @@ var realClients = []Habits{
 	},
 	{
 		Model: "Patroni", API: JSON,
-		Headers: []Header{{"User-Agent", "Patroni/3.0.2 Python/3.11.2 Linux"}, {"Content-Type", "application/json"}, {"Accept-Encoding", "identity"}},
-		Usage:   Usage{Watches: StreamPerWatch, Login: LoginAfterRefusal},
+		Headers: []Header{{"User-Agent", "Patroni/4.1.6 Python/3.11.2 Linux"}, {"Content-Type", "application/json"}, {"Accept-Encoding", "identity"}},
+		Usage:   Usage{Watches: StreamPerWatch, Login: LoginAfterRefusal, ChecksTerm: true},
 	},
 }
 

@@ -11,8 +11,10 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -24,6 +26,16 @@ var ErrReceiveLimit = status.Error(codes.ResourceExhausted, "the response is lar
 
 // prefixLength is that of the flag for compression and the length, which precede each message.
 const prefixLength = 5
+
+// SmallFrameCost returns what Rust's h2 charges for an unread message, to which a gRPC server gives a frame of its own.
+func SmallFrameCost(m proto.Message) int {
+	const freeFrom = 256 // A smaller frame costs the bytes that it lacks.
+	return max(0, freeFrom-prefixLength-proto.Size(m))
+}
+
+func isOfSession(method string) bool {
+	return method == pb.Lease_LeaseKeepAlive_FullMethodName || strings.HasPrefix(method, "/v3lockpb.") || strings.HasPrefix(method, "/v3electionpb.")
+}
 
 // grpcEncoding follows gRPC's protocol over HTTP/2.
 type grpcEncoding struct{ habits Habits }

@@ -33,9 +33,15 @@ type Habits struct {
 	Connections Connections
 	Ping        time.Duration // How long HTTP/2 is silent before a ping. Zero sends none.
 	Window      int           // The flow-control window of a stream in HTTP/2. Zero means 4 MiB.
+	ConnWindow  int           // That of the connection. Zero means 1 GiB.
+	// SmallFrameBudget limits the [SmallFrameCost] of all unread messages on a connection. Beyond it, Rust's h2 closes the
+	// connection. Only the twin test applies it. Zero means no limit.
+	SmallFrameBudget int
 
 	Headers       []Header // They are sent with every request.
 	OmitsDeadline bool     // No grpc-timeout is sent.
+	// SessionsRequireLeader adds the require-leader header of gRPC to renewals, locks and elections.
+	SessionsRequireLeader bool
 
 	StatedLength StatedLength
 	// InPieces splits a request into small frames or chunks, and ends it with an empty one. Otherwise all messages that
@@ -109,6 +115,22 @@ type Usage struct {
 	SharesRenewals bool
 	Login          Login
 	TokenHeader    string // For gRPC. JSON has only Authorization.
+
+	// Only the twin test follows the rest.
+	HalfClosesEnded bool // With a [StreamPerWatch], it half-closes the stream of a watch that etcd has refused or cancelled.
+	RetriesTwice    bool // See [Usage.Retries].
+	ChecksTerm      bool // It rejects a response whose raft term is lower than an earlier one.
+}
+
+// Retries returns how often the client logs in again and repeats a call that is refused for its token.
+func (u Usage) Retries() int {
+	switch {
+	case u.Login == LoginOnce:
+		return 0
+	case u.RetriesTwice:
+		return 2
+	}
+	return 1
 }
 
 // WatchStreams says which stream a watch takes.
