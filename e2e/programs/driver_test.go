@@ -69,11 +69,15 @@ type driver struct {
 	gaps                       atomic.Int64 // The watch of the feed has skipped or repeated events so many times.
 }
 
-// newLibraryStage starts a gateway and a cluster with TLS and passwords. The members ask for no client certificate,
-// so that the direct clients can use the recipes too. Logins are cheap, because all clients make theirs at once.
-func newLibraryStage(t *testing.T, etcdFlags ...string) *stage {
+// libraryCluster has TLS and passwords. The members ask for no client certificate, so that the direct clients can use
+// the recipes too. Logins are cheap, because all clients make theirs at once.
+func libraryCluster(etcdFlags ...string) cluster.Config {
 	etcdFlags = append(etcdFlags, "--client-cert-auth=false", "--trusted-ca-file=", "--bcrypt-cost=4")
-	s := newStage(t, cluster.Config{TLS: true, Auth: true, EtcdFlags: etcdFlags})
+	return cluster.Config{TLS: true, Auth: true, EtcdFlags: etcdFlags}
+}
+
+func newLibraryStage(t *testing.T, etcdFlags ...string) *stage {
+	s := newStage(t, libraryCluster(etcdFlags...))
 	s.gateway.start()
 	return s
 }
@@ -103,6 +107,7 @@ func startDriver(in *instance, lib library) *driver {
 	input, err := cmd.StdinPipe()
 	must(in, err)
 	d := &driver{instance: in, input: input}
+	in.inspect = d.amend
 	cmd.Stdout = &lineWriter{handle: d.handle}
 	in.process = in.spawn(in.name, cmd)
 	in.await(in.name+" has logged in", d.isReady.Load)
@@ -133,6 +138,14 @@ func (d *driver) handle(line string) {
 		d.events.Add(1)
 	default:
 		d.Errorf("%s has printed %q", d.name, line)
+	}
+}
+
+// amend completes the figures of a driver that watches its feed.
+func (d *driver) amend(f *figures, _ time.Time) {
+	delete(f.waits, renewals) // They are seconds apart without any fault. An expired lease is among the losses.
+	if n := d.gaps.Load(); n > 0 {
+		f.losses = append(f.losses, fmt.Sprintf("the watch has skipped or repeated events %d times", n))
 	}
 }
 

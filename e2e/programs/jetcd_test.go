@@ -71,20 +71,23 @@ func (d *driver) expectObservations(want int) {
 func TestJetcdWatchMovesAfterALogin(t *testing.T) {
 	lib := jetcd(t)
 	t.Parallel()
-	g := startGroup(newLibraryStage(t), func(d *driver) {
+	p := startPair(t, lib.program(func(d *driver) {
 		d.start(keepReading, "key")
 		d.watchFeed()
-	}, lib)
-	g.aim(false)
-	for _, m := range g.others(g.target) {
-		g.restart(m)
+	}))
+	p.aim(false)
+	for _, m := range p.others(p.target) {
+		p.restart(m)
 	}
-	g.setRole(false)
+	p.setRole(false)
 
-	for i, f := range g.play((*pair).cut) {
-		// Both waits begin with the cut, and the login ends that of the reads. A read fails if that takes 5 s.
-		login, move := f.waits[reads], f.waits[changes]
-		g.drivers[i].expect(len(f.losses) == 0 && len(f.failures) == 0 && move < login+time.Second, "%v", f)
+	_, behind := p.play((*pair).cut)
+	if len(behind.losses) > 0 || len(behind.failures) > 0 {
+		t.Error("through the gateway, want no loss and no failure")
+	}
+	// Both waits begin with the cut, and the login ends that of the reads. A read fails if that takes 5 s.
+	if delay := behind.waits[changes] - behind.waits[reads]; delay > time.Second {
+		t.Errorf("the watch has moved %v after the login, want at most 1 s", delay)
 	}
 }
 
