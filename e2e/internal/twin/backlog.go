@@ -25,30 +25,42 @@ func (p plan) canExceedFrameBudget() bool {
 	return h.SmallFrameBudget > 0 && h.Connections == wire.OneConnection && h.Usage.Watches == wire.StreamPerWatch
 }
 
-// catchUpSlowly crashes the only member that the gateway can reach, so that all watches have to resume later. The direct
-// client gets the same changes as they happen.
-func (s *side) catchUpSlowly() {
-	// 20 watches with 1,000 changes each would take too much CPU, so the events and the budget shrink by the same factor.
-	const watches, changes, scale, gap = 4, 250, 20, 5 * time.Millisecond
+// cutGatewayFrom leaves the direct client alone, which so gets the changes as they happen.
+func (s *side) cutGatewayFrom(members ...*cluster.Member) {
+	s.setReachable(s.route == direct, members...)
+}
+
+// catchUpElsewhere crashes the only member that the gateway can reach, so that all watches have to resume at another.
+func (s *side) catchUpElsewhere() {
 	s.logIn()
 	last := s.bystander()
-	others := slices.DeleteFunc(slices.Clone(s.cluster.Members()), func(m *cluster.Member) bool { return m == last })
-	if s.route == throughQuorumwise {
-		s.setReachable(false, others...)
-	}
+	s.cutGatewayFrom(slices.DeleteFunc(slices.Clone(s.cluster.Members()), func(m *cluster.Member) bool { return m == last })...)
 	time.Sleep(time.Second)
+	s.catchUpAfter(last.Etcd().Kill)
+}
+
+// catchUpInPlace breaks no connection, so the responses that the members have sent meanwhile arrive in a burst.
+func (s *side) catchUpInPlace() {
+	s.logIn()
+	s.catchUpAfter(func() { s.cutGatewayFrom(s.cluster.Members()...) })
+}
+
+// catchUpAfter opens watches, makes changes during a fault, and then heals the gateway's links.
+func (s *side) catchUpAfter(fault func()) {
+	// 20 watches with 1,000 changes each would take too much CPU, so the events and the budget shrink by the same factor.
+	const watches, changes, scale, gap = 4, 250, 20, 5 * time.Millisecond
 	for range watches {
 		f := s.follow(pb.Watch_Watch_FullMethodName, []proto.Message{createRequest(&pb.WatchCreateRequest{Key: []byte(incidentKey)})}, 0)
 		_, _ = f.awaitCreation() // The end of the stream shows a failure.
 	}
-	last.Etcd().Kill()
+	fault()
 	var work sync.WaitGroup
 	for range changes {
 		work.Go(func() { s.write(incidentKey, "") })
 		time.Sleep(gap)
 	}
 	work.Wait()
-	s.setReachable(true, others...)
+	s.setReachable(true, s.cluster.Members()...)
 	time.Sleep(recoveryTime)
 
 	var byStream [][]delivery

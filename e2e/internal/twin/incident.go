@@ -26,17 +26,17 @@ type incident struct {
 
 var incidents = []incident{
 	{
-		step:  step{"the gateway cannot reach etcd during many changes", (*side).catchUpSlowly},
+		step:  step{"the gateway loses its last member during many changes", (*side).catchUpElsewhere},
 		suits: plan.canExceedFrameBudget, probability: 0.4,
 	},
 	{
 		step:  step{"a follower misses an election, and catches up by snapshot", (*side).readAfterSnapshot},
-		suits: func(p plan) bool { return p.habits.Usage.ChecksTerm }, probability: 0.6,
+		suits: func(p plan) bool { return p.habits.Usage.ChecksTerm }, probability: 0.4,
 		etcdFlags: []string{"--snapshot-catchup-entries=10"},
 	},
 	{
 		step:  step{"followers stall while calls wait for a lock with an expired token", (*side).waitThroughStalls},
-		suits: func(p plan) bool { return p.tokens == jwt && p.habits.Usage.Login == wire.LoginAfterRefusal }, probability: 0.4,
+		suits: func(p plan) bool { return p.tokens == jwt && p.habits.Usage.Login == wire.LoginAfterRefusal }, probability: 0.38,
 	},
 	{
 		step:  step{"a follower forgets the token, and then observers begin", (*side).observeAfterRestart},
@@ -45,6 +45,10 @@ var incidents = []incident{
 	{
 		step:  step{"a follower crashes under observers", (*side).observeThroughCrash},
 		suits: func(plan) bool { return true }, probability: 0.15,
+	},
+	{
+		step:  step{"the gateway's links stall during many changes", (*side).catchUpInPlace},
+		suits: plan.canExceedFrameBudget, probability: 0.5,
 	},
 }
 
