@@ -38,7 +38,7 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 // interceptor moves its watch, lease keepalive and election Observe streams to another member. It lets the policy
 // cancel other streams, such as a snapshot download, without closing their connection.
 func Stream() grpc.StreamClientInterceptor {
-	watches := watch.NewInterceptor()
+	watches := &watch.Interceptor{}
 	return func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 		opts, first := interceptOnce(cc, opts)
 		opener := func(ctx context.Context) (grpc.ClientStream, error) { return open(ctx, desc, cc, method, opts...) }

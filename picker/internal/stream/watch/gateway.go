@@ -42,7 +42,7 @@ type gatewayClient struct {
 // replacements.
 func (w *Interceptor) openForGateway(ctx context.Context, conn grpc.ClientConnInterface, open, openNext send.Opener, caller send.Caller) (*stream, error) {
 	s := newStream(ctx, conn, openNext, caller)
-	g := &gatewayClient{stream: s, caller: caller, stop: w.stop}
+	g := &gatewayClient{stream: s, caller: caller, stop: &w.stop}
 	s.client = g
 	s.session.SplitResponses(g.partSizes())
 	s.session.SetInterruptedAt(caller.InterruptedAt())

@@ -42,14 +42,11 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/stream/download"
 )
 
-// Interceptor opens the watch streams of one client, and holds the state that they share.
+// Interceptor opens the watch streams of one client, and holds the state that they share. The zero value is ready for use.
 type Interceptor struct {
 	rejections tokenRejections
-	stop       *sharedStop
+	stop       sharedStop
 }
-
-// NewInterceptor returns the interceptor for one client.
-func NewInterceptor() *Interceptor { return &Interceptor{stop: newSharedStop()} }
 
 // Intercept is the grpc.StreamClientInterceptor for watch streams. The streams of clientv3's Watcher and of the gateway's
 // clients move by themselves. Any other caller gets a plain stream, which the policy ends when its member fails.

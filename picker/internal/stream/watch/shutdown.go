@@ -1,8 +1,8 @@
 package watch
 
 import (
-	"cmp"
 	"context"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,14 +21,12 @@ const (
 	lastProgressWait, lastProgressPoll = 300 * time.Millisecond, 25 * time.Millisecond
 	// maxShutdownWait limits how long endAtShutdown waits for the members. The gateway waits for at most a second.
 	maxShutdownWait = 800 * time.Millisecond
-	// deliveryPerStream is the time that a stop allows for passing on the end of one stream, and for a client to read it.
+	// deliveryPerStream is the time that a stop allows for the notifications of one stream to reach their client.
 	// Nothing tells us when that has happened, and closing the connection discards whatever is still queued.
-	deliveryPerStream = 500 * time.Microsecond
-	// maxCompactionReads is how many reads a [sharedStop] has in flight. The streams come in no particular order, so
+	deliveryPerStream = 250 * time.Microsecond
+	// maxCompactionReads is how many reads a [compactionSearch] has in flight. The streams come in no particular order, so
 	// each round trip leaves about one in that many undecided.
 	maxCompactionReads = 16
-	// maxSlotWait is when a stream makes its own read all the same. The reads with other expired tokens decide nothing for it.
-	maxSlotWait = 200 * time.Millisecond
 )
 
 // endAtShutdown prepares the client for resuming at the next gateway. It reads at the oldest revision from which the client
@@ -48,78 +46,89 @@ func (g *gatewayClient) endAtShutdown() {
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, maxShutdownWait)
 	defer cancel()
-	if g.stop.isKept(ctx, s.conn, check) {
+	if g.stop.searchFor(token.Of(ctx)).isKept(ctx, s.conn, check) {
 		return
 	}
+	g.stop.toNotify.Add(1)
 	ctx, cancel = context.WithTimeout(ctx, lastProgressWait)
 	defer cancel()
 	for mayAdvance := true; mayAdvance && ctx.Err() == nil; {
 		send.Sleep(ctx, lastProgressPoll)
 		s.update(func() { mayAdvance = isReplyDue() || s.newest() != asked }) // A replacement requests progress by itself.
 	}
-	s.update(g.endWithProgress)
-	time.Sleep(g.stop.takeDeliveryTime())
+	// The end of a stream costs both sides far more than a notification, so it must not get ahead of those of other streams.
+	s.update(s.session.ReportProgress)
+	time.Sleep(g.stop.deliveryTime())
+	s.update(func() { s.fail(errResumeInClient) })
 }
 
-// sharedStop lets the streams of a stopping gateway share what their reads have shown. jetcd has a stream for each
-// watch, and thousands of reads would not end in time. Each read has the token and a key of its own stream.
+// sharedStop is what the streams of a stopping gateway have in common. The zero value is ready for use.
 type sharedStop struct {
-	slots    chan struct{} // It has a value for each read in flight.
-	notified atomic.Int64  // How many streams have ended with notifications.
+	toNotify atomic.Int64 // How many streams have found that they need notifications.
+
+	mu sync.Mutex // Guards searches.
+	// Each token has its own search, so that those which have expired do not hold up the others.
+	searches map[string]*compactionSearch
+}
+
+// deliveryTime returns how long a stream stays open after its notifications, for the sake of all other streams.
+func (s *sharedStop) deliveryTime() time.Duration {
+	return min(time.Duration(s.toNotify.Load()-1)*deliveryPerStream, maxShutdownWait)
+}
+
+func (s *sharedStop) searchFor(ownToken string) *compactionSearch {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.searches == nil {
+		s.searches = map[string]*compactionSearch{}
+	}
+	if s.searches[ownToken] == nil {
+		s.searches[ownToken] = &compactionSearch{slots: make(chan struct{}, maxCompactionReads), oldestKept: math.MaxInt64}
+	}
+	return s.searches[ownToken]
+}
+
+// compactionSearch lets streams share what their reads have shown. jetcd has a stream for each watch, and thousands of reads
+// would not end in time.
+type compactionSearch struct {
+	slots chan struct{} // It has a value for each read in flight.
 
 	mu              sync.Mutex // Guards the following fields.
 	newestCompacted int64
-	oldestKept      int64 // It is zero until a read has succeeded.
-	rejectedTokens  map[string]bool
-}
-
-func newSharedStop() *sharedStop {
-	return &sharedStop{slots: make(chan struct{}, maxCompactionReads), rejectedTokens: map[string]bool{}}
+	oldestKept      int64
+	tokenIsRejected bool
 }
 
 // isKept reports whether etcd certainly still has the revision of a read. It sends that read unless others have decided it.
-func (c *sharedStop) isKept(ctx context.Context, conn grpc.ClientConnInterface, read *pb.RangeRequest) bool {
-	select {
-	case c.slots <- struct{}{}:
-		defer func() { <-c.slots }()
-	case <-time.After(maxSlotWait):
-	}
-	if isKept, isDecided := c.lookUp(token.Of(ctx), read.GetRevision()); isDecided {
+func (c *compactionSearch) isKept(ctx context.Context, conn grpc.ClientConnInterface, read *pb.RangeRequest) bool {
+	c.slots <- struct{}{} // The reads of the other streams have about the same deadline.
+	defer func() { <-c.slots }()
+	if isKept, isDecided := c.lookUp(read.GetRevision()); isDecided {
 		return isKept
 	}
 	_, err := pb.NewKVClient(conn).Range(ctx, read)
-	c.record(token.Of(ctx), read.GetRevision(), err)
+	c.record(read.GetRevision(), err)
 	return err == nil
 }
 
-func (c *sharedStop) lookUp(ownToken string, revision int64) (isKept, isDecided bool) {
+func (c *compactionSearch) lookUp(revision int64) (isKept, isDecided bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch {
-	case revision == 0: // The stream has had no response.
-		return true, true
-	case revision <= c.newestCompacted:
-		return false, true
-	case c.oldestKept != 0 && revision >= c.oldestKept:
+	if revision == 0 || revision >= c.oldestKept { // A stream that has had no response has no revision.
 		return true, true
 	}
-	return false, c.rejectedTokens[ownToken]
+	return false, revision <= c.newestCompacted || c.tokenIsRejected
 }
 
-func (c *sharedStop) record(ownToken string, revision int64, err error) {
+func (c *compactionSearch) record(revision int64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case err == nil:
-		c.oldestKept = min(cmp.Or(c.oldestKept, revision), revision)
+		c.oldestKept = min(c.oldestKept, revision)
 	case rpctypes.Error(err) == rpctypes.ErrCompacted:
 		c.newestCompacted = max(c.newestCompacted, revision)
 	case token.FaultOf(err.Error()) != token.NotAtFault:
-		c.rejectedTokens[ownToken] = true
+		c.tokenIsRejected = true
 	}
-}
-
-// takeDeliveryTime counts a stream that has ended with notifications, and returns the time for those that are queued before it.
-func (c *sharedStop) takeDeliveryTime() time.Duration {
-	return min(time.Duration(c.notified.Add(1)-1)*deliveryPerStream, maxShutdownWait)
 }
