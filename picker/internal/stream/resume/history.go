@@ -86,6 +86,13 @@ func (s *Session) CompactionCheck() *pb.RangeRequest {
 	return check
 }
 
+// ProgressCheck is like [Session.CompactionCheck], for a client that has had the notifications of [Session.ReportProgress].
+func (s *Session) ProgressCheck() *pb.RangeRequest {
+	check := s.HistoryCheck()
+	check.Revision, check.Serializable = s.history.revision-s.Replay(), true
+	return check
+}
+
 // KeyRead is a read of one key whose watches the member has reported as compacted. If the key has not changed since their
 // resume revision, they have missed nothing, and can continue from the revision of the read.
 type KeyRead struct {

@@ -9,7 +9,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
@@ -34,32 +33,57 @@ const (
 // because an application that has not asked for them may not expect a response without events.
 func (g *gatewayClient) endAtShutdown() {
 	s := g.stream
-	var check *pb.RangeRequest
-	var asked *attempt
-	var isReplyDue func() bool
-	s.update(func() {
-		check = s.session.CompactionCheck()
-		asked, isReplyDue = s.Current, s.Current.state.RequestLastProgress(time.Now())
-	})
-	if check == nil {
+	var clientsRevision, ownRevision *pb.RangeRequest
+	s.update(func() { clientsRevision, ownRevision = s.session.CompactionCheck(), s.session.ProgressCheck() })
+	if clientsRevision == nil {
 		return // The stream has ended.
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, maxShutdownWait)
 	defer cancel()
-	if g.stop.searchFor(token.Of(ctx)).isKept(ctx, s.conn, check) {
+	search, progress := g.stop.searchFor(token.Of(ctx)), lastProgress{stream: s}
+	read := func(r *pb.RangeRequest) error {
+		progress.request() // It then takes no round trip of its own.
+		_, err := pb.NewKVClient(s.conn).Range(ctx, r)
+		return err
+	}
+	if search.isKept(clientsRevision, read) {
 		return
 	}
 	g.stop.toNotify.Add(1)
-	ctx, cancel = context.WithTimeout(ctx, lastProgressWait)
-	defer cancel()
-	for mayAdvance := true; mayAdvance && ctx.Err() == nil; {
-		send.Sleep(ctx, lastProgressPoll)
-		s.update(func() { mayAdvance = isReplyDue() || s.newest() != asked }) // A replacement requests progress by itself.
+	// Thousands of progress requests would take most of the stop. The revision that we already have is usually new enough.
+	if progress.isRequested() || !search.isKept(ownRevision, read) {
+		progress.await(ctx)
 	}
 	// The end of a stream costs both sides far more than a notification, so it must not get ahead of those of other streams.
 	s.update(s.session.ReportProgress)
 	time.Sleep(g.stop.deliveryTime())
 	s.update(func() { s.fail(errResumeInClient) })
+}
+
+// lastProgress is the progress request with which a stream advances its watches before a stop.
+type lastProgress struct {
+	stream     *stream
+	asked      *attempt // It is nil until the request has been made.
+	isReplyDue func() bool
+}
+
+func (p *lastProgress) isRequested() bool { return p.asked != nil }
+
+func (p *lastProgress) request() {
+	if s := p.stream; !p.isRequested() {
+		s.update(func() { p.asked, p.isReplyDue = s.Current, s.Current.state.RequestLastProgress(time.Now()) })
+	}
+}
+
+// await makes the request unless that has been done, and waits for its reply for at most lastProgressWait.
+func (p *lastProgress) await(ctx context.Context) {
+	p.request()
+	ctx, cancel := context.WithTimeout(ctx, lastProgressWait)
+	defer cancel()
+	for s, mayAdvance := p.stream, true; mayAdvance && ctx.Err() == nil; {
+		send.Sleep(ctx, lastProgressPoll)
+		s.update(func() { mayAdvance = p.isReplyDue() || s.newest() != p.asked }) // A replacement requests progress by itself.
+	}
 }
 
 // sharedStop is what the streams of a stopping gateway have in common. The zero value is ready for use.
@@ -100,13 +124,13 @@ type compactionSearch struct {
 }
 
 // isKept reports whether etcd certainly still has the revision of a read. It sends that read unless others have decided it.
-func (c *compactionSearch) isKept(ctx context.Context, conn grpc.ClientConnInterface, read *pb.RangeRequest) bool {
+func (c *compactionSearch) isKept(read *pb.RangeRequest, sendRead func(*pb.RangeRequest) error) bool {
 	c.slots <- struct{}{} // The reads of the other streams have about the same deadline.
 	defer func() { <-c.slots }()
 	if isKept, isDecided := c.lookUp(read.GetRevision()); isDecided {
 		return isKept
 	}
-	_, err := pb.NewKVClient(conn).Range(ctx, read)
+	err := sendRead(read)
 	c.record(read.GetRevision(), err)
 	return err == nil
 }
