@@ -70,9 +70,9 @@ type driver struct {
 }
 
 // libraryCluster has TLS and passwords. The members ask for no client certificate, so that the direct clients can use
-// the recipes too. Logins are cheap, because all clients make theirs at once.
+// the recipes too.
 func libraryCluster(etcdFlags ...string) cluster.Config {
-	etcdFlags = append(etcdFlags, "--client-cert-auth=false", "--trusted-ca-file=", "--bcrypt-cost=4")
+	etcdFlags = append(etcdFlags, "--client-cert-auth=false", "--trusted-ca-file=")
 	return cluster.Config{TLS: true, Auth: true, EtcdFlags: etcdFlags}
 }
 

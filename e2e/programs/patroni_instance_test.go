@@ -52,8 +52,7 @@ func patroni4(t testing.TB) patroniRelease {
 	target := setting(t, "QUORUMWISE_PATRONI4")
 	return patroniRelease{
 		bin: target + "/bin", modules: target, postgresRoot: setting(t, "QUORUMWISE_PATRONI"),
-		// On a busy machine, checking a password at the default cost can outlast Patroni's timeout of 2.5 s.
-		cluster: cluster.Config{TLS: true, Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}},
+		cluster: cluster.Config{TLS: true, Auth: true},
 	}
 }
 
