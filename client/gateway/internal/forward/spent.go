@@ -31,13 +31,13 @@ type spentError struct{ wasRefused bool }
 
 func (spentError) Error() string { return "the watch stream is spent" }
 
-// evictionStatus returns the end that does least harm beyond the bound. jetcd ignores an error once a watch is over. But it
+// status returns the end that does least harm, given its cause. jetcd ignores an error once a watch is over. But it
 // retries a refused watch on a new stream, and an error on the old one would then close or duplicate that watch.
-func (e spentError) evictionStatus() error {
+func (e spentError) status(cause error) error {
 	if e.wasRefused {
 		return nil
 	}
-	return errTooManySpent
+	return cause
 }
 
 // watchStream is a watch stream to the members. It tells a spent stream from one that a peer has ended, whose client has
@@ -83,9 +83,9 @@ func (c *Config) holdSpent(ctx context.Context, spent spentError) error {
 	case <-ctx.Done():
 		return status.FromContextError(ctx.Err()).Err()
 	case <-evicted:
-		return spent.evictionStatus()
+		return spent.status(errTooManySpent)
 	case <-c.work.Stopping():
-		return errStopping
+		return spent.status(errStopping)
 	}
 }
 

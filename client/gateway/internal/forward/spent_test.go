@@ -163,3 +163,13 @@ func TestSpentStreamEndsAsSoonAsAStopBegins(t *testing.T) {
 		}
 	})
 }
+
+func TestStopEndsTheStreamOfARefusedWatchWithoutAnError(t *testing.T) {
+	playWatches(t, []*pb.WatchResponse{refused}, func(s *watchStory) {
+		end := s.halfClose()
+		go s.server.Work().Finish(s.Context())
+		if end() != io.EOF {
+			s.Errorf("the stream has ended with %v, want EOF", end())
+		}
+	})
+}
