@@ -81,7 +81,12 @@ func TestPatroniStartsWithoutItsFirstHost(t *testing.T) {
 		behind.startFeed(reloadInterval)
 		gateways[0].start()
 		gateways[1].process.Kill()
-		if !behind.followsFeed() || wasDemoted(behind) {
+		// The feed goes on, because Patroni 3 shows a change that falls into one of its cycles only at the next, 10 s later.
+		behind.stopFeed()
+		lastBefore := behind.feed.version
+		behind.resumeFeed(reloadInterval)
+		hasMoved := holdsWithin(s.Context(), patience, func() bool { return behind.seen() > lastBefore })
+		if behind.stopFeed(); !hasMoved || wasDemoted(behind) {
 			s.Error("Patroni has not moved to its first gateway")
 		}
 
