@@ -84,6 +84,10 @@ type Config struct {
 
 	// GRPC turns on the gRPC mode. If it is nil, the gateway is a TCP relay.
 	GRPC *GRPCConfig
+
+	// WaitForDNS keeps the gateway running if no endpoint resolves at startup, or if DiscoverySRV has no usable record.
+	// It accepts clients meanwhile, and repeats the lookup every 2 s. By default, [Run] returns an error.
+	WaitForDNS bool
 }
 
 // GRPCConfig configures the gRPC mode. The zero value serves plain text.

@@ -88,7 +88,7 @@ type parts struct {
 
 // mode is a way to serve clients.
 type mode interface {
-	// run publishes the view of the cluster until ctx ends.
+	// run publishes the view of the cluster until ctx ends. If given is nil, it starts with the first of newSeeds.
 	run(ctx context.Context, given seeds.List, newSeeds <-chan seeds.List)
 	// serve returns when the connection has ended.
 	serve(ctx context.Context, client net.Conn)
@@ -98,7 +98,8 @@ type mode interface {
 // flight first get up to one second to finish.
 //
 // Run returns an error if c is invalid, if it cannot listen, or if DNS yields no address for any endpoint at
-// startup. An unreachable member is not an error: the gateway keeps trying to connect.
+// startup and [Config.WaitForDNS] is not set. An unreachable member is not an error: the gateway keeps trying to
+// connect.
 //
 // If systemd has passed a socket to the process, Run serves that socket instead of [Config.ListenAddr]. In a
 // systemd service of Type=notify, Run also reports that the service is ready.
@@ -109,7 +110,7 @@ func Run(ctx context.Context, c Config) (err error) {
 	if c.MaxConnections, err = connectionLimit(c.MaxConnections, descriptorLimit()); err != nil {
 		return err
 	}
-	given, err := c.source().Read()
+	given, err := c.firstSeeds()
 	if err != nil {
 		return err
 	}
@@ -158,20 +159,26 @@ func newGateway(c Config, lis net.Listener) *gateway {
 	g.dial, g.log = g.dialMember, slog.Default()
 	g.relay = relay.New(c.forRelay(g.dial, g.noteRefusal))
 	g.views = newPublisher(g.relay, c.Prefer, g.log)
+	if !c.WaitForDNS {
+		g.views.startSettling()
+	}
 	return g
 }
 
 // announce reports that the gateway is ready, unless its endpoints turn out to be bad input.
 func (g *gateway) announce(ctx context.Context, given seeds.List) error {
-	if err := g.source().Verify(ctx, given, g.listener.Addr()); ctx.Err() != nil {
+	endpoints := given.Addresses()
+	if g.WaitForDNS {
+		endpoints, _ = g.source().Names() // firstSeeds has checked them.
+	} else if err := g.source().Verify(ctx, given, g.listener.Addr()); ctx.Err() != nil {
 		return nil
 	} else if err != nil {
-		return err
+		return withWaitAdvice(err)
 	}
 	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
 		return fmt.Errorf("tell systemd that the gateway is ready: %w", err)
 	}
-	g.log.Info("listening", "address", g.listener.Addr().String(), "endpoints", given.Addresses(), "max_connections", g.MaxConnections)
+	g.log.Info("listening", "address", g.listener.Addr().String(), "endpoints", endpoints, "max_connections", g.MaxConnections)
 	return nil
 }
 
@@ -182,6 +189,7 @@ func (g *gateway) run(ctx context.Context, given seeds.List) error {
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	tasks, ctx := errgroup.WithContext(ctx)
 	defer context.AfterFunc(ctx, func() { g.listener.Close() })()
 
 	m, err := g.newMode(given)
@@ -189,10 +197,11 @@ func (g *gateway) run(ctx context.Context, given seeds.List) error {
 		return err
 	}
 	newSeeds := make(chan seeds.List)
-	running.Go(func() { g.source().Follow(ctx, given, newSeeds, g.log) })
+	tasks.Go(func() error { return g.supplySeeds(ctx, given, newSeeds) })
 	running.Go(func() { g.relay.Run(ctx) })
 	running.Go(func() { m.run(ctx, given, newSeeds) })
-	return g.accept(ctx, &running, func(client net.Conn) { m.serve(ctx, client) })
+	tasks.Go(func() error { return g.accept(ctx, &running, func(client net.Conn) { m.serve(ctx, client) }) })
+	return tasks.Wait()
 }
 
 func (g *gateway) newMode(given seeds.List) (mode, error) {

@@ -43,7 +43,7 @@ func playPrepared(t *testing.T, c Config, prepare, tell func(*story)) {
 		c.RetryDelay, c.Prefer, c.MaxConnections = time.Minute, cmp.Or(c.Prefer, First), cmp.Or(c.MaxConnections, 1000)
 		s.gateway = newGateway(c, s.lis)
 		s.dialer = s.Cluster.Dial
-		seeds, err := c.source().Read()
+		seeds, err := c.firstSeeds()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -62,7 +62,9 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 		config: c, parts: p, endpoints: manual.NewBuilderWithScheme("gateway"), handoff: mux.NewHandoff(address),
 		warnings: lastingWarnings{log: p.log}, refusals: rate.Sometimes{Interval: logInterval},
 	}
-	m.endpoints.InitialState(resolverState(given))
+	if given != nil {
+		m.start(given)
+	}
 	var err error
 	if m.channel, err = m.newChannel(); err != nil {
 		return nil, fmt.Errorf("--grpc: %w", err)
@@ -73,16 +75,21 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Log: p.log,
 		AdvertiseURLs: c.GRPC.advertisedURLs(), OnPlainMemberList: func() { m.warnings.raise(plainMemberList) },
 	})
-	// After a restart, JSON requests arrive before the first view. Their probe would find no endpoint, and back off.
-	p.relay.SetView(view{given: given, shared: given.Addresses()}.forRelay())
 	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC, PrefersMember: c.Prefer == First || c.Prefer == Leader}
-	m.http = newHTTPServer(address, m.calls, p.relay, api, func(r *http.Request) {
+	m.http = newHTTPServer(address, m.calls, p.relay, api, func(r *http.Request) error {
 		if dependsOnRelay(r) {
 			m.needsRelay.Store(true)
 		}
-		m.prepareRelay(r.Context())
+		return m.prepareRelay(r.Context())
 	})
 	return m, nil
+}
+
+// start takes the first seeds. Until then, gRPC holds every call.
+func (m *grpcMode) start(given seeds.List) {
+	m.endpoints.UpdateState(resolverState(given))
+	// JSON requests can arrive before the first view. Their probe would find no endpoint, and back off.
+	m.parts.relay.SetView(view{given: given, shared: given.Addresses()}.forRelay())
 }
 
 func resolverState(given seeds.List) (state resolver.State) {
@@ -120,6 +127,13 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 	m.channel.Connect()
 	running.Go(func() { _ = m.calls.Serve(m.handoff) }) // It fails only when it is stopped.
 	running.Go(m.http.run)
+	defer m.stop()
+	if given == nil {
+		if given = awaitSeeds(ctx, given, newSeeds); given == nil {
+			return
+		}
+		m.start(given)
+	}
 	m.parts.views.acceptRefreshes(ctx)
 	var refreshed chan<- view // Nil unless somebody waits for a current view.
 	for {
@@ -137,7 +151,6 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 		}
 		select {
 		case <-ctx.Done():
-			m.stop()
 			return
 		case given = <-newSeeds:
 			m.endpoints.UpdateState(resolverState(given))
@@ -150,10 +163,12 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 // prepareRelay returns when the relay can choose a member for a client. The relay has no prober in this mode, and the
 // picker checks an unused member only rarely. So before the relay's first connection, the view is refreshed as for a call
 // of Health. While it has a connection, run does that every relayViewInterval.
-func (m *grpcMode) prepareRelay(ctx context.Context) {
-	if m.parts.views.awaitSettled(ctx); !m.parts.relay.IsInUse() {
+func (m *grpcMode) prepareRelay(ctx context.Context) error {
+	err := m.parts.views.awaitSettled(ctx)
+	if err == nil && !m.parts.relay.IsInUse() {
 		m.parts.views.current(ctx)
 	}
+	return err
 }
 
 func (m *grpcMode) viewOf(s *prober.Snapshot, given seeds.List) view {
@@ -207,7 +222,10 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 	if spoken == mux.TLS {
 		m.warnings.raise(tlsRelayed)
 		m.needsRelay.Store(true)
-		m.prepareRelay(ctx)
+		if m.prepareRelay(ctx) != nil {
+			client.Close()
+			return
+		}
 		m.parts.relay.Serve(ctx, client)
 		return
 	}

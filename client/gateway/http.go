@@ -27,8 +27,8 @@ type httpServer struct {
 	calls   *forward.Server
 	json    *jsonapi.Handler
 	relay   *relay.Relay
-	// beforeRelay is called for each request that goes to a member.
-	beforeRelay func(*http.Request)
+	// beforeRelay is called for each request that goes to a member, and can refuse it.
+	beforeRelay func(*http.Request) error
 	// endRequests cancels the contexts of all requests. Nothing else ends a WebSocket, whose connection the server forgets.
 	endRequests context.CancelFunc
 	isStopping  atomic.Bool
@@ -47,7 +47,7 @@ func (c httpClient) CloseWrite() error { return mux.CloseWrite(c.sniffed) }
 type httpClientKey struct{}
 
 // newHTTPServer completes the configuration of the JSON API with the ways to the channel and to the members.
-func newHTTPServer(address net.Addr, calls *forward.Server, toMembers *relay.Relay, api jsonapi.Config, beforeRelay func(*http.Request)) *httpServer {
+func newHTTPServer(address net.Addr, calls *forward.Server, toMembers *relay.Relay, api jsonapi.Config, beforeRelay func(*http.Request) error) *httpServer {
 	s := &httpServer{handoff: mux.NewHandoff(address), calls: calls, relay: toMembers, beforeRelay: beforeRelay}
 	api.Channel, api.ToMember, api.Members, api.Dial = calls.Local(), http.HandlerFunc(s.passToMember), toMembers.Endpoints, toMembers.DialEndpoint
 	s.json = jsonapi.New(api)
@@ -101,7 +101,10 @@ func (s *httpServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *httpServer) passToMember(w http.ResponseWriter, r *http.Request) {
-	s.beforeRelay(r)
+	if err := s.beforeRelay(r); err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
 	r.Context().Value(httpClientKey{}).(httpClient).toMember().ServeHTTP(w, r)
 }
 

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -15,13 +16,19 @@ import (
 // milliseconds, but can include a login.
 const startupWait = 3 * time.Second
 
+// dnsHold is how long a relayed client is held while the gateway waits for DNS. The relay holds one as long for a member.
+// Nothing reads from such a client, so without a limit those that have left would use up --max-connections.
+const dnsHold = 20 * time.Second
+
+var errWaitingForDNS = errors.New("quorumwise: the gateway is waiting for DNS: see its log")
+
 // publisher passes the view of a mode to those that act on it: the relay, the metrics and /health.
 type publisher struct {
 	relay  *relay.Relay
 	prefer Prefer
 	log    *slog.Logger
 
-	settled context.Context // It ends when the view has settled, or after startupWait.
+	settled context.Context // It ends when the view has settled, or startupWait after startSettling.
 	settle  context.CancelFunc
 	latest  atomic.Pointer[view]
 
@@ -33,10 +40,16 @@ type publisher struct {
 
 func newPublisher(r *relay.Relay, prefer Prefer, log *slog.Logger) *publisher {
 	p := &publisher{relay: r, prefer: prefer, log: log, refreshes: make(chan chan<- view)}
-	p.settled, p.settle = context.WithTimeout(context.Background(), startupWait)
+	p.settled, p.settle = context.WithCancel(context.Background())
 	p.latest.Store(&view{})
 	return p
 }
+
+// startSettling is called when the mode has its first seeds.
+func (p *publisher) startSettling() { time.AfterFunc(startupWait, p.settle) }
+
+// show passes a view to the metrics and /health, but not to the relay.
+func (p *publisher) show(v view) { export(*p.latest.Swap(&v), v) }
 
 // publish is called by one goroutine. It adds the warnings of the relay, and logs those that are new.
 func (p *publisher) publish(v view) {
@@ -48,7 +61,7 @@ func (p *publisher) publish(v view) {
 		}
 	}
 	p.logged, v = certificates, v.withWarnings(certificates)
-	export(*p.latest.Swap(&v), v)
+	p.show(v)
 	if v.settled(p.prefer) {
 		p.settle()
 	}
@@ -78,15 +91,18 @@ func (p *publisher) current(ctx context.Context) view {
 func (p *publisher) close() {
 	p.settle()
 	scraped.Delete(p)
-	export(*p.latest.Swap(&view{}), view{})
+	p.show(view{})
 }
 
 func (p *publisher) isSettled() bool { return p.settled.Err() != nil }
 
-// awaitSettled returns when a member can be chosen for a relayed client, or ctx has ended.
-func (p *publisher) awaitSettled(ctx context.Context) {
+// awaitSettled returns when a member can be chosen for a relayed client, or ctx has ended. It fails after dnsHold.
+func (p *publisher) awaitSettled(ctx context.Context) error {
 	select {
 	case <-p.settled.Done():
 	case <-ctx.Done():
+	case <-time.After(dnsHold):
+		return errWaitingForDNS
 	}
+	return nil
 }

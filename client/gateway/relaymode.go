@@ -20,6 +20,9 @@ type relayMode struct {
 
 // run passes the seeds to discovery and its members to the prober, and publishes what the prober finds, until ctx ends.
 func (m *relayMode) run(ctx context.Context, given seeds.List, newSeeds <-chan seeds.List) {
+	if given = awaitSeeds(ctx, given, newSeeds); given == nil {
+		return
+	}
 	var login *membership.Login
 	if m.config.User != "" {
 		login = membership.NewLogin(m.config.User, m.config.Password)
@@ -63,7 +66,10 @@ func (m *relayMode) run(ctx context.Context, given seeds.List, newSeeds <-chan s
 func (m *relayMode) serve(ctx context.Context, client net.Conn) {
 	ctx, cancel := withHandshakeWait(ctx)
 	defer cancel()
-	m.parts.views.awaitSettled(ctx)
+	if m.parts.views.awaitSettled(ctx) != nil {
+		client.Close()
+		return
+	}
 	m.parts.relay.Serve(ctx, client)
 }
 

@@ -11,7 +11,19 @@ import (
 )
 
 // Verify fails if a seed is the gateway's own listener, or if none resolves. The error names the flag.
+// It returns nil as soon as ctx ends, because the resolver would first wait for an answer or its timeout.
 func (s Source) Verify(ctx context.Context, seeds List, listener net.Addr) error {
+	result := make(chan error, 1)
+	go func() { result <- s.verify(ctx, seeds, listener) }()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+func (s Source) verify(ctx context.Context, seeds List, listener net.Addr) error {
 	var lookups errgroup.Group
 	failures := make([]error, len(seeds))
 	for i, seed := range seeds {

@@ -10,13 +10,38 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/net/dns/dnsmessage"
 )
 
 // Install replaces the default resolver. It belongs in TestMain, because gRPC's dial goroutines read the resolver even
 // after their channel has been closed.
-func Install() { net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: dial} }
+func Install() {
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: dial}
+	// The first lookup makes channels of package net, which must not belong to a synctest bubble.
+	_, _ = net.DefaultResolver.LookupHost(context.Background(), "nobody.test")
+}
+
+// Fault is a way in which the DNS server fails.
+type Fault int32
+
+// These are the arguments of [Fail].
+const (
+	None Fault = iota
+	NoSuchName
+	Refuses
+	Drops
+	Slow // Each answer takes three seconds.
+)
+
+var currentFault atomic.Int32
+
+// Fail applies a fault to the test's further queries.
+func Fail(t *testing.T, f Fault) {
+	currentFault.Store(int32(f))
+	t.Cleanup(func() { currentFault.Store(int32(None)) })
+}
 
 // currentHosts is what [Use] was given by the test that runs, or nil.
 var currentHosts atomic.Pointer[func() []string]
@@ -63,6 +88,17 @@ func serve(conn net.Conn, hosts []string) {
 			}
 		case dnsmessage.TypeA:
 			answer(&dnsmessage.AResource{A: [4]byte{127, 0, 0, 1}})
+		}
+		switch Fault(currentFault.Load()) {
+		case NoSuchName:
+			m.RCode, m.Answers = dnsmessage.RCodeNameError, nil
+		case Refuses:
+			m.RCode, m.Answers = dnsmessage.RCodeRefused, nil
+		case Drops:
+			continue
+		case Slow:
+			time.Sleep(3 * time.Second)
+		case None:
 		}
 		text, err := m.Pack()
 		if err != nil {

@@ -61,6 +61,7 @@ cannot work, and why.`,
 	f.StringVar(&c.DiscoverySRV, "discovery-srv", "", "DNS `domain` whose SRV records name the members, instead of --endpoints")
 	f.StringVar(&c.DiscoverySRVName, "discovery-srv-name", "", "`suffix` of the service name in the SRV records")
 	f.BoolVar(&c.InsecureDiscovery, "insecure-discovery", false, "also use the SRV records of members without TLS")
+	f.BoolVar(&c.WaitForDNS, "wait-for-dns", false, "if no endpoint resolves at startup, accept clients and wait for one instead of exiting")
 	f.BoolVar(&c.Cluster, "cluster", false, "use every member in etcd's member list, even if --endpoints names only one")
 	f.BoolVar(&c.NoDiscovery, "no-discovery", false, "do not look for the members behind a shared name or a load balancer")
 	f.StringVar((*string)(&c.Prefer), "prefer", string(gateway.Any), "where new relayed connections go: any (spread over healthy members), first (endpoint) or leader")
