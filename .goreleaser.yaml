@@ -17,7 +17,7 @@ builds:
   main: ./servershim/cmd/quorumshim
   env: [CGO_ENABLED=0]
   flags: [-trimpath]
-  ldflags: ['-s -w -X {{ .ModulePath }}/servershim/cmd/quorumshim/command.release=v{{ .Version }}']
+  ldflags: ['-s -w -X {{ .ModulePath }}/servershim/internal/buildinfo.Release=v{{ .Version }}']
   mod_timestamp: '{{ .CommitTimestamp }}'
 - <<: *build
   id: linux-arm64

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/servershim/internal/buildinfo"
 )
 
 type metrics struct {
@@ -25,6 +26,9 @@ type metrics struct {
 }
 
 func newMetrics(registerer prometheus.Registerer, health *healthsvc.Server) *metrics {
+	if registerer != nil {
+		registerer.MustRegister(buildinfo.Gauge("quorumshim_build_info"))
+	}
 	factory := promauto.With(registerer)
 	gauge := func(name, help string) prometheus.Gauge {
 		return factory.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})

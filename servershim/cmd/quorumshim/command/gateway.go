@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/servershim"
+	"github.com/quorumwise/quorumwise/servershim/internal/buildinfo"
 	"github.com/quorumwise/quorumwise/servershim/internal/connect"
 )
 
@@ -131,6 +133,10 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	c.User, c.Password, c.DialTimeout = o.connection.user, o.connection.password, o.connection.dialTimeout
+	// Registering fails only if another gateway of this process already reports the version.
+	if build := buildinfo.Gauge("quorumwise_gateway_build_info"); prometheus.Register(build) == nil {
+		defer prometheus.Unregister(build)
+	}
 	return gateway.Run(cmd.Context(), c)
 }
 

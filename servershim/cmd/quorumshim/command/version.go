@@ -6,10 +6,9 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
-)
 
-// release is set by the linker in the builds of .goreleaser.yaml.
-var release string
+	"github.com/quorumwise/quorumwise/servershim/internal/buildinfo"
+)
 
 // version returns the release, or else what the go command has recorded about the source.
 func version() string {
@@ -17,7 +16,7 @@ func version() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		recorded = info.Main.Version
 	}
-	return cmp.Or(release, recorded, "(devel)")
+	return cmp.Or(buildinfo.Release, recorded, "(devel)")
 }
 
 func newVersionCommand() *cobra.Command {
