@@ -3,6 +3,7 @@ package servershim
 import (
 	"crypto/tls"
 	"log/slog"
+	"net/http"
 	"os"
 	"time"
 
@@ -91,4 +92,7 @@ type Config struct {
 	// HandoverSignal, if set, makes Handover take effect only if the process has received this signal before the
 	// context is done. Use it if the shim can also stop while etcd keeps running. Serve calls signal.Notify for it.
 	HandoverSignal os.Signal
+
+	// Pprof, if set, serves the paths under /debug/pprof/ at MetricsListen, which is then required (--enable-pprof).
+	Pprof http.Handler
 }

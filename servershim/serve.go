@@ -3,6 +3,7 @@ package servershim
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -30,6 +31,9 @@ import (
 func Serve(ctx context.Context, cfg Config) error {
 	if cfg.DrainTime < 0 {
 		return fmt.Errorf("--drain-time %v: want 0 or more", cfg.DrainTime)
+	}
+	if cfg.Pprof != nil && cfg.MetricsListen == "" {
+		return errors.New("--enable-pprof needs --metrics-listen, where the profiles are served: give a host:port")
 	}
 	log, registry := cmp.Or(cfg.Logger, slog.Default()), prometheus.NewRegistry()
 	opts := Options{
@@ -61,7 +65,7 @@ func Serve(ctx context.Context, cfg Config) error {
 	}
 	defer open.close()
 	etcd.shimPort = strconv.Itoa(open[0].Addr().(*net.TCPAddr).Port)
-	metrics, err := serveMetrics(cfg.MetricsListen, registry)
+	metrics, err := serveMetrics(cfg.MetricsListen, registry, cfg.Pprof)
 	if err != nil {
 		return fmt.Errorf("--metrics-listen: %w", err)
 	}
@@ -137,10 +141,13 @@ func newServer(creds grpc.ServerOption) *grpc.Server {
 // maxMetricsConnections keeps scrapers from taking the file descriptors that checks and clients need.
 const maxMetricsConnections = 16
 
-func serveMetrics(address string, registry *prometheus.Registry) (*http.Server, error) {
+func serveMetrics(address string, registry *prometheus.Registry, pprof http.Handler) (*http.Server, error) {
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	if pprof != nil {
+		mux.Handle("/debug/pprof/", pprof)
+	}
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second}
 	if address == "" {
 		return server, nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"net/http"
 	"slices"
 	"time"
 
@@ -88,6 +89,8 @@ type Config struct {
 	// WaitForDNS keeps the gateway running if no endpoint resolves at startup, or if DiscoverySRV has no usable record.
 	// It accepts clients meanwhile, and repeats the lookup every 2 s. By default, [Run] returns an error.
 	WaitForDNS bool
+	// Pprof, if set, serves the paths under /debug/pprof/ at MetricsListen, which is then required (--enable-pprof).
+	Pprof http.Handler
 }
 
 // GRPCConfig configures the gRPC mode. The zero value serves plain text.
@@ -141,6 +144,8 @@ func (c Config) validate() error {
 		return errors.New("--cluster and --no-discovery contradict each other: give one of them")
 	case c.StallTolerance != 0 && c.StallTolerance < minStallTolerance:
 		return fmt.Errorf("--stall-tolerance %v: want at least %v", c.StallTolerance, minStallTolerance)
+	case c.Pprof != nil && c.MetricsListen == "":
+		return errors.New("--enable-pprof needs --metrics-listen, where the profiles are served: give a host:port")
 	case c.DialTimeout < 0:
 		return fmt.Errorf("--dial-timeout %v: want a positive duration, such as 2s", c.DialTimeout)
 	}

@@ -122,6 +122,9 @@ func (g *gateway) serveMetricsOn(lis net.Listener, limit int) *http.Server {
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", g.metricsHandler())
 	mux.HandleFunc("/health", g.health)
+	if g.Pprof != nil {
+		mux.Handle("/debug/pprof/", g.Pprof)
+	}
 	server := &http.Server{Handler: mux, ReadTimeout: metricsReadTimeout, WriteTimeout: 30 * time.Second}
 	server.SetKeepAlivesEnabled(false) // Otherwise scrapers could fill the limit between their scrapes, and lock out /health.
 	go server.Serve(netutil.LimitListener(lis, limit))

@@ -29,6 +29,7 @@ type gatewayOptions struct {
 	connection connectionFlags
 	grpc       grpcFlags
 	logs       logFlags
+	pprof      pprofFlag
 }
 
 func newGatewayCommand() *cobra.Command {
@@ -74,6 +75,7 @@ cannot work, and why.`,
 	o.connection.register(f, time.Second)
 	o.grpc.register(f)
 	o.logs.register(f)
+	o.pprof.register(f)
 	return cmd
 }
 
@@ -126,6 +128,7 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 		o.connection.files = servershim.TLS{}
 	}
 	c := o.config
+	c.Pprof = o.pprof.handler()
 	if c.Credentials, err = o.connection.files.ClientCredentials(secure); err != nil {
 		return err
 	}

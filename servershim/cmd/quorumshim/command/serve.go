@@ -21,6 +21,7 @@ type serveOptions struct {
 	config          servershim.Config
 	connection      connectionFlags
 	logs            logFlags
+	pprof           pprofFlag
 	etcdConfig      string
 	electionTimeout string
 	clientCertAuth  bool
@@ -73,6 +74,7 @@ func (o *serveOptions) register(f *pflag.FlagSet) {
 	c := &o.config
 	o.connection.register(f, connect.DefaultTimeout)
 	o.logs.register(f)
+	o.pprof.register(f)
 	f.StringVar(&o.etcdConfig, "etcd-config", "", "take defaults from etcd's YAML, environment, systemd unit or pod manifest `file`")
 	f.StringVar(&c.EtcdEndpoint, "etcd-endpoint", defaultEndpoint, "client `URL` of the member beside this shim")
 	f.StringVar(&c.EtcdMetricsURL, "etcd-metrics-url", "", "`URL` of the member's metrics, for its disk latency (default: --etcd-endpoint)")
@@ -122,6 +124,7 @@ func (o *serveOptions) complete(cmd *cobra.Command) (err error) {
 	if !c.MoveSlowLeader && !c.Handover {
 		warnOfIgnoredFlags(c.Logger, cmd.Flags(), "it needs --move-slow-leader or --handover", "peer-shims")
 	}
+	c.Pprof = o.pprof.handler()
 	c.Client, c.DialTimeout = o.connection.files, o.connection.dialTimeout
 	if c.ElectionTimeout, err = parseElectionTimeout(o.electionTimeout); err != nil {
 		return fmt.Errorf("--election-timeout %w", err)
