@@ -46,6 +46,7 @@ var figures = []figure{
 	{"noise", "like calls, but compares two official clients to show the measurement error", bench.Noise},
 	{"lone-write", "latency of one Put after a pause", bench.LoneWrite},
 	{"gateway-cost", "throughput and latency through the gateway", bench.GatewayCost},
+	{"json-memory", "peak memory of the gateway while it translates large responses into JSON", bench.JSONMemory},
 }
 
 func main() {
