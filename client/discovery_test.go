@@ -143,7 +143,7 @@ func TestClientBehindALeastConnectionsBalancerIsProtectedOrWarns(t *testing.T) {
 		open[1].Add(1000)
 		second := n.connect(t, cfg)
 		expectAnswers(t, second, put)
-		time.Sleep(4 * time.Second)
+		time.Sleep(41 * time.Second)
 		expectWarnings(t, second, discovery.CauseMembersUnreachable)
 
 		n.Set(func() {
@@ -151,7 +151,7 @@ func TestClientBehindALeastConnectionsBalancerIsProtectedOrWarns(t *testing.T) {
 				conn.Close()
 			}
 		})
-		time.Sleep(10 * time.Second)
+		time.Sleep(50 * time.Second)
 		expectWarnings(t, first, prober.CauseLeaderNotListed)
 	})
 }

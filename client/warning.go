@@ -67,8 +67,8 @@ const (
 // Warnings returns the client's current warnings, at most one for each [Cause]. A warning disappears when its cause
 // ends. A member that has failed is not by itself a reason for a warning; [Health] reports it.
 //
-// The client finds the causes in the background, which can take several seconds, so an empty result directly after
-// [New] proves nothing. Use [Changes] to be told of a warning when it appears.
+// The client finds the causes in the background, and waits for 40 s if a restart of members could explain one. So an empty
+// result in the first minute after [New] proves nothing. Use [Changes] to be told of a warning when it appears.
 //
 // Like [Health], Warnings can block for up to 750 ms. The result is empty if the client is closed, or was created
 // without [New] or [DialOptions].

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumwise/quorumwise/prober/internal/blame"
 	"github.com/quorumwise/quorumwise/prober/internal/evidence"
 	"github.com/quorumwise/quorumwise/prober/internal/finding"
 	"github.com/quorumwise/quorumwise/prober/internal/health"
@@ -20,7 +21,8 @@ type machine struct {
 
 	members    []member // In the order of their endpoints. The parts know a member by its index here.
 	lastSerial serial
-	warnings   map[Cause]pendingWarning // Never changed in place.
+	findings   blame.Ledger
+	warnings   []Warning // Those that findings confirms, sorted by cause. Never changed in place.
 
 	pending output    // What has come up since the last call of advance.
 	stale   bool      // The snapshot may have changed.

@@ -133,7 +133,7 @@ func (m *machine) snapshot(now time.Time) *Snapshot {
 	cluster := m.cluster(now)
 	s := &Snapshot{
 		Leader: Leader(m.identity.Leader()), Lost: m.health.Lost(),
-		Warnings: m.raisedWarnings(now), Resting: m.evidence.IsResting(now, cluster),
+		Warnings: m.warnings, Resting: m.evidence.IsResting(now, cluster),
 		CheckTime: steadied(m.emitted.CheckTime, m.evidence.CheckTime(cluster)),
 	}
 	for i, found := range cluster.Members {

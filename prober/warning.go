@@ -2,11 +2,11 @@ package prober
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/quorumwise/quorumwise/prober/internal/blame"
 	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
@@ -25,8 +25,8 @@ type Warning struct {
 // labels. Package client has a constant for every cause that a Go client reports.
 type Cause string
 
-// A prober reports these causes once they have lasted for at least 2 s. It also reports CauseMixedClusters and
-// CauseProxy of package discovery.
+// A prober reports these causes once they have lasted for 2 s, or for 40 s if a restart of members can explain them. It
+// also reports CauseMixedClusters and CauseProxy of package discovery.
 const (
 	// CauseChecksFail means that no member has passed a quorum check for about 5 s, so there is no member to fail over
 	// to. Either the cluster has lost its quorum, or this process cannot reach it. In the second case, check the
@@ -55,49 +55,49 @@ const (
 // warningDelay is how long a cause must last before it is reported. Several arise briefly while a client starts.
 const warningDelay = 2 * time.Second
 
-// pendingWarning keeps the first wording of a warning, so that it is logged once.
-type pendingWarning struct {
-	warning Warning
-	due     time.Time // When its cause will have lasted for warningDelay.
-}
-
 // updateWarnings notes which causes have begun or ended, and marks the snapshot as stale if that changes its warnings. It
 // belongs to every step, because a cause can begin or become due between rounds, which can be 20 s apart.
-//
-// A cause becomes a warning once it has lasted for warningDelay.
 func (m *machine) updateWarnings(now time.Time) {
-	current := make(map[Cause]pendingWarning)
-	for _, w := range []*Warning{m.checksFail(now), m.sameMember(), m.leaderUnknown(), m.leaderNotListed(), m.unknownUser(now), m.mixedClusters(), m.proxied(now)} {
-		if w == nil {
-			continue
-		}
-		pending, known := m.warnings[w.Cause]
-		if !known {
-			pending = pendingWarning{warning: *w, due: now.Add(warningDelay)}
-		}
-		current[w.Cause] = pending
+	byCause := []*Warning{m.checksFail(now), m.proxied(now), m.leaderNotListed(), m.leaderUnknown(), m.mixedClusters(), m.sameMember(), m.unknownUser(now)}
+	byCause = slices.DeleteFunc(byCause, func(w *Warning) bool { return w == nil })
+	var findings []blame.Finding
+	for _, w := range byCause {
+		findings = append(findings, m.findingOf(w.Cause))
 	}
-	m.warnings = current
-	m.stale = m.stale || !slices.Equal(m.raisedWarnings(now), m.emitted.Warnings)
+	m.findings = m.findings.Update(now, findings)
+	var raised []Warning
+	for _, w := range byCause {
+		if m.findings.Confirms(string(w.Cause)) {
+			raised = append(raised, m.firstWording(*w))
+		}
+	}
+	m.warnings = raised
+	m.stale = m.stale || !slices.Equal(raised, m.emitted.Warnings)
 }
 
-// wakeForWarnings returns the wake-up time, brought forward to when the next warning is due.
-func (m *machine) wakeForWarnings(now, wakeAt time.Time) time.Time {
-	for _, pending := range m.warnings {
-		if pending.due.After(now) && pending.due.Before(wakeAt) {
-			wakeAt = pending.due
-		}
+// findingOf says how long a current cause has to last, which depends on whether a restart can explain it.
+func (m *machine) findingOf(cause Cause) blame.Finding {
+	f := blame.Finding{Kind: string(cause), Wait: blame.RestartTime}
+	switch {
+	case cause == CauseLeaderNotListed: // A Service omits a leader that stops, and DNS one that has just started.
+		f.Subject = m.identity.Leader().ID.String()
+	case cause == CauseSameMember: // Load balancers can be down to one ready member.
+		f.Subject = m.identity.Describe(0).ID.String()
+	case cause == causeMixedClusters && !m.identity.Abstains():
+		// A stranger can have a member's old address, and a shim that has to log in again names the old leader. The
+		// wait risks nothing, because the minority is excluded and logged at once.
+	default:
+		f.Wait = warningDelay
 	}
-	return wakeAt
+	return f
 }
 
-func (m *machine) raisedWarnings(now time.Time) (raised []Warning) {
-	for _, cause := range slices.Sorted(maps.Keys(m.warnings)) {
-		if pending := m.warnings[cause]; !now.Before(pending.due) {
-			raised = append(raised, pending.warning)
-		}
+// firstWording returns a warning as it was raised, so that it is logged once.
+func (m *machine) firstWording(w Warning) Warning {
+	if i := slices.IndexFunc(m.warnings, func(raised Warning) bool { return raised.Cause == w.Cause }); i >= 0 {
+		return m.warnings[i]
 	}
-	return raised
+	return w
 }
 
 func (m *machine) checksFail(now time.Time) *Warning {

@@ -10,6 +10,9 @@ import (
 	"strconv"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/membership/endpoint"
@@ -42,6 +45,7 @@ func (s *Shim) dropLateWrites(ctx context.Context, etcd *remote) {
 	silence := max(s.member.longestElection(), minPeerSilence)
 	refresh := newRetrySchedule(peerScanInterval, peerRefreshInterval)
 	var known peers
+	var suspected suspicion
 	var nextScan time.Time
 	every(ctx, peerScanInterval, func() {
 		began := time.Now()
@@ -63,21 +67,34 @@ func (s *Shim) dropLateWrites(ctx context.Context, etcd *remote) {
 			return
 		}
 		listed, listErr := listPeers(ctx, etcd, known.listTimeout())
-		switch {
-		case ctx.Err() != nil:
-		case listErr != nil && len(known.accepted) == 0:
-			s.warnings.set(listWarning(listErr))
-		case scanErr != nil:
-			s.warnings.set(lateWritesWarning(scanErr, "run the shim in etcd's network namespace, and let peers dial the port on which etcd listens"))
-		default:
-			s.warnings.clear(healthsvc.CauseLateWrites)
+		if ctx.Err() != nil {
+			return
 		}
 		// The first list is followed by an early second pass, which reports on the first scan.
 		refresh.record(listErr == nil && scanErr == nil && len(known.accepted) > 0)
+		warning, certain := known.problem(listErr, scanErr)
+		switch confirmed := suspected.observe(time.Now(), warning != nil, refresh); {
+		case warning == nil:
+			s.warnings.clear(healthsvc.CauseLateWrites)
+		case certain || confirmed:
+			s.warnings.set(*warning)
+		}
 		if listErr == nil {
 			known = listed
 		}
 	})
+}
+
+// problem returns the warning that the latest list and scan call for, or nil. It is certain if no restart explains it.
+func (p peers) problem(listErr, scanErr error) (warning *healthsvc.Warning, certain bool) {
+	switch {
+	case listErr != nil && len(p.accepted) == 0:
+		return new(listWarning(listErr)), status.Code(listErr) != codes.Unavailable
+	case scanErr != nil:
+		const remedy = "run the shim in etcd's network namespace, and let peers dial the port on which etcd listens"
+		return new(lateWritesWarning(scanErr, remedy)), !errors.Is(scanErr, errNoPeers)
+	}
+	return nil, false
 }
 
 func lateWritesWarning(err error, remedy string) healthsvc.Warning {

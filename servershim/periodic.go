@@ -41,3 +41,9 @@ func (r *retrySchedule) record(succeeded bool) {
 	}
 	r.next = time.Now().Add(wait)
 }
+
+func (r *retrySchedule) bringForward(latest time.Time) {
+	if latest.Before(r.next) {
+		r.next = latest
+	}
+}

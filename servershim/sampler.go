@@ -16,7 +16,7 @@ type sampler struct {
 	source  etcdmetrics.Source
 	mover   *mover // nil unless a slow leader is to be replaced
 	history slowleader.History
-	failed  bool // the previous reading failed
+	failed  bool // the previous reading failed while the member was up
 }
 
 // sampleMetrics runs a sampler until ctx ends, if the source has metrics.
@@ -67,11 +67,11 @@ func (p *sampler) read(ctx context.Context) (etcdmetrics.Reading, error) {
 // report warns about metrics that are missing twice in a row, unless the member itself is down.
 func (p *sampler) report(state healthsvc.State, err error) {
 	repeated := p.failed
-	p.failed = err != nil
+	p.failed = err != nil && (state.Quorum || state.Learner)
 	switch {
 	case err == nil:
 		p.shim.warnings.clear(healthsvc.CauseNoMetrics)
-	case repeated && (state.Quorum || state.Learner):
+	case repeated && p.failed:
 		p.shim.warnings.set(healthsvc.Warning{
 			Cause:  healthsvc.CauseNoMetrics,
 			Detail: "the disk latency is unknown, so a slow member is neither reported nor replaced as leader: " + err.Error(),

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -60,3 +61,34 @@ func (w *warnings) replace(cause healthsvc.Cause, with ...healthsvc.Warning) (be
 	w.current = slices.Concat(w.current[:i], with, w.current[i+1:])
 	return before, true
 }
+
+const (
+	// restartTime is how long a restart can explain that peers are missing, by the rule of prober/internal/blame. Peers
+	// dial a member's new address up to 35 s late, because Kubernetes caches DNS answers for 30 s.
+	restartTime = 45 * time.Second
+	// suspicionInterval is the longest pause between two looks at a suspicion.
+	suspicionInterval = 5 * time.Second
+	// suspicionMemory is the pause after which a suspicion starts anew. The shim does not look while its member is down.
+	suspicionMemory = 3 * suspicionInterval
+)
+
+// suspicion is a finding that a restart of members can explain. The zero value is none.
+type suspicion struct{ first, latest time.Time }
+
+// observe takes in whether a look has made the finding, and reports whether that has outlasted a restart. Until then it
+// keeps the next look near, so it has to follow [retrySchedule.record].
+func (s *suspicion) observe(now time.Time, found bool, looks *retrySchedule) (confirmed bool) {
+	if !found {
+		*s = suspicion{}
+		return false
+	}
+	if !s.isConfirmed() && now.Sub(s.latest) > suspicionMemory {
+		s.first = now
+	}
+	if s.latest = now; !s.isConfirmed() {
+		looks.bringForward(now.Add(suspicionInterval))
+	}
+	return s.isConfirmed()
+}
+
+func (s *suspicion) isConfirmed() bool { return s.latest.Sub(s.first) >= restartTime }

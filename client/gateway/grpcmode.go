@@ -51,9 +51,10 @@ type grpcMode struct {
 	closeSockets context.CancelFunc
 
 	warnings     lastingWarnings
-	wasConnected atomic.Bool // The channel has reached a member at some time.
-	firstAnswer  sync.Once   // See hasGRPC.
-	needsRelay   atomic.Bool // Some client has depended on the relay's failover.
+	balanced     balancedMembers // Only run uses it.
+	wasConnected atomic.Bool     // The channel has reached a member at some time.
+	firstAnswer  sync.Once       // See hasGRPC.
+	needsRelay   atomic.Bool     // Some client has depended on the relay's failover.
 	refusals     rate.Sometimes
 }
 
@@ -177,7 +178,7 @@ func (m *grpcMode) viewOf(s *prober.Snapshot, given seeds.List) view {
 		only := judgeOnlyMember(time.Now(), s, m.channel.GetState() == connectivity.Ready)
 		v.members, v.quorum = []prober.Member{only}, only.State == prober.Healthy
 	}
-	if m.needsRelay.Load() && len(byEndpoint(v.members)) < len(v.members) {
+	if m.balanced.observe(time.Now(), v.members, m.config.Cluster) && m.needsRelay.Load() {
 		m.warnings.raise(relayedToBalancer)
 	}
 	return v.withWarnings(s.Warnings).withWarnings(m.warnings.all())

@@ -123,3 +123,21 @@ func TestRelayedClientsOfGRPCModeFailOverBehindALoadBalancerWithCluster(t *testi
 		}
 	})
 }
+
+func TestGRPCModeWithClusterWaitsForTheURLsOfRestartedMembers(t *testing.T) {
+	const balancer = "10.0.0.9:2379"
+	for unreachableFor, want := range map[time.Duration]bool{35 * time.Second: false, 55 * time.Second: true} {
+		play(t, Config{Endpoints: []string{balancer}, Cluster: true, GRPC: &GRPCConfig{}}, "", func(s *story) {
+			s.Set(func() { s.Routes = map[string][]*fakemember.Member{balancer: s.Members} })
+			s.connectsWithoutGRPC()
+			time.Sleep(unreachableFor)
+			for i, address := range three {
+				s.Set(func() { s.Routes[address] = s.Members[i : i+1] })
+			}
+			time.Sleep(30 * time.Second)
+			if page := s.healthPage(); strings.Contains(page, "members_unreachable") != want {
+				s.Errorf("the URLs were unreachable for %v: %s", unreachableFor, page)
+			}
+		})
+	}
+}

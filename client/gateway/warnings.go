@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
@@ -32,6 +33,24 @@ var (
 		Remedy: "give --cluster, or list every member",
 	}
 )
+
+// restartTime is how long a restarted member's advertised URL can stay unused. Discovery tries it again after RestartTime
+// in prober/internal/blame at the latest, and that survey takes some seconds.
+const restartTime = 50 * time.Second
+
+// balancedMembers follows how many members have no address apart from that of a load balancer.
+type balancedMembers struct {
+	surplus int // How many more members than addresses there are.
+	since   time.Time
+}
+
+// observe takes in the current members, and reports whether they share an address for a reason that no restart explains.
+func (b *balancedMembers) observe(now time.Time, members []prober.Member, usesAdvertisedURLs bool) bool {
+	if surplus := len(members) - len(byEndpoint(members)); surplus != b.surplus {
+		*b = balancedMembers{surplus: surplus, since: now}
+	}
+	return b.surplus > 0 && (!usesAdvertisedURLs || now.Sub(b.since) >= restartTime)
+}
 
 // lastingWarnings stay until the gateway restarts. It cannot tell whether the client that caused one is still
 // unprotected: one that has followed the member list never comes back.

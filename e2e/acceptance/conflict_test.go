@@ -28,6 +28,9 @@ import (
 // conflictTimeout is how long a client or gateway may take to notice a conflict.
 const conflictTimeout = 20 * time.Second
 
+// warningTimeout is how long a warning may take that a restart could explain.
+const warningTimeout = time.Minute
+
 // conflictRestartAlone isolates a member and restarts it, at the same address, as a cluster of one.
 func conflictRestartAlone(t *testing.T, c *cluster.Cluster, m *cluster.Member, flags ...string) {
 	must(t, c.SetPeerFault(m, cluster.Fault{Drop: true}))
@@ -57,7 +60,7 @@ func (g *gatewayRun) healthPage() string {
 func conflictExpectWarning(t *testing.T, cause prober.Cause, g *gatewayRun, cli *clientv3.Client) {
 	t.Helper()
 	var clientWarns, gatewayWarns bool
-	for end := time.Now().Add(conflictTimeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(warningTimeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		clientWarns = slices.ContainsFunc(client.Warnings(cli), func(w client.Warning) bool { return w.Cause == cause })
 		gatewayWarns = strings.Contains(g.healthPage(), "warning "+string(cause))
 		if clientWarns && gatewayWarns {

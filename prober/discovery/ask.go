@@ -58,6 +58,7 @@ func (a *asker) sample(ctx context.Context, target prober.Endpoint, ask question
 			ended++
 			if r.err != nil {
 				found.problem = membership.FailureOf(r.err).After(found.problem)
+				found.mismatch = found.mismatch || showsMismatch(r.err)
 			} else {
 				found.answers = append(found.answers, r.answer)
 			}

@@ -94,6 +94,7 @@ type topologyCase struct {
 	want    string
 	logs    string // appears in the log exactly once
 	never   string // an address that is not dialed
+	late    bool   // a restart could explain the warning or the log line, so they take 40 s
 	offline bool   // nothing is dialed
 }
 
@@ -111,8 +112,19 @@ func runTopologies(t *testing.T, cases []topologyCase) {
 					n.Token, c.config.Login = token, membership.NewLogin("app", password)
 				}
 				h := n.open(t, c.config)
-				expect(t, h, 10*time.Second, c.want)
-				expect(t, h, 10*time.Second, c.want)
+				early := c.want
+				if c.late {
+					early, _, _ = strings.Cut(c.want, " !")
+				}
+				expect(t, h, 10*time.Second, early)
+				expect(t, h, 10*time.Second, early)
+				dials, logins := n.Dials(""), n.logins()
+				if c.late {
+					if expect(t, h, 19*time.Second, early); n.logged("WARN") > 0 {
+						t.Error("a warning was logged while a restart could explain it")
+					}
+					expect(t, h, 11*time.Second, c.want)
+				}
 				if c.logs != "" && n.logged(c.logs) != 1 {
 					t.Errorf("%q was logged %d times, want once", c.logs, n.logged(c.logs))
 				}
@@ -124,7 +136,7 @@ func runTopologies(t *testing.T, cases []topologyCase) {
 						t.Error("a foreign member was sent the token")
 					}
 				}
-				if dials, logins := n.Dials(""), n.logins(); dials > 150 || logins > 1 {
+				if dials > 150 || logins > 1 {
 					t.Errorf("%d connections and %d logins, want at most 150 and 1", dials, logins)
 				}
 			})
@@ -137,7 +149,7 @@ func TestSharedEndpointIsReplacedByItsMembers(t *testing.T) {
 		{name: "load balancer", always: true, want: direct, logs: "discovered etcd members"},
 		{name: "load balancer with login", always: true, login: true, want: direct},
 		{name: "load balancer without the required login", setup: func(n *network) { n.Token = token }, want: pinned},
-		{name: "load balancer as the only way", always: true, setup: hideMembers, want: pinned, logs: "hidden2:2379: nothing listens there"},
+		{name: "load balancer as the only way", late: true, always: true, setup: hideMembers, want: pinned, logs: "hidden2:2379: nothing listens there"},
 		{name: "only the load balancer is advertised", setup: func(n *network) { n.advertise("http://etcd:2379") }, want: pinned},
 		{name: "advertised load balancer with session affinity", always: true, want: direct, setup: func(n *network) {
 			n.advertise("http://etcd:2379 http://m#:2379")
@@ -171,7 +183,7 @@ func TestAdvertisedURLsAreNotDialedByDefault(t *testing.T) {
 		{name: "frozen member", setup: func(n *network) { n.Members[2].Frozen = true }, want: "etcd#1 etcd#2 (etcd)", never: advertised},
 		{name: "records", setup: func(n *network) { n.headless(n.Members...) }, want: byRecord, never: advertised},
 		{name: "relay", config: discovery.Config{NoPinning: true}, want: "etcd !members_unreachable", logs: "--cluster", never: advertised},
-		{name: "session affinity", want: "etcd !members_unreachable", logs: "WithDiscovery", never: advertised, setup: func(n *network) {
+		{name: "session affinity", late: true, want: "etcd !members_unreachable", logs: "WithDiscovery", never: advertised, setup: func(n *network) {
 			n.advertise("http://etcd:2379 http://m#:2379")
 			n.Routes[service] = n.Members[:1]
 		}},
@@ -261,6 +273,7 @@ func TestOtherEndpointsKeepTheirMeaning(t *testing.T) {
 	runTopologies(t, []topologyCase{
 		{name: "one member", config: discovery.Config{Endpoints: endpoints("m2")}, want: "m2 !single_endpoint", logs: "WithDiscovery", never: "m1:2379"},
 		{name: "one member, always", config: discovery.Config{Endpoints: endpoints("m2"), Mode: discovery.Always}, want: "m1 m2 m3"},
+		{name: "load balancer with one member", late: true, setup: func(n *network) { n.Routes[service] = n.Members[:1] }, want: "etcd !single_endpoint"},
 		{name: "two members", config: discovery.Config{Endpoints: endpoints("m1", "m2")}, want: "m1 m2", never: "m3:2379"},
 		{name: "off", config: discovery.Config{Mode: discovery.Off}, want: "etcd !single_endpoint", offline: true},
 		{name: "socket", config: discovery.Config{Endpoints: endpoints("unix:s")}, want: "unix:s !single_endpoint", offline: true},
@@ -291,12 +304,12 @@ func TestTransportSecurityIsNeverWeaker(t *testing.T) {
 
 func TestBadAnswersCauseBoundedWork(t *testing.T) {
 	runTopologies(t, []topologyCase{
-		{name: "nothing listens", setup: func(n *network) { delete(n.Routes, service) }, want: "etcd !discovery_failed", logs: "nothing listens there"},
+		{name: "nothing listens", late: true, setup: func(n *network) { delete(n.Routes, service) }, want: "etcd !discovery_failed", logs: "nothing listens there"},
 		{name: "loopback URLs", always: true, setup: func(n *network) { n.advertise("http://127.0.0.#:2379") }, want: pinned, logs: "127.0.0.1:2379: it is local", never: "127.0.0.1:2379"},
 		{name: "invalid URLs", always: true, setup: func(n *network) { n.advertise("ftp://m#") }, want: pinned, logs: "member 1 advertises an invalid URL"},
-		{name: "URL that drops packets", always: true, setup: func(n *network) { n.Routes["m3:2379"] = nil }, want: "etcd#3 m1 m2 (etcd)", logs: "no answer in time"},
-		{name: "URL of another member", always: true, setup: func(n *network) { n.Routes["m3:2379"] = n.Members[:1] }, want: "etcd#3 m1 m2 (etcd)", logs: "another member answers"},
-		{name: "URL of a foreign cluster", always: true, login: true, want: "etcd#3 m1 m2 (etcd)", logs: "another cluster, c2,",
+		{name: "URL that drops packets", late: true, always: true, setup: func(n *network) { n.Routes["m3:2379"] = nil }, want: "etcd#3 m1 m2 (etcd)", logs: "no answer in time"},
+		{name: "URL of another member", late: true, always: true, setup: func(n *network) { n.Routes["m3:2379"] = n.Members[:1] }, want: "etcd#3 m1 m2 (etcd)", logs: "another member answers"},
+		{name: "URL of a foreign cluster", late: true, always: true, login: true, want: "etcd#3 m1 m2 (etcd)", logs: "another cluster, c2,",
 			setup: func(n *network) { n.Routes["m3:2379"] = []*fakemember.Member{n.add(foreign)} }},
 		{name: "foreign member with the same ID", always: true, want: "etcd#3 m1 m2 (etcd)", setup: func(n *network) {
 			twin := n.add(foreign)
@@ -304,8 +317,8 @@ func TestBadAnswersCauseBoundedWork(t *testing.T) {
 		}},
 		{name: "name of two clusters", setup: func(n *network) { n.add(foreign); n.headless(n.Members...) }, want: "etcd !mixed_clusters", logs: "[c1 c2]"},
 		{name: "frozen member", always: true, setup: func(n *network) { n.Members[2].Frozen = true }, want: "m1 m2 (etcd)"},
-		{name: "no pinning", always: true, setup: hideMembers, config: discovery.Config{NoPinning: true}, want: "etcd !members_unreachable"},
-		{name: "session affinity and hidden members", want: "etcd !members_unreachable", logs: "session affinity", setup: func(n *network) {
+		{name: "no pinning", late: true, always: true, setup: hideMembers, config: discovery.Config{NoPinning: true}, want: "etcd !members_unreachable"},
+		{name: "session affinity and hidden members", late: true, want: "etcd !members_unreachable", logs: "session affinity", setup: func(n *network) {
 			n.advertise("http://etcd:2379")
 			n.Routes[service] = n.Members[:1]
 		}},

@@ -14,6 +14,7 @@ type answer struct {
 	cluster, member membership.ID
 	members         roster // nil if etcd refused to list them
 	proxy           bool   // a gRPC proxy answered instead of a member
+	forming         bool   // a voting member has yet to start, and so is not among the members
 }
 
 // roster holds the client URLs of the voting members that have started.
@@ -28,6 +29,7 @@ func answerFrom(r membership.Roster) answer {
 		a.members = make(roster)
 	}
 	for _, m := range r.Members {
+		a.forming = a.forming || !m.Learner && len(m.ClientURLs) == 0
 		if m.ID != 0 && !m.Learner && len(m.ClientURLs) > 0 && len(a.members) < maxMembers {
 			a.members[m.ID] = m.ClientURLs[:min(len(m.ClientURLs), maxURLs)]
 		}
@@ -59,6 +61,7 @@ type site struct {
 	serverName  string // the name against which its certificate was verified
 	answers     []answer
 	problem     membership.Failure // why the connections without an answer failed
+	mismatch    bool               // one of them has failed in a way that [showsMismatch]
 	proxyTested bool
 }
 

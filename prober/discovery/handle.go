@@ -16,11 +16,12 @@ import (
 type Handle struct {
 	path share.Path
 
-	mu     sync.Mutex // Guards the following.
-	config Config
-	shared *share.Entry[shareKey, *loop]
-	closed bool
-	health *prober.Snapshot // The one that Observe last saw.
+	mu            sync.Mutex // Guards the following.
+	config        Config
+	shared        *share.Entry[shareKey, *loop]
+	closed        bool
+	health        *prober.Snapshot // The one that Observe last saw.
+	missingLeader membership.ID    // the leader in that snapshot, if the plan had no route to it
 }
 
 // Open returns a handle on the shared discovery for c, and starts that discovery if necessary. It does not wait for the
@@ -74,14 +75,24 @@ func (h *Handle) Refresh() {
 }
 
 // Observe compares a prober's snapshot with that of the previous call, and calls [Handle.Refresh] if it shows a new
-// failure.
+// failure. If it shows a leader that is not among the discovered members, discovery looks more often for a while.
 func (h *Handle) Observe(s *prober.Snapshot) {
 	h.mu.Lock()
-	before := h.health
-	h.health = s
+	l, before, wasMissing := h.shared.Value, h.health, h.missingLeader
+	var missing membership.ID
+	if l.published.Load().plan.lacks(s.Leader.ID) {
+		missing = s.Leader.ID
+	}
+	h.health, h.missingLeader = s, missing
 	h.mu.Unlock()
 	if before != nil && hasNewFailure(before, s) {
 		h.Refresh()
+	}
+	if missing != 0 && missing != wasMissing {
+		select {
+		case l.search <- missing:
+		default:
+		}
 	}
 }
 

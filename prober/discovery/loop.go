@@ -9,7 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/internal/blame"
 )
 
 // loop repeats the survey for all handles with one configuration.
@@ -18,6 +20,7 @@ type loop struct {
 	cancel    context.CancelFunc
 	running   sync.WaitGroup
 	refresh   chan struct{}
+	search    chan membership.ID          // a leader to which the plan has no route
 	published atomic.Pointer[publication] // written only by run
 }
 
@@ -25,13 +28,13 @@ type loop struct {
 type publication struct {
 	plan     plan
 	result   *Result
-	notes    []string
+	notes    []note
 	outdated chan struct{}
 }
 
 func startLoop(c Config, initial plan) *loop {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &loop{config: c, cancel: cancel, refresh: make(chan struct{}, 1)}
+	l := &loop{config: c, cancel: cancel, refresh: make(chan struct{}, 1), search: make(chan membership.ID, 1)}
 	l.published.Store(&publication{plan: initial, result: initial.result(c.Endpoints), outdated: make(chan struct{})})
 	l.running.Go(func() { l.run(ctx, initial) })
 	return l
@@ -44,6 +47,7 @@ func (l *loop) run(ctx context.Context, current plan) {
 	}
 	pace, due := newPace(), time.NewTimer(l.config.firstDelay(current))
 	defer due.Stop()
+	var suspected blame.Ledger
 	for {
 		select {
 		case <-ctx.Done():
@@ -52,20 +56,27 @@ func (l *loop) run(ctx context.Context, current plan) {
 			if wait, sooner := pace.onFailure(time.Now()); sooner {
 				due.Reset(wait)
 			}
+		case leader := <-l.search:
+			if wait, sooner := pace.onMissingLeader(time.Now(), leader); sooner {
+				due.Reset(wait)
+			}
 		case <-due.C:
+			began := time.Now()
 			found := survey(ctx, l.config, current, pace.settled)
 			if ctx.Err() != nil {
 				return
 			}
 			current = found.plan()
-			l.publish(current, found.warnings(), found.notes())
-			due.Reset(pace.onSurvey(found))
+			suspected = suspected.Update(began, found.suspicions())
+			warnings, notes := found.confirmedBy(suspected)
+			l.publish(current, warnings, notes)
+			due.Reset(pace.shorten(time.Now(), pace.onSurvey(found), current, suspected))
 		}
 	}
 }
 
 // publish logs what is new, and wakes the users if the result has changed.
-func (l *loop) publish(p plan, warnings []prober.Warning, notes []string) {
+func (l *loop) publish(p plan, warnings []prober.Warning, notes []note) {
 	old := l.published.Load()
 	next := &publication{plan: p, result: p.result(l.config.Endpoints), notes: notes, outdated: make(chan struct{})}
 	next.result.Warnings = warnings
@@ -82,7 +93,7 @@ func (l *loop) logChanges(old, next *publication) {
 	logger := cmp.Or(l.config.Logger, slog.Default())
 	for _, note := range next.notes {
 		if !slices.Contains(old.notes, note) {
-			logger.Warn("quorumwise: discovery skipped an address", "detail", note)
+			logger.Warn("quorumwise: discovery skipped an address", "detail", note.text)
 		}
 	}
 	if !slices.Equal(old.result.Endpoints, next.result.Endpoints) {

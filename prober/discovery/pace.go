@@ -7,7 +7,9 @@ import (
 
 	"github.com/cenkalti/backoff/v4"
 
+	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/internal/blame"
 )
 
 const (
@@ -23,6 +25,8 @@ const (
 	fullSurveyEvery = 16
 	// listSpread is the time over which clients that start together spread the first survey of a list.
 	listSpread = 4 * time.Second
+	// searchInterval is the longest interval while the leader is searched for.
+	searchInterval = 4 * time.Second
 )
 
 // pace decides when the next survey starts, and whether it may end early.
@@ -31,7 +35,9 @@ type pace struct {
 	hadMembers           bool // members were in use once, so a name that has lost them may get them back
 	surveys              int
 	restarted            time.Time
-	settled              *findings // the latest survey, unless it has to be repeated in full
+	settled              *findings     // the latest survey, unless it has to be repeated in full
+	missingLeader        membership.ID // see onMissingLeader
+	searchUntil          time.Time
 }
 
 func newPace() *pace {
@@ -63,6 +69,31 @@ func (p *pace) onSurvey(f *findings) time.Duration {
 	}
 	return p.idle.NextBackOff()
 }
+
+// shorten brings the next survey forward while the leader is searched for, and to when a suspicion is due. Only a full
+// survey may confirm that.
+func (p *pace) shorten(now time.Time, wait time.Duration, current plan, suspected blame.Ledger) time.Duration {
+	if now.Before(p.searchUntil) && current.lacks(p.missingLeader) {
+		wait = min(wait, searchDelay())
+	}
+	if untilDue := suspected.NextLook(now.Add(wait)).Sub(now); untilDue < wait {
+		p.settled = nil
+		return untilDue
+	}
+	return wait
+}
+
+// onMissingLeader starts the search for a leader without a route, and may return a new time until the next survey. A restarted
+// member has to be found soon after DNS has it again, or the prober would blame the endpoints for its absence.
+func (p *pace) onMissingLeader(now time.Time, leader membership.ID) (time.Duration, bool) {
+	if leader == p.missingLeader && now.Before(p.searchUntil) {
+		return 0, false // Each client that shares the loop reports it.
+	}
+	p.missingLeader, p.searchUntil = leader, now.Add(blame.RestartTime)
+	return rand.N(minInterval), true
+}
+
+func searchDelay() time.Duration { return searchInterval - rand.N(searchInterval/2) }
 
 // onFailure makes the next survey a full one. It may also return a new time until that survey, which
 // leaves room for the failover.

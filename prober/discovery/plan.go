@@ -27,6 +27,12 @@ type route struct {
 
 func (p plan) inUse() bool { return p.cluster != 0 }
 
+// lacks reports whether discovered members are in use, but not this one.
+func (p plan) lacks(id membership.ID) bool {
+	_, routed := p.routes[id]
+	return p.inUse() && id != 0 && !routed
+}
+
 func (p plan) directRoutes() []prober.Endpoint {
 	var direct []prober.Endpoint
 	for _, r := range p.routes {

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-// The causes of the warnings in a [Result].
+// The causes of the warnings in a [Result]. One that a restart of members can explain is reported after it has lasted for 40 s.
 const (
 	// CauseSingleEndpoint means that there is one endpoint, and that only one member answers there or discovery is
 	// [Off]. There is thus no member to fail over to. List every member, or use the mode [Always]
@@ -64,7 +64,7 @@ func (f *findings) warnings() []prober.Warning {
 	case len(answers) == 0 || f.isUndecided(given[0]):
 		return warn(CauseDiscoveryFailed,
 			fmt.Sprintf("cannot find the members behind %s: %s", name, cmp.Or(f.sites[given[0].Address].problem.String(), membership.NoAnswer)),
-			"check the endpoint and the TLS settings; discovery keeps trying")
+			"if etcd is running, check the endpoint and the TLS settings; discovery keeps trying")
 	case f.isProxy(given[0]):
 		return warn(CauseProxy, name+" is a gRPC proxy, which chooses the member for each call",
 			"connect to the members or to a TCP load balancer, or put quorumshim gateway between the proxy and the members")
@@ -86,8 +86,12 @@ func (f *findings) warnings() []prober.Warning {
 	if f.config.NoPinning {
 		remedy = "make each member's --advertise-client-urls reachable from here, or use a name with one address per member"
 	}
+	var reasons []string
+	for _, skipped := range f.skippedURLs() {
+		reasons = append(reasons, skipped.text)
+	}
 	return warn(CauseMembersUnreachable,
-		fmt.Sprintf("the members behind %s cannot be reached individually: %s", name, strings.Join(f.skippedURLs(), "; ")), remedy)
+		fmt.Sprintf("the members behind %s cannot be reached individually: %s", name, strings.Join(reasons, "; ")), remedy)
 }
 
 func (f *findings) whyNotPinned() string {
@@ -107,12 +111,18 @@ func (f *findings) mixesClusters() bool {
 	return slices.ContainsFunc(given, func(e prober.Endpoint) bool { return len(clustersOf(f.answersAt(e))) > 1 })
 }
 
+// note says why an address was left out.
+type note struct {
+	text    string
+	certain bool // No restart explains it.
+}
+
 // notes explains the addresses that were left out, where no warning does.
-func (f *findings) notes() []string {
-	var notes []string
+func (f *findings) notes() []note {
+	var notes []note
 	for _, e := range f.config.Endpoints {
 		if n := f.ignored[e.Address]; n > 0 {
-			notes = append(notes, fmt.Sprintf("%s has %d addresses, of which only %d are tried", e.Address, maxRecords+n, maxRecords))
+			notes = append(notes, note{fmt.Sprintf("%s has %d addresses, of which only %d are tried", e.Address, maxRecords+n, maxRecords), true})
 		}
 	}
 	if f.config.Mode == Always && f.plan().inUse() {
@@ -122,18 +132,19 @@ func (f *findings) notes() []string {
 }
 
 // skippedURLs says what is wrong with the client URLs of the members that have no direct route.
-func (f *findings) skippedURLs() []string {
+func (f *findings) skippedURLs() []note {
 	members, routes := f.roster(), f.plan().routes
-	var reasons []string
+	var reasons []note
 	for _, id := range f.membersWithoutAddress() {
 		if r, ok := routes[id]; ok && r.Member == 0 {
 			continue // The member is down, which the prober reports.
 		}
 		for _, text := range members[id] {
 			if url, err := endpoint.Parse(text); err != nil {
-				reasons = append(reasons, fmt.Sprintf("member %v advertises an invalid URL: %v", id, err))
+				reasons = append(reasons, note{fmt.Sprintf("member %v advertises an invalid URL: %v", id, err), true})
 			} else {
-				reasons = append(reasons, fmt.Sprintf("member %v advertises %v: %s", id, url, f.problemOf(url, members)))
+				certain := f.admit(url, members) != nil || f.sites[url.Address()].mismatch
+				reasons = append(reasons, note{fmt.Sprintf("member %v advertises %v: %s", id, url, f.problemOf(url, members)), certain})
 			}
 		}
 	}

@@ -30,10 +30,12 @@ func (p *ConnProblems) Apply(snapshot *prober.Snapshot, warnings []prober.Warnin
 	view.Members = slices.Clone(view.Members)
 	warnings = slices.Concat(warnings, view.Warnings, p.shortage.warnings)
 	for _, u := range p.unreachable {
-		if i := conns.IndexOfMember(view.Members, u.endpoint); i >= 0 && u.reported {
+		if i := conns.IndexOfMember(view.Members, u.endpoint); i >= 0 && u.shown {
 			warning, m := u.warning(), &view.Members[i]
 			m.State, m.Since, m.Reason = prober.Unhealthy, u.since, warning.Detail
-			warnings = append(warnings, warning)
+			if u.blamed {
+				warnings = append(warnings, warning)
+			}
 		}
 	}
 	view.Warnings = discovery.MergeWarnings(warnings)

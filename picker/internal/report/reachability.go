@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -20,46 +21,67 @@ import (
 // is an expired certificate, which the checks do not notice because their connections were made before.
 const CauseCannotConnect prober.Cause = "cannot_connect"
 
-// unreachableAfter is how long a client may lack a connection to a healthy member before that is reported. The member then
-// shows as unhealthy, with the warning cannot_connect, or members_unreachable behind a load balancer. After a restart of the
-// member, gRPC's backoff and the handshake can take almost as long.
-const unreachableAfter = 3 * time.Second
+const (
+	// unreachableAfter is how long a client may lack a connection to a healthy member before it shows the member as
+	// unhealthy. After a restart of the member, gRPC's backoff and the handshake can take almost as long.
+	unreachableAfter = 3 * time.Second
+	// restartTime is how long a restart can explain that, see RestartTime in prober/internal/blame. A load balancer omits a
+	// member that stops or is not ready, DNS can give its old address, and its latest check may predate its stop.
+	restartTime = 40 * time.Second
+)
 
-// unreachableMember is a member that passes its checks while the client has no working connection to it.
+// unreachableMember is a member that has not been ejected, but to which the client has no working connection.
 type unreachableMember struct {
 	conn     *inflight.Conn // It identifies the slot of the member, see [conns.Status].
 	endpoint prober.Endpoint
-	since    time.Time
-	err      error // Why the latest attempt to connect has failed, or nil if none has.
-	reported bool  // It has been unreachable for unreachableAfter, and the warning has been logged.
+	began    time.Time // When that was first so.
+	since    time.Time // The same, but no earlier than the end of the latest outage. It is zero during one.
+	err      error     // Why the latest attempt to connect has failed, or nil if none has.
+	shown    bool      // It has been unreachable for unreachableAfter, and shows as unhealthy.
+	blamed   bool      // No restart explains it, and the warning has been logged.
 }
 
-// observeReachability returns the members that are unreachable now, given those that were in the previous step. It logs a
-// warning when one has been so for unreachableAfter. While the cluster has no quorum, the checks prove nothing and it returns none.
-//
-// The warning blames the client, so it needs a check that the member has passed since. Even an idle client makes one in that
-// time, see isUnreachableButHealthy in package route. A suspect member has missed its latest check, and so is not reported
-// until it passes again.
+// observeReachability returns the members that are unreachable now, given those that were in the previous step. It logs the
+// warning cannot_connect, or members_unreachable behind a load balancer, when no restart explains that any more.
 func observeReachability(previous []unreachableMember, statuses []conns.Status, snapshot *prober.Snapshot, logger *slog.Logger, wake *schedule.Schedule) (current []unreachableMember) {
 	for _, s := range statuses {
-		passesChecks := (s.Member == prober.Healthy || s.Member == prober.Suspect) && snapshot.Lost.IsZero()
+		passesChecks := s.Member == prober.Healthy || s.Member == prober.Suspect
 		if s.Working || !passesChecks {
 			continue
 		}
-		u := unreachableMember{conn: s.Conn, endpoint: s.Endpoint, since: wake.Now}
+		u := unreachableMember{conn: s.Conn, endpoint: s.Endpoint, began: wake.Now}
 		if i := slices.IndexFunc(previous, func(p unreachableMember) bool { return p.conn == s.Conn }); i >= 0 {
 			u = previous[i]
 		}
-		if s.Err != nil {
-			u.err = s.Err
+		next := u.next(s, snapshot.Lost.IsZero(), wake)
+		if next.blamed && !u.blamed {
+			Log(logger, next.warning())
 		}
-		if !u.reported && s.Member == prober.Healthy && !wake.WakeIfPending(u.since.Add(unreachableAfter)) {
-			u.reported = true
-			Log(logger, u.warning())
-		}
-		current = append(current, u)
+		current = append(current, next)
 	}
 	return current
+}
+
+// next returns the record after another step without a connection. While the cluster has no quorum, the checks prove
+// nothing. A suspect member has missed its latest check, and so is not reported until it passes again.
+func (u unreachableMember) next(s conns.Status, hasQuorum bool, wake *schedule.Schedule) unreachableMember {
+	if !hasQuorum {
+		return unreachableMember{conn: u.conn, endpoint: u.endpoint, began: u.began}
+	}
+	u.since = cmp.Or(u.since, wake.Now)
+	if s.Err != nil {
+		u.err = s.Err
+	}
+	if s.Member == prober.Healthy && !wake.WakeIfPending(u.since.Add(unreachableAfter)) {
+		u.shown = true
+		u.blamed = u.blamed || isRefusedByTLS(u.err) || !wake.WakeIfPending(u.began.Add(restartTime))
+	}
+	return u
+}
+
+// isRefusedByTLS reports whether either side has rejected the handshake, which no restart explains. gRPC keeps only its text.
+func isRefusedByTLS(err error) bool {
+	return err != nil && (strings.Contains(err.Error(), "tls: ") || strings.Contains(err.Error(), "x509: "))
 }
 
 func (u unreachableMember) warning() prober.Warning {

@@ -22,8 +22,8 @@ const (
 	currentInterval = 500 * time.Millisecond
 	// slowInterval is for a keepalive stream while another member's checks would show the loss of the leader. A late
 	// renewal moves the stream by itself, but it has to leave a member without a leader before etcd ends it, after 3 s.
-	// It is also for an ejected member, whose hold-down begins with its first pass, and for a disconnected one, which has
-	// to be checked before unreachableAfter in package report is over.
+	// It is also for an ejected member, whose hold-down begins with its first pass, and for a disconnected one, which may
+	// have stopped.
 	slowInterval = 2 * time.Second
 	// callInterval is for all members while there are calls. It shows what these do not, such as an alarm.
 	callInterval = 5 * time.Second

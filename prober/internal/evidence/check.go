@@ -1,6 +1,8 @@
 package evidence
 
 import (
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -14,7 +16,17 @@ type checkState struct {
 	lastAnswered time.Time          // When the newest check that has ended was sent.
 	lastSuccess  time.Time          // When one last succeeded, even late. Zero if one has missed its round since.
 	failure      membership.Failure // Why the latest one failed, if it did.
+	everPassed   bool               // So the endpoint has the right scheme.
 }
+
+// A proxy accepts connections for a member that has stopped, and then closes them. So does a server with the other scheme.
+var (
+	adviseOtherScheme = []membership.Failure{
+		membership.FailureOf(errors.New("authentication handshake failed: EOF")),
+		membership.FailureOf(errors.New("error reading server preface: EOF")),
+	}
+	closesConnections = membership.FailureOf(errors.New("the member, or a proxy on the way, closes new connections"))
+)
 
 func (c *checkState) record(now, sent time.Time, err error) {
 	if sent.Before(c.lastAnswered) {
@@ -22,11 +34,14 @@ func (c *checkState) record(now, sent time.Time, err error) {
 	}
 	c.lastAnswered = sent
 	if err == nil {
-		c.lastSuccess, c.failure = now, membership.Failure{}
+		c.lastSuccess, c.failure, c.everPassed = now, membership.Failure{}, true
 		return
 	}
 	c.lastSuccess = time.Time{}
 	c.failure = membership.FailureOf(err).After(c.failure)
+	if c.everPassed && slices.Contains(adviseOtherScheme, c.failure) {
+		c.failure = closesConnections
+	}
 }
 
 // expire takes in that a round has ended without the answer to the newest check.

@@ -137,7 +137,7 @@ func (t *Tracker) updateClaims(now time.Time, round finding.Round, verdicts []fi
 		resting := result.Spared && result.Passed
 		switch {
 		case !c.isLive():
-		case ejected || now.Sub(c.passed) > claimLifetime && !resting:
+		case ejected, now.Sub(c.passed) > claimLifetime && !resting, !result.Passed && t.isSuperseded(mem):
 			*c = claim{}
 			mem.status.lastResult = time.Time{} // Only Status can show another leader in the same term.
 		case t.isForeign(mem):
@@ -146,6 +146,20 @@ func (t *Tracker) updateClaims(now time.Time, round finding.Round, verdicts []fi
 			c.standing = admitted
 		}
 	}
+}
+
+// isSuperseded reports whether an election explains a contradiction after all, and no majority disputes that. A leader that
+// hands over and stops leaves a claim that it cannot take back.
+func (t *Tracker) isSuperseded(mem *member) bool {
+	return t.anyMember(func(other *member) bool {
+		return mem.contradicts(other) && mem.precedes(other) && !t.majorityDisagrees(other)
+	})
+}
+
+// precedes reports whether a member has not repeated its claim since another showed a later term of the same cluster.
+func (mem *member) precedes(other *member) bool {
+	inEarlierTerm := mem.facts.cluster == other.facts.cluster && mem.claim.term < other.claim.term
+	return inEarlierTerm && !mem.claim.seen.After(other.claim.since)
 }
 
 // isSeconded reports whether a member has named its term and, unless etcd refuses that, its leader, and another one agrees.

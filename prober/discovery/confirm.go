@@ -1,0 +1,86 @@
+package discovery
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/internal/blame"
+)
+
+// suspicions returns the warnings and notes of a survey as findings for a [blame.Ledger].
+func (f *findings) suspicions() (all []blame.Finding) {
+	for _, w := range f.warnings() {
+		all = append(all, blame.Finding{Kind: string(w.Cause), Subject: f.subjectOf(w.Cause), Wait: waitUnless(f.isCertain(w.Cause))})
+	}
+	for _, n := range f.notes() {
+		all = append(all, blame.Finding{Kind: n.text, Wait: waitUnless(n.certain)})
+	}
+	return all
+}
+
+// confirmedBy returns the warnings and notes that are to be reported.
+func (f *findings) confirmedBy(ledger blame.Ledger) ([]prober.Warning, []note) {
+	return filter(f.warnings(), func(w prober.Warning) bool { return ledger.Confirms(string(w.Cause)) }),
+		filter(f.notes(), func(n note) bool { return ledger.Confirms(n.text) })
+}
+
+func waitUnless(certain bool) time.Duration {
+	if certain {
+		return 0
+	}
+	return blame.RestartTime
+}
+
+// subjectOf returns the members that a warning is about.
+func (f *findings) subjectOf(cause prober.Cause) string {
+	switch cause {
+	case CauseSingleEndpoint:
+		return fmt.Sprint(responders(f.ownAnswers()))
+	case CauseMembersUnreachable:
+		return fmt.Sprint(f.membersWithoutAddress())
+	}
+	return ""
+}
+
+// isCertain reports whether no restart explains a warning of this survey. Such a warning rests on what has answered, and
+// not on what is missing.
+func (f *findings) isCertain(cause prober.Cause) bool {
+	given := f.config.Endpoints[0]
+	allStarted := !slices.ContainsFunc(f.ownAnswers(), func(a answer) bool { return a.forming })
+	switch cause {
+	case CauseMixedClusters:
+		return !f.plan().inUse() // Otherwise calls avoid the stranger, which may just have a member's old address.
+	case CauseDiscoveryFailed:
+		needsLogin := f.wantsMembers() && len(f.ownAnswers()) > 0 && len(f.roster()) == 0
+		return f.sites[given.Address].mismatch || needsLogin && f.config.Mode == Always
+	case CauseSingleMember:
+		return allStarted
+	case CauseSingleEndpoint:
+		return allStarted && f.isMembersOwn(given)
+	case CauseMembersUnreachable:
+		isBalancer := len(f.records[given.Address]) == 0 && len(responders(f.answersAt(given))) > 1
+		mayGetAddress := slices.ContainsFunc(f.membersWithoutAddress(), func(id membership.ID) bool { return len(f.advertised(id)) > 0 })
+		return f.config.NoPinning && isBalancer && !mayGetAddress
+	}
+	return true
+}
+
+// isMembersOwn reports whether an endpoint at which one member answers is no Service that is down to one ready member. The
+// member advertises it, or it is on this host.
+func (f *findings) isMembersOwn(e prober.Endpoint) bool {
+	return isLocal(e.Address) || len(f.roster().advertisers(e.Address)) > 0
+}
+
+// notEtcd is the failure of a call to another kind of server.
+var notEtcd = membership.FailureOf(errors.New("code = Unimplemented"))
+
+// showsMismatch reports whether a server has answered that does not suit the client's settings. gRPC keeps only the text of
+// a failed handshake.
+func showsMismatch(err error) bool {
+	return strings.Contains(err.Error(), "tls: ") || strings.Contains(err.Error(), "x509: ") || membership.FailureOf(err) == notEtcd
+}
