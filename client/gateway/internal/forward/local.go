@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 )
 
 // localChannel makes calls on the server from within the process, without a transport. They take the same path as
@@ -24,14 +25,21 @@ type localChannel struct {
 }
 
 // Local returns a channel for the handlers of an HTTP server whose connections [Count] has wrapped. The context of a
-// call must derive from that of an HTTP request, whose connection is the caller. Call options are ignored.
+// call must derive from that of an HTTP request, whose connection is the caller. The only call option is [BeforeDecode].
 func (s *Server) Local() grpc.ClientConnInterface {
 	return localChannel{config: &s.config, codec: newCodec(), tokens: &s.tokens}
 }
 
+// BeforeDecode is a call option for [Server.Local].
+type BeforeDecode struct {
+	grpc.EmptyCallOption
+	// Wait is called in the receiver's goroutine with the encoded size of each response. Its error replaces the response.
+	Wait func(size int) error
+}
+
 // Invoke implements grpc.ClientConnInterface.
-func (l localChannel) Invoke(ctx context.Context, name string, request, response message, _ ...grpc.CallOption) error {
-	call := l.newCall(ctx)
+func (l localChannel) Invoke(ctx context.Context, name string, request, response message, opts ...grpc.CallOption) error {
+	call := l.newCall(ctx, opts)
 	if err := call.SendMsg(request); err != nil {
 		return err
 	}
@@ -46,8 +54,8 @@ func (l localChannel) Invoke(ctx context.Context, name string, request, response
 }
 
 // NewStream implements grpc.ClientConnInterface.
-func (l localChannel) NewStream(ctx context.Context, _ *grpc.StreamDesc, name string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
-	call := l.newCall(ctx)
+func (l localChannel) NewStream(ctx context.Context, _ *grpc.StreamDesc, name string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	call := l.newCall(ctx, opts)
 	go call.run(name) // It ends with ctx.
 	return call, nil
 }
@@ -59,11 +67,12 @@ type localCall struct {
 	cancel              context.CancelCauseFunc
 	requests, responses chan mem.BufferSlice
 	err                 error // The result of the handler. It is set before responses is closed.
+	beforeDecode        BeforeDecode
 }
 
 // newCall prepares a call. If its token came from a JSON login at this gateway, the call's connection shares the logins of
 // the connection that made that login from now on, see [tokenIndex].
-func (l localChannel) newCall(ctx context.Context) *localCall {
+func (l localChannel) newCall(ctx context.Context, opts []grpc.CallOption) *localCall {
 	md, _ := metadata.FromOutgoingContext(ctx)
 	ctx = peer.NewContext(metadata.NewIncomingContext(ctx, md), &peer.Peer{LocalAddr: ctx.Value(http.LocalAddrContextKey).(net.Addr)})
 	if issuer := l.tokens.find(tokenOf(md)); issuer != nil {
@@ -71,6 +80,11 @@ func (l localChannel) newCall(ctx context.Context) *localCall {
 	}
 	call := &localCall{localChannel: l, requests: make(chan mem.BufferSlice, 1), responses: make(chan mem.BufferSlice, 1)}
 	call.ctx, call.cancel = context.WithCancelCause(ctx)
+	for _, o := range opts {
+		if hook, ok := o.(BeforeDecode); ok {
+			call.beforeDecode = hook
+		}
+	}
 	return call
 }
 
@@ -84,8 +98,18 @@ func (c *localCall) run(name string) {
 	}
 }
 
+// encode avoids gRPC's pool for a watch response, which may have to wait. The pool takes 1 MiB for anything above 32 KiB.
+func (c *localCall) encode(m message) (mem.BufferSlice, error) {
+	response, isWatch := m.(*pb.WatchResponse)
+	if !isWatch {
+		return c.codec.Marshal(m)
+	}
+	encoded, err := proto.Marshal(response)
+	return mem.BufferSlice{mem.SliceBuffer(encoded)}, err
+}
+
 func (c *localCall) send(to chan<- mem.BufferSlice, m message) error {
-	encoded, err := c.codec.Marshal(m)
+	encoded, err := c.encode(m)
 	if err != nil {
 		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
 	}
@@ -106,6 +130,16 @@ func (c *localCall) decode(encoded mem.BufferSlice, m message) error {
 	return nil
 }
 
+func (c *localCall) decodeResponse(encoded mem.BufferSlice, m message) error {
+	if wait := c.beforeDecode.Wait; wait != nil {
+		if err := wait(encoded.Len()); err != nil {
+			encoded.Free()
+			return err
+		}
+	}
+	return c.decode(encoded, m)
+}
+
 // SendMsg implements grpc.ClientStream.
 func (c *localCall) SendMsg(m message) error { return c.send(c.requests, m) }
 
@@ -114,7 +148,7 @@ func (c *localCall) RecvMsg(m message) error {
 	encoded, open := <-c.responses
 	switch {
 	case open:
-		return c.decode(encoded, m)
+		return c.decodeResponse(encoded, m)
 	case c.err != nil:
 		return c.err
 	}

@@ -48,6 +48,17 @@ func TestTokenJoinsTheConnectionsOfOneCaller(t *testing.T) {
 	}
 }
 
+func TestLocalResponseWaitsBeforeItIsDecoded(t *testing.T) {
+	server := NewServer(Config{Channel: loginChannel{}, MaxRequestBytes: 1 << 10})
+	defer server.Stop()
+	response, seen := &pb.AuthenticateResponse{}, 0
+	refuse := BeforeDecode{Wait: func(size int) error { seen = size; return context.Canceled }}
+	err := server.Local().Invoke(newHTTPConnection(t), pb.Auth_Authenticate_FullMethodName, &pb.AuthenticateRequest{Name: "ann"}, response, refuse)
+	if err != context.Canceled || seen < len("ann") || response.GetToken() != "" {
+		t.Errorf("got %v and %v after a wait for %d bytes", response, err, seen)
+	}
+}
+
 func TestOnlyTheLatestTokensAreIndexed(t *testing.T) {
 	var index tokenIndex
 	for i := range maxIndexedTokens + 1 {

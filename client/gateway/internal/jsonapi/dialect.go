@@ -6,11 +6,13 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 
 	//lint:ignore SA1019 etcd 3.4 and 3.5 use this package, and it accepts other input than its successor.
 	"github.com/golang/protobuf/jsonpb"
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -150,6 +152,9 @@ func newMarshaler(d dialect) marshaler {
 //
 // protojson varies its spaces with the program that it is built into, so ours can differ from those of a member.
 func (m marshaler) Marshal(v message) ([]byte, error) {
+	if events, ok := eventsIn(v); ok {
+		return m.marshalEvents(events)
+	}
 	response, isUnary := v.(proto.Message)
 	if !isUnary || m.dialect == etcd36 {
 		return m.JSONPb.Marshal(v)
@@ -157,6 +162,27 @@ func (m marshaler) Marshal(v message) ([]byte, error) {
 	var encoded bytes.Buffer
 	err := (&jsonpb.Marshaler{OrigName: true}).Marshal(&encoded, protoadapt.MessageV1Of(response))
 	return encoded.Bytes(), err
+}
+
+// eventsIn returns the watch response in a message of a stream, unless that has free text.
+func eventsIn(v message) (*pb.WatchResponse, bool) {
+	chunk, _ := v.(map[string]message)
+	response, isWatch := chunk["result"].(*pb.WatchResponse)
+	return response, isWatch && len(response.GetEvents()) > 0 && response.GetCancelReason() == ""
+}
+
+// fieldNameBytes is about what JSON adds to an event or a header, apart from base64.
+const fieldNameBytes = 128
+
+// marshalEvents gives the same bytes as JSONPb in one buffer. JSONPb copies them four times, and parses them to remove spaces
+// and escape HTML. Events have only numbers, names and base64, so no space is part of a value and nothing needs escaping.
+func (m marshaler) marshalEvents(r *pb.WatchResponse) ([]byte, error) {
+	text := make([]byte, 0, proto.Size(r)/3*4+fieldNameBytes*(len(r.GetEvents())+1))
+	text, err := m.MarshalOptions.MarshalAppend(append(text, `{"result":`...), r)
+	if err != nil {
+		return nil, err
+	}
+	return append(slices.DeleteFunc(text, func(c byte) bool { return c == ' ' }), '}'), nil
 }
 
 // NewDecoder implements runtime.Marshaler. The generated handlers pass it the request's body.

@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 )
 
 // message is a protobuf message. gRPC and its generated handlers take no narrower type.
@@ -23,6 +25,7 @@ type exchange struct {
 	isStream     bool
 	hasResponded bool  // The stream has delivered a message, so the HTTP status has been sent.
 	err          error // It has not been written yet, because its form depends on the release.
+	share        share
 }
 
 type exchangeKey struct{}
@@ -41,13 +44,14 @@ type observedChannel struct{ next grpc.ClientConnInterface }
 
 // Invoke implements grpc.ClientConnInterface.
 func (c observedChannel) Invoke(ctx context.Context, method string, request, response message, opts ...grpc.CallOption) error {
-	exchangeOf(ctx).hasCalled = true
+	x := exchangeOf(ctx)
+	x.hasCalled = true
 	for _, o := range opts {
 		if header, ok := o.(grpc.HeaderCallOption); ok {
 			*header.HeaderAddr = responseHeader
 		}
 	}
-	return asFromMember(method, c.next.Invoke(ctx, method, request, response))
+	return asFromMember(method, c.next.Invoke(ctx, method, request, response, forward.BeforeDecode{Wait: x.share.acquire}))
 }
 
 // asFromMember takes the code off the errors of the lock and election services. A member's own have the code Unknown,
@@ -66,7 +70,7 @@ func asFromMember(method string, err error) error {
 func (c observedChannel) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 	x := exchangeOf(ctx)
 	x.hasCalled, x.isStream = true, true
-	stream, err := c.next.NewStream(ctx, desc, method)
+	stream, err := c.next.NewStream(ctx, desc, method, forward.BeforeDecode{Wait: x.share.acquire})
 	if err != nil {
 		return nil, err
 	}

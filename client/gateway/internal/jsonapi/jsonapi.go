@@ -29,6 +29,7 @@ import (
 	electiongw "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb/gw"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	lockgw "go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb/gw"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -55,6 +56,7 @@ type Handler struct {
 	maxMessageBytes int
 	access          *accessCache
 	routes          map[dialect]*runtime.ServeMux
+	budget          *semaphore.Weighted // See [share].
 }
 
 // New returns a handler that has to be closed.
@@ -62,6 +64,7 @@ func New(c Config) *Handler {
 	h := &Handler{
 		toMember: c.ToMember, prefersMember: c.PrefersMember, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
 		access: newAccessCache(accessProber{c.Members, c.Dial, c.HasGRPC}.probe), routes: make(map[dialect]*runtime.ServeMux),
+		budget: semaphore.NewWeighted(budgetBytes),
 	}
 	for _, d := range dialects {
 		h.routes[d] = newRoutes(d, observedChannel{c.Channel})
@@ -148,8 +151,8 @@ func (h *Handler) translate(w http.ResponseWriter, r *http.Request, path string,
 	if d != etcd36 {
 		w.Header().Set("Content-Type", contentType) // Also for a stream without a message.
 	}
-	x := &exchange{}
-	h.routes[d].ServeHTTP(w, forRoutes(withExchange(ctx, x), r, path, body))
+	x := &exchange{share: share{budget: h.budget, ctx: ctx}}
+	x.share.serve(h.routes[d], w, forRoutes(withExchange(ctx, x), r, path, body))
 
 	if isLeftToMember(r, a, x) {
 		clear(w.Header())

@@ -53,10 +53,14 @@ type stage struct {
 }
 
 func onStage(t *testing.T, test func(*stage)) {
+	onStageWith(t, func(s *stage) grpc.ClientConnInterface { return s }, test)
+}
+
+func onStageWith(t *testing.T, channel func(*stage) grpc.ClientConnInterface, test func(*stage)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &stage{T: t, listener: fakemember.Listen()}
 		handler := New(Config{
-			Channel: s, MaxRequestBytes: testMaxRequestBytes, Members: func() []string { return []string{"a", "b"} }, Dial: s.dial,
+			Channel: channel(s), MaxRequestBytes: testMaxRequestBytes, Members: func() []string { return []string{"a", "b"} }, Dial: s.dial,
 			HasGRPC:  func(context.Context) bool { return true },
 			ToMember: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(passedOn) }),
 		})
