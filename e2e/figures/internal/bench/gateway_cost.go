@@ -24,6 +24,7 @@ type route struct {
 	name    string
 	role    string   // of the proxy, for [cluster.Role]
 	command []string // of the proxy; nil is a direct connection
+	env     []string // further variables of the proxy
 }
 
 // The indexes of the routes that are compared.
@@ -115,6 +116,7 @@ func (b *testbed) openRoute(ctx context.Context, r route) (address string, proxy
 	if err != nil {
 		return "", nil, err
 	}
+	cmd.Env = append(cmd.Env, r.env...)
 	cmd.Dir = dir // grpc-proxy keeps its data in the working directory.
 	if proxy, err = cluster.Spawn(cmd, filepath.Join(dir, "log")); err != nil {
 		return "", nil, err

@@ -22,9 +22,15 @@ type jsonLoad struct {
 	name                     string
 	path, body               string // The body has a verb for the range of keys.
 	clients, keys, valueSize int
+	env                      []string // Variables of the gateway.
 }
 
 func (l jsonLoad) String() string { return l.name }
+
+func (l jsonLoad) with(variable string) jsonLoad {
+	l.name, l.env = l.name+", "+variable, []string{variable}
+	return l
+}
 
 var jsonLoads = []jsonLoad{
 	{name: "200 watchers catch up on 1 MB each", path: "/v3/watch", body: `{"create_request":{%s,"start_revision":1}}`, clients: 200, keys: 1000, valueSize: 1000},
@@ -40,7 +46,11 @@ func JSONMemory(ctx context.Context, c Config) error {
 	if c.Runs < 1 || runtime.GOOS != "linux" {
 		return fmt.Errorf("--runs %d on %s: json-memory needs at least 1, and Linux", c.Runs, runtime.GOOS)
 	}
-	loads, err := selectRows(c.Only, jsonLoads)
+	var loads []jsonLoad
+	for _, load := range jsonLoads {
+		loads = append(loads, load, load.with("GOMEMLIMIT=230MiB"))
+	}
+	loads, err := selectRows(c.Only, loads)
 	if err != nil {
 		return err
 	}
@@ -82,6 +92,7 @@ func (l jsonLoad) run(ctx context.Context, b *testbed) (jsonRun, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	toAll := routes[grpcMode]
+	toAll.env = l.env
 	toAll.command = []string{"gateway", "--grpc", "--endpoints", strings.Join(b.endpoints[1:], ",")} // openRoute adds the first.
 	address, gateway, err := b.openRoute(ctx, toAll)
 	if err != nil {
