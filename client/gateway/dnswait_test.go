@@ -157,8 +157,8 @@ func TestLookupDoesNotDelayAStop(t *testing.T) {
 			c.WaitForDNS = true
 			g := newGateway(c, fakemember.Listen())
 			g.dialer = func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed }
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
+			ctx, cancel := context.WithCancel(t.Context()) // A deadline, unlike a signal, would interrupt the resolver.
+			time.AfterFunc(time.Second, cancel)
 			began := time.Now()
 			if err := g.run(ctx, nil); err != nil || time.Since(began) > 1100*time.Millisecond {
 				t.Errorf("%+v: stopped after %v with %v", c, time.Since(began), err)
