@@ -68,7 +68,7 @@ func (g *gateway) awaitDNS(ctx context.Context) seeds.List {
 	given := g.source().Await(ctx, func(reason error) {
 		hasWaited = true
 		g.views.show(waitingView(names, reason.Error()))
-		reminders.Do(func() { log.Info("waiting for DNS", "error", reason) })
+		reminders.Do(func() { log.Warn("waiting for DNS", "error", reason) })
 	})
 	if given != nil && hasWaited {
 		log.Info("a name has resolved", "endpoints", given.Addresses())

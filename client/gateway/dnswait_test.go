@@ -75,11 +75,12 @@ func TestGatewayWorksSoonAfterItsNameResolves(t *testing.T) {
 			t.Run(fmt.Sprintf("%s,grpc=%t", name, test.config.GRPC != nil), func(t *testing.T) {
 				logged, wait := captureLog(t), cmp.Or(test.wait, 100*time.Second)
 				playWaiting(t, test.config, test.fault, func(s *story) { s.outlastsDNS(wait) })
-				if n := strings.Count(logged.String(), "waiting for DNS names="); n == 0 || n > 1+int(wait/time.Minute) {
+				n := strings.Count(logged.String(), "WARN waiting for DNS names=")
+				if n == 0 || n > 1+int(wait/time.Minute) {
 					t.Errorf("the wait was logged %d times", n)
 				}
-				if beforeFault, _, _ := strings.Cut(logged.String(), "the test cuts"); strings.Contains(beforeFault, "WARN") {
-					t.Errorf("the log has a warning:\n%s", beforeFault)
+				if beforeFault, _, _ := strings.Cut(logged.String(), "the test cuts"); strings.Count(beforeFault, "WARN") > n {
+					t.Errorf("the log has another warning:\n%s", beforeFault)
 				}
 			})
 		}
