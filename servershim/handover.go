@@ -16,6 +16,9 @@ import (
 // maxHandoverTime has room for a survey in which one of the other shims does not answer, and then for the transfer.
 const maxHandoverTime = 2500 * time.Millisecond
 
+// pauseRemedy is for a rollout that outruns the DNS cache, in which the shim finds the others at their old addresses.
+const pauseRemedy = "if other members have just restarted, wait longer between restarts (minReadySeconds in Kubernetes)"
+
 // errOnlyVoter is no reason for a warning, because such a cluster is down during any restart.
 var errOnlyVoter = errors.New("the member is the only voter")
 
@@ -99,7 +102,7 @@ func (s *Shim) findSuccessor(ctx context.Context, etcd slowleader.Member, self h
 	}
 	peers, err := slowleader.Survey(ctx, etcd, roster, peerShims)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %s", err, peersRemedy)
+		return 0, fmt.Errorf("%w: %s; otherwise %s", err, pauseRemedy, peersRemedy)
 	}
 	if len(peers) == 0 {
 		return 0, errOnlyVoter
