@@ -11,9 +11,8 @@ spec:
         args:
         - gateway
         - --grpc
-        # Name a Service that has a cluster IP. The gateway does not start unless the name resolves, and
-        # that of a headless Service may not while no member is ready.
-        - --endpoints=http://etcd-client:2379
+        - --endpoints=http://etcd-client:2379 # Name a Service that has a cluster IP.
+        - --wait-for-dns # Otherwise the gateway exits while that name does not resolve, and the kubelet delays its restarts.
         - --listen-addr=127.0.0.1:23790
         - --advertise-client-url=http://127.0.0.1:23790
         - --metrics-listen=:23791
@@ -29,6 +28,10 @@ spec:
           tcpSocket: {port: 23791}
         resources: # There is no CPU limit, because throttling delays detection.
           requests: {cpu: 50m, memory: 64Mi}
+          limits: {memory: 512Mi} # docs/kubernetes.md says how to size it.
+        env:
+        - {name: GOMEMLIMIT, value: 400MiB} # Keep it at about 80 % of the memory limit.
+        - {name: GOGC, value: "200"} # GOMEMLIMIT turns the gateway's own tuning off, and Go's default costs more CPU time.
         securityContext:
           runAsNonRoot: true
           runAsUser: 65532 # The image's default user is root.

@@ -45,10 +45,17 @@ spec:
             memory: 64Mi
           limits:
             memory: 768Mi # Sized for the default of --max-connections.
-        securityContext: # to drop late writes; without it the shim says that it does not
+        env:
+        - {name: GOMEMLIMIT, value: 600MiB} # Keep it at about 80 % of the memory limit.
+        securityContext: # It runs as root, because only their owner may read kubeadm's keys.
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          seccompProfile: {type: RuntimeDefault}
           capabilities:
             drop: [ALL]
-            add: [NET_ADMIN]
+            add:
+            - DAC_OVERRIDE # On some hosts the keys belong to the user etcd.
+            - NET_ADMIN # It is needed to drop late writes.
         volumeMounts: # Single files, because their directory also holds the key of the CA.
         - {name: ca-crt, mountPath: /pki/ca.crt, readOnly: true}
         - {name: healthcheck-client-crt, mountPath: /pki/healthcheck-client.crt, readOnly: true}

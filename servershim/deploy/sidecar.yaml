@@ -1,5 +1,8 @@
 # Beside etcd in a StatefulSet: kubectl patch statefulset etcd --patch-file sidecar.yaml
 spec:
+  # A restarted pod has a new address, which its peers and clients cannot find while DNS caches the old one, usually for 30 s.
+  # A rollout must not stop the next member before that.
+  minReadySeconds: 35
   template:
     spec:
       containers:
@@ -34,9 +37,14 @@ spec:
             memory: 64Mi
           limits:
             memory: 768Mi # Sized for the default of --max-connections.
+        env:
+        - {name: GOMEMLIMIT, value: 600MiB} # Keep it at about 80 % of the memory limit.
         securityContext: # to drop late writes; without it the shim says that it does not
           runAsUser: 0
           runAsNonRoot: false # It overrides the pod's setting.
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          seccompProfile: {type: RuntimeDefault}
           capabilities:
             drop: [ALL]
             add: [NET_ADMIN]
