@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
@@ -25,7 +26,7 @@ const (
 
 // testImage is an image in a store of its own. buildah runs at the clients' host, from where it reaches no registry.
 type testImage struct {
-	podHost
+	t              *testing.T
 	cluster        *cluster.Cluster
 	context, store string
 	container      string
@@ -38,7 +39,7 @@ func newTestImage(t *testing.T, cfg cluster.Config) *testImage {
 		t.Skip("needs buildah and a staged release: run .ci/run image")
 	}
 	cfg.Network = hostsNetwork(t)
-	i := &testImage{podHost: podHost{t, cfg.Network, cluster.ClientHost}, cluster: start(t, cfg), context: t.TempDir(), store: t.TempDir()}
+	i := &testImage{t: t, cluster: start(t, cfg), context: t.TempDir(), store: t.TempDir()}
 	i.addFile("quorumshim", program)
 	return i
 }
@@ -51,7 +52,7 @@ func (i *testImage) addFile(name, source string) {
 
 func (i *testImage) buildahCommand(args ...string) *exec.Cmd {
 	storage := []string{"--storage-driver=vfs", "--root", i.store + "/root", "--runroot", i.store + "/run"}
-	cmd, err := i.network.Command(i.name, "buildah", append(storage, args...)...)
+	cmd, err := i.cluster.Network().Command(cluster.ClientHost, "buildah", append(storage, args...)...)
 	must(i.t, err)
 	cmd.Env = append(cmd.Env, "BUILDAH_ISOLATION=chroot", "TMPDIR="+i.store)
 	return cmd
@@ -76,21 +77,24 @@ func (i *testImage) build(dockerfile string) {
 	i.container = i.buildah("from", "--pull-never", "quorumshim")
 }
 
-// runAsBothUsers runs the sidecar's arguments as the image's default user, and as the sidecar's.
+// runAsBothUsers runs the gateway as the image's default user, and as the sidecar's.
 func (i *testImage) runAsBothUsers(flags ...string) {
-	sidecar := gatewaySidecar(i.t, i.cluster.Endpoints())
-	sidecar.Args = append(sidecar.Args, flags...)
-	i.runGateway(sidecar, 0) // Manifests that mount kubeadm's keys rely on root as the default.
-	user := sidecar.SecurityContext
-	i.runGateway(sidecar, user.RunAsUser, "--cap-drop=ALL", fmt.Sprintf("--user=%d:%d", user.RunAsUser, user.RunAsGroup))
+	i.runGateway(flags, 0) // Manifests that mount kubeadm's keys rely on root as the default.
+	i.runGateway(flags, 65532, "--cap-drop=ALL", "--user=65532:65532")
 }
 
-func (i *testImage) runGateway(sidecar podContainer, wantUser int, options ...string) {
+func (i *testImage) runGateway(flags []string, wantUser int, options ...string) {
+	metrics, err := i.cluster.Network().Listen(cluster.ClientHost, gatewayMetricsPort)
+	must(i.t, err)
+	command := []string{"gateway", "--grpc", "--metrics-listen", metrics, "--endpoints", strings.Join(i.cluster.Endpoints(), ",")}
 	// buildah run ignores the entry point.
 	entryPoint := strings.Fields(i.buildah("inspect", "--format={{range .OCIv1.Config.Entrypoint}}{{.}} {{end}}", i.container))
-	args := slices.Concat([]string{"run"}, options, []string{i.container, "--"}, entryPoint, sidecar.Args)
+	args := slices.Concat([]string{"run"}, options, []string{i.container, "--"}, entryPoint, command, flags)
 	buildah := spawnUntilCleanup(i.t, i.buildahCommand(args...))
-	awaitListening(i.t, buildah)
+	eventually(i.t, setupTimeout, "the gateway has three healthy members", func() bool {
+		code, page, _ := getPageWithStatus("http://" + metrics + "/health")
+		return code == http.StatusOK && strings.Count(page, " healthy") == 3
+	})
 	gateway := lastDescendant(i.t, buildah.Pid())
 	defer func() {
 		must(i.t, syscall.Kill(gateway, syscall.SIGTERM))
@@ -101,9 +105,19 @@ func (i *testImage) runGateway(sidecar podContainer, wantUser int, options ...st
 	if status := contentOf(i.t, fmt.Sprintf("/proc/%d/status", gateway)); !strings.Contains(status, fmt.Sprintf("\nUid:\t%d\t", wantUser)) {
 		i.t.Errorf("the gateway does not run as user %d:\n%s", wantUser, status)
 	}
-	must(i.t, i.probe(sidecar))
-	i.awaitHealth(http.StatusOK, " healthy", 3)
-	must(i.t, i.run("pod-app"))
+}
+
+// spawnUntilCleanup starts a process that ends with the test. A failed test shows its output.
+func spawnUntilCleanup(t *testing.T, cmd *exec.Cmd) *cluster.Process {
+	process, err := cluster.Spawn(cmd, filepath.Join(t.TempDir(), "log"))
+	must(t, err)
+	t.Cleanup(func() {
+		process.Stop(5 * time.Second)
+		if out := process.Output(); t.Failed() {
+			t.Log(out[max(0, len(out)-2000):])
+		}
+	})
+	return process
 }
 
 // lastDescendant follows a chain of processes that have one child each.
@@ -115,12 +129,6 @@ func lastDescendant(t *testing.T, pid int) int {
 	child, err := strconv.Atoi(strings.TrimSpace(string(out)))
 	must(t, err)
 	return lastDescendant(t, child)
-}
-
-func TestImageOfACloneRunsTheGateway(t *testing.T) {
-	i := newTestImage(t, cluster.Config{})
-	i.build(cloneDockerfile)
-	i.runAsBothUsers()
 }
 
 func TestImageVerifiesEtcdWithItsCABundle(t *testing.T) {
@@ -140,7 +148,7 @@ func TestImageOfAReleaseRunsTheGateway(t *testing.T) {
 			ExtraFiles []string `json:"extra_files"`
 		}
 	}
-	i, config := newTestImage(t, cluster.Config{}), parseYAML[goreleaser](t, shippedFile(t, ".goreleaser.yaml")).Dockers[0]
+	i, config := newTestImage(t, cluster.Config{}), parseYAML[goreleaser](t, contentOf(t, filepath.Join(repositoryRoot, ".goreleaser.yaml"))).Dockers[0]
 	for _, dir := range config.ExtraFiles {
 		must(t, os.CopyFS(filepath.Join(i.context, dir), os.DirFS(filepath.Join(repositoryRoot, dir))))
 	}

@@ -14,29 +14,55 @@ import (
 	"strings"
 	"testing"
 
+	"sigs.k8s.io/yaml"
+
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/testcert"
 )
 
-// manifestChecks has the check of each file that we ship for Kubernetes.
+// manifestChecks has the checks of what we ship for Kubernetes, where package pods cannot run it as it is.
 var manifestChecks = map[string]func(k kubeAPI, file string){
-	gatewaySidecarPatch:                     checkGatewaySidecarPatch,
-	gatewayStaticPod:                        checkWholeManifest,
-	"servershim/deploy/daemonset.yaml":      checkWholeManifest,
 	"servershim/deploy/sidecar.yaml":        checkShimSidecarPatch,
 	"servershim/deploy/bitnami-values.yaml": checkChartValues,
 	"docs/kubernetes.md":                    checkKubeadmSnippets,
 }
 
+// These types have those fields of the Kubernetes API that the tests read.
+type (
+	podManifest struct{ Spec podSpec }
+	podSpec     struct {
+		Containers      []podContainer
+		SecurityContext podSecurity
+	}
+	podContainer struct {
+		Name            string
+		SecurityContext podSecurity
+		Lifecycle       struct {
+			PreStop struct{ Sleep struct{ Seconds int } }
+		}
+	}
+	podSecurity struct {
+		RunAsUser    int
+		RunAsNonRoot *bool
+	}
+)
+
+func parseYAML[T any](t *testing.T, text string) (parsed T) {
+	t.Helper()
+	must(t, yaml.Unmarshal([]byte(text), &parsed))
+	return parsed
+}
+
 func TestManifestsAllHaveACheck(t *testing.T) {
 	forPrometheus := []string{"alerts.yaml", "prometheus.yaml"}
+	runInPods := contentOf(t, "../pods/main_test.go")
 	for _, dir := range []string{"client/gateway", "servershim/deploy"} {
 		entries, err := os.ReadDir(filepath.Join(repositoryRoot, dir))
 		must(t, err)
 		for _, entry := range entries {
 			isManifest := filepath.Ext(entry.Name()) == ".yaml" && !slices.Contains(forPrometheus, entry.Name())
-			if isManifest && manifestChecks[dir+"/"+entry.Name()] == nil {
-				t.Errorf("add %s/%s to manifestChecks", dir, entry.Name())
+			if file := dir + "/" + entry.Name(); isManifest && manifestChecks[file] == nil && !strings.Contains(runInPods, file) {
+				t.Errorf("add %s to package pods or to manifestChecks", file)
 			}
 		}
 	}
@@ -107,51 +133,33 @@ func (k kubeAPI) kubectl(input string, args ...string) string {
 	return out
 }
 
-func (k kubeAPI) namespace(name, securityLevel string) (flag string) {
+func (k kubeAPI) namespace(name string) (flag string) {
 	k.kubectl("", "create", "namespace", name)
-	k.kubectl("", "label", "namespace", name, "pod-security.kubernetes.io/enforce="+securityLevel)
 	return "--namespace=" + name
 }
 
-// admitPod submits the pod that a controller would, because Pod Security rejects only pods.
+// admitPod submits the pod that a controller would, and returns it as the API server would store it.
 func (k kubeAPI) admitPod(namespace, controller string) podSpec {
 	k.t.Helper()
 	spec := k.kubectl("", "get", namespace, controller, "-o=jsonpath={.spec.template.spec}")
 	manifest := `{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "pod"}, "spec": ` + spec + `}`
 	pod := parseYAML[podManifest](k.t, k.kubectl(manifest, "create", namespace, "-f=-", "--dry-run=server", "-o=json")).Spec
-	for _, c := range slices.Concat(pod.InitContainers, pod.Containers) {
+	for _, c := range pod.Containers {
 		// The API server leaves this rule to the kubelet.
-		isOurs := c.Name == "quorumshim" || c.Name == "etcd-gateway"
 		forbidsRoot := *cmp.Or(c.SecurityContext.RunAsNonRoot, pod.SecurityContext.RunAsNonRoot, new(false))
-		if isOurs && forbidsRoot && c.SecurityContext.RunAsUser == 0 {
+		if c.Name == "quorumshim" && forbidsRoot && c.SecurityContext.RunAsUser == 0 {
 			k.t.Errorf("%s runs as root under runAsNonRoot, so the kubelet would not start it", c.Name)
 		}
 	}
 	return pod
 }
 
-func checkWholeManifest(k kubeAPI, file string) { k.kubectl("", "apply", "-f", file) }
-
-func checkGatewaySidecarPatch(k kubeAPI, file string) {
-	namespace := k.namespace("app", "restricted")
-	if _, err := k.run("", "kubectl", "run", namespace, "control", "--image=app"); err == nil || !strings.Contains(err.Error(), "violates PodSecurity") {
-		k.t.Fatalf("the API server does not enforce the level restricted: %v", err)
-	}
-	k.kubectl("", "apply", namespace, "-f=testdata/kubernetes/app.yaml")
-	k.kubectl("", "patch", namespace, "deployment/app", "--patch-file", file)
-	first := k.admitPod(namespace, "deployment/app").InitContainers[0]
-	if first.Name != "etcd-gateway" || first.RestartPolicy != "Always" || first.StartupProbe == nil {
-		k.t.Errorf("the other containers do not wait for the gateway: the first is %+v", first)
-	}
-}
-
 func checkShimSidecarPatch(k kubeAPI, file string) {
 	for name, lifecycle := range map[string]string{
-		"no-hook":   "null",
 		"exec-hook": "{preStop: {exec: {command: [stop]}}}",
 		"http-hook": "{preStop: {httpGet: {port: 80}}}",
 	} {
-		namespace := k.namespace(name, "privileged")
+		namespace := k.namespace(name)
 		k.kubectl(strings.ReplaceAll(contentOf(k.t, "testdata/kubernetes/etcd.yaml"), "LIFECYCLE", lifecycle), "apply", namespace, "-f=-")
 		for range 2 { // An upgrade applies the patch again.
 			k.kubectl("", "patch", namespace, "statefulset/etcd", "--patch-file", file)
@@ -177,7 +185,7 @@ func checkChartValues(k kubeAPI, file string) {
 		"isolated":  "networkPolicy.allowExternal=false,networkPolicy.ingressNSMatchLabels.team=a",
 		"monitored": "metrics.enabled=true,metrics.podMonitor.enabled=true",
 	} {
-		namespace := k.namespace(name, "privileged")
+		namespace := k.namespace(name)
 		rendered, err := k.run("", "helm", "template", namespace, "testdata/kubernetes/chart", "-f", file, "--set", settings)
 		must(k.t, err)
 		k.kubectl(rendered, "apply", namespace, "-f=-")

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/cgroup"
 )
 
 // host is a Debian system that boots with systemd. Its only route leads to the other hosts of its network.
@@ -82,7 +83,7 @@ func (h *host) unplug() {
 // boot returns when all the host's units have started.
 func (h *host) boot() {
 	inputs := inputDirectory(h.t)
-	cmd := exec.Command("unshare", append([]string{"--mount", "sh", "-ec", bootScript, "sh"}, newCgroups(h.t)...)...)
+	cmd := exec.Command("unshare", append([]string{"--mount", "sh", "-ec", bootScript, "sh"}, cgroup.New(h.t, cgroup.Systemd, cgroup.Unified)...)...)
 	cmd.Dir = h.dir
 	cmd.Env = append(cmd.Environ(), "INPUTS="+inputs, "ROOT="+filepath.Join(inputs, string(rootFileSystem)), "NAMESPACE="+h.runIP("netns", "identify"))
 	container, err := cluster.Spawn(cmd, filepath.Join(h.dir, "container.log"))

@@ -1,0 +1,24 @@
+// Package tally is what the application in a pod reports to the tests.
+package tally
+
+import (
+	"fmt"
+	"time"
+)
+
+// Tally describes the time since the previous report, or since the application has started.
+type Tally struct {
+	Calls    int
+	Failures []string // The failed calls, the ended watches and the lost leases.
+	// LongestStall is the longest time for which a reader or writer had no success, or the watch had no event.
+	LongestStall time.Duration
+	// StrayWrites counts the writes that were acknowledged by another cluster than the application's first write.
+	StrayWrites int
+	// Resolved is when the name of the flag -resolve first had an address, and FirstWrite when a write first succeeded.
+	// Both are zero until then, and every later report repeats them.
+	Resolved, FirstWrite time.Time
+}
+
+func (t Tally) String() string {
+	return fmt.Sprintf("%d failures in %d calls, longest stall %v", len(t.Failures), t.Calls, t.LongestStall.Round(10*time.Millisecond))
+}
