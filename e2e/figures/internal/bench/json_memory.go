@@ -27,8 +27,9 @@ type jsonLoad struct {
 
 func (l jsonLoad) String() string { return l.name }
 
-func (l jsonLoad) with(variable string) jsonLoad {
-	l.name, l.env = l.name+", "+variable, []string{variable}
+// asSidecar gives the gateway the variables of gateway-sidecar.yaml.
+func (l jsonLoad) asSidecar() jsonLoad {
+	l.name, l.env = l.name+", as a sidecar", []string{"GOMEMLIMIT=400MiB", "GOGC=200"}
 	return l
 }
 
@@ -48,7 +49,7 @@ func JSONMemory(ctx context.Context, c Config) error {
 	}
 	var loads []jsonLoad
 	for _, load := range jsonLoads {
-		loads = append(loads, load, load.with("GOMEMLIMIT=230MiB"))
+		loads = append(loads, load, load.asSidecar())
 	}
 	loads, err := selectRows(c.Only, loads)
 	if err != nil {
