@@ -179,20 +179,18 @@ func TestHealthMatchesTheFaults(t *testing.T) {
 }
 
 func TestAMemberWithoutAConnectionMayBeUnhealthy(t *testing.T) {
-	answer := func(state string, warnedAt int) records {
+	answer := func(state string, unpinnedAt int) records {
 		worker := habit.Asker.Worker(0)
 		return records{
 			{Worker: worker, What: habit.Reported, Member: 2, Value: state, Begin: at(calmBefore), End: at(calmBefore)},
-			{Worker: worker, What: habit.Warned, Key: "members_unreachable", Begin: at(warnedAt), End: at(warnedAt)},
+			{Worker: worker, What: habit.Unpinned, Member: 2, Begin: at(unpinnedAt), End: at(unpinnedAt)},
 		}
 	}
-	justified := []prober.Cause{"members_unreachable"}
 	checkHabits(t, map[string]habitCase{
-		"with its warning":                  {ours: answer("unhealthy", calmBefore), justified: justified, late: true},
-		"with a warning for another reason": {ours: answer("unhealthy", calmBefore), justified: justified, want: []Rule{healthRule}},
-		"with a later warning":              {ours: answer("unhealthy", calmBefore+1), justified: justified, late: true, want: []Rule{healthRule}},
-		"with a false warning":              {ours: answer("unhealthy", calmBefore), want: []Rule{healthRule, warningRule}},
-		"but it is not excluded":            {ours: answer("excluded", calmBefore), justified: justified, late: true, want: []Rule{healthRule}},
+		"with its reason":        {ours: answer("unhealthy", calmBefore), late: true},
+		"in another deployment":  {ours: answer("unhealthy", calmBefore), want: []Rule{healthRule}},
+		"with a later reason":    {ours: answer("unhealthy", calmBefore+1), late: true, want: []Rule{healthRule}},
+		"but it is not excluded": {ours: answer("excluded", calmBefore), late: true, want: []Rule{healthRule}},
 	})
 }
 
@@ -205,6 +203,7 @@ func TestWarningsAreTrue(t *testing.T) {
 		"of the deployment":         {ours: warns("single_member", calmBefore), justified: []prober.Cause{"single_member"}},
 		"of another deployment":     {ours: warns("single_member", calmBefore), want: wrong},
 		"of the fault":              {ours: warns("checks_fail", inFault)},
+		"of the set-up, in a fault": {ours: warns("leader_not_listed", inFault), want: wrong},
 		"of a fault long ago":       {ours: warns("checks_fail", calmAfter), want: wrong},
 		"that no fault can ever be": {ours: warns("mixed_clusters", inFault), want: wrong},
 	})

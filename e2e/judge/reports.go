@@ -26,11 +26,6 @@ func noticeTime(truth habit.Truth, at time.Time) time.Duration {
 	return election + roundTrips*truth.RTT
 }
 
-// transientWarnings are true of any deployment while members cannot be reached, or have no quorum.
-var transientWarnings = []prober.Cause{
-	"checks_fail", "cannot_connect", "discovery_failed", "leader_not_listed", "members_unreachable", "same_member", "single_endpoint",
-}
-
 // falseHealth describes the members whose reported state contradicts what was done to them.
 func falseHealth(ours []load.Record, p load.Play, truth habit.Truth) []string {
 	wrong := keep(ours, func(r load.Record) bool {
@@ -54,21 +49,20 @@ func falseHealth(ours []load.Record, p load.Play, truth habit.Truth) []string {
 	})
 }
 
-// isUnreachable reports whether a member is unhealthy in an answer that also warns, with reason, that the client lacks a
-// connection to one.
+// isUnreachable reports whether a member is unhealthy in an answer that gives the lack of a connection as the reason, where
+// that is to be expected.
 func isUnreachable(report load.Record, ours []load.Record, truth habit.Truth) bool {
-	const cause = "members_unreachable"
 	inSameAnswer := func(r load.Record) bool {
-		return r.What == habit.Warned && r.Key == cause && r.Begin.Equal(report.Begin)
+		return r.What == habit.Unpinned && r.Member == report.Member && r.Begin.Equal(report.Begin)
 	}
 	return prober.State(report.Value) == prober.Unhealthy && truth.FindsMembersLate && slices.ContainsFunc(ours, inSameAnswer)
 }
 
-// falseWarnings describes the warnings that neither the deployment nor a recent fault justifies.
+// falseWarnings describes the warnings that the deployment does not justify. A recent fault justifies only checks_fail.
 func falseWarnings(ours []load.Record, p load.Play, truth habit.Truth) []string {
 	wrong := keep(ours, func(r load.Record) bool {
 		cause := prober.Cause(r.Key)
-		ofAFault := slices.Contains(transientWarnings, cause) && !truth.Calm(during(r), forgiveTime)
+		ofAFault := cause == prober.CauseChecksFail && !truth.Calm(during(r), forgiveTime)
 		return r.What == habit.Warned && !ofAFault && !slices.Contains(truth.Warnings, cause)
 	})
 	return firstOfEach(wrong, func(r load.Record) string { return r.Key }, func(r load.Record) string {

@@ -106,6 +106,9 @@ func Once(ctx context.Context, sc Scenario, o Options) Try {
 
 func (sc Scenario) attempt(ctx context.Context, o Options) Try {
 	r, err := play(ctx, sc, o)
+	if err == nil {
+		r.facts.FalseWarnings, err = r.falseWarnings()
+	}
 	if err != nil {
 		return Try{Play: r.play, Status: Broken, Why: []string{err.Error()}}
 	}

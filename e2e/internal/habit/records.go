@@ -19,6 +19,8 @@ const (
 	Exchanged = "exchange"
 	// Reported is one entry of client.Health. Key is the endpoint, Member its ID and Value the state.
 	Reported = "reported"
+	// Unpinned accompanies an entry whose reason is that the load balancer gives no connection to Member.
+	Unpinned = "unpinned"
 	// Warned is one entry of client.Warnings. Key is the cause and Value the detail.
 	Warned = "warned"
 	// Unreleased is a failed Unlock or Resign that was not repeated. Key is the holder's key and Value the error.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -25,6 +26,7 @@ import (
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/simulation"
+	"github.com/quorumwise/quorumwise/e2e/internal/warned"
 	"github.com/quorumwise/quorumwise/e2e/internal/wire"
 	"github.com/quorumwise/quorumwise/e2e/testcert"
 )
@@ -52,6 +54,7 @@ type side struct {
 	route   route
 	t       *testing.T
 	ctx     context.Context
+	dir     string // It has the logs of the shims, and of the gateway or the library.
 	network *simulation.Network
 	cluster *cluster.Cluster
 	admin   *clientv3.Client // It is root at the leader, and stands for all other clients.
@@ -78,7 +81,7 @@ var productCode = regexp.MustCompile(`quorumwise/(client|picker|prober|servershi
 // play returns what the client of a new cluster observes.
 func play(t *testing.T, p plan, r route) (transcript []observation) {
 	leaked := simulation.RunLeaking(t, func(t *testing.T, n *simulation.Network) {
-		s := &side{plan: p, route: r, t: t, ctx: t.Context(), network: n}
+		s := &side{plan: p, route: r, t: t, ctx: t.Context(), dir: t.TempDir(), network: n}
 		s.startCluster()
 		s.prepareRoute(r)
 		s.conn = s.connect()
@@ -91,6 +94,7 @@ func play(t *testing.T, p plan, r route) (transcript []observation) {
 			}
 		}
 		transcript = s.transcript
+		s.checkWarnings()
 	})
 	if productCode.MatchString(leaked) { // etcd can leave goroutines of its own.
 		t.Errorf("%s, goroutines have outlived the simulation:\n%s", r, leaked)
@@ -107,7 +111,7 @@ func (s *side) must(err error) {
 
 func (s *side) startCluster() {
 	cfg := cluster.Config{
-		Network: s.network, Dir: s.t.TempDir(), Members: s.members, TLS: s.tls != noTLS, Auth: s.tokens != noPasswords, EtcdFlags: s.etcdFlags(),
+		Network: s.network, Dir: s.dir, Members: s.members, TLS: s.tls != noTLS, Auth: s.tokens != noPasswords, EtcdFlags: s.etcdFlags(),
 		ServerNames: func(names []string) []string { return append(names, s.gatewayHost()) },
 	}
 	if s.shims {
@@ -228,7 +232,7 @@ func (s *side) startGateway(lent cluster.Certs) (address string) {
 	if s.tokens != noPasswords {
 		flags = append(flags, "--user", appUser.name+":"+appUser.password)
 	}
-	gateway, address, err := cluster.Gateway(s.ctx, s.network, cluster.ClientHost, "shim", s.cluster.Endpoints(), filepath.Join(s.t.TempDir(), "gateway.log"), flags...)
+	gateway, address, err := cluster.Gateway(s.ctx, s.network, cluster.ClientHost, "shim", s.cluster.Endpoints(), filepath.Join(s.dir, "gateway.log"), flags...)
 	s.must(err)
 	s.t.Cleanup(gateway.Kill)
 	return address
@@ -251,10 +255,30 @@ func (s *side) newGoClient(r route, member *cluster.Member) connection {
 		cfg.Endpoints = []string{member.Endpoint()}
 		cli, err = clientv3.New(cfg)
 	} else {
-		cli, err = client.New(cfg, client.WithDialer(s.network.Dialer(cluster.ClientHost)), client.WithLogger(slog.New(slog.DiscardHandler)))
+		cli, err = client.New(cfg, client.WithDialer(s.network.Dialer(cluster.ClientHost)), client.WithLogger(s.newLogger()))
 	}
 	s.must(err)
 	return goClient{cli.ActiveConnection(), cli}
+}
+
+func (s *side) newLogger() *slog.Logger {
+	file, err := os.CreateTemp(s.dir, "library-*.log")
+	s.must(err)
+	s.t.Cleanup(func() { file.Close() })
+	return slog.New(slog.NewTextHandler(file, nil))
+}
+
+// checkWarnings allows member_list, because the programs list the members through a gateway that advertises no URL.
+func (s *side) checkWarnings() {
+	justified := []client.Cause{"member_list"}
+	if s.members == 1 {
+		justified = append(justified, client.CauseSingleMember, client.CauseSingleEndpoint)
+	}
+	lines, err := warned.Falsely(s.dir, justified...)
+	s.must(err)
+	for _, line := range lines {
+		s.t.Error(line)
+	}
 }
 
 // awaitFollowers returns when every member has applied what has been written.

@@ -67,6 +67,11 @@
 // clients of one kind fail a check than of the official client's, which gets 40 s. It has no exceptions, and does not
 // need equal exposure.
 //
+// # Warnings
+//
+// [BlameRule] is broken by any warning in the log of our client, gateway or shims, other than checks_fail and the
+// [JustifiedWarnings] of a seed. No fault excuses one. On real processes, it applies only if QUORUMWISE_CHECK_WARNINGS is set.
+//
 // # Exceptions
 //
 // An exception is a documented case in which a loss does not count against our client. A loss is a failed call, a lost
@@ -90,7 +95,7 @@
 //   - A seed on real processes fails if three attempts break the same rule, and passes as soon as one attempt passes.
 //     It is inconclusive if the attempts break different rules, or if two cannot be judged. If the harness could not
 //     finish the second of those two, it is broken ([RealSeed]).
-//   - In the simulation, [FailoverRule], [LeakRule] and [CrashRule] fail at once. Any other rule must be broken again
+//   - In the simulation, [FailoverRule], [BlameRule], [LeakRule] and [CrashRule] fail at once. Any other rule must be broken again
 //     by three quarters of the repeats, or the outcome is [Rare]. Three attempts that cannot be judged are inconclusive
 //     ([Simulation]).
 //

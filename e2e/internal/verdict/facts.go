@@ -24,6 +24,8 @@ type Facts struct {
 	Unaimed   bool // The scenario does not say whether its fault hits the leader.
 	Incidents []Incident
 	Transfers []Transfer
+	// FalseWarnings are the lines of our logs that blame a correct set-up.
+	FalseWarnings []string
 
 	// Only a seed has these.
 	Plan   draw.Plan

@@ -16,7 +16,7 @@ const readyLag = time.Second
 // truth says what the deployment and the faults of a seed really were.
 func (t trial) truth() habit.Truth {
 	plan, p := t.Plan, t.play
-	truth := habit.Truth{Members: plan.Members, RTT: plan.RTT, Warnings: justifiedWarnings(plan), FindsMembersLate: findsMembersLate(plan)}
+	truth := habit.Truth{Members: plan.Members, RTT: plan.RTT, Warnings: JustifiedWarnings(plan), FindsMembersLate: findsMembersLate(plan)}
 	for _, i := range t.Incidents {
 		disturbed := i.Period
 		// A connection that cannot be made again stays lost, and one that a NAT has forgotten fails only when it is used.
@@ -51,7 +51,8 @@ func impairments(i Incident, p load.Play) (all []habit.Impairment) {
 // maxDiscoveryRTT lets the handshake, a login and the member list fit into the 3 s of docs/topologies.md.
 const maxDiscoveryRTT = 500 * time.Millisecond
 
-func justifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
+// JustifiedWarnings returns the causes that are true of the set-up of a seed.
+func JustifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
 	if plan.Members == 1 {
 		causes = append(causes, "single_member", "single_endpoint")
 	}
@@ -64,9 +65,6 @@ func justifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
 	if connectsLate(plan) && plan.Obstacle.PreventsConnections() {
 		causes = append(causes, prober.CauseChecksFail)
 	}
-	if findsMembersLate(plan) {
-		causes = append(causes, "members_unreachable")
-	}
 	if plan.Has(draw.Replacement) {
 		causes = append(causes, prober.CauseLeaderNotListed) // The new member is among no client's endpoints.
 	}
@@ -74,7 +72,7 @@ func justifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
 }
 
 // findsMembersLate holds behind a distant load balancer. Each try to reach a member takes a few round trips, and the
-// client reports it after 3 s without a connection.
+// client shows it as unhealthy after 3 s without a connection.
 func findsMembersLate(plan draw.Plan) bool {
 	return connectsLate(plan) && plan.Topology == cluster.Balancer && plan.RTT > draw.MaxNearRTT
 }

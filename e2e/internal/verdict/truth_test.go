@@ -60,7 +60,7 @@ func TestOnlyAClientThatNeverConnectsMayWarnOfFailingChecksWithoutAFault(t *test
 		plan := draw.Plan{Members: 3, Entry: draw.DialOptions, Obstacle: draw.CertificateExpired}
 		plan.Habits.Health.Idle = true
 		c.change(&plan)
-		if got := slices.Contains(justifiedWarnings(plan), prober.CauseChecksFail); got != c.justified {
+		if got := slices.Contains(JustifiedWarnings(plan), prober.CauseChecksFail); got != c.justified {
 			t.Errorf("%s: the warning is justified: %t, want %t", name, got, c.justified)
 		}
 	}
@@ -79,8 +79,8 @@ func TestOnlyALateSearchBehindADistantBalancerMayMissMembersWithoutAFault(t *tes
 		plan := draw.Plan{Members: 3, Entry: draw.DialOptions, Topology: cluster.Balancer, RTT: 600 * time.Millisecond}
 		plan.Habits.Health.Idle = true
 		c.change(&plan)
-		if got := slices.Contains(justifiedWarnings(plan), "members_unreachable"); got != c.justified {
-			t.Errorf("%s: the warning is justified: %t, want %t", name, got, c.justified)
+		if got := findsMembersLate(plan); got != c.justified {
+			t.Errorf("%s: an unhealthy member is justified: %t, want %t", name, got, c.justified)
 		}
 	}
 }

@@ -14,6 +14,7 @@ const (
 	GuaranteeRule judge.Rule = "guarantees"
 	TimingRule    judge.Rule = "timing"
 	RecoveryRule  judge.Rule = "recovery" // A client stays stuck on a healthy cluster, where the official one works.
+	BlameRule     judge.Rule = "blame"    // A warning in a log blames a correct set-up.
 
 	// Only the simulation checks these.
 	HarnessRule judge.Rule = "harness" // The scenario could not be played to its end.
@@ -89,7 +90,11 @@ func Judge(p load.Play, want Expectation, facts Facts) Verdict {
 	default:
 		v.Doubts = append(v.Doubts, standard.missingEvidence()...)
 	}
-	// This comes last, because unequal exposure does not excuse it either.
+	// These come last, because unequal exposure does not excuse them either.
+	if len(facts.FalseWarnings) > 0 {
+		v.add(BlameRule, facts.FalseWarnings...)
+		v.Doubts = nil
+	}
 	if stuck := checkRecovery(p.Recovery); len(stuck) > 0 {
 		v.add(RecoveryRule, stuck...)
 		v.Doubts = nil

@@ -1,0 +1,51 @@
+// Package warned finds the warnings that blame the set-up in the logs of clients, gateways and shims. Each warning is
+// logged when it is raised, so the logs also show those that nobody has asked for.
+package warned
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// SkippedAddress stands for the line in which discovery rejects an address, which has no cause.
+const SkippedAddress prober.Cause = "skipped_address"
+
+var causeOfWarning = regexp.MustCompile(`WARN .* cause=(\w+) remedy=`)
+
+// Falsely returns the first line for each cause in each log of a directory, unless the set-up justifies the cause.
+// checks_fail blames nothing: it reports an outage.
+func Falsely(dir string, justified ...prober.Cause) (lines []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, entry := range entries {
+		if filepath.Ext(entry.Name()) != ".log" {
+			continue
+		}
+		text, err := os.ReadFile(filepath.Join(dir, entry.Name()))
+		if err != nil {
+			return nil, err
+		}
+		ignored := append([]prober.Cause{prober.CauseChecksFail}, justified...)
+		for line := range strings.Lines(string(text)) {
+			if cause, found := causeOf(line); found && !slices.Contains(ignored, cause) {
+				ignored = append(ignored, cause)
+				lines = append(lines, entry.Name()+" blames a correct set-up: "+strings.TrimSpace(line))
+			}
+		}
+	}
+	return lines, nil
+}
+
+func causeOf(line string) (cause prober.Cause, found bool) {
+	if match := causeOfWarning.FindStringSubmatch(line); match != nil {
+		return prober.Cause(match[1]), true
+	}
+	return SkippedAddress, strings.Contains(line, "discovery skipped an address")
+}
