@@ -254,6 +254,8 @@ func TestClientsStayWithTheirOwnCluster(t *testing.T) {
 		second := n.connect(t, cfg)
 		expectCluster(t, second, foreign)
 		time.Sleep(10 * time.Second)
+		expectWarnings(t, first) // A restore could still explain it.
+		time.Sleep(40 * time.Second)
 		expectCluster(t, first, ours)
 		expectWarnings(t, first, discovery.CauseMixedClusters)
 		expectAnswers(t, second, localGet, 4, 5)

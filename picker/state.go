@@ -120,7 +120,6 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 	// Connect to the members that discovery has found, and have the same members checked.
 	found, discoveryOutdated := s.monitor.Discover(wake)
 	if newMismatch := s.conns.Observe(found.Cluster, wake); newMismatch {
-		report.Log(c.logger, s.conns.Warnings()...)
 		s.monitor.Rediscover()
 	}
 	s.monitor.SetMembers(s.conns.Connect(found))
@@ -136,7 +135,8 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 	s.conns.Repair(snapshot, wake)
 	statuses := s.conns.Statuses(snapshot)
 	s.problems.Observe(statuses, snapshot, c.logger, wake)
-	warnings := slices.Concat(s.conns.Warnings(), report.Clientv3Changed(c.broken), found.Warnings)
+	mismatch := s.problems.ConfirmMismatch(s.conns.Warnings(), c.logger, wake)
+	warnings := slices.Concat(mismatch, report.Clientv3Changed(c.broken), found.Warnings)
 
 	v := view{
 		topology: s.conns.Topology(snapshot), reported: s.problems.Apply(snapshot, warnings),

@@ -3,6 +3,7 @@ package report
 import (
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/quorumwise/quorumwise/picker/internal/conns"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
@@ -15,6 +16,31 @@ import (
 type ConnProblems struct {
 	unreachable []unreachableMember
 	shortage    streamShortage
+	mismatch    clusterMismatch
+}
+
+// clusterMismatch is the finding that the client and discovery have reached different clusters.
+type clusterMismatch struct {
+	warnings []prober.Warning // They name both clusters.
+	since    time.Time
+	blamed   bool // It has lasted for restartTime, and has been logged.
+}
+
+// ConfirmMismatch takes in [conns.Set.Warnings], and logs and returns them once they have outlasted a restart unchanged.
+// After a restore, the client and discovery do not meet the new cluster ID at the same moment.
+func (p *ConnProblems) ConfirmMismatch(found []prober.Warning, logger *slog.Logger, wake *schedule.Schedule) []prober.Warning {
+	m := &p.mismatch
+	if !slices.Equal(found, m.warnings) {
+		*m = clusterMismatch{warnings: found, since: wake.Now}
+	}
+	if len(found) == 0 || wake.WakeIfPending(m.since.Add(restartTime)) {
+		return nil
+	}
+	if !m.blamed {
+		m.blamed = true
+		Log(logger, found...)
+	}
+	return found
 }
 
 // Observe takes in the status of the client's connections and the prober's snapshot. It logs each problem when it begins.
