@@ -149,6 +149,9 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 	if only, outdated := s.monitor.CheckOnlyEndpoint(healthRequested, isConnected); only != nil {
 		v.reported, v.checked, v.snapshotOutdated = s.problems.Apply(only, warnings), true, outdated
 	}
+	if c.isGateway && v.reported.Warnings == nil {
+		v.reported.Warnings = found.Warnings // It is empty, but tells the relay of a pending warning, see [discovery.Result].
+	}
 	return v
 }
 

@@ -173,7 +173,7 @@ func (m *grpcMode) prepareRelay(ctx context.Context) error {
 }
 
 func (m *grpcMode) viewOf(s *prober.Snapshot, given seeds.List) view {
-	v := view{members: s.Members, quorum: s.Lost.IsZero(), given: given, shared: given.Addresses()}
+	v := view{members: s.Members, quorum: s.Lost.IsZero(), hasProblem: s.Warnings != nil, given: given, shared: given.Addresses()}
 	if len(s.Members) == 1 {
 		only := judgeOnlyMember(time.Now(), s, m.channel.GetState() == connectivity.Ready)
 		v.members, v.quorum = []prober.Member{only}, only.State == prober.Healthy

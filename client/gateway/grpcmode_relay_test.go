@@ -141,3 +141,15 @@ func TestGRPCModeWithClusterWaitsForTheURLsOfRestartedMembers(t *testing.T) {
 		})
 	}
 }
+
+func TestFirstRelayedClientDoesNotWaitForAPendingWarning(t *testing.T) {
+	const alias = "10.0.0.9:2379"
+	route := func(s *story) { s.Routes = map[string][]*fakemember.Member{alias: s.Members[:1]} }
+	for _, mode := range []*GRPCConfig{nil, {}} {
+		playPrepared(t, Config{Endpoints: []string{alias}, GRPC: mode}, route, func(s *story) {
+			s.Cleanup(func() { time.Sleep(time.Second) }) // The picker releases its connections within a second.
+			s.connectsWithoutGRPC()
+			s.after(500*time.Millisecond, "the first survey has ended", "i")
+		})
+	}
+}

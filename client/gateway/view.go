@@ -18,6 +18,8 @@ type view struct {
 	warnings []prober.Warning
 	quorum   bool // Some member passes its checks.
 	given    seeds.List
+	// hasProblem is set if discovery has found one, even while the warning waits for a restart to end.
+	hasProblem bool
 }
 
 // withWarnings adds those warnings whose cause v lacks.
@@ -67,10 +69,10 @@ func byEndpoint(members []prober.Member) (merged []prober.Member) {
 // and, with --prefer leader, until the leader is known.
 func (v view) settled(prefer Prefer) bool {
 	switch {
-	case len(v.warnings) > 0:
+	case len(v.warnings) > 0, v.hasProblem:
 		return true
 	case len(v.members) < 2:
-		return false // Discovery will either find more or warn.
+		return false // Discovery will either find more or a problem.
 	}
 	return prefer != Leader || slices.ContainsFunc(v.members, func(m prober.Member) bool { return m.Leads && m.State == prober.Healthy })
 }

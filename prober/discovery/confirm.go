@@ -23,7 +23,7 @@ func (f *findings) suspicions() (all []blame.Finding) {
 	return all
 }
 
-// confirmedBy returns the warnings and notes that are to be reported.
+// confirmedBy returns the warnings and notes that are to be reported. The warnings are nil only if none is pending either.
 func (f *findings) confirmedBy(ledger blame.Ledger) ([]prober.Warning, []note) {
 	return filter(f.warnings(), func(w prober.Warning) bool { return ledger.Confirms(string(w.Cause)) }),
 		filter(f.notes(), func(n note) bool { return ledger.Confirms(n.text) })
@@ -54,7 +54,8 @@ func (f *findings) isCertain(cause prober.Cause) bool {
 	allStarted := !slices.ContainsFunc(f.ownAnswers(), func(a answer) bool { return a.forming })
 	switch cause {
 	case CauseMixedClusters:
-		return !f.plan().inUse() // Otherwise calls avoid the stranger, which may just have a member's old address.
+		// A stale DNS record can lead to a stranger, which calls then avoid. A load balancer has no such excuse.
+		return !f.plan().inUse() || slices.ContainsFunc(f.config.Endpoints, f.balancesClusters)
 	case CauseDiscoveryFailed:
 		needsLogin := f.wantsMembers() && len(f.ownAnswers()) > 0 && len(f.roster()) == 0
 		return f.sites[given.Address].mismatch || needsLogin && f.config.Mode == Always
@@ -68,6 +69,11 @@ func (f *findings) isCertain(cause prober.Cause) bool {
 		return f.config.NoPinning && isBalancer && !mayGetAddress
 	}
 	return true
+}
+
+// balancesClusters reports whether several clusters answer at an endpoint that has only one address.
+func (f *findings) balancesClusters(e prober.Endpoint) bool {
+	return len(f.records[e.Address]) == 0 && len(clustersOf(f.answersAt(e))) > 1
 }
 
 // isMembersOwn reports whether an endpoint at which one member answers is no Service that is down to one ready member. The

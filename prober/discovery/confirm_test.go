@@ -57,3 +57,28 @@ func TestMissingLeaderIsFoundSoonAfterDNSHasIt(t *testing.T) {
 		}
 	})
 }
+
+func TestFirstFailureIsLoggedWithoutBlame(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		delete(n.Routes, service)
+		n.open(t, discovery.Config{})
+		for _, wait := range []time.Duration{time.Second, staleFor} {
+			if time.Sleep(wait); n.logged("nothing listens there") != 1 || n.logged("WARN") > 0 {
+				t.Errorf("after another %v, want one line with the reason, and no warning", wait)
+			}
+		}
+	})
+}
+
+// Not every survey meets the stranger, so a wait would start again and again.
+func TestStrangerBehindALoadBalancerIsReportedAtOnce(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		n.balanceInTurn()
+		n.add(foreign)
+		expect(t, n.open(t, discovery.Config{}), 100*time.Millisecond, pinned)
+		n.Set(func() { n.Routes[service] = n.Members })
+		if time.Sleep(staleFor); n.logged("cause=mixed_clusters") == 0 {
+			t.Error("no warning was logged")
+		}
+	})
+}

@@ -77,6 +77,7 @@ type Result struct {
 	// Cluster is the cluster ID of the discovered members, or zero if only the configured endpoints are used.
 	Cluster membership.ID
 	// Warnings explains why failover cannot work with these endpoints. It is empty if discovery has found no problem.
+	// While a restart of members could still explain the problem, it is empty but not nil.
 	Warnings []prober.Warning
 }
 

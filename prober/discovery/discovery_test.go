@@ -304,7 +304,7 @@ func TestTransportSecurityIsNeverWeaker(t *testing.T) {
 
 func TestBadAnswersCauseBoundedWork(t *testing.T) {
 	runTopologies(t, []topologyCase{
-		{name: "nothing listens", late: true, setup: func(n *network) { delete(n.Routes, service) }, want: "etcd !discovery_failed", logs: "nothing listens there"},
+		{name: "nothing listens", late: true, setup: func(n *network) { delete(n.Routes, service) }, want: "etcd !discovery_failed", logs: `nothing listens there" cause=`},
 		{name: "loopback URLs", always: true, setup: func(n *network) { n.advertise("http://127.0.0.#:2379") }, want: pinned, logs: "127.0.0.1:2379: it is local", never: "127.0.0.1:2379"},
 		{name: "invalid URLs", always: true, setup: func(n *network) { n.advertise("ftp://m#") }, want: pinned, logs: "member 1 advertises an invalid URL"},
 		{name: "URL that drops packets", late: true, always: true, setup: func(n *network) { n.Routes["m3:2379"] = nil }, want: "etcd#3 m1 m2 (etcd)", logs: "no answer in time"},

@@ -67,10 +67,23 @@ func (l *loop) run(ctx context.Context, current plan) {
 				return
 			}
 			current = found.plan()
+			l.logFirstFailure(found, suspected)
 			suspected = suspected.Update(began, found.suspicions())
 			warnings, notes := found.confirmedBy(suspected)
 			l.publish(current, warnings, notes)
 			due.Reset(pace.shorten(time.Now(), pace.onSurvey(found), current, suspected))
+		}
+	}
+}
+
+// logFirstFailure says at once why an endpoint does not answer, and blames nothing. A short-lived client would not see the warning.
+func (l *loop) logFirstFailure(found *findings, earlier blame.Ledger) {
+	for _, w := range found.warnings() {
+		_, known := earlier[string(w.Cause)]
+		if w.Cause == CauseDiscoveryFailed && !known && !found.isCertain(w.Cause) {
+			address := l.config.Endpoints[0].Address
+			reason := cmp.Or(found.sites[address].problem.String(), w.Detail)
+			cmp.Or(l.config.Logger, slog.Default()).Info("quorumwise: discovery keeps trying", "endpoint", address, "reason", reason)
 		}
 	}
 }
@@ -107,6 +120,7 @@ func (l *loop) logChanges(old, next *publication) {
 }
 
 func (r *Result) equal(other *Result) bool {
+	sameWarnings := slices.Equal(r.Warnings, other.Warnings) && (r.Warnings == nil) == (other.Warnings == nil)
 	return r.Cluster == other.Cluster && slices.Equal(r.Endpoints, other.Endpoints) &&
-		slices.Equal(r.Fallback, other.Fallback) && slices.Equal(r.Warnings, other.Warnings)
+		slices.Equal(r.Fallback, other.Fallback) && sameWarnings
 }
