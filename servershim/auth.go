@@ -16,14 +16,23 @@ const userRecheckInterval = 15 * time.Minute
 func (s *Shim) reportLogin(statusErr error) {
 	switch {
 	case statusErr == nil:
+		s.statusPassed.Store(new(time.Now()))
 		s.warnings.clear(healthsvc.CauseNoLogin)
-	case membership.IsAuthError(statusErr):
+	case membership.IsAuthError(statusErr) && !s.mayAwaitLogin():
 		s.warnings.set(healthsvc.Warning{
 			Cause:  healthsvc.CauseNoLogin,
 			Detail: "the shim has no login that shows it the leader and alarms (" + membership.Explain(statusErr) + ")",
 			Remedy: "give the shim --user and --password-file of an etcd user",
 		})
 	}
+}
+
+// mayAwaitLogin reports whether a restart can explain a refusal. It voids the token, and the next login may not be due yet.
+func (s *Shim) mayAwaitLogin() bool {
+	etcd, isRemote := s.src.(*remote)
+	passed := s.statusPassed.Load()
+	workedLately := passed != nil && time.Since(*passed) < restartTime
+	return workedLately && isRemote && etcd.login.HasCredentials()
 }
 
 // watchCertificateUser warns while etcd takes the quorum checks for calls of an unknown user.

@@ -25,6 +25,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
@@ -54,6 +55,8 @@ type Shim struct {
 	warnings warnings
 	told     healthsvc.State // newest; owned by Run
 	handover sync.Once       // Only the first Drain attempts a handover.
+
+	statusPassed atomic.Pointer[time.Time] // when a Status call last succeeded; nil if none has
 
 	mu     sync.Mutex
 	member member
