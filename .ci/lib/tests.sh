@@ -32,6 +32,6 @@ recorded_simulation() {
 scenarios() {
 	local report
 	report=$(mktemp -d)
-	go run ./e2e/partition run --parallel 2 "$@" --report "$report" || fail "the report and the logs are in $report"
+	QUORUMWISE_CHECK_WARNINGS=1 go run ./e2e/partition run --parallel 2 "$@" --report "$report" || fail "the report and the logs are in $report"
 	rm -rf "$report"
 }
