@@ -28,7 +28,7 @@ const sidecarURL = "http://127.0.0.1:23790"
 type route struct {
 	name      string
 	endpoints string
-	discovery bool // It stands for WithDiscovery and --cluster.
+	discovery bool // The gateway gets --cluster.
 }
 
 var (
@@ -52,16 +52,9 @@ type application struct {
 
 func (a *application) String() string { return string(a.entry) + "-" + a.route.name }
 
-// applicationsOn returns an application for each entry on each route. The official client has no discovery.
-func applicationsOn(routes ...route) (apps []*application) {
-	for _, r := range routes {
-		for _, e := range []entry{official, library, gateway} {
-			if e != official || !r.discovery {
-				apps = append(apps, &application{entry: e, route: r})
-			}
-		}
-	}
-	return apps
+// applicationsOn returns an application for each entry.
+func applicationsOn(r route) []*application {
+	return []*application{{entry: official, route: r}, {entry: library, route: r}, {entry: gateway, route: r}}
 }
 
 // manifest fills in a template of testdata. It adds no gateway.
@@ -69,7 +62,7 @@ func (a *application) manifest(t *testing.T, template string) string {
 	args := []string{"-endpoints=" + a.route.endpoints}
 	switch a.entry {
 	case library:
-		args = append(args, "-library", fmt.Sprint("-discovery=", a.route.discovery))
+		args = append(args, "-library")
 	case gateway:
 		args = []string{"-endpoints=" + sidecarURL}
 	}

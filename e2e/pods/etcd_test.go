@@ -39,12 +39,20 @@ func (ns *namespace) awaitRollout() {
 		Status   struct{ ObservedGeneration, UpdatedReplicas, AvailableReplicas int }
 	}
 	await(ns.t, func() error {
-		set := parseJSON[object](ns.t, ns.kubectl("annotate", statefulSet, "--overwrite", "--output=json", "look="+rand.Text()))
+		set := parseJSON[object](ns.t, ns.annotateStatefulSet())
 		if set.Status.ObservedGeneration < set.Metadata.Generation || min(set.Status.UpdatedReplicas, set.Status.AvailableReplicas) < len(members) {
 			return fmt.Errorf("the rollout has not ended: %+v", set.Status)
 		}
 		return nil
 	})
+}
+
+// annotateStatefulSet changes an annotation, and returns the object. Polling with kubectl would take a tenth of a core.
+func (ns *namespace) annotateStatefulSet() string {
+	return ns.run(curl("--cacert", pki+"ca.crt", "--cert", pki+"apiserver-kubelet-client.crt", "--key", pki+"apiserver-kubelet-client.key",
+		"--request", "PATCH", "--header", "Content-Type: application/merge-patch+json",
+		"--data", fmt.Sprintf(`{"metadata": {"annotations": {"look": %q}}}`, rand.Text()),
+		"https://node:6443/apis/apps/v1/namespaces/"+ns.name+"/statefulsets/etcd")...)
 }
 
 // rollOut restarts each member in turn.

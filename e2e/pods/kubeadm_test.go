@@ -10,7 +10,6 @@ import (
 // testKubeadmManifests runs the static pod and the DaemonSet beside the node's own etcd, which has kubeadm's certificates.
 // As on a hardened host, its keys belong to another user than root.
 func testKubeadmManifests(ns *namespace) {
-	const pki = "/etc/kubernetes/pki/"
 	system := &namespace{ns.node, ns.t, "kube-system"}
 	system.run("chown", "--recursive", "2379:2379", pki+"etcd")
 	system.kubectl("label", "node", "node", "node-role.kubernetes.io/control-plane=")

@@ -25,6 +25,9 @@ type node struct {
 	boot   *cluster.Process // It holds the node's namespaces, and is the parent of its process 1.
 }
 
+// pki is where the node has kubeadm's certificates.
+const pki = "/etc/kubernetes/pki/"
+
 // bootScript joins the cgroups in its arguments, and only then makes the cgroup namespace, so that they are its roots.
 const bootScript = `for dir; do echo 0 >"$dir/cgroup.procs"; done
 exec unshare --cgroup --mount --net --uts --ipc --pid --kill-child --mount-proc "$PWD/testdata/node/boot" "$INPUTS" "$STATE"`

@@ -17,14 +17,22 @@ var rollouts = flag.Int("rollouts", 10, "how often each test restarts the Statef
 // maxRolloutStall is below what a lost write or a missed handover costs.
 const maxRolloutStall = 2 * time.Second
 
+// rolloutApplications has one client of ours on each route that we do not recommend. More would saturate two cores.
+func rolloutApplications(writePause time.Duration) []*application {
+	apps := append(applicationsOn(recommended),
+		&application{entry: gateway, route: advertisedURLs},
+		&application{entry: official, route: headless},
+		&application{entry: library, route: headless})
+	for _, a := range apps {
+		a.flags = []string{"-pause=" + writePause.String()}
+	}
+	return apps
+}
+
 // testRollouts uses the shipped patches. It measures each route, and requires that the recommended route loses nothing.
 func testRollouts(ns *namespace) {
 	ns.startEtcd(ns.shimPatch())
-	apps := applicationsOn(clusterIP, advertisedURLs, headless)
-	for _, a := range apps {
-		a.flags = []string{"-pause=100ms"}
-	}
-	ns.start(apps)
+	apps := ns.start(rolloutApplications(100 * time.Millisecond))
 	ns.awaitRollout()
 	for range *rollouts {
 		ns.rollOut()
@@ -45,7 +53,7 @@ func testRollouts(ns *namespace) {
 // may fail, but every client has to recover and none may blame its set-up.
 func testUnpacedRollouts(ns *namespace) {
 	ns.startEtcd()
-	apps := ns.start(applicationsOn(clusterIP, advertisedURLs, headless))
+	apps := ns.start(rolloutApplications(500 * time.Millisecond))
 	rollOutRepeatedly := func(action string) {
 		for range (*rollouts + 1) / 2 {
 			ns.rollOut()

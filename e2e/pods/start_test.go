@@ -24,7 +24,7 @@ const (
 
 // testColdStart installs applications before etcd's Service exists, and others while their DNS server is down.
 func testColdStart(ns *namespace) {
-	withoutService := applicationsOn(route{name: "no-service", endpoints: "http://late:2379", discovery: recommended.discovery})
+	withoutService := applicationsOn(route{name: "no-service", endpoints: "http://late:2379"})
 	for _, a := range withoutService {
 		a.flags = []string{"-resolve=late"}
 	}

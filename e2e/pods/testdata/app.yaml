@@ -19,7 +19,7 @@ spec:
         ports:
         - {name: metrics, containerPort: 8080}
         resources:
-          requests: {cpu: 10m, memory: 16Mi}
+          requests: {cpu: 30m, memory: 16Mi}
           limits: {memory: 4Gi}
         securityContext:
           runAsNonRoot: true

@@ -26,7 +26,6 @@ import (
 var (
 	endpoints = flag.String("endpoints", "", "etcd's URLs, with commas between them")
 	library   = flag.Bool("library", false, "use package client instead of the official client")
-	discovery = flag.Bool("discovery", false, "give the library WithDiscovery")
 	resolve   = flag.String("resolve", "", "note when this name first resolves")
 	pause     = flag.Duration("pause", 200*time.Millisecond, "the time between two writes")
 	once      = flag.Bool("once", false, "follow the member list, make one write, and exit")
@@ -68,14 +67,10 @@ func run() error {
 
 func newClient() (*clientv3.Client, error) {
 	cfg := clientv3.Config{Endpoints: strings.Split(*endpoints, ","), Logger: zap.NewNop()}
-	switch {
-	case !*library:
-		return clientv3.New(cfg)
-	case *discovery:
-		return client.New(cfg, client.WithDiscovery())
-	default:
+	if *library {
 		return client.New(cfg)
 	}
+	return clientv3.New(cfg)
 }
 
 // writeOnce prints the endpoints to which the member list has led.
