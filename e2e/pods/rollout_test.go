@@ -32,7 +32,7 @@ func rolloutApplications(writePause time.Duration) []*application {
 // testRollouts uses the shipped patches. It measures each route, and requires that the recommended route loses nothing.
 func testRollouts(ns *namespace) {
 	ns.startEtcd(ns.shimPatch())
-	apps := ns.start(rolloutApplications(100 * time.Millisecond))
+	apps := ns.start(rolloutApplications(200 * time.Millisecond))
 	ns.awaitRollout()
 	for range *rollouts {
 		ns.rollOut()
