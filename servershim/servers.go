@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
-	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/servershim/internal/connlimit"
 )
 
@@ -29,7 +28,7 @@ func newServers(open listeners, creds credentials.TransportCredentials, health l
 		if lis.address.plainText {
 			creds, service = insecure.NewCredentials(), undrainableHealth{health}
 		}
-		server := newServer(grpc.Creds(endpoint.ServerCredentials(creds)))
+		server := newServer(grpc.Creds(creds))
 		healthpb.RegisterHealthServer(server, service)
 		all[server] = connlimit.Paced{Listener: health.connections.Limit(lis)}
 	}

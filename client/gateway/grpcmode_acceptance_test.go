@@ -21,10 +21,8 @@ import (
 func TestGRPCRefusesOneCallTooManyAtOnce(t *testing.T) {
 	playGRPC(t, Config{}, func(s *story, conn *grpc.ClientConn) {
 		kv, began := pb.NewKVClient(conn), time.Now()
-		var cancels []context.CancelFunc
+		ctx, cancel := context.WithCancel(s.Context())
 		for range forward.MaxCalls { // These never send their request.
-			ctx, cancel := context.WithCancel(s.Context())
-			cancels = append(cancels, cancel)
 			if _, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, pb.KV_Put_FullMethodName); err != nil {
 				s.Fatal(err)
 			}
@@ -33,12 +31,8 @@ func TestGRPCRefusesOneCallTooManyAtOnce(t *testing.T) {
 		if _, err := kv.Range(s.Context(), listAll); status.Code(err) != codes.ResourceExhausted {
 			s.Errorf("one call too many: %v", err)
 		}
-		// The test's connection has no buffer, unlike a socket. Before gRPC 1.85, each side stops reading once it has 100
-		// control frames to send, so cancelling all streams at once could deadlock that connection.
-		for _, cancel := range cancels {
-			cancel()
-			synctest.Wait()
-		}
+		cancel()
+		synctest.Wait()
 		if sent, _ := s.Puts(); sent > 0 || time.Since(began) > 0 {
 			s.Errorf("%d Puts were forwarded, and the refusals took %v", sent, time.Since(began))
 		}

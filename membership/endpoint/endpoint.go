@@ -5,8 +5,7 @@
 // Call [Parse] or [ParseList] on a user's input, and pass [Endpoint.Target] to grpc.NewClient or [Endpoint.String] to
 // clientv3.
 //
-// The package also has two gRPC settings that those components share. [ConnectParams] is the reconnection backoff for
-// clients. [ServerCredentials] wraps a server's transport credentials to keep a malformed request from crashing it.
+// [ConnectParams] is the reconnection backoff that those components share.
 package endpoint
 
 import (

@@ -9,11 +9,9 @@ import (
 
 	"go.etcd.io/etcd/server/v3/embed"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
-	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/servershim"
 )
 
@@ -71,9 +69,8 @@ func (s *Shim) Start(e *embed.Etcd) error {
 }
 
 // Serve serves the health services on lis, in addition to etcd's client port. It returns nil after [Shim.Close].
-// If you give grpc.Creds, wrap the credentials with [endpoint.ServerCredentials].
 func (s *Shim) Serve(lis net.Listener, opts ...grpc.ServerOption) error {
-	defaults := []grpc.ServerOption{grpc.MaxHeaderListSize(16 << 10), grpc.Creds(endpoint.ServerCredentials(insecure.NewCredentials()))}
+	defaults := []grpc.ServerOption{grpc.MaxHeaderListSize(16 << 10)}
 	server := grpc.NewServer(append(defaults, opts...)...)
 	defer server.Stop()
 	healthpb.RegisterHealthServer(server, s.health)

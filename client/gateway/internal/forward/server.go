@@ -6,11 +6,9 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
-	"github.com/quorumwise/quorumwise/membership/endpoint"
 )
 
 // anyPings lets clients ping as often as they like. etcd's own limit is a setting that we cannot see, and its TLS port
@@ -39,9 +37,8 @@ func NewServer(c Config) *Server {
 		grpc.ForceServerCodecV2(newCodec()),
 		grpc.MaxRecvMsgSize(c.MaxRequestBytes),
 	}
-	s.overHTTP = grpc.NewServer(append(common, grpc.StatsHandler(bodyPacer{}))...)
+	s.overHTTP = grpc.NewServer(common...)
 	s.native = grpc.NewServer(append(common,
-		grpc.Creds(endpoint.ServerCredentials(insecure.NewCredentials())), // Package mux has taken any TLS off.
 		grpc.MaxHeaderListSize(MaxHeaderBytes),
 		grpc.MaxConcurrentStreams(MaxStreams),
 		grpc.KeepaliveEnforcementPolicy(anyPings),
@@ -57,7 +54,7 @@ func (s *Server) Serve(lis net.Listener) error { return s.native.Serve(lis) }
 
 // ServeHTTP forwards a gRPC call that an HTTP/2 server has received.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	s.overHTTP.ServeHTTP(w, withPacedBody(r, s.config.MaxRequestBytes))
+	s.overHTTP.ServeHTTP(w, r)
 }
 
 // Work returns the count of what a stop has to wait for.
