@@ -38,7 +38,7 @@ archives:
   - {src: bin/stage/licenses, dst: licenses}
   - {src: bin/stage/man, dst: man}
   - {src: bin/stage/completions, dst: completions}
-  - {src: client/gateway/quorumshim-gateway*, dst: systemd, strip_parent: true}
+  - {src: servershim/deploy/quorumshim-gateway*, dst: systemd, strip_parent: true}
   - {src: servershim/deploy/quorumshim.env, dst: systemd, strip_parent: true}
   - {src: servershim/deploy/quorumshim.service, dst: systemd, strip_parent: true}
 
@@ -66,10 +66,10 @@ nfpms:
   contents:
   - {src: bin/stage/units/quorumshim.service, dst: /usr/lib/systemd/system/quorumshim.service, file_info: {mode: 0644}}
   - {src: bin/stage/units/quorumshim-gateway.service, dst: /usr/lib/systemd/system/quorumshim-gateway.service, file_info: {mode: 0644}}
-  - {src: client/gateway/quorumshim-gateway.socket, dst: /usr/lib/systemd/system/quorumshim-gateway.socket, file_info: {mode: 0644}}
+  - {src: servershim/deploy/quorumshim-gateway.socket, dst: /usr/lib/systemd/system/quorumshim-gateway.socket, file_info: {mode: 0644}}
   - {src: bin/stage/units/quorumshim-gateway@.service, dst: /usr/lib/systemd/system/quorumshim-gateway@.service, file_info: {mode: 0644}}
-  - {src: client/gateway/quorumshim-gateway@.socket, dst: /usr/lib/systemd/system/quorumshim-gateway@.socket, file_info: {mode: 0644}}
-  - {src: client/gateway/quorumshim-gateway-linger.service, dst: /usr/lib/systemd/system/quorumshim-gateway-linger.service, file_info: {mode: 0644}}
+  - {src: servershim/deploy/quorumshim-gateway@.socket, dst: /usr/lib/systemd/system/quorumshim-gateway@.socket, file_info: {mode: 0644}}
+  - {src: servershim/deploy/quorumshim-gateway-linger.service, dst: /usr/lib/systemd/system/quorumshim-gateway-linger.service, file_info: {mode: 0644}}
   - {src: servershim/deploy/quorumshim.preset, dst: /usr/lib/systemd/system-preset/90-quorumshim.preset, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/quorumshim/copyright, file_info: {mode: 0644}}
   - {src: bin/stage/doc, dst: /usr/share/doc/quorumshim, type: tree}
@@ -82,7 +82,7 @@ nfpms:
   - {src: bin/stage/completions/quorumshim.zsh, dst: /usr/share/zsh/site-functions/_quorumshim, packager: rpm}
   # Leave this file as it was released. A change would alter the installations that have not edited it, and make dpkg
   # stop with a question on all others. docs/install.md has the settings for a new installation.
-  - src: client/gateway/quorumshim-gateway.env
+  - src: servershim/deploy/quorumshim-gateway.env
     dst: /etc/quorumshim-gateway.env
     type: config|noreplace
     file_info: {mode: 0600} # It can hold a password.

@@ -39,7 +39,7 @@ type installation struct {
 
 const (
 	gatewaySettings    = "etc/quorumshim-gateway.env"
-	credentialsExample = "client/gateway/quorumshim-gateway.tls.conf"
+	credentialsExample = "servershim/deploy/quorumshim-gateway.tls.conf"
 )
 
 // releaseDirectory returns where GoReleaser has put its output, or skips the test.

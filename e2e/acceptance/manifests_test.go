@@ -56,14 +56,13 @@ func parseYAML[T any](t *testing.T, text string) (parsed T) {
 func TestManifestsAllHaveACheck(t *testing.T) {
 	forPrometheus := []string{"alerts.yaml", "prometheus.yaml"}
 	runInPods := contentOf(t, "../pods/main_test.go")
-	for _, dir := range []string{"client/gateway", "servershim/deploy"} {
-		entries, err := os.ReadDir(filepath.Join(repositoryRoot, dir))
-		must(t, err)
-		for _, entry := range entries {
-			isManifest := filepath.Ext(entry.Name()) == ".yaml" && !slices.Contains(forPrometheus, entry.Name())
-			if file := dir + "/" + entry.Name(); isManifest && manifestChecks[file] == nil && !strings.Contains(runInPods, file) {
-				t.Errorf("add %s to package pods or to manifestChecks", file)
-			}
+	const dir = "servershim/deploy"
+	entries, err := os.ReadDir(filepath.Join(repositoryRoot, dir))
+	must(t, err)
+	for _, entry := range entries {
+		isManifest := filepath.Ext(entry.Name()) == ".yaml" && !slices.Contains(forPrometheus, entry.Name())
+		if file := dir + "/" + entry.Name(); isManifest && manifestChecks[file] == nil && !strings.Contains(runInPods, file) {
+			t.Errorf("add %s to package pods or to manifestChecks", file)
 		}
 	}
 }

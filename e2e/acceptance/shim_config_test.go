@@ -88,7 +88,7 @@ func (h kubeadmHost) startMember(n int, otherURLs ...string) {
 
 // startShippedGateway runs the command of etcd-gateway.yaml, on addresses that the test can reach.
 func (h kubeadmHost) startShippedGateway() {
-	manifest, err := os.ReadFile("../../client/gateway/etcd-gateway.yaml")
+	manifest, err := os.ReadFile("../../servershim/deploy/etcd-gateway.yaml")
 	must(h.t, err)
 	args := []string{"gateway"}
 	for _, flag := range regexp.MustCompile(`(?m)^ +- (--\S+)`).FindAllStringSubmatch(string(manifest), -1) {

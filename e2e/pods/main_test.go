@@ -27,8 +27,8 @@ const (
 
 // These are the files that we ship.
 const (
-	gatewaySidecarPatch = "../../client/gateway/gateway-sidecar.yaml"
-	gatewayStaticPod    = "../../client/gateway/etcd-gateway.yaml"
+	gatewaySidecarPatch = "../../servershim/deploy/gateway-sidecar.yaml"
+	gatewayStaticPod    = "../../servershim/deploy/etcd-gateway.yaml"
 	shimSidecarPatch    = "../../servershim/deploy/sidecar.yaml"
 	shimDaemonSet       = "../../servershim/deploy/daemonset.yaml"
 )

@@ -16,7 +16,7 @@ import (
 // deployed are the files that start a shim or a gateway, or show what they export.
 func deployed(t *testing.T) map[string]string {
 	files := map[string]string{}
-	for _, pattern := range []string{"../../../deploy/*.*", "../../../deploy/Dockerfile", "../../../../client/gateway/*.service", "../../../../client/gateway/*.env", "../../../../client/gateway/*.yaml"} {
+	for _, pattern := range []string{"../../../deploy/*.*", "../../../deploy/Dockerfile"} {
 		names, _ := filepath.Glob(pattern)
 		if len(names) == 0 {
 			t.Errorf("no files %s", pattern)
