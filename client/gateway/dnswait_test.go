@@ -68,8 +68,8 @@ func TestGatewayWorksSoonAfterItsNameResolves(t *testing.T) {
 		"dropped names":     {config: Config{Endpoints: threeNames}, fault: testdns.Drops},
 		"refused --cluster": {config: Config{Endpoints: threeNames[:1], Cluster: true}, fault: testdns.Refuses},
 		"an hour":           {config: Config{Endpoints: threeNames[:1], Cluster: true}, fault: testdns.NoSuchName, wait: time.Hour},
-		"missing SRV":       {config: Config{DiscoverySRV: "etcd.test"}, fault: testdns.NoSuchName},
-		"dropped SRV":       {config: Config{DiscoverySRV: "etcd.test"}, fault: testdns.Drops},
+		"missing SRV":       {config: Config{DiscoverySRV: "etcd.test", Credentials: insecure.NewCredentials()}, fault: testdns.NoSuchName},
+		"dropped SRV":       {config: Config{DiscoverySRV: "etcd.test", Credentials: insecure.NewCredentials()}, fault: testdns.Drops},
 	} {
 		for _, test.config.GRPC = range []*GRPCConfig{nil, {}} {
 			t.Run(fmt.Sprintf("%s,grpc=%t", name, test.config.GRPC != nil), func(t *testing.T) {

@@ -151,6 +151,9 @@ func newGateway(c Config, lis net.Listener) *gateway {
 	c.StallTolerance = cmp.Or(c.StallTolerance, prober.DefaultStallTolerance)
 	if c.Credentials == nil {
 		c.Credentials = insecure.NewCredentials()
+		if c.source().NamesTLS() {
+			slog.Warn("the endpoints ask for TLS, but the gateway connects to them in plain text", "remedy", "set Config.Credentials")
+		}
 	}
 	g := &gateway{
 		Config: c, listener: lis, dialer: dialerBeside(lis),

@@ -62,6 +62,15 @@ func (s Source) Read() (List, error) {
 	return seeds, nil
 }
 
+// NamesTLS reports whether the flags say that a member speaks TLS.
+func (s Source) NamesTLS() bool {
+	if s.SRVDomain != "" {
+		return !s.AllowsPlainText
+	}
+	seeds, _ := s.parseEndpoints() // Read reports the error.
+	return slices.ContainsFunc(seeds, func(seed Seed) bool { return seed.Scheme == endpoint.HTTPS })
+}
+
 func (s Source) parseEndpoints() (seeds List, err error) {
 	endpoints, err := endpoint.ParseList(s.Endpoints...)
 	if err != nil {
