@@ -28,11 +28,11 @@ const (
 	// Healthy means that the member passes its quorum checks. If all members miss them, as in an election, it stays
 	// healthy for up to 5 s.
 	Healthy = prober.Healthy
-	// Suspect means that the member has missed a check that another member passed. This is common under load, and
-	// needs no action.
+	// Suspect means that the member has missed a check that another member passed. Reads and watches leave it.
+	// This is common under load, and needs no action.
 	Suspect = prober.Suspect
 	// Unhealthy means that the member is ejected, because it has missed its checks for the stall tolerance or the
-	// client cannot connect to it. Its reads, watches and lease renewals move to another member.
+	// client cannot connect to it. All its remaining streams move to another member.
 	Unhealthy = prober.Unhealthy
 	// Excluded means that the member should not be used even if it responds. It is a learner, is being drained for
 	// maintenance, has a CORRUPT alarm, was removed from the cluster, or belongs to another cluster.

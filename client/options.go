@@ -66,7 +66,8 @@ func WithLogger(logger *slog.Logger) Option { return func(s *settings) { s.logge
 // WithStallTolerance sets about how long a member may leave its quorum checks unanswered, while another member passes
 // them, before the client ejects it.
 //
-// Raise it if members often stall briefly and you would rather wait for them. Zero selects the default
+// An ejection can fail the writes in flight, so raise the tolerance if members often stall briefly. Reads and watches
+// leave a member as soon as it is [Suspect], at any tolerance. Zero selects the default
 // of 400 ms, and other values below 200 ms act as 200 ms. With a negative value, creating the client fails.
 func WithStallTolerance(tolerance time.Duration) Option {
 	return func(s *settings) { s.StallTolerance = tolerance }

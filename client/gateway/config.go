@@ -77,7 +77,8 @@ type Config struct {
 	// DialTimeout is the relay's timeout for connecting to one member, excluding the DNS lookup. The default is 1 s.
 	DialTimeout time.Duration
 	// StallTolerance is how long a member may leave the gateway's quorum checks, which are small linearizable reads,
-	// unanswered before its clients are moved. The default is 400 ms, and the minimum is 200 ms.
+	// unanswered before it is ejected. The default is 400 ms, and the minimum is 200 ms. An ejection closes relayed
+	// connections and can fail writes in flight. In gRPC mode, reads and watches leave after about 0.1 s at any tolerance.
 	StallTolerance time.Duration
 	// MaxConnections limits the number of client connections. Any further connection is closed immediately. The default
 	// is as many as the process's file descriptor limit allows.
