@@ -53,6 +53,8 @@ func Follow(ctx context.Context, conn grpc.ClientConnInterface, each func(r memb
 // The shim still sends a change without waiting for the next heartbeat. However, it does so for at most 100 streams
 // per [Beat], and for sparse streams last, so a change can be delayed if the shim has more streams than that. See
 // [Server.Publish].
+//
+// Deprecated: Use [Follow], and follow only the members that you depend on.
 func FollowSparsely(ctx context.Context, conn grpc.ClientConnInterface, each func(r membership.Report, interval time.Duration)) error {
 	return Follow(metadata.AppendToOutgoingContext(ctx, headerSparse, "1"), conn, each)
 }

@@ -9,6 +9,8 @@ import (
 // This file expresses an older interface by [Handle.SetIntervals], for the programs that use it.
 
 // Usage describes how much a caller currently depends on a member. [Handle.SetUse] derives the check intervals from it.
+//
+// Deprecated: Use [Handle.SetIntervals].
 type Usage int
 
 const (
@@ -28,6 +30,8 @@ const interestLasts = 3 * time.Minute
 
 // SetUse calls [Handle.SetIntervals] with the intervals that belong to each [Usage]. Members that are not in the map
 // count as [Unused].
+//
+// Deprecated: Use [Handle.SetIntervals].
 func (h *Handle) SetUse(uses map[Endpoint]Usage) {
 	h.SetIntervals(intervalsOf(uses, h.prober().config.StallTolerance))
 }
@@ -46,6 +50,8 @@ func intervalsOf(uses map[Endpoint]Usage, stallTolerance time.Duration) (all tim
 
 // NoteInterest makes the prober check all members at least twice a second for the next three minutes, even if
 // [Handle.SetIntervals] has set longer intervals.
+//
+// Deprecated: Use [Handle.SetIntervals], or [Handle.CheckNow] for one check.
 func (h *Handle) NoteInterest() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
