@@ -63,10 +63,10 @@ func TestWhoMayDrainAMember(t *testing.T) {
 
 func TestDrainingOutlastsARestartOfTheShim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var lis atomic.Pointer[pipeListener]
-		lis.Store(newPipeListener())
+		var lis atomic.Pointer[MemoryListener]
+		lis.Store(new(ListenInMemory()))
 		conn, err := grpc.NewClient("passthrough:", grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return lis.Load().dial(ctx, address) }))
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return (*lis.Load()).DialContext(ctx) }))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -80,7 +80,7 @@ func TestDrainingOutlastsARestartOfTheShim(t *testing.T) {
 			health.Publish(State{Report: membership.Report{Draining: true}})
 			health.published = health.published.Add(time.Hour) // or it is forgotten if the client comes late
 			healthpb.RegisterHealthServer(srv, health)
-			go srv.Serve(localListener{lis.Load()})
+			go srv.Serve(localListener{*lis.Load()})
 			time.Sleep(5 * time.Second) // This covers the backoff of gRPC and of HoldDrain.
 			if !confirmed.Load() || !health.Draining() {
 				t.Errorf("run %d of the shim: the drain is confirmed: %v, and held: %v", run+1, confirmed.Load(), health.Draining())
@@ -88,7 +88,7 @@ func TestDrainingOutlastsARestartOfTheShim(t *testing.T) {
 			srv.Stop()
 			time.Sleep(time.Second)
 			confirmed.Store(false)
-			lis.Store(newPipeListener())
+			lis.Store(new(ListenInMemory()))
 		}
 		cancel()
 		if err := <-ended; err != nil {

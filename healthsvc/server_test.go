@@ -3,6 +3,7 @@ package healthsvc
 import (
 	"context"
 	"errors"
+	"net"
 	"reflect"
 	"testing"
 	"testing/synctest"
@@ -21,11 +22,12 @@ import (
 
 // serve runs a gRPC server until the test ends, and returns a connection to it.
 func serve(t *testing.T, srv healthpb.HealthServer, opts ...grpc.ServerOption) *grpc.ClientConn {
-	lis := newPipeListener()
+	lis := ListenInMemory()
 	gs := grpc.NewServer(opts...)
 	healthpb.RegisterHealthServer(gs, srv)
 	go gs.Serve(lis)
-	conn, err := grpc.NewClient("passthrough:", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(lis.dial))
+	dial := func(ctx context.Context, _ string) (net.Conn, error) { return lis.DialContext(ctx) }
+	conn, err := grpc.NewClient("passthrough:", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dial))
 	if err != nil {
 		t.Fatal(err)
 	}
