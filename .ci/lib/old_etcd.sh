@@ -1,7 +1,7 @@
 # These functions and names serve the steps that test older releases of etcd.
 
 # These compare our answers to the lock RPCs with those of a member.
-lock_parity_tests='^(TestLockRPCs|TestLockIsSharedWithEtcdsOwn|TestUnlockWorksWhenTheDatabaseIsFull)'
+lock_parity_tests='^TestLockRPCs|^TestLockIsSharedWithEtcdsOwn|^TestUnlockWorksWhenTheDatabaseIsFull'
 # These compare the gateway's answers in the JSON API with those of a member.
 json_parity_tests='^TestJSONParity'
 

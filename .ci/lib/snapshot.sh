@@ -4,7 +4,7 @@ test_snapshot() {
 	need git git
 	need dpkg dpkg
 	need systemd-analyze systemd
-	go test ./.ci/release/relink
+	recorded_test ./.ci/release/relink
 	.ci/tool goreleaser release --snapshot --clean --skip docker
 	QUORUMWISE_RELEASE=$PWD/bin/release run_tests e2e/acceptance -test.v -test.run '^TestInstalled'
 }

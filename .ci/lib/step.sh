@@ -2,6 +2,7 @@
 set -euo pipefail
 step=$(basename "$0")
 cd "$(dirname "$0")/../.."
+top=$PWD
 
 # Most of the time goes into compiling and simulating, which this trades for memory.
 export GOGC=${GOGC:-400}

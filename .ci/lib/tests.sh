@@ -1,21 +1,43 @@
 # These functions run tests and scenarios.
 
+# require_passes ARGUMENT... reads the verbose output of tests that ran with these arguments. go test succeeds if a pattern
+# matches nothing and if every test skips, so this fails unless each alternative of the pattern has a test that passed.
+require_passes() {
+	local argument previous= pattern=. unmatched
+	for argument in "$@"; do
+		case $previous in -run | -test.run) pattern=$argument ;; esac
+		previous=$argument
+	done
+	unmatched=$(PATTERN=$pattern awk -f "$top/.ci/lib/unmatched.awk")
+	reject "these patterns match no test, or only tests that skipped" "$unmatched"
+}
+
 # run_tests PACKAGE FLAG... runs a package's tests, with its acceptance tests. Unlike go test, it links them only once
-# for all steps, and never takes a result from the cache.
+# for all steps, and never takes a result from the cache. Without -test.v, it shows their output only after a failure.
 run_tests() {
-	local package=$1 program=$work/${1##*/}.test
+	local package=$1 program=$work/${1##*/}.test log=$work/$step.log
 	shift
 	if [ ! -e "$program" ]; then
 		# A step in the background may be linking the same program.
 		go test -c -vet=off -tags acceptance -ldflags=-w -o "$program.$step" "./$package"
 		mv "$program.$step" "$program"
 	fi
-	(cd "$package" && "$program" -test.timeout 10m "$@")
+	if [[ " $* " == *" -test.v "* ]]; then
+		(cd "$package" && "$program" -test.timeout 10m "$@") | tee "$log" || return
+	elif ! (cd "$package" && "$program" -test.timeout 10m -test.v "$@") >"$log" 2>&1; then
+		cat "$log"
+		return 1
+	fi
+	require_passes "$@" <"$log"
 }
 
 # recorded_test ARGUMENT... is go test, and leaves its results for the step guarantees.
 recorded_test() {
-	go run gotest.tools/gotestsum@v1.13.0 --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$(mktemp "$work/tests.XXXXXX")" -- "$@"
+	local record
+	record=$(mktemp "$work/tests.XXXXXX")
+	go run gotest.tools/gotestsum@v1.13.0 --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$record" -- "$@" || return
+	grep -aoE '"Output":" *--- (PASS|SKIP): [^ ]+' "$record" | cut -d'"' -f4 >"$work/$step.log" || true
+	require_passes "$@" <"$work/$step.log"
 }
 
 # simulate FLAG... plays scenarios or seeds in virtual time.

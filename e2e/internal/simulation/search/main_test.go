@@ -48,6 +48,9 @@ func TestSimulation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if !slices.ContainsFunc(results, func(r result) bool { return r.outcome != skipped }) {
+		t.Skip("every scenario needs real processes")
+	}
 	if slices.ContainsFunc(results, result.failsTest) || len(totalsOf(results).Failures()) > 0 {
 		t.Fail()
 	}
