@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/internal/warned"
+	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -20,6 +21,10 @@ func (r *run) falseWarnings() ([]string, error) {
 	var justified []prober.Cause
 	if plan := r.scenario.plan; plan != nil {
 		justified = verdict.JustifiedWarnings(*plan)
+	}
+	if r.options.simulation == nil && !r.options.Hosts {
+		// Peers dial a relay's port instead of etcd's, so the shims really cannot drop late writes.
+		justified = append(justified, prober.Cause(healthsvc.CauseLateWrites))
 	}
 	return warned.Falsely(r.options.Dir, justified...)
 }
