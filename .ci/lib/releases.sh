@@ -1,5 +1,6 @@
 # What these commits offered has to keep working.
 releases=(eba8bf5 00099d6 a1c0de1 30de249 0fda215 31e6106 59650d0 1394029)
+last_release=${releases[${#releases[@]} - 1]}
 
 # Go's build cache serves a release only at the path where it was compiled.
 released=${XDG_CACHE_HOME:-$HOME/.cache}/quorumwise/releases
