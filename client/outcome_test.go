@@ -2,13 +2,18 @@ package client_test
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/client"
@@ -58,6 +63,25 @@ func TestOutcomeUnknown(t *testing.T) {
 		}
 		if got := client.IsOutcomeUnknown(tt.err); got != tt.want {
 			t.Errorf("%v: the deprecated name returns %v, want %v", tt.err, got, tt.want)
+		}
+	}
+}
+
+func TestOutcomeIsKnownWhenGRPCCannotConnect(t *testing.T) {
+	for step, dial := range map[string]func(context.Context, string) (net.Conn, error){
+		"dial": func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed },
+		"handshake": func(context.Context, string) (net.Conn, error) {
+			conn, peer := net.Pipe()
+			return conn, peer.Close()
+		},
+	} {
+		conn, err := grpc.NewClient("passthrough:///member", grpc.WithContextDialer(dial), grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{})))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if _, err := pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{}); err == nil || client.OutcomeUnknown(err) {
+			t.Errorf("after a failed %s: got %v, want an error with a known outcome", step, err)
 		}
 	}
 }

@@ -1,0 +1,71 @@
+package membership
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"net"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+)
+
+// answerAndClose returns a server that sends a text on each connection, and then ends it without a reset.
+func answerAndClose(t *testing.T, text string) net.Listener {
+	server, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { server.Close() })
+	go func() {
+		for {
+			conn, err := server.Accept()
+			if err != nil {
+				return
+			}
+			_, _ = conn.Read(make([]byte, 1))
+			_, _ = io.WriteString(conn, text)
+			_ = conn.(*net.TCPConn).CloseWrite()
+			_, _ = io.Copy(io.Discard, conn)
+			conn.Close()
+		}
+	}()
+	return server
+}
+
+// The errors come from gRPC and crypto/tls themselves, so this test fails if those change their wording.
+func TestFailedHandshakesKeepTheirTexts(t *testing.T) {
+	secure := httptest.NewUnstartedServer(nil)
+	secure.EnableHTTP2 = true
+	secure.StartTLS()
+	defer secure.Close()
+	roots := x509.NewCertPool()
+	roots.AddCert(secure.Certificate())
+	afterExpiry := func() time.Time { return secure.Certificate().NotAfter.Add(time.Hour) }
+	for _, tt := range []struct {
+		server    net.Listener
+		config    *tls.Config // Nil for plain text.
+		text      string      // The prober and the picker look for this in the error.
+		explained string
+	}{
+		{secure.Listener, &tls.Config{RootCAs: x509.NewCertPool()}, "x509: ", "a CA that we do not trust"},
+		{secure.Listener, &tls.Config{RootCAs: roots, ServerName: "other.test"}, "x509: ", "is for another name"},
+		{secure.Listener, &tls.Config{RootCAs: roots, Time: afterExpiry}, "x509: ", "or the clock is wrong"},
+		{answerAndClose(t, "plain text"), &tls.Config{}, "tls: ", "speaks plain text, not TLS"},
+		{answerAndClose(t, ""), &tls.Config{}, "authentication handshake failed: EOF", "closes TLS connections"},
+		{answerAndClose(t, ""), nil, "error reading server preface", "closes plain-text connections"},
+	} {
+		creds := insecure.NewCredentials()
+		if tt.config != nil {
+			creds = credentials.NewTLS(tt.config)
+		}
+		err := connectionError(t, tt.server, creds, time.Minute)
+		if err == nil || !strings.Contains(err.Error(), tt.text) || !strings.Contains(Explain(err), tt.explained) {
+			t.Errorf("got %v, explained as %q; want %q and %q", err, Explain(err), tt.text, tt.explained)
+		}
+	}
+}
