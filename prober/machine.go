@@ -45,7 +45,8 @@ func newMachine(now time.Time, c Config) *machine {
 	}
 }
 
-// setEndpoints replaces the endpoints. Members that remain keep their state, and so does the leader.
+// setEndpoints replaces the endpoints. Members that remain keep their state, and so does the leader. Endpoints often change
+// during a failure, which must not be forgotten.
 func (m *machine) setEndpoints(endpoints []Endpoint) {
 	var kept []int
 	m.pending.endpoints = make(map[serial]Endpoint)

@@ -50,7 +50,8 @@ func shimAddresses(e Endpoint) []string {
 // followShim finds the member's shim, and delivers its heartbeats until ctx ends.
 //
 // The search begins after shimSearchDelay. The pause between two searches doubles from minShimSearch to maxShimSearch, and
-// starts again from minShimReconnect when a shim that was found is lost.
+// starts again from minShimReconnect when a shim that was found is lost. The search backs off because many members have no
+// shim.
 func (c *memberConn) followShim(ctx context.Context, deliver func(event)) {
 	listen := func(address string) bool { return c.listen(ctx, address, deliver) }
 	addresses, retry := shimAddresses(c.endpoint), shimBackoff(minShimSearch)

@@ -85,6 +85,7 @@ func (s *Shim) transferToSuccessor(ctx context.Context, self healthsvc.State) (m
 }
 
 // hasLostQuorum tells a loss from a late quorum check, which a burst of writes can cause at a leader that still serves.
+// Refusing the handover then would gain nothing, because etcd transfers anyway when it stops.
 func hasLostQuorum(self healthsvc.State) bool {
 	servesAsLeader := self.Serving && self.Leader == self.Member
 	return !self.Quorum && !servesAsLeader

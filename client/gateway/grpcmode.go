@@ -163,7 +163,7 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 
 // prepareRelay returns when the relay can choose a member for a client. The relay has no prober in this mode, and the
 // picker checks an unused member only rarely. So before the relay's first connection, the view is refreshed as for a call
-// of Health. While it has a connection, run does that every relayViewInterval.
+// of Health. While it has a connection, run does that every relayViewInterval. A second prober would double the checks.
 func (m *grpcMode) prepareRelay(ctx context.Context) error {
 	err := m.parts.views.awaitSettled(ctx)
 	if err == nil && !m.parts.relay.IsInUse() {

@@ -45,7 +45,8 @@ func (r *connRecord) update(now time.Time, s balancer.State, socket *dial.Socket
 
 // judgeRemoved returns the verdict on a connection that is no longer one of the client's endpoints. Its calls stay for
 // abandonAfter, and in any case until another endpoint is connected. They leave sooner if the connection is dead, or if its
-// member is ejected at another endpoint.
+// member is ejected at another endpoint. The wait is there because calls in flight usually finish, and the new endpoints may
+// not work.
 func (r *connRecord) judgeRemoved(all []candidate, busy bool, wake *schedule.Schedule) verdict {
 	replaced := slices.ContainsFunc(all, candidate.connected) || !busy
 	switch {

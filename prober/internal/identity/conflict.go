@@ -164,7 +164,8 @@ func (t *Tracker) AgreeingMajority(passed func(i int) bool) (majority []int) {
 
 // FindProxy returns the address of an endpoint that balances single calls: its member has changed proxyChanges times, each
 // within proxyWindow of the last, and the latest change is as recent. That causes a warning, and [Tracker.resolveConflicts]
-// decides whether to abstain. A client's only endpoint is left to discovery, which reports a proxy there itself.
+// decides whether to abstain. A client's only endpoint is left to discovery, which reports a proxy there itself. A check
+// through a proxy says nothing about the member that gets the next call.
 func (t *Tracker) FindProxy(now time.Time) (address string, found bool) {
 	for _, mem := range t.members {
 		if len(t.members) > 1 && mem.idChanges.showProxy(now) {

@@ -73,7 +73,7 @@ func (t *Tracker) followsInOldTerm(mem *member) bool {
 //
 // The report is ignored unless [Tracker.speaksForCluster] holds for the member. It replaces the known leader if it has a
 // higher term or another cluster ID. A lower term does so only if the member is healthy, and the known term has not been
-// confirmed for restoreAfter.
+// confirmed for restoreAfter. Only reports with a quorum count, because an isolated leader still names itself.
 func (t *Tracker) onLeaderReport(now time.Time, mem *member, verdict finding.Verdict, leader membership.ID, term uint64) {
 	reported := Leader{Cluster: mem.facts.cluster, ID: leader, Term: term}
 	current := t.leader.isCurrent(reported.Cluster, term)

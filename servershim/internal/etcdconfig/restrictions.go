@@ -24,6 +24,8 @@ import (
 //	cipher suites         --cipher-suites                 cipher-suites
 //	TLS versions          --tls-min-version               tls-min-version
 //	                      --tls-max-version               tls-max-version
+//
+// Without them, a client that etcd rejects could drain the member.
 func (c Config) Restrictions(asksForCertificates bool) (*tls.Config, error) {
 	suites, err := tlsutil.GetCipherSuites(c.CipherSuites)
 	if err != nil {

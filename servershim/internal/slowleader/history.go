@@ -63,7 +63,7 @@ func (h *History) SetPing(ping time.Duration) { h.samples[len(h.samples)-1].Ping
 func (h *History) Samples() []Sample { return slices.Clone(h.samples) }
 
 // Latency returns the member's disk latency: the median of the last latencySamples samples, each of which is the mean fsync
-// time in one [SampleInterval]. It is zero while there are fewer.
+// time in one [SampleInterval]. It is zero while there are fewer. The median keeps one spike from making a disk look slow.
 func (h *History) Latency() time.Duration {
 	if len(h.samples) < latencySamples {
 		return 0

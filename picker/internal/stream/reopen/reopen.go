@@ -97,7 +97,8 @@ func (p *Planner) Begin(now time.Time, plan Plan) Plan {
 	return plan
 }
 
-// After returns what follows the failure of an attempt, and the plan for the next one.
+// After returns what follows the failure of an attempt, and the plan for the next one. We reopen streams ourselves because
+// many clients reopen none, and clientv3 would resume a watch from an older revision.
 func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 	failed.isOpening = failed.isOpening && f.Standing == Unanswered
 	switch {

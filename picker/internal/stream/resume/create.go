@@ -54,7 +54,7 @@ func (st *Stream) RejectNewWatches(reason string) { st.rejectNewReason = reason 
 
 // takeCreations returns the create requests that can be sent now. They are built only here, so that each has the newest
 // start revision. If several are waiting, [proxyProbe] goes first. Once it has shown that the peer is a member, all are
-// sent without waiting for responses, see [Stream.canCreate].
+// sent without waiting for responses, see [Stream.canCreate]. A round trip per watch would delay a move.
 func (st *Stream) takeCreations() (requests []*pb.WatchRequest) {
 	if len(st.unsent) > 1 && len(st.sent) == 0 {
 		st.probe()

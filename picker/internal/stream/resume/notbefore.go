@@ -61,7 +61,8 @@ func (st *Stream) skipSeenRevisions(w *watch, created *pb.ResponseHeader) {
 }
 
 // needsLaterReply reports whether the client's progress request should be repeated, because the reply is older than the
-// revision from [Session.NotBefore]. The repetitions end after maxProgressRetries replies.
+// revision from [Session.NotBefore]. The repetitions end after maxProgressRetries replies. The client may be waiting for the
+// revision of its own write.
 func (st *Stream) needsLaterReply(revision int64) bool {
 	return revision < st.session.notBefore && st.progress.clientReplies < maxProgressRetries
 }
