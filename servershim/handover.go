@@ -44,6 +44,8 @@ func watchHandover(cfg Config) (isDue func() bool, stop func()) {
 //
 // It has to come before the drain. During a transfer, the leader refuses its own clients' writes with an error that they
 // can safely retry, but it silently drops the writes that followers forward. A drain sends all writes through followers.
+//
+// A transfer can fail a write of the official client, so under systemd a restart of the shim alone causes none.
 func (s *Shim) handOver(timeout time.Duration) {
 	self := s.state()
 	if self.Learner || (slowleader.Facts{Self: self}).Follows() {
