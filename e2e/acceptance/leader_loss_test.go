@@ -27,8 +27,8 @@ func TestLeaderLossFailsHardlyAnyWriteAfterAPause(t *testing.T) {
 			total = total.Plus(counts)
 		}
 		for _, ours := range []leaderloss.Client{leaderloss.Library, leaderloss.Gateway} {
-			if total[ours] > maxFailed {
-				t.Errorf("%s: %d writes have failed, want at most %d", ours, total[ours], maxFailed)
+			if total[ours].Lost > maxFailed {
+				t.Errorf("%s: %v writes have failed, want at most %d", ours, total[ours], maxFailed)
 			}
 		}
 	})

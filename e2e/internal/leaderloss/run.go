@@ -13,6 +13,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -51,13 +52,18 @@ func (c Client) String() string {
 	return [numClients]string{"official client", "library", "`gateway --grpc`"}[c]
 }
 
-// Counts holds the losses of each client.
-type Counts [numClients]int
+// Count is how many of a client's Puts or Unlocks were lost, and how many it made.
+type Count struct{ Lost, Total int }
+
+func (c Count) String() string { return fmt.Sprintf("%d of %d", c.Lost, c.Total) }
+
+// Counts holds the count of each client.
+type Counts [numClients]Count
 
 // Plus returns the sums by client.
 func (c Counts) Plus(other Counts) Counts {
 	for who, n := range other {
-		c[who] += n
+		c[who] = Count{c[who].Lost + n.Lost, c[who].Total + n.Total}
 	}
 	return c
 }
@@ -142,9 +148,10 @@ func (r Run) play(ctx context.Context, s stage, clients [numClients]*clientv3.Cl
 	var counts Counts
 	var apps errgroup.Group
 	for who, cli := range clients {
-		a := application{cli: cli, prefix: fmt.Sprintf("/%d/", who), seed: seed, working: working}
+		a := application{cli: cli, prefix: fmt.Sprintf("/%d/", who), seed: seed, working: working, calls: new(atomic.Int64)}
 		apps.Go(func() (err error) {
-			counts[who], err = r.Workload.run(ctx, a)
+			counts[who].Lost, err = r.Workload.run(ctx, a)
+			counts[who].Total = int(a.calls.Load())
 			return err
 		})
 	}

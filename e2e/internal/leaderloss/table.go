@@ -64,13 +64,13 @@ func (t Table) Print(out io.Writer, measure func(Run) (Counts, error)) error {
 		name := fmt.Sprintf("(%s) %s, %s", r.letter, r.workload.name, r.client)
 		official, ours, shownLimit := totals[r.workload][Official], totals[r.workload][r.client], "-"
 		if r.limit != nil {
-			limit := r.limit(official, t.Runs)
+			limit := r.limit(official.Lost, t.Runs)
 			shownLimit = strconv.Itoa(limit)
-			if ours > limit {
-				violations = append(violations, fmt.Errorf("%s: %d, want at most %d", name, ours, limit))
+			if ours.Lost > limit {
+				violations = append(violations, fmt.Errorf("%s: %v, want at most %d", name, ours, limit))
 			}
 		}
-		fmt.Fprintf(out, "| %s | %d | %d | %s |\n", name, official, ours, shownLimit)
+		fmt.Fprintf(out, "| %s | %v | %v | %s |\n", name, official, ours, shownLimit)
 	}
 	return errors.Join(violations...)
 }
@@ -107,7 +107,7 @@ func (t Table) printFaults(out io.Writer, r row, measure func(Run) (Counts, erro
 			}
 			sum = sum.Plus(counts)
 		}
-		fmt.Fprintf(out, "| %s | %d | %d | %d |\n", kind, sum[Official], sum[Library], sum[Gateway])
+		fmt.Fprintf(out, "| %s | %v | %v | %v |\n", kind, sum[Official], sum[Library], sum[Gateway])
 		total = total.Plus(sum)
 	}
 	fmt.Fprintln(out)

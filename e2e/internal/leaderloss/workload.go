@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -54,6 +55,7 @@ type application struct {
 	prefix  string
 	seed    uint64          // All applications of a run have the same.
 	working context.Context // No call begins after it has ended, but those in flight go on.
+	calls   *atomic.Int64   // It counts the calls that could be lost.
 }
 
 // worker has one call in flight at most.
@@ -96,6 +98,7 @@ func putAfter(meanPause time.Duration) func(context.Context, application) (int, 
 				return err
 			}
 			for w.pause(meanPause) {
+				a.calls.Add(1)
 				if withDeadline(ctx, put) != nil {
 					failed = append(failed, w.key)
 				}
@@ -118,7 +121,11 @@ func lockAndUnlock(ctx context.Context, a application) (held int, err error) {
 			mutex := concurrency.NewMutex(session, fmt.Sprint(w.key, "/", turn))
 			err := withDeadline(ctx, mutex.Lock)
 			key := mutex.Key()
-			if w.pause(meanHold) && err == nil && withDeadline(ctx, mutex.Unlock) != nil {
+			if !w.pause(meanHold) || err != nil {
+				continue
+			}
+			a.calls.Add(1)
+			if withDeadline(ctx, mutex.Unlock) != nil {
 				failed = append(failed, key)
 			}
 		}
