@@ -69,7 +69,7 @@ nfpms:
   - {src: servershim/deploy/quorumshim-gateway.socket, dst: /usr/lib/systemd/system/quorumshim-gateway.socket, file_info: {mode: 0644}}
   - {src: bin/stage/units/quorumshim-gateway@.service, dst: /usr/lib/systemd/system/quorumshim-gateway@.service, file_info: {mode: 0644}}
   - {src: servershim/deploy/quorumshim-gateway@.socket, dst: /usr/lib/systemd/system/quorumshim-gateway@.socket, file_info: {mode: 0644}}
-  - {src: servershim/deploy/quorumshim-gateway-linger.service, dst: /usr/lib/systemd/system/quorumshim-gateway-linger.service, file_info: {mode: 0644}}
+  - {src: bin/stage/units/quorumshim-gateway-linger.service, dst: /usr/lib/systemd/system/quorumshim-gateway-linger.service, file_info: {mode: 0644}}
   - {src: servershim/deploy/quorumshim.preset, dst: /usr/lib/systemd/system-preset/90-quorumshim.preset, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/quorumshim/copyright, file_info: {mode: 0644}}
   - {src: bin/stage/doc, dst: /usr/share/doc/quorumshim, type: tree}
@@ -82,7 +82,7 @@ nfpms:
   - {src: bin/stage/completions/quorumshim.zsh, dst: /usr/share/zsh/site-functions/_quorumshim, packager: rpm}
   # Leave this file as it was released. A change would alter the installations that have not edited it, and make dpkg
   # stop with a question on all others. docs/install.md has the settings for a new installation.
-  - src: servershim/deploy/quorumshim-gateway.env
+  - src: bin/stage/units/quorumshim-gateway.env
     dst: /etc/quorumshim-gateway.env
     type: config|noreplace
     file_info: {mode: 0600} # It can hold a password.

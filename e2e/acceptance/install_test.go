@@ -239,6 +239,16 @@ func TestInstalledSettingsArePrivateAndSurviveAnUpgrade(t *testing.T) {
 	}
 }
 
+// If the file changed, dpkg would stop an upgrade with a question wherever it has been edited.
+func TestInstalledSettingsAreAsReleased(t *testing.T) {
+	const released = "be0f6e63bb19ad48b52e70aa61aeacdd81a73be2b1b479220b107094718b0e2b"
+	i := newInstallation(t)
+	i.installDeb()
+	if !strings.HasPrefix(i.run("sha256sum", gatewaySettings), released) {
+		t.Errorf("the settings have become:\n%s", contentOf(t, i.path(gatewaySettings)))
+	}
+}
+
 func TestInstalledPackageStartsNothing(t *testing.T) {
 	i := newInstallation(t)
 	i.run("dpkg-deb", "--control", i.deb, "control")
@@ -281,14 +291,14 @@ func TestInstalledShimUnitTakesItsAddressesFromTheEnvironment(t *testing.T) {
 	i.installDeb()
 	// A script takes the program's place, so that the test opens no fixed port.
 	must(t, os.WriteFile(i.path(debLayout.program), []byte(`echo "$* $QUORUMSHIM_LISTEN $QUORUMSHIM_METRICS_LISTEN"`), 0))
-	command := strings.NewReplacer("$$", "$", "/usr/bin/", "sh usr/bin/").Replace(i.unitSetting("quorumshim.service", "ExecStart"))
+	command := strings.Replace(i.unitSetting("quorumshim.service", "ExecStart"), "/"+debLayout.program, "sh "+debLayout.program, 1)
 	for setting, want := range map[string]string{
 		"":                                 "serve :2378 127.0.0.1:9378\n",
 		"QUORUMSHIM_LISTEN=":               "serve :2378 127.0.0.1:9378\n",
 		"QUORUMSHIM_LISTEN=127.0.0.1:2378": "serve 127.0.0.1:2378 127.0.0.1:9378\n",
 		"QUORUMSHIM_METRICS_LISTEN=:9000":  "serve :2378 :9000\n",
 	} {
-		if got := i.run("sh", "-c", setting+" "+command); got != want {
+		if got := i.run("sh", "-c", "set -a\n"+setting+"\n"+command); got != want {
 			t.Errorf("with %q the unit runs %q, want %q", setting, got, want)
 		}
 	}
@@ -326,7 +336,7 @@ func TestInstalledCredentialsExampleServesTLS(t *testing.T) {
 func TestInstalledUnitsAreHardened(t *testing.T) {
 	i := newInstallation(t)
 	i.installDeb()
-	for _, unit := range []string{"quorumshim.service", "quorumshim-gateway.service", "quorumshim-gateway@.service"} {
+	for _, unit := range []string{"quorumshim.service", "quorumshim-gateway.service", "quorumshim-gateway@.service", "quorumshim-gateway-linger.service"} {
 		// The threshold is ten times the exposure level.
 		i.run("systemd-analyze", "security", "--offline=true", "--threshold=55", filepath.Join(i.root, i.units, unit))
 	}

@@ -178,6 +178,12 @@ func (s *site) leader() (leader *host) {
 	return leader
 }
 
+func (s *site) makeLeader(m *host) {
+	status, err := s.status(m)
+	must(s.t, err)
+	s.leader().run(fmt.Sprintf("etcdctl move-leader %x", status.Header.MemberId))
+}
+
 func (s *site) follower() *host {
 	return s.members[(slices.Index(s.members, s.leader())+1)%len(s.members)]
 }

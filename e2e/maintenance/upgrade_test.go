@@ -3,7 +3,6 @@
 package maintenance
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -74,9 +73,7 @@ func (s *site) checkReboots() {
 		h.run("systemctl enable --now application")
 	}
 	for _, m := range s.members {
-		status, err := s.status(m)
-		must(s.t, err)
-		s.leader().run(fmt.Sprintf("etcdctl move-leader %x", status.Header.MemberId))
+		s.makeLeader(m)
 		s.underLoad("a reboot of the leader "+m.name, everyone, func() {
 			m.expectHandover(m.reboot)
 			s.settle()

@@ -23,6 +23,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorumwise/quorumwise/servershim/internal/admin"
+	"github.com/quorumwise/quorumwise/servershim/internal/systemd"
 )
 
 // defaultEndpoint is also etcdctl's.
@@ -98,7 +99,9 @@ overrides its variable. The status and drain commands also read etcdctl's ETCDCT
 		PersistentPreRunE: applyEnvironment,
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
 	}
-	cmd.AddCommand(newServeCommand(), newStatusCommand(), newDrainCommand(), newGatewayCommand(), newVersionCommand())
+	cmd.AddCommand(newServeCommand(), newStatusCommand(), newDrainCommand(), newGatewayCommand(), newVersionCommand(),
+		newUnitCommand("systemd-announce-stop", announceStop, "the leadership is not handed over"),
+		newUnitCommand("systemd-linger", systemd.Host.Linger, "the gateways do not wait for other services"))
 	return cmd
 }
 

@@ -55,6 +55,27 @@ func TestDeployedFlagsExist(t *testing.T) {
 	}
 }
 
+func TestUnitsRunOnlyOurCommandsAndNoShell(t *testing.T) {
+	ours := regexp.MustCompile(`^[-+]*(?:/usr/bin/env +(?:\S+=\S+ +)*)?(?:/usr/local/bin/)?quorumshim ([a-z %-]+)$`)
+	for name, text := range deployed(t) {
+		for _, line := range regexp.MustCompile(`(?m)^Exec\w+=(.*)`).FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", " "), -1) {
+			words := ours.FindStringSubmatch(line[1])
+			if words == nil {
+				t.Errorf("%s: %s is not a plain call of quorumshim", name, line[0])
+			} else if cmd, args, err := newCommand().Find(strings.Fields(words[1])); err != nil || cmd.ValidateArgs(args) != nil {
+				t.Errorf("%s: quorumshim does not accept %q", name, words[1])
+			}
+		}
+	}
+}
+
+func TestStopCommandsOfTheUnitsReportAFailure(t *testing.T) {
+	t.Setenv("PATH", t.TempDir()) // It has no systemctl.
+	t.Setenv("MAINPID", "5000000")
+	expectExit(t, 3, "the leadership is not handed over: systemctl", "systemd-announce-stop", "quorumshim.service")
+	expectExit(t, 3, "do not wait for other services: systemctl", "systemd-linger", "quorumshim-gateway-linger.service")
+}
+
 // A misspelled variable would be ignored.
 func TestGatewaysEnvironmentFileNamesItsFlags(t *testing.T) {
 	var known []string
@@ -120,7 +141,7 @@ func TestUnitsHideNoFileAndLimitNoCapability(t *testing.T) {
 }
 
 func TestShimUnitOpensNoPortForTheCommandOfADropIn(t *testing.T) {
-	if line := regexp.MustCompile(`(?m)^Environment=.*LISTEN.*`).FindString(deployed(t)["quorumshim.service"]); line != "" {
+	if line := regexp.MustCompile(`(?m)^Environment=.*LISTEN=\S.*`).FindString(deployed(t)["quorumshim.service"]); line != "" {
 		t.Errorf("%s would also apply to another ExecStart", line)
 	}
 }
@@ -138,7 +159,7 @@ func TestDeployedShimsListenWithIPv6(t *testing.T) {
 func TestDeployedShimsListenOnEveryAddress(t *testing.T) {
 	for name, text := range deployed(t) {
 		startsShim := strings.Contains(text, "- serve\n") || strings.Contains(text, "bin/quorumshim serve")
-		if startsShim && !regexp.MustCompile(`--listen[= ]:2378\s|{QUORUMSHIM_LISTEN:-:2378}`).MatchString(text) {
+		if startsShim && !regexp.MustCompile(`--listen[= ]:2378\s|QUORUMSHIM_LISTEN=:2378\s`).MatchString(text) {
 			t.Errorf("%s lacks --listen :2378, so some clients would not be told of a drain", name)
 		}
 	}
