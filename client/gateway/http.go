@@ -19,6 +19,9 @@ import (
 // reads it as an empty name too.
 const noHost = ":0"
 
+// httpConnWindow is the largest that net/http allows. With the default, one stream that is not read would block all others.
+const httpConnWindow = 4<<20 - 1
+
 // httpServer serves the connections of the gRPC mode that are not only gRPC. It divides their requests as etcd does on
 // a TLS port: into gRPC calls, the JSON API, and the rest, which a member gets.
 type httpServer struct {
@@ -59,7 +62,7 @@ func newHTTPServer(address net.Addr, calls *forward.Server, toMembers *relay.Rel
 	s.server = &http.Server{
 		Handler: s, Protocols: &protocols, ErrorLog: relay.Unlogged,
 		MaxHeaderBytes: forward.MaxHeaderBytes, ReadHeaderTimeout: mux.SniffTimeout,
-		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: forward.MaxStreams},
+		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: forward.MaxStreams, MaxReceiveBufferPerConnection: httpConnWindow},
 		BaseContext: func(net.Listener) context.Context { return requests },
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
 			return context.WithValue(ctx, httpClientKey{}, mux.Unwrap(conn))

@@ -249,3 +249,25 @@ func TestWebSocketEndsWithTheGateway(t *testing.T) {
 		}
 	})
 }
+
+func TestStreamThatIsNotReadHoldsUpNoOtherRequestOfItsConnection(t *testing.T) {
+	playMixed(t, 10, func(g mixedGateway) {
+		g.expect("/version", http.StatusOK)
+		ctx, cancel := context.WithTimeout(g.Context(), 5*time.Second)
+		defer cancel()
+		post := func(path, contentType string, body io.Reader) {
+			request, _ := http.NewRequestWithContext(ctx, http.MethodPost, "https://127.0.0.1"+path, body)
+			request.Header.Set("Content-Type", contentType)
+			if _, err := g.client.RoundTrip(request); err != nil {
+				g.Fatalf("%s: %v", path, err)
+			}
+		}
+		message := append([]byte{0, 0, 1, 0, 0}, make([]byte, 1<<16)...)
+		unread := bytes.NewReader(bytes.Repeat(message, 100))
+		post("/service/Watch", "application/grpc", unread)
+		if synctest.Wait(); unread.Len() == 0 {
+			g.Fatal("the stream is not blocked")
+		}
+		post("/v2/keys/a", "text/plain", bytes.NewReader(message))
+	})
+}
