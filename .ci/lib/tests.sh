@@ -36,8 +36,12 @@ recorded_test() {
 	local record
 	record=$(mktemp "$work/tests.XXXXXX")
 	go run gotest.tools/gotestsum@v1.13.0 --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$record" -- "$@" || return
-	grep -aoE '"Output":" *--- (PASS|SKIP): [^ ]+' "$record" | cut -d'"' -f4 >"$work/$step.log" || true
-	require_passes "$@" <"$work/$step.log"
+	recorded_results "$record" | require_passes "$@"
+}
+
+# recorded_results RECORD... prints the lines of go test -v that say which tests have passed or skipped.
+recorded_results() {
+	grep -ahoE '"Output":" *--- (PASS|SKIP): [^ ]+' "$@" | cut -d'"' -f4
 }
 
 # simulate FLAG... plays scenarios or seeds in virtual time.

@@ -176,9 +176,12 @@ func replace(t testing.TB, text string, pairs ...string) string {
 	return strings.NewReplacer(pairs...).Replace(text)
 }
 
-// setting returns one of the variables in doc_test.go, or skips the test.
+// setting returns one of the variables in doc_test.go, or skips the test. A step of CI has to set those of the tests that it runs.
 func setting(t testing.TB, variable string) string {
 	value := os.Getenv(variable)
+	if value == "" && os.Getenv("QUORUMWISE_CI_DIR") != "" {
+		t.Fatalf("%s is not set: set it in the step that runs this test", variable)
+	}
 	if value == "" {
 		t.Skipf("%s is not set: run .ci/run programs libraries", variable)
 	}
