@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
@@ -77,7 +78,13 @@ func (r *rehearsal) prepareSeaweedFS(weed string) {
 	r.path = append(r.path, filepath.Dir(weed))
 	// The servers leave their Unix sockets behind.
 	r.Cleanup(func() {
-		must(r, exec.Command("find", "/tmp", "-maxdepth", "1", "-ignore_readdir_race", "-name", "seaweedfs-*.sock", "-uid", fmt.Sprint(nobody), "-delete").Run())
+		sockets, _ := filepath.Glob("/tmp/seaweedfs-*.sock")
+		for _, socket := range sockets {
+			var file syscall.Stat_t
+			if syscall.Lstat(socket, &file) == nil && file.Uid == nobody {
+				must(r, os.Remove(socket))
+			}
+		}
 	})
 }
 
