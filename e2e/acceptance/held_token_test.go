@@ -76,7 +76,10 @@ func compareWatchesInARestore(t *testing.T, opts cluster.RestoreOptions) {
 			return fmt.Errorf("%d events, error %v", len(r.Events), r.Err())
 		}}
 	}
-	calls := []*timedCall{watch("official", newOfficialClient(t, c.ClientConfig()))}
+	// With several endpoints, the official client can log in at one member and lose its watch at another that lags behind.
+	oneMember := c.ClientConfig()
+	oneMember.Endpoints = oneMember.Endpoints[:1]
+	calls := []*timedCall{watch("official", newOfficialClient(t, oneMember))}
 	for _, via := range entries {
 		calls = append(calls, watch(string(via), via.clientWithPassword(t, c)))
 	}
