@@ -83,3 +83,19 @@ func TestWatchWithAnExpiredTokenBehindTheGatewayLeavesACrashedMemberAtOnce(t *te
 		}
 	})
 }
+
+// clientv3 logs in for each stream, and repeats no KeepAliveOnce whose token is rejected.
+func TestSingleRenewalDoesNotFailAtAMemberThatLagsBehindTheLogin(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := startWithLaggingFollower(t, cluster.Config{Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}})
+		cli := via.clientWithPassword(t, c)
+		lease, err := cli.Grant(t.Context(), 60)
+		must(t, err)
+		var renewals failures
+		for range 60 {
+			time.Sleep(200 * time.Millisecond)
+			renewals = append(renewals, errorOf(cli.KeepAliveOnce(t.Context(), lease.ID)))
+		}
+		renewals.expectNone(t, "renewals")
+	})
+}

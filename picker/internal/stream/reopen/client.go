@@ -52,7 +52,7 @@ func NewClient(ctx context.Context, kind Kind, channel grpc.ClientConnInterface,
 
 func (c Client) isLibrary() bool { return c.caller == nil }
 
-// isLeftToClientv3 holds for the library's renewals. clientv3 logs in and opens that stream again, and loses nothing by it.
+// isLeftToClientv3 holds for the library's renewals. clientv3 logs in and opens the stream of KeepAlive again.
 func (c Client) isLeftToClientv3() bool { return c.isLibrary() && c.kind == Renewals }
 
 // IsClientv3 reports whether the gateway's client is the official one.

@@ -106,6 +106,9 @@ func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 		return p.afterNoLeader(now, failed, f)
 	case f.Err == ErrOldTerm:
 		return tryOtherMember(failed, f)
+	case p.isLeftToClientv3() && failed.isOpening && faultOf(f.Err) == token.Unknown:
+		// This member may lag behind the login that clientv3 has just made. KeepAliveOnce would return the error.
+		return tryOtherMember(failed, f)
 	case p.isLeftToClientv3():
 		return GiveUp, Plan{}
 	case f.Err == ErrUnexplained && (f.Member.SeesOutage() || f.Member.SpansElection()):

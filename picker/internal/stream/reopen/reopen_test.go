@@ -103,3 +103,12 @@ func TestWhatFollowsAFailure(t *testing.T) {
 		}
 	}
 }
+
+func TestLibraryOffersOnlyTheTokenOfANewKeepaliveStreamToEachMember(t *testing.T) {
+	for standing, attempts := range map[Standing]int{Unanswered: 3, Answered: 1} {
+		got := failUntilTheEnd(plannerOf(Renewals, nil), Failure{rpctypes.ErrGRPCInvalidAuthToken, standing, fakeMember{}})
+		if want := (history{attempts: attempts, last: GiveUp}); got != want {
+			t.Errorf("standing %d: got %+v, want %+v", standing, got, want)
+		}
+	}
+}
