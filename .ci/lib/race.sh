@@ -9,11 +9,16 @@ too_slow='e2e/(acceptance|maintenance|partition|pods|programs|internal/leaderlos
 # These packages and tests start no goroutine, so the race detector would add nothing to the step "test".
 sequential='e2e/(judge|report|scenario|internal/(draw|verdict))|picker/internal/(recipe|stream/resume)'
 sequential_tests='^TestRules$|^TestOverloadEjectsNobodyAtAClientWithoutCalls$'
-# These tests of client and prober repeat the same checks for a long virtual time.
+# These tests of client, prober and discovery repeat the same checks for a long virtual time.
 long_tests='^TestTheSecondLossIsFoundAsSoonAsTheFirst$|^TestLongOutage$|^TestChangesTellOfMembersLeaderAndWarnings$'
 long_tests+='|^TestFirstQuestionAfterARestWaitsForOneRound$|^TestMemberThatStopsWhileAnotherRecoversIsNotBlamedOnTheNetwork$'
+long_tests+='|^TestClientReturnsToAMemberWhoseAddressAStrangerHasTaken$|^TestWritesBeforeTheNewLeaderIsKnown$'
+long_tests+='|^TestLossOfAMemberSendsNoCallToAnExcludedCluster$|^TestWriteAfterARestWaitsForNoRound$'
+long_tests+='|^TestClientThatIsAskedRegularlyIsCurrent$|^TestLoadBalancersAreFoundSoonAfterAStartInAnElection$'
+long_tests+='|^TestBadAnswersCauseBoundedWork$|^TestMissingLeaderIsFoundSoonAfterDNSHasIt$|^TestWritesWhileShimsAreWrong$'
 
-race_flags=(-race -vet=off -count=1 -short -tags acceptance)
+# No other step can use what is compiled for the race detector, and its reports need no debug information.
+race_flags=(-race -gcflags=all=-dwarf=false -vet=off -count=1 -short -tags acceptance)
 
 # concurrent_packages PATTERN... prints those of the packages that the race detector has to test.
 concurrent_packages() {
