@@ -50,7 +50,7 @@ const (
 // one or a fallback, and eject for one that is unhealthy or otherwise excluded. Without a better member, [judgeConnection]
 // decides.
 //
-// A verdict only ends calls, and leaves the connection open. [situation.stuckAt] says which calls it ends, and when.
+// A verdict leaves the connection open, as a new one may be impossible. [situation.stuckAt] says which calls it ends, and when.
 func judge(c candidate, all []candidate, wake *schedule.Schedule) verdict {
 	better := func(o candidate) bool { return o.hasQuorum() && o.rank() < c.memberRank() }
 	switch {

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
@@ -28,13 +29,14 @@ func (c candidate) mayStillAnswer() bool {
 	return c.connected() && (c.health.State == prober.Suspect || c.health.Draining)
 }
 
-// avoidRefusers replaces the usual choice if that member has refused the call already.
+// avoidRefusers replaces the usual choice if that member has refused the call. A stuck stream returns to its own member last.
 func (r *routes) avoidRefusers(c *inflight.Call, usual *candidate) *candidate {
 	if !slices.Contains(c.Refusers, usual.conn) {
 		return usual
 	}
-	if other := r.untried(c.Request, c.Refusers); other != nil {
-		return other
+	unwanted := c.Refusers
+	if c.Stream != nil && c.Stream.Elsewhere {
+		unwanted = append(slices.Clip(unwanted), c.Stream.Replaces)
 	}
-	return usual
+	return cmp.Or(r.untried(c.Request, unwanted), r.untried(c.Request, c.Refusers), usual)
 }

@@ -92,3 +92,18 @@ func TestRefusedCallForOneMemberTriesNoOther(t *testing.T) {
 		t.Errorf("got %v after %d attempts, want the refusal after one", err, sent)
 	}
 }
+
+// Member 0 has refused the stream, which is now stuck on member 1.
+func TestHedgeAfterARefusalReturnsToItsOwnMemberLast(t *testing.T) {
+	for members, want := range map[string]string{"*H H H": "2", "*H H U": "1"} {
+		p := pickerOf(members)
+		hedge := &inflight.Call{
+			Request:  rpc.Request{Kind: rpc.Keepalive},
+			Refusers: inflight.Refusers{p.all[0].conn},
+			Stream:   &inflight.StreamInfo{Replaces: p.all[1].conn, Elsewhere: true},
+		}
+		if got := p.avoidRefusers(hedge, &p.all[0]).conn.Address; got != want {
+			t.Errorf("%s: it goes to member %s, want %s", members, got, want)
+		}
+	}
+}
