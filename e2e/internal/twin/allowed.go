@@ -89,7 +89,7 @@ var allowedDifferences = []allowedDifference{
 	},
 	{
 		name: "a new stream of the library meets a member that lacks its login", effect: notAtAll,
-		page: "limits.md", line: "this affects a watch or lease renewal that is opened directly after the login.",
+		page: "limits.md", line: "This affects a watch or lease renewal that is opened directly after the login.",
 		applies: func(p pair) bool {
 			return p.entry == viaLibrary && p.isAbout(pb.Lease_LeaseKeepAlive_FullMethodName) && isAboutToken(p.ours.text)
 		},
