@@ -18,6 +18,9 @@ type conn struct {
 
 	writeDeadline time.Time
 	resets        bool // See SetLinger.
+	// unsent is what the process has written while frozen. Such a write must not block: the process's timers still fire,
+	// and a goroutine that then waits for a mutex of the writer would stop virtual time.
+	unsent [][]byte
 }
 
 func (c *conn) isClosed() bool { return !c.in.readerClosed.IsZero() }
@@ -64,9 +67,6 @@ func (c *conn) Write(b []byte) (int, error) {
 	n := c.process.network
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for c.process.frozen && !c.isClosed() {
-		n.awaitChange(nil)
-	}
 	now := time.Now()
 	switch {
 	case c.isClosed():
@@ -75,10 +75,21 @@ func (c *conn) Write(b []byte) (int, error) {
 		return 0, opError("write", c.remote, os.ErrDeadlineExceeded)
 	case c.knowsOfClose(now):
 		return 0, opError("write", c.remote, syscall.EPIPE)
+	case len(b) > 0 && c.process.frozen:
+		c.unsent = append(c.unsent, bytes.Clone(b))
 	case len(b) > 0:
 		c.out.send(packet{data: bytes.Clone(b), sent: now})
 	}
 	return len(b), nil
+}
+
+// thaw is called with the network's lock held.
+func (c *conn) thaw() {
+	for _, data := range c.unsent {
+		c.out.send(packet{data: data, sent: time.Now()})
+	}
+	c.unsent = nil
+	c.in.wake()
 }
 
 // knowsOfClose reports whether the other end is closed, and could have answered a packet with a reset since.
@@ -116,11 +127,7 @@ func (c *conn) close() {
 	c.out.send(packet{sent: now, end: end})
 	c.in.readerClosed, c.in.packets = now, nil
 	c.in.wake()
-	n := c.process.network
-	delete(n.conns, c)
-	if c.process.frozen {
-		n.announceChange() // A write may be waiting.
-	}
+	delete(c.process.network.conns, c)
 }
 
 func (c *conn) SetReadDeadline(t time.Time) error {

@@ -138,7 +138,8 @@ func TestAFrozenProcessAcceptsConnectionsButAnswersNothing(t *testing.T) {
 	withPair(t, func(p *pair) {
 		p.server.SetFrozen(true)
 		near, far := p.connect()
-		go io.WriteString(far, "answer")
+		p.send(far, "ans")
+		p.send(far, "wer")
 		p.expect(near, "", silence)
 		p.server.SetFrozen(false)
 		p.expect(near, "answer", silence)

@@ -180,16 +180,16 @@ func (n *Network) NewProcess(host string) *Process {
 	return &Process{network: n, host: host, address: n.Address(host)}
 }
 
-// SetFrozen makes the reads, writes and dials of the process wait, or lets them go on. Its host still accepts
-// connections for it.
+// SetFrozen makes the reads and dials of the process wait and holds back what it writes, or ends that. Its host
+// still accepts connections for it.
 func (p *Process) SetFrozen(frozen bool) {
 	n := p.network
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	p.frozen = frozen
 	for c := range n.conns {
-		if c.process == p {
-			c.in.wake()
+		if c.process == p && !frozen {
+			c.thaw()
 		}
 	}
 	n.announceChange()
