@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumwise/quorumwise/client"
@@ -45,6 +46,34 @@ func TestRareRangeReadSoonLeavesALostFollower(t *testing.T) {
 		setLost(c, true, c.Members[1])
 		for range 3 { // They take turns.
 			expectGet(t, cli, 150*time.Millisecond, clientv3.WithPrefix())
+		}
+	})
+}
+
+// The reads take turns, so that no connection gets three a second.
+func TestWatchOfAClientWithFiveReadsASecondIsCheckedInEveryRound(t *testing.T) {
+	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
+		if _, err := pb.NewWatchClient(cli.ActiveConnection()).Watch(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		ranges := func() (most int) {
+			for _, m := range c.Members {
+				most = max(most, m.Requests("Range"))
+			}
+			return most // The member of the watch gets the most.
+		}
+		checksInNineSeconds := func() int {
+			const reads = 45
+			before := ranges()
+			for range reads {
+				expectGet(t, cli, 0, clientv3.WithPrefix())
+				time.Sleep(200 * time.Millisecond)
+			}
+			return ranges() - before - reads/len(c.Members)
+		}
+		checksInNineSeconds() // The client starts meanwhile.
+		if checks := checksInNineSeconds(); checks < 35 || checks > 37 {
+			t.Errorf("its member has had %d checks in 9 s, want four a second", checks)
 		}
 	})
 }

@@ -11,8 +11,8 @@ const (
 	// callsCountFor is how long a connection counts as having calls. So an application that calls every few seconds does
 	// not have to wake the policy each time.
 	callsCountFor = 5 * time.Second
-	// A connection is busy for busyFor after busyCalls have begun within that time.
-	busyFor, busyCalls = time.Second, 3
+	// A connection is busy for busyFor after busyCalls have begun within that time. It gets only its share of the reads.
+	busyFor, busyCalls = time.Second, 2
 )
 
 // Use is what a connection carries and has seen lately. Package route derives from it how often members are checked.
