@@ -110,7 +110,7 @@ func planWithReplacement(now time.Time, current, next attemptStatus) action {
 		return drop
 	case next.complete, current.advice == inflight.Ejected && now.Sub(current.adviceSince) >= next.ejectedStayLimit:
 		return promote
-	case needed || stillUseful:
+	case needed, stillUseful && next.advice != inflight.Hedge: // One on a suspect member would be in the way of a better one.
 		return wait
 	}
 	return drop

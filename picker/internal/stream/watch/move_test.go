@@ -53,6 +53,8 @@ func TestRaceBetweenAStreamAndItsReplacement(t *testing.T) {
 		"the replacement is catching up":          {on(inflight.Hedge, 0), young, wait},
 		"it has caught up":                        {on(inflight.Hedge, 0), on(inflight.Stay, 0), promote},
 		"the old member recovers first":           {on(inflight.Stay, 0), young, drop},
+		"spreading has chosen a suspect member":   {on(inflight.Hedge, 0), attemptStatus{began: now, advice: inflight.Hedge}, drop},
+		"a required one is on a suspect member":   {on(inflight.Ejected, 0), attemptStatus{advice: inflight.Hedge, ejectedStayLimit: maxEjectedStay}, wait},
 		"an optional one takes long":              {on(inflight.Spread, 0), old, drop},
 		"a required one takes long":               {on(inflight.Ejected, maxEjectedStay-time.Second), old, wait},
 		"the old member stays lost":               {on(inflight.Ejected, maxEjectedStay), old, promote},
