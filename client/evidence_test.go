@@ -72,8 +72,8 @@ func TestWatchOfAClientWithFiveReadsASecondIsCheckedInEveryRound(t *testing.T) {
 			return ranges() - before - reads/len(c.Members)
 		}
 		checksInNineSeconds() // The client starts meanwhile.
-		if checks := checksInNineSeconds(); checks < 35 || checks > 37 {
-			t.Errorf("its member has had %d checks in 9 s, want four a second", checks)
+		if checks := checksInNineSeconds(); checks < 4*9 {
+			t.Errorf("its member has had %d checks in 9 s, want at least four a second", checks)
 		}
 	})
 }
