@@ -56,12 +56,12 @@ func (c *Collector) shortestInterval() time.Duration {
 
 // isSpared reports whether a member's latest check stands for the round that starts now, because its interval is not over.
 // The prober's users set that interval, see [Collector.SetIntervals]. No member is spared while [Collector.needsAllMembers]
-// holds.
+// holds. An urgent round spares none with the shortest interval, because the next round comes that long after it.
 func (c *Collector) isSpared(now time.Time, cluster finding.Cluster, i int) bool {
 	mem := &c.members[i]
 	latest := mem.checks.lastSuccess
 	switch {
-	case c.needsAllMembers(now, cluster):
+	case c.needsAllMembers(now, cluster), c.schedule.urgent && mem.demand.interval == c.shortestInterval():
 		return false
 	case cluster.Members[i].State == finding.Unhealthy:
 		latest = mem.checks.lastSent
