@@ -124,7 +124,6 @@ func TestWatchOfAnOrdinaryServiceSoonLeavesAFollowerThatIsCutOff(t *testing.T) {
 				setClientRTT(t, c, 2*time.Millisecond)
 				events := startService(t, c, kind)
 				for range cuts {
-					time.Sleep(15*time.Second + rand.N(time.Second)) // A watch moves at a suspicion only every 15 s.
 					if silence := silenceInAFollowerCut(t, c, events); silence > maxSilence {
 						t.Errorf("the watch was silent for %v, want at most %v", silence, maxSilence)
 					}
@@ -136,17 +135,19 @@ func TestWatchOfAnOrdinaryServiceSoonLeavesAFollowerThatIsCutOff(t *testing.T) {
 
 // silenceInAFollowerCut makes the member of a watch a follower, cuts it off, and returns when the next event arrives.
 func silenceInAFollowerCut(t *testing.T, c *cluster.Cluster, events clientv3.WatchChan) time.Duration {
-	nextEvent := func() (from uint64) {
+	memberOfWatch := func() uint64 {
+		// A watch moves at a suspicion only every 15 s, and a transfer of the leadership can raise one too.
+		time.Sleep(15*time.Second + rand.N(time.Second))
 		_, err := leaderOf(t, c).Client().Put(harnessContext(t, setupTimeout), serviceKey, "")
 		must(t, err)
 		resp := <-events
 		must(t, resp.Err())
 		return resp.Header.MemberId
 	}
-	from := nextEvent()
-	if leaderOf(t, c).ID() == from {
+	from := memberOfWatch()
+	for leaderOf(t, c).ID() == from {
 		must(t, c.Transfer(harnessContext(t, setupTimeout), followersOf(t, c)[0]))
-		time.Sleep(2 * time.Second)
+		from = memberOfWatch()
 	}
 	leader := leaderOf(t, c)
 	for _, m := range followersOf(t, c) {
