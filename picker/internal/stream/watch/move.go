@@ -94,12 +94,12 @@ func planWithoutReplacement(now time.Time, current attemptStatus, optional optio
 }
 
 // planWithReplacement decides what becomes of next, the replacement of the current attempt. It is promoted when it is
-// complete, and dropped when it is no longer useful. If its own member fails, another one is opened.
-//
-// An incomplete replacement is promoted too once the current member has been ejected for ejectedStayLimit, which is
-// normally maxEjectedStay. One that is not needed is dropped when its reason has ended, or after optionalLifetime.
+// complete, or once the current member has been ejected for ejectedStayLimit. If its own member fails, another is opened.
+// One that is not needed is dropped when its reason has ended, or after optionalLifetime. One that was opened to spread the
+// load is also dropped if both attempts' members have become suspect since, because it would block a hedge to a healthy one.
 func planWithReplacement(now time.Time, current, next attemptStatus) action {
 	stillUseful := (current.mayMove() || next.purpose == forToken) && now.Sub(next.began) < optionalLifetime
+	blocksHedge := next.advice == inflight.Hedge && next.purpose == forAdvice && next.began.Before(current.adviceSince)
 	needed := current.needsReplacement()
 	// A replacement for a stall waits until some member passes its checks, so it may never open.
 	awaitsMember := next.purpose == forStall && !next.open
@@ -110,7 +110,7 @@ func planWithReplacement(now time.Time, current, next attemptStatus) action {
 		return drop
 	case next.complete, current.advice == inflight.Ejected && now.Sub(current.adviceSince) >= next.ejectedStayLimit:
 		return promote
-	case needed, stillUseful && next.advice != inflight.Hedge: // One on a suspect member would be in the way of a better one.
+	case needed, stillUseful && !blocksHedge:
 		return wait
 	}
 	return drop
