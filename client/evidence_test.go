@@ -50,32 +50,34 @@ func TestRareRangeReadSoonLeavesALostFollower(t *testing.T) {
 	})
 }
 
-// The reads take turns, so that no connection gets three a second.
-func TestWatchOfAClientWithFiveReadsASecondIsCheckedInEveryRound(t *testing.T) {
+// addedReadsPerSecond returns how many reads, mostly checks, a client with a watch stream adds to its Gets.
+func addedReadsPerSecond(t *testing.T, pause time.Duration, opts ...clientv3.OpOption) (rate float64) {
 	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
 		if _, err := pb.NewWatchClient(cli.ActiveConnection()).Watch(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		ranges := func() (most int) {
-			for _, m := range c.Members {
-				most = max(most, m.Requests("Range"))
-			}
-			return most // The member of the watch gets the most.
+		began, added := time.Now(), 0
+		for ; time.Since(began) < time.Minute; time.Sleep(pause) {
+			expectGet(t, cli, 0, opts...)
+			added--
 		}
-		checksInNineSeconds := func() int {
-			const reads = 45
-			before := ranges()
-			for range reads {
-				expectGet(t, cli, 0, clientv3.WithPrefix())
-				time.Sleep(200 * time.Millisecond)
-			}
-			return ranges() - before - reads/len(c.Members)
+		for _, m := range c.Members {
+			added += m.Requests("Range")
 		}
-		checksInNineSeconds() // The client starts meanwhile.
-		if checks := checksInNineSeconds(); checks < 4*9 {
-			t.Errorf("its member has had %d checks in 9 s, want at least four a second", checks)
-		}
+		rate = float64(added) / time.Since(began).Seconds()
 	})
+	return rate
+}
+
+func TestOnlyABusyClientChecksTheMemberOfItsWatchInEveryRound(t *testing.T) {
+	usual := addedReadsPerSecond(t, 2*time.Second)
+	if rate := addedReadsPerSecond(t, 990*time.Millisecond); rate > usual+0.2 {
+		t.Errorf("a Get about every second adds %.1f reads a second, want the usual %.1f", rate, usual)
+	}
+	// Range reads take turns, so each connection gets one every 600 ms.
+	if rate := addedReadsPerSecond(t, 200*time.Millisecond, clientv3.WithPrefix()); rate < usual+0.8 {
+		t.Errorf("five range reads a second add %.1f reads a second, want one more than the usual %.1f", rate, usual)
+	}
 }
 
 func TestReadyNeedsNoRoundWhileAMemberIsCheckedAnyway(t *testing.T) {

@@ -11,14 +11,14 @@ const (
 	// callsCountFor is how long a connection counts as having calls. So an application that calls every few seconds does
 	// not have to wake the policy each time.
 	callsCountFor = 5 * time.Second
-	// A connection is busy for busyFor after busyCalls have begun within that time. It gets only its share of the reads.
-	busyFor, busyCalls = time.Second, 2
+	// A connection is busy for busyFor after busyCalls have begun within busyWithin, which a ticker of 1 s does not reach.
+	busyFor, busyCalls, busyWithin = time.Second, 2, 900 * time.Millisecond
 )
 
 // Use is what a connection carries and has seen lately. Package route derives from it how often members are checked.
 type Use struct {
 	Called bool // It has had a unary call.
-	Busy   bool // It has several a second.
+	Busy   bool // It has more than one a second. Range reads take turns, so it may see only a share of the client's.
 	// Unchecked is set if it has had a call that relies on the prober: a read that a member answers without a quorum, or a
 	// write for which a check costs too much.
 	Unchecked bool
@@ -65,7 +65,7 @@ func (u *usage) noteStart(now time.Time, c *Call) Use {
 	if !c.isAwaited() {
 		return Use{Renews: c.Kind == rpc.Keepalive, Waits: c.Kind != rpc.Keepalive && c.Required == nil}
 	}
-	if now.Sub(u.countingSince) >= busyFor {
+	if now.Sub(u.countingSince) >= busyWithin {
 		u.countingSince, u.calls = now, 0
 	}
 	if c.Kind != rpc.Check {

@@ -53,7 +53,7 @@ type MemberUse struct {
 
 // Intervals returns the arguments for [prober.Handle.SetIntervals]. Each member is checked at the shorter of
 // [Demand.commonInterval] and [Demand.ownInterval]. A client "has calls" if it has made one in the last 5 s, and is "busy"
-// if a connection has had two in a second, see [inflight.Use].
+// if a connection has had two within 0.9 s, see [inflight.Use].
 //
 // Unless it has a stream anyway, the gateway also has one healthy member checked at currentInterval. Its TCP relay sets no
 // intervals without --grpc, and so has all members checked in every round.
