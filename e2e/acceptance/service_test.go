@@ -113,6 +113,9 @@ func TestOrdinaryServiceAddsFewCalls(t *testing.T) {
 	}
 }
 
+// earlyMoveInterval is how often a watch may move at a suspicion.
+const earlyMoveInterval = 15 * time.Second
+
 func TestWatchOfAnOrdinaryServiceSoonLeavesAFollowerThatIsCutOff(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []serviceKind{ordinaryService, serviceBehindGateway} {
@@ -123,10 +126,17 @@ func TestWatchOfAnOrdinaryServiceSoonLeavesAFollowerThatIsCutOff(t *testing.T) {
 				c := start(t, cluster.Config{})
 				setClientRTT(t, c, 2*time.Millisecond)
 				events := startService(t, c, kind)
-				for range cuts {
-					if silence := silenceInAFollowerCut(t, c, events); silence > maxSilence {
-						t.Errorf("the watch was silent for %v, want at most %v", silence, maxSilence)
+				expectSilence := func(afterTransfer, limit time.Duration) {
+					if silence := silenceInAFollowerCut(t, c, events, afterTransfer); silence > limit {
+						t.Errorf("the watch was silent for %v, want at most %v", silence, limit)
 					}
+				}
+				for range cuts {
+					expectSilence(earlyMoveInterval, maxSilence)
+				}
+				// A transfer can raise a suspicion. Soon after it, the watch may have to wait 300 ms more for the ejection.
+				for range cuts / 2 {
+					expectSilence(2*time.Second, maxSilence+300*time.Millisecond)
 				}
 			})
 		})
@@ -134,20 +144,19 @@ func TestWatchOfAnOrdinaryServiceSoonLeavesAFollowerThatIsCutOff(t *testing.T) {
 }
 
 // silenceInAFollowerCut makes the member of a watch a follower, cuts it off, and returns when the next event arrives.
-func silenceInAFollowerCut(t *testing.T, c *cluster.Cluster, events clientv3.WatchChan) time.Duration {
-	memberOfWatch := func() uint64 {
-		// A watch moves at a suspicion only every 15 s, and a transfer of the leadership can raise one too.
-		time.Sleep(15*time.Second + rand.N(time.Second))
+func silenceInAFollowerCut(t *testing.T, c *cluster.Cluster, events clientv3.WatchChan, afterTransfer time.Duration) time.Duration {
+	memberOfWatch := func(after time.Duration) uint64 {
+		time.Sleep(after + rand.N(time.Second))
 		_, err := leaderOf(t, c).Client().Put(harnessContext(t, setupTimeout), serviceKey, "")
 		must(t, err)
 		resp := <-events
 		must(t, resp.Err())
 		return resp.Header.MemberId
 	}
-	from := memberOfWatch()
+	from := memberOfWatch(earlyMoveInterval)
 	for leaderOf(t, c).ID() == from {
 		must(t, c.Transfer(harnessContext(t, setupTimeout), followersOf(t, c)[0]))
-		from = memberOfWatch()
+		from = memberOfWatch(afterTransfer)
 	}
 	leader := leaderOf(t, c)
 	for _, m := range followersOf(t, c) {
