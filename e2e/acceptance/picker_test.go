@@ -164,13 +164,21 @@ func (l *pickerLink) carry(from, to net.Conn) {
 
 // pickerSlowEndpoint returns an endpoint that reaches the member over a pickerLink.
 func pickerSlowEndpoint(t *testing.T, c *cluster.Cluster, m *cluster.Member, port cluster.Port) string {
+	var up, down pickerLink
+	return relayedEndpoint(t, c, m, port, func(near, far net.Conn) {
+		go up.carry(near, far)
+		down.carry(far, near)
+	})
+}
+
+// relayedEndpoint returns an endpoint of the member. For each client, relay gets its connection and one to the member.
+func relayedEndpoint(t *testing.T, c *cluster.Cluster, m *cluster.Member, port cluster.Port, relay func(near, far net.Conn)) string {
 	front, err := c.Network().Listen(cluster.ClientHost, port)
 	must(t, err)
 	listener, err := listenTCP(front)
 	must(t, err)
 	t.Cleanup(func() { listener.Close() })
 	address := strings.TrimPrefix(m.Endpoint(), "http://")
-	var up, down pickerLink
 	go func() {
 		for {
 			near, err := listener.Accept()
@@ -182,8 +190,7 @@ func pickerSlowEndpoint(t *testing.T, c *cluster.Cluster, m *cluster.Member, por
 				near.Close()
 				continue
 			}
-			go up.carry(near, far)
-			go down.carry(far, near)
+			go relay(near, far)
 		}
 	}()
 	return listener.Addr().String()
@@ -211,7 +218,10 @@ func TestPickerLargeTransfersCompleteOnASlowLink(t *testing.T) {
 				if err := transfer(harnessContext(t, 30*time.Second), cli); err != nil {
 					t.Errorf("%s: %v", name, err)
 				}
-				t.Logf("%s took %v", name, time.Since(began))
+				// The link takes 8 s for 2 MB. A transfer that starts again at another member takes over 11 s.
+				if t.Logf("%s took %v", name, time.Since(began)); time.Since(began) > 8500*time.Millisecond {
+					t.Errorf("%s took too long", name)
+				}
 			})
 		}
 	})

@@ -20,9 +20,6 @@ const (
 	// servingWait is how long the other members have to say SERVING, after one has said something else. They may be
 	// distant or briefly stalled.
 	servingWait = 2 * time.Second
-	// inUseWait is how long only the members in use are asked, unless all of them have said something else than SERVING.
-	// The answers of a partitioned member would break the silence after which reads leave it.
-	inUseWait = 500 * time.Millisecond
 	// servingRetry is how often a waiting health check looks for new connections, and repeats the attempts that were lost.
 	servingRetry = 50 * time.Millisecond
 	// servingLinger is how long a check may go on when its answer is no longer needed. etcd logs a warning if a call is
@@ -67,7 +64,7 @@ func bestServingAnswer(ctx context.Context, channel *grpc.ClientConn) servingAns
 	asked, answered := make(map[balancer.Picker]bool), make(map[balancer.Picker]bool)
 	isUnanswered := func(conn balancer.Picker) bool { return !answered[conn] }
 	best, timeout, retry := servingAnswer{err: errNoHealthAnswer}, time.After(rpc.RequestTimeout), time.Tick(servingRetry)
-	for began := time.Now(); ; {
+	for {
 		reach := route.ReachOf(ctx, channel)
 		switch {
 		case ctx.Err() != nil:
@@ -77,11 +74,7 @@ func bestServingAnswer(ctx context.Context, channel *grpc.ClientConn) servingAns
 		case len(answered) > 0 && !reach.Connecting && !slices.ContainsFunc(reach.Connections, isUnanswered):
 			return best
 		}
-		toAsk := reach.InUse
-		if time.Since(began) >= inUseWait || !slices.ContainsFunc(reach.InUse, isUnanswered) {
-			toAsk = reach.Connections
-		}
-		for _, conn := range toAsk {
+		for _, conn := range reach.Connections {
 			if !asked[conn] {
 				asked[conn] = true
 				go askServing(ctx, conn, answers)

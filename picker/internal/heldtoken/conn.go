@@ -19,8 +19,7 @@ import (
 )
 
 const (
-	// overdueAfter is how long a call waits before its token is suspected. Reads have left a partitioned member by then, so
-	// the response to a probe does not break the silence that they wait for.
+	// overdueAfter is how long a call waits before its token is suspected. Reads have left a partitioned follower by then.
 	overdueAfter = 500 * time.Millisecond
 	// probePause limits the probes of an overloaded member, where calls become overdue all the time.
 	probePause = 100 * time.Millisecond

@@ -3,6 +3,7 @@
 //
 //	call.go           one call, which is also its context; stream.go has what a stream adds, and the policy's advice to it
 //	wait.go           how long a call has waited for its first response
+//	response.go       whether that response has begun to arrive
 //	conn.go           the calls on one connection, and its socket
 //	quorum.go         what the responses show about the member's quorum
 //	latency.go        how long the leader's writes take
@@ -52,7 +53,8 @@ type Call struct {
 	spare     send
 	spareBusy atomic.Bool
 
-	wait atomic.Pointer[Wait] // That of the latest send, until it has a response. It is nil without a simple token.
+	wait     atomic.Pointer[Wait] // That of the latest send, until it has a response. It is nil without a simple token.
+	response atomic.Int32         // The Response to the latest send.
 
 	mu      sync.Mutex // Guards the fields below, which describe the latest send and the next.
 	conn    *Conn
@@ -163,6 +165,8 @@ func (c *Call) Succeeded() {
 		if placed.AtLeader {
 			m.Writes.Observe(now, now.Sub(placed.Started))
 		}
+	case c.Repeatable() && !c.NeedsNoQuorum():
+		m.Quorum.OnCostlyCall(time.Now())
 	}
 }
 
@@ -256,17 +260,20 @@ type CallState struct {
 	Call *Call
 	rpc.Request
 	Placement
-	Attempt     int
-	Mover       Mover // See StreamInfo.
-	Downloading bool  // See StreamInfo.
+	Attempt  int
+	Mover    Mover // See StreamInfo.
+	Response Response
 }
+
+// IsDownloading reports whether the call is a download whose response has begun, so that it cannot be repeated.
+func (c CallState) IsDownloading() bool { return c.Kind == rpc.Download && c.Response == Begun }
 
 // state requires the lock of the connection.
 func (s *send) state() CallState {
 	c := s.call
-	state := CallState{Call: c, Request: c.Request, Placement: s.placed, Attempt: c.Attempt}
+	state := CallState{Call: c, Request: c.Request, Placement: s.placed, Attempt: c.Attempt, Response: Response(c.response.Load())}
 	if c.Stream != nil {
-		state.Mover, state.Downloading = c.Stream.Mover, c.Stream.Downloading.Load()
+		state.Mover = c.Stream.Mover
 	}
 	return state
 }

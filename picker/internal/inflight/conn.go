@@ -135,6 +135,7 @@ func (m *Conn) IsOwedAnAnswer() bool {
 type Traffic struct {
 	Calls        []CallState
 	LastReceived time.Time     // When the connection last received a byte.
+	LastServed   time.Time     // See [Quorum.LastServed].
 	WriteLatency time.Duration // See [WriteLatency.Last].
 }
 
@@ -142,7 +143,7 @@ type Traffic struct {
 func (m *Conn) Traffic() Traffic {
 	t := Traffic{Calls: m.calls(), WriteLatency: m.Writes.Last()}
 	if len(t.Calls) > 0 {
-		t.LastReceived = m.LastReceived()
+		t.LastReceived, t.LastServed = m.LastReceived(), m.Quorum.LastServed()
 	}
 	return t
 }

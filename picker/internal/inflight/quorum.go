@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 )
 
 // Evidence is what the responses on one connection say about the quorum of its member. The gate for writes in package route
@@ -28,9 +29,10 @@ type Refusal struct {
 // Quorum holds the [Evidence] of a connection, and the state of the checks that its writes share. It is safe for
 // concurrent use.
 type Quorum struct {
-	mu       sync.Mutex
-	evidence Evidence
-	checks   [rpc.LeaderModes]sharedCheck
+	mu         sync.Mutex
+	evidence   Evidence
+	costlyCall time.Time // See OnCostlyCall.
+	checks     [rpc.LeaderModes]sharedCheck
 }
 
 type sharedCheck struct {
@@ -50,6 +52,21 @@ func (q *Quorum) OnRead(now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.evidence.Shown = now
+}
+
+// OnCostlyCall records the answer to a login or to a linearizable read of a range. That is no [Evidence], because the member
+// can have worked on it for long since it had the quorum.
+func (q *Quorum) OnCostlyCall(now time.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.costlyCall = now
+}
+
+// LastServed returns when the member last completed a call that needs a quorum.
+func (q *Quorum) LastServed() time.Time {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return schedule.Later(q.evidence.Shown, q.costlyCall)
 }
 
 // OnCheck records a check that has passed. Its latency counts, because the writes that wait for slow checks may all

@@ -1,7 +1,5 @@
 package inflight
 
-import "sync/atomic"
-
 // Advice is what the policy wants of a stream that can move itself. Later values are more urgent.
 type Advice int
 
@@ -32,5 +30,4 @@ type StreamInfo struct {
 	Elsewhere bool
 	// FailWithoutMembers ends the wait for a connection with [ErrNoMember], once no member has had one for a while.
 	FailWithoutMembers bool
-	Downloading        atomic.Bool // The response of a download has begun to arrive.
 }

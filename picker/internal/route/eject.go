@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// firstSilence is how long a connection must be silent before a read leaves its suspect member.
+	// firstSilence is how long a read must have made no progress before it leaves its suspect member.
 	// It is the shortest deadline of a check, so it has usually passed by then.
 	firstSilence = 100 * time.Millisecond
 	// repeatSilence is added for each repetition, so that a read which itself stalls its member
@@ -122,6 +122,7 @@ type situation struct {
 	health       prober.Member
 	leadership   leadership
 	lastReceived time.Time
+	lastServed   time.Time
 	writeLatency time.Duration // zero if unknown
 	ranges       int           // how many reads of ranges are in flight
 	downloading  bool          // a download accounts for the bytes that arrive
@@ -129,9 +130,12 @@ type situation struct {
 }
 
 func newSituation(v verdict, health prober.Member, t inflight.Traffic, l leadership) situation {
-	s := situation{verdict: v, health: health, leadership: l, lastReceived: t.LastReceived, writeLatency: t.WriteLatency, allowance: slowLeaderAllowance(t, l)}
+	s := situation{
+		verdict: v, health: health, leadership: l, lastReceived: t.LastReceived, lastServed: t.LastServed,
+		writeLatency: t.WriteLatency, allowance: slowLeaderAllowance(t, l),
+	}
 	for _, c := range t.Calls {
-		s.downloading = s.downloading || c.Downloading
+		s.downloading = s.downloading || c.IsDownloading()
 		if c.Ranged {
 			s.ranges++
 		}
@@ -157,7 +161,7 @@ func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 		return time.Time{}, false
 	case c.Reopenable(): // A stream without a Mover, such as a raw watch stream. Its caller opens another.
 		return time.Time{}, s.verdict >= vacate
-	case c.Repeatable(), c.Kind == rpc.Download && !c.Downloading:
+	case c.Repeatable(), c.Kind == rpc.Download && !c.IsDownloading():
 		return s.repeatAt(c)
 	case s.verdict == abandon && c.Mutates():
 		return time.Time{}, c.Timeout == 0
@@ -165,7 +169,7 @@ func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 		return c.Started.Add(abandonAfter + s.allowance), true
 	case s.verdict != eject, leaderIsOnlySlow(s.health):
 		return time.Time{}, false
-	case c.Kind == rpc.Job, c.Downloading:
+	case c.Kind == rpc.Job, c.IsDownloading():
 		// They cannot be resumed, and most need no quorum. They end with the connection to a dead member.
 		return time.Time{}, false
 	case c.Kind == rpc.Write:
@@ -174,31 +178,41 @@ func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 	return schedule.Later(c.Started, s.health.Since).Add(abandonAfter), true
 }
 
-// repeatAt returns when to move a read, a login or a download that has had no response. It waits until the connection is
-// silent, because a response that is still arriving would have to start again elsewhere.
+// repeatAt returns when to move a read, a login or a download that has had no response. The times count from the call's
+// latest progress, see [situation.lastProgress].
 //
 //   - On a draining member, a removed endpoint or a connection that [judgeConnection] vacates, any such call moves after
-//     a silence of abandonAfter, even if it has been repeated before.
+//     abandonAfter, even if it has been repeated before.
 //   - On an ejected member, a call moves after firstSilence. One that has been repeated before needs repeatSilence for each
 //     repetition instead.
 //   - On a suspect member, only the first attempt of a cheap read moves, after firstSilence. See
 //     [situation.isCostlyToRepeat].
-//
-// A call does not wait for firstSilence while a download accounts for the bytes that arrive.
 func (s situation) repeatAt(c inflight.CallState) (time.Time, bool) {
-	silentSince := schedule.Later(c.Started, s.lastReceived)
+	progress := s.lastProgress(c)
+	stalledSince := schedule.Later(c.Started, progress)
 	switch {
 	case s.verdict >= vacate && s.verdict != eject:
-		return silentSince.Add(abandonAfter), true
+		return stalledSince.Add(abandonAfter), true
 	case c.Attempt > 0:
-		return silentSince.Add(time.Duration(c.Attempt) * repeatSilence), s.verdict == eject
+		return stalledSince.Add(time.Duration(c.Attempt) * repeatSilence), s.verdict == eject
 	case s.verdict == moveReads && s.isCostlyToRepeat(c):
 		// A burst of costly requests makes members suspect. Repeating it would overload the others.
 		return time.Time{}, false
-	case s.downloading:
-		return time.Time{}, true
 	}
-	return s.lastReceived.Add(firstSilence), true
+	return progress.Add(firstSilence), true
+}
+
+// lastProgress returns the time of the latest sign that the member will complete a call.
+//
+// Once the call's own response has begun, that is any byte, because a large response would have to start again elsewhere.
+// Until then, bytes prove nothing: a partitioned member goes on sending whatever needs no quorum. Only a completed call that
+// has needed one shows a member which is merely working through a backlog.
+func (s situation) lastProgress(c inflight.CallState) time.Time {
+	mayHaveBegun := c.Response == inflight.Unobserved && !s.downloading
+	if c.Response == inflight.Begun || mayHaveBegun {
+		return s.lastReceived
+	}
+	return s.lastServed
 }
 
 // isCostlyToRepeat is false for a read of one key, and for a range read that is alone at its member.
@@ -208,7 +222,8 @@ func (s situation) isCostlyToRepeat(c inflight.CallState) bool {
 
 // abandonWriteAt returns when to give up a write at an ejected member. From its start, the write gets writeGrace plus the
 // allowance for large writes and a slow disk. A leader that does not even answer a ping gets no writeGrace: its writes end
-// once the allowance is over and the connection has been silent for firstSilence.
+// once the allowance is over and the connection has been silent for firstSilence. Any byte counts here, because such a
+// leader still has its quorum, and the only question is whether its response can reach us.
 func (s situation) abandonWriteAt(c inflight.CallState) time.Time {
 	expected := c.Started.Add(s.allowance)
 	if s.health.Unreachable {

@@ -13,8 +13,6 @@ type Reach struct {
 	// Connections has the picker of each connected member. An excluded member, such as a removed one, counts only while
 	// it gets calls for lack of another.
 	Connections []balancer.Picker
-	// InUse has those of them that get new calls.
-	InUse []balancer.Picker
 	// Connecting is true until the first attempt to connect to each member has ended.
 	Connecting bool
 	// Stranded is true once no member has been connected for a while, see [isStranded].
@@ -30,9 +28,6 @@ func ReachOf(ctx context.Context, channel grpc.ClientConnInterface) Reach {
 		if c.connected() && (c.rank() < rankExcluded || slices.ContainsFunc(r.calls, c.is)) {
 			reach.Connections = append(reach.Connections, c.picker)
 		}
-	}
-	for _, c := range r.calls {
-		reach.InUse = append(reach.InUse, c.picker)
 	}
 	return reach
 }

@@ -81,10 +81,9 @@ func (s *Stream) SendMsg(m any) error {
 // RecvMsg implements grpc.ClientStream.
 func (s *Stream) RecvMsg(m any) error {
 	if s.call.Kind == rpc.Download {
-		// etcd sends the header when the first message is ready, which can be long before all of that
-		// message has arrived. RecvMsg reports any error.
-		_, _ = s.Header()
-		s.call.Stream.Downloading.Store(true)
+		// A download must not be ended once it has begun, even on a channel without an inflight.ResponseObserver.
+		_, _ = s.Header() // RecvMsg reports any error.
+		s.call.NoteHeaders()
 	}
 	s.progress.onRead()
 	if err := s.ClientStream.RecvMsg(m); err != nil {
