@@ -312,3 +312,22 @@ func TestValidTokenIsNotRejectedAtALaggingMember(t *testing.T) {
 		})
 	}
 }
+
+// grpc-proxy answers a serializable read from its cache, whatever the token, if anybody has made the same read before.
+func TestHeldTokenIsRejectedBehindGRPCProxy(t *testing.T) {
+	t.Parallel()
+	c := start(t, cluster.Config{Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}})
+	proxy := discoveryProxy(t, c, 10, "--endpoints", strings.Join(c.Endpoints(), ","))
+	conn := rawDial(t, gatewayStart(t, c, []string{proxy}, "--grpc").address, nil)
+	valid, _ := logIn(t, conn, cluster.AppUser, cluster.AppPassword)
+	must(t, errorOf(pb.NewKVClient(conn).Range(valid, &pb.RangeRequest{Key: []byte("quorumwise"), CountOnly: true}))) // As a check does.
+
+	// Like a token from before a restore, this one has a raft index that the cluster has not reached.
+	old, cancel := context.WithCancel(metadata.AppendToOutgoingContext(t.Context(), rpctypes.TokenFieldNameGRPC, "beforetherestore.1000000"))
+	defer cancel()
+	calls := []*timedCall{{name: "Range", run: func() error {
+		return errorOf(pb.NewKVClient(conn).Range(old, &pb.RangeRequest{Key: []byte("key")}))
+	}}}
+	runTogether(cancel, calls)
+	expectInTime(t, calls, isTokenRejection)
+}

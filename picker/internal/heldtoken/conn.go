@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -135,27 +134,52 @@ func (c *Conn) probeSuspects() {
 	}
 }
 
-// probeBatch probes for one token at a time, from the lowest index up. A member that holds one token also holds those with
-// a higher index, so all clients from before a restore share one finding.
+// probeBatch ends the calls whose tokens the member holds, and keeps those that are undecided for the next batch.
 func (c *Conn) probeBatch(batch suspects) {
-	byIndex := func(a, b token.Simple) int { return cmp.Compare(a.Index, b.Index) }
-	latest := answered
-	for _, t := range slices.SortedFunc(maps.Keys(batch), byIndex) {
-		waits := slices.DeleteFunc(slices.Clone(batch[t]), (*inflight.Wait).HasResponse)
-		found := held
-		if !c.isHeld(t.Value) {
-			if latest == answered && len(waits) > 0 {
-				latest = c.probeFor(t, func() { c.shareSuspicion(batch) })
-			}
-			found = latest
+	var open []token.Simple
+	for t, waits := range batch {
+		if c.isHeld(t.Value) {
+			c.applyFinding(t, waits, held)
+		} else if slices.ContainsFunc(waits, lacksResponse) {
+			open = append(open, t)
 		}
-		if found == held {
-			c.noteHeld(t)
+	}
+	slices.SortFunc(open, func(a, b token.Simple) int { return cmp.Compare(a.Index, b.Index) })
+	unanswered, found := findUnanswered(open, func(t token.Simple) finding {
+		return c.probeFor(t, func() { c.shareSuspicion(batch) })
+	})
+	for _, t := range unanswered {
+		c.applyFinding(t, batch[t], found)
+	}
+}
+
+func lacksResponse(w *inflight.Wait) bool { return !w.HasResponse() }
+
+// findUnanswered takes tokens in the order of their index. It returns those for which the member does not answer, and the
+// finding that they share.
+//
+// A member that holds one token also holds those with a higher index. So one probe for the lowest index serves all clients
+// from before a restore, and one more for the highest clears all clients of a member that is only slow or partitioned.
+func findUnanswered(tokens []token.Simple, probeFor func(token.Simple) finding) ([]token.Simple, finding) {
+	for i, t := range tokens {
+		if found := probeFor(t); found != answered {
+			return tokens[i:], found
 		}
-		for _, w := range waits {
-			if found != answered && w.IsPending() {
-				c.suspect(t, w) // That ends the call if its token is held, and otherwise keeps it for the next batch.
-			}
+		if i == 0 && len(tokens) > 2 && probeFor(tokens[len(tokens)-1]) == answered {
+			break
+		}
+	}
+	return nil, answered
+}
+
+// applyFinding is for a token that is held or undecided.
+func (c *Conn) applyFinding(t token.Simple, waits []*inflight.Wait, found finding) {
+	if found == held {
+		c.noteHeld(t)
+	}
+	for _, w := range waits {
+		if w.IsPending() {
+			c.suspect(t, w) // That ends the call if its token is held, and otherwise keeps it for the next batch.
 		}
 	}
 }

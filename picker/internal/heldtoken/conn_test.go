@@ -163,6 +163,19 @@ func TestManyClientsShareTheProbes(t *testing.T) {
 	})
 }
 
+func TestTwoProbesClearABatchOfValidTokens(t *testing.T) {
+	withDetector(t, nil, func(t *testing.T, d *Detector) {
+		m := (&member{catchesUpAfter: time.Hour}).connect(d)
+		for i := range committed - 1 {
+			m.send(t, rpc.Read, fmt.Sprint("valid.", 1+i))
+		}
+		// The first calls that are overdue can form a batch of their own.
+		if time.Sleep(time.Minute); m.reads.Load() > 4 {
+			t.Errorf("the member got %d reads", m.reads.Load())
+		}
+	})
+}
+
 func TestCallThatIsAnsweredInTimeCausesNoProbe(t *testing.T) {
 	withDetector(t, nil, func(t *testing.T, d *Detector) {
 		m := new(member).connect(d)

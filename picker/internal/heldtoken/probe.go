@@ -3,6 +3,7 @@ package heldtoken
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -72,9 +73,7 @@ func (c *Conn) probeFor(t token.Simple, onOvertaken func()) finding {
 	defer timeout.Stop()
 	sendProbe := func(value string) {
 		probes.Go(func() {
-			read := rpc.QuorumRead()
-			read.Serializable = true
-			_ = c.read(unanswered, read, value) // A rejection is an answer too.
+			_ = c.read(unanswered, uncachedRead(), value) // A rejection is an answer too.
 			stop()
 		})
 	}
@@ -94,6 +93,14 @@ func (c *Conn) probeFor(t token.Simple, onOvertaken func()) finding {
 	}
 	c.probeTime = time.Since(began)
 	return answered
+}
+
+// uncachedRead returns the request of a probe. grpc-proxy would answer a serializable read that it has seen before from its
+// cache, without showing the token to a member. The limit makes each request unique, and has no other effect.
+func uncachedRead() *pb.RangeRequest {
+	read := rpc.QuorumRead()
+	read.Serializable, read.Limit = true, 1+int64(rand.Int32())
+	return read
 }
 
 // sendSeries returns when all controls have been answered, or ctx has ended. They overlap, so that the series takes only
