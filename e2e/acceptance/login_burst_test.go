@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 func TestWritersShareALoginAtARestartedLeader(t *testing.T) {
@@ -65,4 +66,29 @@ func expectFewLoginsAtNewLeader(t *testing.T, c *cluster.Cluster, cli *clientv3.
 	if t.Logf("%v logins", count); count < 1 || count > 3 {
 		t.Error("want 1 to 3 logins")
 	}
+}
+
+// clientv3 logs in for each stream. The login for the watch has no deadline, so etcd times it out.
+func TestCallsOutlastAnOutageInWhichAnotherLoginTimesOut(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := start(t, cluster.Config{Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}})
+		cli := via.clientWithPassword(t, c)
+		lease := clientv3.LeaseID(grantLease(t, cli.ActiveConnection()))
+		var repairs []func()
+		for _, m := range followersOf(t, c) {
+			repairs = append(repairs, injectFault(t, fault.Cut, c, m))
+		}
+		go cli.Watch(t.Context(), "key")
+		renewals := make(failures, 48)
+		var calls sync.WaitGroup
+		for i := range renewals {
+			time.Sleep(500 * time.Millisecond)
+			calls.Go(func() { _, renewals[i] = cli.KeepAliveOnce(harnessContext(t, time.Minute), lease) })
+		}
+		for _, repair := range repairs {
+			repair()
+		}
+		calls.Wait()
+		renewals.expectNone(t, "renewals")
+	})
 }

@@ -46,6 +46,7 @@ type flight struct {
 
 // participant is one login of a flight.
 type participant struct {
+	began    time.Time
 	deadline time.Time // Zero if it has none.
 	// next has room for its only value: the shared result, or nil if the participant has to send a call.
 	next chan *result
@@ -84,7 +85,7 @@ func (s *Sharing) Do(ctx context.Context, c Call) error {
 		return c.Send()
 	}
 	key := flightKey{c.Channel, c.Caller, c.Request.GetName(), c.Request.GetPassword(), rpc.LeaderModeOf(ctx)}
-	p := &participant{next: make(chan *result, 1)}
+	p := &participant{began: time.Now(), next: make(chan *result, 1)}
 	p.deadline, _ = ctx.Deadline()
 	f := s.join(key, p)
 	defer s.leave(key, f, p)
@@ -100,8 +101,14 @@ func (s *Sharing) Do(ctx context.Context, c Call) error {
 
 	defer time.AfterFunc(hedgeAfter, func() { s.leave(key, f, p) }).Stop()
 	err := c.Send()
-	if gaveUp := err != nil && (ctx.Err() != nil || rpc.EndsLikeAContext(err)); !gaveUp {
-		s.finish(key, f, &result{proto.CloneOf(c.Reply), err})
+	r := &result{proto.CloneOf(c.Reply), err}
+	if gaveUp := err != nil && (ctx.Err() != nil || rpc.EndsLikeAContext(err)); gaveUp {
+		return err
+	}
+	if rpc.IsTransient(err) {
+		s.failOverdue(f, r)
+	} else {
+		s.finish(key, f, r)
 	}
 	return err
 }
@@ -154,6 +161,22 @@ func (s *Sharing) finish(key flightKey, f *flight, r *result) {
 		p.next <- r
 	}
 	s.endLocked(key, f)
+}
+
+// failOverdue takes a transient error, which says only that the sender has run out of time. A waiting login shares it if
+// etcd would have timed that out too: it has no deadline, and has waited for the request timeout. The others go on.
+func (s *Sharing) failOverdue(f *flight, r *result) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var remaining []*participant
+	for _, p := range f.waiting {
+		if p.deadline.IsZero() && time.Since(p.began) >= rpc.RequestTimeout {
+			p.next <- r
+		} else {
+			remaining = append(remaining, p)
+		}
+	}
+	f.waiting = remaining
 }
 
 // endLocked forgets a flight, and so the password.

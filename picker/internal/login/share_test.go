@@ -33,6 +33,7 @@ type testLogin struct {
 	after, timeout time.Duration
 	takes          time.Duration
 	failsWith      error
+	noDeadline     bool
 }
 
 // logInTogether returns the result of each login: the position of the one whose token it has got, or its status code.
@@ -45,6 +46,9 @@ func logInTogether(t *testing.T, logins []testLogin) string {
 		running.Go(func() {
 			ctx, cancel := context.WithTimeout(t.Context(), cmp.Or(l.timeout, time.Minute))
 			defer cancel()
+			if l.noDeadline {
+				ctx = t.Context()
+			}
 			c := Call{Caller: l.caller, Request: &pb.AuthenticateRequest{Name: l.name, Password: l.password}, Reply: &pb.AuthenticateResponse{}}
 			if c.Caller == nil {
 				c.Caller = gatewayClient{}
@@ -85,6 +89,7 @@ func TestWhichLoginsShareACall(t *testing.T) {
 		"the most patient takes over": {
 			[]testLogin{{timeout: bcryptTime / 2}, {timeout: time.Second}, {timeout: time.Hour}, {timeout: time.Second}}, "DeadlineExceeded 2 2 2",
 		},
+		"etcd times the first out": {[]testLogin{{failsWith: rpctypes.ErrGRPCTimeout}, {}, {noDeadline: true}}, "Unavailable 2 2"},
 		"the second gives up":      {[]testLogin{{}, {timeout: bcryptTime / 2}}, "0 DeadlineExceeded"},
 		"the first hangs":          {[]testLogin{{takes: time.Hour}, {timeout: 3 * time.Second}}, "DeadlineExceeded 1"},
 		"the first is merely slow": {[]testLogin{{takes: 3 * time.Second}, {takes: 3 * time.Second}, {after: hedgeAfter}}, "0 1 0"},
@@ -103,6 +108,17 @@ func TestSteadyLoginsRecoverFromOneThatTimesOut(t *testing.T) {
 		logins[0].takes = time.Hour
 		if failed := strings.Count(logInTogether(t, logins), "DeadlineExceeded"); failed > 10 {
 			t.Errorf("%d of %d logins have timed out", failed, len(logins))
+		}
+	})
+}
+
+func TestLoginsWithoutADeadlineDoNotTimeOutOneAfterAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		inOutage := testLogin{noDeadline: true, takes: 7 * time.Second, failsWith: rpctypes.ErrGRPCTimeout}
+		results := logInTogether(t, append(slices.Repeat([]testLogin{inOutage}, 100), testLogin{}))
+		if took := time.Since(began); took > 16*time.Second || !strings.HasSuffix(results, "Unavailable 100") {
+			t.Errorf("got %q after %v, want only the login with a deadline to outlast etcd's timeout", results, took)
 		}
 	})
 }
