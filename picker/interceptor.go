@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/chain"
 	"github.com/quorumwise/quorumwise/picker/internal/lock"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/download"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/election"
@@ -50,7 +51,7 @@ func Stream() grpc.StreamClientInterceptor {
 			return watches.Intercept(ctx, desc, cc, method, open, opts...)
 		case method == pb.Lease_LeaseKeepAlive_FullMethodName:
 			return lease.Open(ctx, opener, config.Options, reopen.NewClient(ctx, reopen.Renewals, cc, send.CallerOf(opts)))
-		case method == election.ObserveMethod:
+		case method == rpc.ObserveMethod:
 			return election.Open(ctx, config, reopen.NewClient(ctx, reopen.Observe, cc, send.CallerOf(opts)))
 		}
 		return download.Open(ctx, config)

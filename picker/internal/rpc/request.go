@@ -2,7 +2,6 @@
 package rpc
 
 import (
-	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -13,7 +12,7 @@ type Kind uint8
 
 // The kinds of requests. Kinds is their number.
 const (
-	Other     Kind = iota // unknown to us, so it is not repeated
+	Other     Kind = iota // unknown to us or without a rule of its own, so it is not repeated
 	Read                  // may be repeated on another member
 	Login                 // may be repeated, but passes through raft and costs its member a bcrypt
 	Write                 // goes to the leader, and we send it again only if it is certainly in no raft log
@@ -41,51 +40,6 @@ type Request struct {
 	Timeout      time.Duration // of a write, when it began; zero without a deadline
 }
 
-// These methods are described in the etcd server, which clients must not import.
-const (
-	LockMethod     = "/v3lockpb.Lock/Lock"
-	UnlockMethod   = "/v3lockpb.Lock/Unlock"
-	CampaignMethod = "/v3electionpb.Election/Campaign"
-	ResignMethod   = "/v3electionpb.Election/Resign"
-)
-
-// QueryMethod is the method of the calls by which we ask the policy of a channel. They reach no member.
-const QueryMethod = "/quorumwise/Snapshot"
-
-const etcdPrefix = "/etcdserverpb."
-
-// kindOf is the one table of which RPC is of which kind. [Classify] refines the result from the request, as for a read-only Txn.
-//
-// The kind decides only what we do. clientv3 has its own retries above our interceptors: it repeats every method that it
-// considers safe when that fails as unavailable. Those include LeaseGrant and LeaseRevoke, which are writes to us.
-func kindOf(method string) Kind {
-	name := strings.TrimPrefix(method, etcdPrefix)
-	switch name {
-	case "KV/Range", "Lease/LeaseTimeToLive", "Lease/LeaseLeases", "Cluster/MemberList", "Maintenance/Status",
-		"/v3electionpb.Election/Leader":
-		return Read
-	case "Auth/Authenticate":
-		return Login
-	case UnlockMethod, ResignMethod, "/v3electionpb.Election/Proclaim":
-		return Write
-	case "Maintenance/MoveLeader":
-		return Handover
-	case "Maintenance/Defragment", "Maintenance/Hash", "Maintenance/HashKV", LockMethod, CampaignMethod:
-		return Job
-	case "KV/RangeStream", "Maintenance/Snapshot":
-		return Download
-	case "Lease/LeaseKeepAlive":
-		return Keepalive
-	case "Watch/Watch":
-		return Watch
-	}
-	switch service, _, _ := strings.Cut(name, "/"); service {
-	case "KV", "Lease", "Cluster", "Auth":
-		return Write
-	}
-	return Other
-}
-
 // Classify describes a unary RPC by its method and message.
 func Classify(method string, message any) Request {
 	switch m := message.(type) {
@@ -109,7 +63,7 @@ func Classify(method string, message any) Request {
 
 // OfMethod describes an RPC by its method alone.
 func OfMethod(method string) Request {
-	k := kindOf(method)
+	k := kinds[method]
 	return Request{Kind: k, OfMember: k == Job || method == pb.Maintenance_Status_FullMethodName || method == pb.Maintenance_Snapshot_FullMethodName}
 }
 

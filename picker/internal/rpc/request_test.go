@@ -6,6 +6,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
+const etcdPrefix = "/etcdserverpb."
+
 func getOp(serializable bool, end string) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Serializable: serializable, RangeEnd: []byte(end)}}}
 }
@@ -55,13 +57,13 @@ func TestKindOf(t *testing.T) {
 		Keepalive: {"Lease/LeaseKeepAlive"},
 		Watch:     {"Watch/Watch"},
 		Handover:  {"Maintenance/MoveLeader"},
-		Other:     {election + "Observe", "/KV/Put"},
+		Other:     {election + "Observe", "/KV/Put", "KV/StreamOfALaterRelease"},
 	} {
 		for _, method := range methods {
 			if method[0] != '/' {
 				method = etcdPrefix + method
 			}
-			if got := kindOf(method); got != want {
+			if got := OfMethod(method).Kind; got != want {
 				t.Errorf("%s is of kind %d, want kind %d like %q", method, got, want, methods)
 			}
 		}

@@ -27,10 +27,6 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 )
 
-// ObserveMethod is the full name of the Observe RPC. Its generated code is in etcd's server module, which a client must not
-// import.
-const ObserveMethod = "/v3electionpb.Election/Observe"
-
 // probation is how long a replacement must stay open after its first response before it is promoted. Only after that
 // response does etcd create the watch behind the stream. It uses the token of the member's oldest observer for that, which
 // may have expired.
