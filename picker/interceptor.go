@@ -20,7 +20,7 @@ import (
 
 // Unary is the [grpc.UnaryClientInterceptor] that the policy needs. It classifies each request, so that the policy can
 // choose a member for it. It retries reads and Authenticate calls when their member fails. It retries a write only if
-// the failed attempt certainly had no effect, because writes are not idempotent.
+// the failed attempt certainly had no effect, because writes are not idempotent. [Config.BindProxy] adds some lease calls.
 //
 // Unary does not forward the Lock, Unlock, Campaign and Resign RPCs to a member. It implements them with transactions,
 // reads and watches, which can fail over.

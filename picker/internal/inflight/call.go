@@ -83,6 +83,9 @@ type Placement struct {
 // SpansElection reports whether the call has outlasted an election, see [Policy.ElectedSince].
 func (p Placement) SpansElection() bool { return p.Policy != nil && p.Policy.ElectedSince(p.Started) }
 
+// SeesOutage is [Policy.SeesOutage], and false for a call that our policy has not placed.
+func (p Placement) SeesOutage() bool { return p.Policy != nil && p.Policy.SeesOutage() }
+
 // Policy is what a call can ask the policy that has placed it. The answers follow its latest routes.
 type Policy interface {
 	// Newest returns the record of the newest revision that its calls have seen.
@@ -191,18 +194,11 @@ func (c *Call) IsFromOldTerm(header *pb.ResponseHeader) bool {
 // Refused adds the member of the call to its refusers, and reports whether there is another member to try.
 func (c *Call) Refused(earlier Refusers) (all Refusers, tryAnother bool) {
 	conn, placed := c.LatestSend()
-	if conn == nil || slices.Contains(earlier, conn) {
+	if placed.Policy == nil || slices.Contains(earlier, conn) {
 		return earlier, false
 	}
 	all = append(slices.Clip(earlier), conn)
 	return all, placed.Policy.HasUntried(c.Request, all)
-}
-
-// MayFindLeaderElsewhere reports whether err is a member's "no leader", while the other members may have one. An idle client
-// checks them so rarely that this refusal can be its first sign of a partition.
-func (c *Call) MayFindLeaderElsewhere(err error) bool {
-	_, placed := c.LatestSend()
-	return rpc.IsNoLeader(err) && placed.Policy != nil && !placed.Policy.SeesOutage()
 }
 
 // Track lists the call as in flight on a connection, until gRPC calls the returned function.

@@ -14,6 +14,8 @@ type Options struct {
 	MonotonicReads bool
 	// RetryUnavailable repeats reads that fail as unavailable and calls that found no connection. clientv3 does that by itself.
 	RetryUnavailable bool
+	// Leases, unless it is nil, extends RetryUnavailable to the grants and revocations that are safe to repeat.
+	Leases *GeneratedLeases
 	// FailWithoutMembers ends a stream that waits for a connection, once no member has had one for a while.
 	FailWithoutMembers bool
 	// TryOtherMembers offers a request whose token one member has not known to each of the others.

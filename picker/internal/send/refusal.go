@@ -12,14 +12,13 @@ import (
 // A member forgets simple tokens when it restarts, and lets them expire by itself. It checks the token before it
 // does anything else, so what it has refused can try each other member once.
 
-// hidesRefusal reports whether another member should get a call whose token one member has not known. A clientv3
-// that has a password is told instead: it logs in and repeats the call, and all members know its new token.
-func hidesRefusal(ctx context.Context, caller Caller, err error) bool {
-	logsIn := caller != nil && compat.IsForwardedClientv3(ctx) && caller.CanLogIn() && caller.UserOf(token.Of(ctx)) != ""
-	return token.FaultOf(err.Error()) == token.Unknown && !logsIn
+// logsInByItself reports whether the gateway's client is a clientv3 that has a password. It is told of a refusal at once: it
+// logs in and repeats the call, and all members know its new token.
+func logsInByItself(ctx context.Context, caller Caller) bool {
+	return caller != nil && compat.IsForwardedClientv3(ctx) && caller.CanLogIn() && caller.UserOf(token.Of(ctx)) != ""
 }
 
-// findOtherMember is for a call that a member has refused for lack of its token or a leader. It returns the members that have
+// findOtherMember is for a call that [result.needsOtherMember]. It returns the members that have
 // refused it so far, and whether another one is left for the next attempt.
 //
 // It sends a read ahead of a write. The token has more often expired than been lost, and at a member that fails just

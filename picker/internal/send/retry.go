@@ -8,59 +8,90 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
 // proposalDropped is etcd's error for a request that raft refused, as it does during a leader
 // transfer. Such a request is in no log.
 const proposalDropped = "raft proposal dropped"
 
-// failure is what is known about an attempt of a unary call that has failed.
-type failure struct {
+// result is what is known about an attempt of a unary call or a download that has ended. It has only facts, so that every
+// rule about repetitions is in [decide].
+type result struct {
 	rpc.Request
 	method string
-	err    error // As the caller would see it.
+	err    error // As the caller would see it. It is nil after a success.
 
 	sent         bool // A member got it.
 	ended        bool // The policy has ended it.
 	callerGaveUp bool
 	timedOut     bool // It has no deadline, and has had all of etcd's request timeout at its member.
-	refused      bool // Its member has not known the token or a leader, and the caller is not to hear that yet.
+	needsItsConn bool // It was made with [OnConn].
+	oldTerm      bool // Its response shows an older raft term than another member would.
+	outage       bool // No member passes its checks.
+	callerLogsIn bool // See [logsInByItself].
+	generatedID  bool // It grants or revokes a lease whose ID etcd chooses, see [GeneratedLeases].
 }
 
-// nextStep is what follows a failure.
+// nextStep is what follows an attempt.
 type nextStep int
 
 const (
-	returnError nextStep = iota
+	returnResult nextStep = iota
 	repeatAtOnce
 	repeatAfterPause
 	repeatAtNewestMember
 	repeatAtOtherMember
 )
 
-// decide says what follows a failed attempt. It repeats reads and logins, and writes only if they are certainly in no raft
-// log. [Pauses] has the backoff, and the limit for a call without a deadline.
-func decide(f failure, o Options) nextStep {
+// decide says whether and how an attempt is repeated, after a success too. It repeats what has no effect, and writes only if
+// they are certainly in no raft log or are lease calls that may be applied twice.
+//
+// A repetition can still be left out, because [Pauses] has reached its limit or no other member is left to try.
+func decide(r result, o Options) nextStep {
 	switch {
-	case f.callerGaveUp:
-		return returnError
-	case f.ended && f.Repeatable():
+	case r.callerGaveUp:
+		return returnResult
+	case r.ended && r.hasNoEffect():
 		return repeatAtOnce
-	case f.mayBeAheadOfMember():
-		return repeatAtNewestMember
-	case f.refused:
+	case r.needsOtherMember(o):
 		return repeatAtOtherMember
-	case f.isLeftOutByClientv3(), o.RetryUnavailable && f.isRetriedByClientv3():
+	case r.mayBeAheadOfMember():
+		return repeatAtNewestMember
+	case r.isLeftOutByClientv3(), o.RetryUnavailable && r.isRetriedByClientv3():
 		return repeatAfterPause
 	}
-	return returnError
+	return returnResult
+}
+
+func (r result) hasNoEffect() bool { return r.Repeatable() || r.Kind == rpc.Download }
+
+// needsOtherMember reports whether the member has given an answer that the caller is not to hear yet. There are three:
+//
+//   - A read of the gateway has succeeded, but shows an old raft term.
+//   - The member has no leader, while the others may have one. An idle client checks them so rarely that this can be its
+//     first sign of a partition. The gate in package route does the same for writes.
+//   - The member does not know the token of the gateway's client. It checks that first, so even a write has had no effect.
+func (r result) needsOtherMember(o Options) bool {
+	switch {
+	case r.needsItsConn:
+		return false
+	case errors.Is(r.err, rpctypes.ErrTimeout):
+		return false // The outcome of this write is unknown, whichever error of its member the text quotes.
+	case r.err == nil:
+		suitsAnyMember := r.Kind == rpc.Read && !r.OfMember
+		return o.MonotonicReads && suitsAnyMember && r.oldTerm
+	case rpc.IsNoLeader(r.err):
+		return r.hasNoEffect() && !r.outage
+	}
+	return o.TryOtherMembers && token.FaultOf(r.err.Error()) == token.Unknown && !r.callerLogsIn
 }
 
 // mayBeAheadOfMember reports whether a serializable read was refused for a future revision. Its caller may have that
 // revision from the leader, as in an STM, while this member lags. The read is then repeated once, at the member that has
 // shown the newest revision.
-func (f failure) mayBeAheadOfMember() bool {
-	return f.sent && f.Serializable && !f.AtNewest && errors.Is(f.err, rpctypes.ErrGRPCFutureRev)
+func (r result) mayBeAheadOfMember() bool {
+	return r.sent && r.Serializable && !r.AtNewest && errors.Is(r.err, rpctypes.ErrGRPCFutureRev)
 }
 
 // isLeftOutByClientv3 reports whether it is safe to resend a request that clientv3 would not resend. There are three cases:
@@ -68,22 +99,25 @@ func (f failure) mayBeAheadOfMember() bool {
 //   - Its connection has not let it out, see [inflight.ErrUnverified].
 //   - Raft has dropped the proposal of a write, a login or a compaction, which is then in no log.
 //   - A login or a read-only Txn has failed as unavailable ([rpc.IsTransient]). clientv3 treats both as writes.
-func (f failure) isLeftOutByClientv3() bool {
+func (r result) isLeftOutByClientv3() bool {
 	switch {
-	case !f.sent:
+	case !r.sent, r.err == nil:
 		return false
-	case errors.Is(f.err, inflight.ErrUnverified):
+	case errors.Is(r.err, inflight.ErrUnverified):
 		return true
-	case rpctypes.ErrorDesc(f.err) == proposalDropped:
-		return f.Kind == rpc.Write || f.Kind == rpc.Login || f.method == pb.KV_Compact_FullMethodName
+	case rpctypes.ErrorDesc(r.err) == proposalDropped:
+		return r.Kind == rpc.Write || r.Kind == rpc.Login || r.method == pb.KV_Compact_FullMethodName
 	}
-	readOnlyTxn := f.Kind == rpc.Read && f.method == pb.KV_Txn_FullMethodName
-	return (readOnlyTxn || f.Kind == rpc.Login) && rpc.IsTransient(f.err)
+	readOnlyTxn := r.Kind == rpc.Read && r.method == pb.KV_Txn_FullMethodName
+	return (readOnlyTxn || r.Kind == rpc.Login) && rpc.IsTransient(r.err)
 }
 
-func (f failure) isRetriedByClientv3() bool {
-	if !f.sent {
-		return rpc.IsTransient(f.err) && !errors.Is(f.err, rpctypes.ErrGRPCTimeout) // The gate's answers stand for etcd's.
+// isRetriedByClientv3 reports whether clientv3 would resend the request, and that is safe.
+func (r result) isRetriedByClientv3() bool {
+	if !r.sent {
+		return rpc.IsTransient(r.err) && !errors.Is(r.err, rpctypes.ErrGRPCTimeout) // The gate's answers stand for etcd's.
 	}
-	return f.Kind == rpc.Read && rpc.IsTransient(f.err) && !f.timedOut
+	isLeaseCall := r.method == pb.Lease_LeaseGrant_FullMethodName || r.method == pb.Lease_LeaseRevoke_FullMethodName
+	isSafe := r.Kind == rpc.Read || isLeaseCall && r.generatedID
+	return isSafe && rpc.IsTransient(r.err) && !r.timedOut
 }

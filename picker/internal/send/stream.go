@@ -100,10 +100,23 @@ func (s *Stream) RecvMsg(m any) error {
 // Fail ends the stream and returns the error that its caller should see.
 func (s *Stream) Fail(err error) error { return outcome(s.caller, s.call, err) }
 
-// WasEnded reports whether the policy has ended the stream.
-func (s *Stream) WasEnded() bool {
+// Repetition takes the result of the first RecvMsg of a download, and the configuration that it was opened with. It reports
+// whether the request should be sent to another member, and returns the configuration for that.
+//
+// A stream that the policy has ended is repeated even if err is nil, because the rest of its responses would not arrive.
+func (s *Stream) Repetition(config StreamConfig, err error) (_ StreamConfig, repeats bool) {
 	why := context.Cause(s.call)
-	return s.caller.Err() == nil && why != nil && why != context.Canceled
+	r := result{
+		Request: s.call.Request, method: config.Method, err: err, sent: true,
+		ended: why != nil && why != context.Canceled, callerGaveUp: s.caller.Err() != nil, outage: s.SeesOutage(),
+	}
+	switch decide(r, config.Options) {
+	case repeatAtOnce:
+		config.Attempt, repeats = config.Attempt+1, true
+	case repeatAtOtherMember:
+		config.Refusers, repeats = s.Refused(config.Refusers)
+	}
+	return config, repeats
 }
 
 // Refused is for a stream that its member has refused. It returns the refusers for the next stream, and whether there is a
@@ -116,10 +129,7 @@ func (s *Stream) Refused(earlier inflight.Refusers) (all inflight.Refusers, tryA
 }
 
 // SeesOutage reports whether the cluster has had a leader, and no member passes its checks now.
-func (s *Stream) SeesOutage() bool {
-	policy := s.placement().Policy
-	return policy != nil && policy.SeesOutage()
-}
+func (s *Stream) SeesOutage() bool { return s.placement().SeesOutage() }
 
 // SpansElection reports whether a leader has been lost and replaced since the stream was opened.
 func (s *Stream) SpansElection() bool { return s.placement().SpansElection() }

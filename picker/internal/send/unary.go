@@ -1,7 +1,8 @@
 // Package send makes the attempts of a call, for package route to place and end.
 //
 //	unary.go     the attempts of a unary call
-//	retry.go     which failure is followed by another attempt; pause.go has the backoff
+//	retry.go     which attempt is followed by another; pause.go has the backoff
+//	leases.go    which lease calls of the gateway are safe to repeat
 //	refusal.go   trying another member after one has rejected the token
 //	resend.go    keeping clientv3 from resending a write that an interceptor has timed out
 //	outcome.go   which error the caller sees
@@ -31,7 +32,7 @@ var RepeatedReads = prometheus.NewCounter(prometheus.CounterOpts{
 type response interface{ GetHeader() *pb.ResponseHeader }
 
 // Unary is the interceptor for unary calls. It tells the policy what kind of request each call is.
-// It repeats reads and logins, and writes only if they are certainly in no raft log.
+// It repeats the attempts for which [decide] says so.
 func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	if method == rpc.QueryMethod {
 		_ = invoke(ctx, method, req, reply, cc, opts...) // Pick answers it.
@@ -50,7 +51,11 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 	if guarded && !unsettledWrites.begin(id) {
 		return unanswered{errGivenUp}
 	}
+	u.options.Leases.noteRequest(req)
 	sent, err := u.sendAttempts(ctx, r)
+	if err == nil {
+		u.options.Leases.noteSuccess(req, reply)
+	}
 	if guarded {
 		unsettledWrites.end(id, sent && rpc.EndsLikeAContext(err))
 	}
@@ -76,16 +81,9 @@ func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool,
 		c.Attempt, c.Required, c.Refusers = attempt-len(refusers), RequiredConn(u.opts), refusers
 		c.Caller = CallerOf(u.opts)
 		err := u.invoke(c, u.method, u.req, u.reply, u.cc, u.opts...)
-		if err == nil {
-			var repeats bool
-			if refusers, repeats = u.takeResponse(c); repeats {
-				continue
-			}
-			return true, nil
-		}
-		f, repeats := u.failureOf(ctx, c, err), true
-		switch decide(f, u.options) {
-		case returnError:
+		latest, repeats := u.release(ctx, c, err), true
+		switch decide(latest, u.options) {
+		case returnResult:
 			repeats = false
 		case repeatAtOnce:
 			RepeatedReads.Inc()
@@ -97,40 +95,40 @@ func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool,
 			refusers, repeats = findOtherMember(ctx, c, u.quorumRead)
 		}
 		if !repeats {
-			return f.sent, f.err
+			return latest.sent, latest.err
 		}
 	}
 }
 
-// takeResponse releases an attempt that has succeeded. If it was a read for a client of the gateway, and shows an old raft
-// term, another member has to repeat it.
-func (u *unaryCall) takeResponse(c *inflight.Call) (_ inflight.Refusers, repeats bool) {
-	var header *pb.ResponseHeader
-	if r, hasHeader := u.reply.(response); hasHeader {
-		header = r.GetHeader()
+// release ends an attempt for which gRPC has returned err, and describes it.
+func (u *unaryCall) release(ctx context.Context, c *inflight.Call, err error) result {
+	conn, placed := c.LatestSend()
+	r := result{Request: c.Request, method: u.method, sent: conn != nil, needsItsConn: c.Required != nil}
+	if err == nil {
+		header := headerOf(u.reply)
+		c.Observe(header)
+		c.Succeeded()
+		r.oldTerm = c.IsFromOldTerm(header)
+		return r
 	}
-	c.Observe(header)
-	c.Succeeded()
-	suitsAnyMember := c.Kind == rpc.Read && !c.OfMember && c.Required == nil
-	if u.options.MonotonicReads && suitsAnyMember && c.IsFromOldTerm(header) {
-		return c.Refused(c.Refusers)
-	}
-	return nil, false
+	wasEnded := c.Err() != nil
+	r.err = outcome(ctx, c, err)
+	r.ended = wasEnded && r.err != inflight.ErrTokenRejected // That error stands for the answer of the member.
+	r.callerGaveUp = ctx.Err() != nil
+	_, hasDeadline := ctx.Deadline()
+	r.timedOut = r.sent && !hasDeadline && time.Since(placed.Started) >= rpc.RequestTimeout
+	r.outage = placed.SeesOutage()
+	r.callerLogsIn = logsInByItself(ctx, CallerOf(u.opts))
+	r.generatedID = u.options.Leases.isSafeToRepeat(u.req)
+	return r
 }
 
-// failureOf releases an attempt that has failed, and describes it.
-func (u *unaryCall) failureOf(ctx context.Context, c *inflight.Call, err error) failure {
-	conn, placed := c.LatestSend()
-	_, hasDeadline := ctx.Deadline()
-	f := failure{Request: c.Request, method: u.method, sent: conn != nil, ended: c.Err() != nil}
-	f.err = outcome(ctx, c, err)
-	f.ended = f.ended && f.err != inflight.ErrTokenRejected // That stands for the answer of the member.
-	f.callerGaveUp = ctx.Err() != nil
-	f.timedOut = f.sent && !hasDeadline && time.Since(placed.Started) >= rpc.RequestTimeout
-	lacksToken := u.options.TryOtherMembers && hidesRefusal(ctx, CallerOf(u.opts), f.err)
-	lacksLeader := c.Repeatable() && c.MayFindLeaderElsewhere(f.err) // The gate does that for writes.
-	f.refused = c.Required == nil && (lacksToken || lacksLeader)
-	return f
+// headerOf returns nil if the reply is not one of etcd's.
+func headerOf(reply message) *pb.ResponseHeader {
+	if r, hasHeader := reply.(response); hasHeader {
+		return r.GetHeader()
+	}
+	return nil
 }
 
 // quorumRead makes a read with the metadata and the options of the call.

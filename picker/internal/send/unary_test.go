@@ -124,7 +124,7 @@ func TestOnlyACallWithoutADeadlineTimesOutAtItsMember(t *testing.T) {
 	} {
 		c := inflight.NewCall(tt.ctx, rpc.Request{Kind: rpc.Read})
 		c.Track(&inflight.Conn{}, inflight.Placement{Started: time.Now().Add(-tt.took)})
-		if got := new(unaryCall).failureOf(tt.ctx, c, rpctypes.ErrGRPCTimeout).timedOut; got != tt.timedOut {
+		if got := new(unaryCall).release(tt.ctx, c, rpctypes.ErrGRPCTimeout).timedOut; got != tt.timedOut {
 			t.Errorf("%s: it has timed out: %t, want %t", tt.name, got, tt.timedOut)
 		}
 	}

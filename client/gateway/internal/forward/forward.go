@@ -1,8 +1,8 @@
 // Package forward is a gRPC server that passes every call on to one channel. It has no failover rule:
 // those are the picker's, which is the channel's policy.
 //
-// It decodes only the requests that the picker classifies, logins, member lists, health checks, response headers, and
-// the messages of the streams that the picker moves (method.go). Everything else passes through as bytes.
+// It decodes only the requests that the picker classifies, logins, lease grants, member lists, health checks, response
+// headers, and the messages of the streams that the picker moves (method.go). Everything else passes through as bytes.
 package forward
 
 import (
@@ -104,14 +104,13 @@ func (c *Config) forward(s grpc.ServerStream, name string, m *method) error {
 	case name == healthpb.Health_List_FullMethodName:
 		return c.forwardHealthList(ctx, s)
 	case m.unary:
-		return c.forwardUnary(ctx, s, name, m.newRequest())
+		return c.forwardUnary(ctx, s, name, m.newRequest(), m.newResponse())
 	default:
 		return c.forwardStream(ctx, s, name, m)
 	}
 }
 
-func (c *Config) forwardUnary(ctx context.Context, s grpc.ServerStream, name string, request message) error {
-	response := &rawResponse{}
+func (c *Config) forwardUnary(ctx context.Context, s grpc.ServerStream, name string, request, response message) error {
 	if err := c.invoke(ctx, s, name, request, response); err != nil {
 		return err
 	}

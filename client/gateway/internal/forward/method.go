@@ -67,17 +67,22 @@ func knownMethods() map[string]method {
 		pb.KV_Txn_FullMethodName:               {unary: true, newRequest: newMessage[pb.TxnRequest]},
 		pb.KV_Compact_FullMethodName:           {unary: true, newRequest: newMessage[pb.CompactionRequest]},
 		pb.Maintenance_Alarm_FullMethodName:    {unary: true, newRequest: newMessage[pb.AlarmRequest]},
+		pb.Lease_LeaseGrant_FullMethodName:     {unary: true, newRequest: newMessage[pb.LeaseGrantRequest], newResponse: newMessage[pb.LeaseGrantResponse]},
+		pb.Lease_LeaseRevoke_FullMethodName:    {unary: true, newRequest: newMessage[pb.LeaseRevokeRequest]},
 		pb.Watch_Watch_FullMethodName:          {newRequest: newMessage[pb.WatchRequest], newResponse: newMessage[pb.WatchResponse]},
 		pb.Lease_LeaseKeepAlive_FullMethodName: {newRequest: newMessage[pb.LeaseKeepAliveRequest], newResponse: newMessage[pb.LeaseKeepAliveResponse]},
 	})
 	return known
 }
 
-// labelled gives each method its own series in the metrics.
+// labelled gives each method its own series in the metrics, and raw responses unless it names a type.
 func labelled(known map[string]method) map[string]*method {
 	byName := make(map[string]*method, len(known))
 	for name, m := range known {
 		m.label, m.firstCall = name, new(sync.Once)
+		if m.newResponse == nil {
+			m.newResponse = newMessage[rawResponse]
+		}
 		byName[name] = &m
 	}
 	return byName

@@ -13,7 +13,6 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
-	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
 // Open opens a stream of any method that none of the other stream packages handles.
@@ -55,7 +54,11 @@ func (s *singleRequestStream) RecvMsg(m any) error {
 		current := s.current.Load()
 		err := current.RecvMsg(m)
 		resend := s.resend.Load()
-		if resend == nil || !s.prepareRepetition(current, err) {
+		if resend == nil {
+			return err
+		}
+		var repeats bool
+		if s.config, repeats = current.Repetition(s.config, err); !repeats {
 			s.resend.Store(nil)
 			return err
 		}
@@ -66,23 +69,6 @@ func (s *singleRequestStream) RecvMsg(m any) error {
 		(*resend)(next)
 		s.current.Store(next)
 	}
-}
-
-// prepareRepetition takes the result of the first RecvMsg on a stream. It reports whether the request should be sent to
-// another member, and if so updates s.config for that.
-//
-// A stream that the policy has ended is repeated even if err is nil, because the rest of its responses would not arrive.
-func (s *singleRequestStream) prepareRepetition(of *send.Stream, err error) (repeats bool) {
-	switch {
-	case s.caller.Err() != nil:
-	case of.WasEnded():
-		s.config.Attempt++
-		return true
-	case err == nil:
-	case s.config.Options.TryOtherMembers && token.FaultOf(err.Error()) == token.Unknown, rpc.IsNoLeader(err) && !of.SeesOutage():
-		s.config.Refusers, repeats = of.Refused(s.config.Refusers)
-	}
-	return repeats
 }
 
 // CloseSend implements grpc.ClientStream. If it races with a repetition, that half-closes its own stream.
