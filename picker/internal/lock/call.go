@@ -109,7 +109,7 @@ func request[Response any](ctx context.Context, c *call, method string, req prot
 		response := new(Response)
 		err := sendOnce(c.leaderMode.Replace(ctx), method, req, response)
 		c.leaderMode = rpc.AwaitLeader
-		if err != nil && rpc.IsFromLearner(err) {
+		if rpc.IsFromLearner(err) {
 			c.learnerRefusals++
 		}
 		if err == nil || !c.mayRepeat(ctx, err) || !pauses.Wait(ctx) {
@@ -184,7 +184,7 @@ func (c *call) sendToTheEnd(ctx context.Context, method string, req, reply messa
 // invoke is a grpc.UnaryInvoker that bypasses the interceptors, and notes where the request went.
 func (c *call) invoke(ctx context.Context, method string, req, reply message, cc *grpc.ClientConn, opts ...grpc.CallOption) error {
 	err := chain.Invoke(ctx, method, req, reply, cc, append(opts, grpc.Peer(&c.peer))...)
-	if attempt, tracked := inflight.CallOf(ctx); tracked && attempt.WasSent() {
+	if attempt, _ := inflight.CallOf(ctx); attempt.WasSent() {
 		_, placed := attempt.LatestSend()
 		c.policy = placed.Policy
 	}

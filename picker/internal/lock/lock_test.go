@@ -36,6 +36,7 @@ func TestUnlockIsLeftToAMemberOnlyIfOurRequestsCannotSucceed(t *testing.T) {
 		"the user may not read":    {rpctypes.ErrGRPCPermissionDenied, fromMember},
 		"the database is full":     {rpctypes.ErrGRPCNoSpace, fromMember},
 		"a message is too large":   {status.Error(codes.ResourceExhausted, "grpc: received message larger than max"), fromMember},
+		"the member is lost":       {errBroken, errBroken},
 		"the token has expired":    {rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCInvalidAuthToken},
 		"the member is overloaded": {rpctypes.ErrGRPCRequestTooManyRequests, overload},
 		"a proxy says so":          {rpctypes.ErrTooManyRequests, overload}, // grpc-proxy loses the code.

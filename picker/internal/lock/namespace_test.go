@@ -23,15 +23,21 @@ func channelRefusing(t *testing.T, refusal error) *grpc.ClientConn {
 
 // channelFailingWith returns a channel on which each call fails with the error for its method.
 func channelFailingWith(t *testing.T, errorOf func(method string) error) *grpc.ClientConn {
-	listener := bufconn.Listen(4096)
-	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+	return channelTo(t, func(stream grpc.ServerStream) error {
 		method, _ := grpc.MethodFromServerStream(stream)
 		return errorOf(method)
-	}))
+	})
+}
+
+// channelTo returns a channel to a server that gives every call to serve.
+func channelTo(t *testing.T, serve func(grpc.ServerStream) error, options ...grpc.DialOption) *grpc.ClientConn {
+	listener := bufconn.Listen(4096)
+	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error { return serve(stream) }))
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
 	dial := func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
-	channel, err := grpc.NewClient("passthrough:member", grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	options = append(options, grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	channel, err := grpc.NewClient("passthrough:member", options...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
 // behindRival returns a store in which the rival holds the lock.
@@ -137,5 +138,56 @@ func TestResignSparesAKeyWithAnotherRevision(t *testing.T) {
 		if expectResult(t, s, Resign(ownerKey, revision, Revisions{s.owner.created, s.owner.modified}), 2, Done); !s.owner.exists() {
 			t.Fatalf("the revision %d deletes the key", revision)
 		}
+	}
+}
+
+func TestWaiterStillWaitsOnlyInItsPlaceAndBehindTheSameKey(t *testing.T) {
+	s, a := behindRival(), Lock(lockName, ownerLease)
+	s.answer(a)
+	read := a.Next().(Read)
+	queue := s.read(read.Request).GetKvs()
+	own, rival, other := queue[0], queue[1], &mvccpb.KeyValue{Key: []byte("lock/3"), CreateRevision: 1}
+	for name, tt := range map[string]struct {
+		queue []*mvccpb.KeyValue
+		want  bool
+	}{
+		"nothing has changed":  {queue, true},
+		"no key is ahead":      {[]*mvccpb.KeyValue{own}, false},
+		"another key is ahead": {[]*mvccpb.KeyValue{own, other}, false},
+		"its own key is gone":  {[]*mvccpb.KeyValue{other, rival}, false},
+	} {
+		if got := read.StillWaits(&pb.RangeResponse{Kvs: tt.queue}); got != tt.want {
+			t.Errorf("%s: it still waits: %t, want %t", name, got, tt.want)
+		}
+	}
+}
+
+func TestWaiterWhoseSecondWriteIsOvertakenGoesOnOnlyInItsPlace(t *testing.T) {
+	for _, isRecreated := range []bool{false, true} {
+		s, a, own := behindRival(), Lock(lockName, ownerLease), &pb.PutRequest{Key: []byte(ownerKey)}
+		s.answer(a)
+		s.delete([]byte(rivalKey))
+		s.put(own)
+		s.answer(a)
+		requests, want := 2, Done
+		if isRecreated {
+			s.delete(own.Key)
+			requests, want = 1, PlaceLost
+		}
+		s.put(own)
+		expectResult(t, s, a, requests, want)
+	}
+}
+
+func TestFirstWriteKeepsNoValue(t *testing.T) {
+	if Lock(lockName, ownerLease).put().GetRequestPut().GetIgnoreValue() {
+		t.Error("etcd would reject the write, because the key does not exist")
+	}
+}
+
+func TestWriteThatShowsNoQueueEndsTheCall(t *testing.T) {
+	a := Lock(lockName, ownerLease)
+	if a.OnWrite(&pb.TxnResponse{Succeeded: true}); a.Next() != PlaceLost {
+		t.Errorf("the next step is %v", a.Next())
 	}
 }

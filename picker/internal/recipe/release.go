@@ -52,9 +52,9 @@ func (r *Release) OnRead(response *pb.RangeResponse) {
 }
 
 // OnWrite implements [Machine]. The comparison fails after an earlier attempt has deleted the key, and after another
-// call with the same lease has written it.
+// call with the same lease has written it. A transaction that succeeds returns no key, and so ends the call.
 func (r *Release) OnWrite(response *pb.TxnResponse) {
-	if response.GetSucceeded() || !r.aimAt(currentKey(response)) {
+	if !r.aimAt(currentKey(response)) {
 		r.phase = done
 	}
 }

@@ -18,13 +18,13 @@ import (
 //lint:ignore SA1019 nothing else tells a closed client from the end of a context
 var ErrClientClosed = grpc.ErrClientConnClosing
 
-// outcome releases the call and returns the error that its caller should see. clientv3 resends any
+// outcome releases a call that has failed, and returns the error that its caller should see. clientv3 resends any
 // call, even a write, that ends as Canceled or DeadlineExceeded while the caller's context lives.
 // etcd also uses those codes for writes that raft has accepted, so a write ends with them only
 // if the context that we were given has ended. [resendGuard] covers that case.
 func outcome(caller context.Context, c *inflight.Call, err error) error {
 	defer c.End(nil)
-	if err == nil || caller.Err() != nil || errors.Is(err, ErrClientClosed) {
+	if caller.Err() != nil || errors.Is(err, ErrClientClosed) {
 		return err
 	}
 	why := context.Cause(c) // It is set if the policy ended the call.

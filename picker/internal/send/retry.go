@@ -25,7 +25,7 @@ type result struct {
 	sent         bool // A member got it.
 	ended        bool // The policy has ended it.
 	callerGaveUp bool
-	timedOut     bool // It has no deadline, and has had all of etcd's request timeout at its member.
+	timedOut     bool // It counts only if the attempt was sent: it has no deadline, and has had all of etcd's request timeout at its member.
 	needsItsConn bool // It was made with [OnConn].
 	oldTerm      bool // Its response shows an older raft term than another member would.
 	outage       bool // No member passes its checks.
@@ -91,7 +91,7 @@ func (r result) needsOtherMember(o Options) bool {
 // revision from the leader, as in an STM, while this member lags. The read is then repeated once, at the member that has
 // shown the newest revision.
 func (r result) mayBeAheadOfMember() bool {
-	return r.sent && r.Serializable && !r.AtNewest && errors.Is(r.err, rpctypes.ErrGRPCFutureRev)
+	return r.Serializable && !r.AtNewest && errors.Is(r.err, rpctypes.ErrGRPCFutureRev)
 }
 
 // isLeftOutByClientv3 reports whether it is safe to resend a request that clientv3 would not resend. There are three cases:
@@ -101,7 +101,7 @@ func (r result) mayBeAheadOfMember() bool {
 //   - A login or a read-only Txn has failed as unavailable ([rpc.IsTransient]). clientv3 treats both as writes.
 func (r result) isLeftOutByClientv3() bool {
 	switch {
-	case !r.sent, r.err == nil:
+	case !r.sent:
 		return false
 	case errors.Is(r.err, inflight.ErrUnverified):
 		return true

@@ -47,6 +47,8 @@ func TestWhatFollowsAFailure(t *testing.T) {
 		{"an unknown token", result{Request: write, err: rpctypes.ErrGRPCInvalidAuthToken, sent: true}, returnResult, repeatAtOtherMember},
 		{"the same for a client that logs in", result{Request: write, err: rpctypes.ErrGRPCInvalidAuthToken, sent: true, callerLogsIn: true}, returnResult, returnResult},
 		{"the same on a required connection", result{Request: read, err: rpctypes.ErrGRPCInvalidAuthToken, sent: true, needsItsConn: true}, returnResult, returnResult},
+		{"a serializable read that has succeeded", result{Request: local, sent: true}, returnResult, returnResult},
+		{"a login that found no connection", result{Request: rpc.Request{Kind: rpc.Login}, err: unavailable}, returnResult, repeatAfterPause},
 		{"a download that the policy has ended", result{Request: rpc.Request{Kind: rpc.Download}, sent: true, ended: true}, repeatAtOnce, repeatAtOnce},
 		{"a read that has succeeded", result{Request: read, sent: true}, returnResult, returnResult},
 		{"the same with an old term", result{Request: read, sent: true, oldTerm: true}, returnResult, repeatAtOtherMember},

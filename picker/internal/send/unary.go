@@ -116,7 +116,7 @@ func (u *unaryCall) release(ctx context.Context, c *inflight.Call, err error) re
 	r.ended = wasEnded && r.err != inflight.ErrTokenRejected // That error stands for the answer of the member.
 	r.callerGaveUp = ctx.Err() != nil
 	_, hasDeadline := ctx.Deadline()
-	r.timedOut = r.sent && !hasDeadline && time.Since(placed.Started) >= rpc.RequestTimeout
+	r.timedOut = !hasDeadline && time.Since(placed.Started) >= rpc.RequestTimeout
 	r.outage = placed.SeesOutage()
 	r.callerLogsIn = logsInByItself(ctx, CallerOf(u.opts))
 	r.generatedID = u.options.Leases.isSafeToRepeat(u.req)

@@ -45,6 +45,8 @@ func TestWritesNeverEndLikeAContext(t *testing.T) {
 		{"a write that etcd gave up", rpc.Write, late, nil, rpctypes.ErrTimeout},
 		{"a write that something on the way cancelled", rpc.Write, canceled, nil, rpctypes.ErrTimeout},
 		{"a write for a leader that is lost", rpc.Write, canceled, errLeaderLost, rpctypes.ErrTimeout},
+		{"a write that we end as its connection breaks", rpc.Write, broken, errLeaderLost, rpctypes.ErrTimeout},
+		{"a write whose token is held", rpc.Write, canceled, inflight.ErrTokenRejected, inflight.ErrTokenRejected},
 		{"a write of a client that is closed", rpc.Write, ErrClientClosed, nil, ErrClientClosed},
 		{"a read that etcd gave up", rpc.Read, late, nil, late},
 	} {
@@ -126,6 +128,31 @@ func TestOnlyACallWithoutADeadlineTimesOutAtItsMember(t *testing.T) {
 		c.Track(&inflight.Conn{}, inflight.Placement{Started: time.Now().Add(-tt.took)})
 		if got := new(unaryCall).release(tt.ctx, c, rpctypes.ErrGRPCTimeout).timedOut; got != tt.timedOut {
 			t.Errorf("%s: it has timed out: %t, want %t", tt.name, got, tt.timedOut)
+		}
+	}
+}
+
+// laterTermPolicy has one more member, which is in a later term than any response.
+type laterTermPolicy struct{ inflight.Policy }
+
+func (laterTermPolicy) Newest() *inflight.Newest                       { return &inflight.Newest{} }
+func (laterTermPolicy) ElectedSince(time.Time) bool                    { return false }
+func (laterTermPolicy) HasUntried(rpc.Request, inflight.Refusers) bool { return true }
+
+func (laterTermPolicy) HasLaterTerm(header *pb.ResponseHeader, _ *inflight.Conn, refusers inflight.Refusers) bool {
+	return header != nil && len(refusers) == 0
+}
+
+func TestOnlyAReadIsRepeatedForAnOldTerm(t *testing.T) {
+	for method, want := range map[string]int{pb.KV_Range_FullMethodName: 2, pb.KV_Put_FullMethodName: 1, pb.KV_DeleteRange_FullMethodName: 1} {
+		sent, reply := 0, &pb.PutResponse{Header: &pb.ResponseHeader{RaftTerm: 1}}
+		err := Unary(t.Context(), method, nil, reply, nil, func(ctx context.Context, _ string, _, _ message, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
+			sent++
+			ctx.(*inflight.Call).Track(&inflight.Conn{}, inflight.Placement{Policy: laterTermPolicy{}})(balancer.DoneInfo{})
+			return nil
+		}, ofGateway)
+		if err != nil || sent != want {
+			t.Errorf("%s was sent %d times, want %d: %v", method, sent, want, err)
 		}
 	}
 }

@@ -1,0 +1,196 @@
+package lock
+
+import (
+	"context"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
+)
+
+var (
+	own, rival = keyOf("name/1", 5, 5), keyOf("name/2", 3, 3)
+	deleted    = &pb.WatchResponse{Events: []*mvccpb.Event{{Type: mvccpb.Event_DELETE}}}
+
+	errBroken    = status.Error(codes.Unavailable, "the connection has broken")
+	errAbandoned = status.FromContextError(context.Canceled).Err()
+)
+
+// acquire begins a Lock or Campaign, whose requests have the same first fields.
+func (m *member) acquire(method string) {
+	m.begin(method, asMessage(&lockRequest{Name: []byte("name"), Lease: 1}))
+}
+
+// queue begins a call that waits behind the rival, and returns its watch.
+func (m *member) queue(method string) exchange {
+	m.acquire(method)
+	m.expect(txn).respond(written(own, rival))
+	w := m.expect(watch)
+	_ = w.SendMsg(&pb.WatchResponse{Created: true})
+	return w
+}
+
+// wake is like queue, but then reports the rival's deletion. It returns the read of the queue.
+func (m *member) wake(method string) exchange {
+	_ = m.queue(method).SendMsg(deleted)
+	return m.expect(read)
+}
+
+func TestOnlyAReadGivesAWaiterTheLock(t *testing.T) {
+	withMember(t, func(m *member) {
+		m.wake(rpc.LockMethod).respond(queueOf(own, rival))
+		_ = m.expect(watch).SendMsg(&pb.WatchResponse{Canceled: true, CompactRevision: 9})
+		m.expect(read).respond(queueOf(own))
+		if m.expectOutcome(nil); len(m.policy.closingWrites.Take()) > 0 {
+			m.Error("closing the client would delete the holder's key")
+		}
+	})
+}
+
+func TestWaiterThatFailsIsToldSo(t *testing.T) {
+	for method, placeLost := range map[string]error{rpc.LockMethod: errSessionExpired, rpc.CampaignMethod: errNotLeader} {
+		withMember(t, func(m *member) {
+			m.wake(method).respond(queueOf())
+			m.expectOutcome(placeLost)
+			m.expectDeletion(5).respond(&pb.TxnResponse{})
+
+			m.wake(method).fail(rpctypes.ErrGRPCPermissionDenied)
+			m.expectOutcome(rpctypes.ErrPermissionDenied)
+			m.expectDeletion(5).respond(&pb.TxnResponse{})
+
+			m.wake(method).fail(rpctypes.ErrGRPCInvalidAuthToken)
+			m.expectOutcome(rpctypes.ErrGRPCInvalidAuthToken) // The key stays, for the call after the login.
+		})
+	}
+}
+
+func TestWaiterFailsIfCloseHasTakenItsDeletion(t *testing.T) {
+	withMember(t, func(m *member) {
+		lastRead := m.wake(rpc.LockMethod)
+		m.policy.closingWrites.Take()
+		lastRead.respond(queueOf(own))
+		m.expectOutcome(send.ErrClientClosed)
+		m.expectDeletion(5)
+	})
+}
+
+func TestCloseFindsTheDeletionOfAWaiter(t *testing.T) {
+	withMember(t, func(m *member) {
+		m.queue(rpc.LockMethod)
+		m.channel.Close()
+		if m.expectOutcome(send.ErrClientClosed); len(m.policy.closingWrites.Take()) != 1 {
+			m.Error("the key stays in the queue")
+		}
+	})
+}
+
+func TestCallThatIsAbandonedDuringItsWriteLeavesTheQueue(t *testing.T) {
+	withMember(t, func(m *member) {
+		m.acquire(rpc.LockMethod)
+		m.expect(txn).respond(compared(keyOf("name/1", 4, 4)))
+		write := m.expect(txn)
+		m.abandon()
+		m.expectOutcome(errAbandoned)
+		write.respond(written(keyOf("name/1", 4, 5), rival))
+		for range 10 { // The outage is longer than etcd's request timeout.
+			m.expectDeletion(5).fail(rpctypes.ErrGRPCTimeout)
+		}
+		m.expectDeletion(5).respond(&pb.TxnResponse{})
+	})
+}
+
+// Another call with the same lease may hold the lock under that key.
+func TestAbandonedCallSparesAKeyThatWasOldest(t *testing.T) {
+	withMember(t, func(m *member) {
+		m.acquire(rpc.LockMethod)
+		write := m.expect(txn)
+		m.abandon()
+		m.expectOutcome(errAbandoned)
+		write.respond(written(own))
+	})
+}
+
+func TestAbandonedCallRepeatsNoWrite(t *testing.T) {
+	withMember(t, func(m *member) {
+		m.acquire(rpc.LockMethod)
+		write := m.expect(txn)
+		m.abandon()
+		m.expectOutcome(errAbandoned)
+		write.fail(status.Error(codes.Unknown, "raft proposal dropped"))
+	})
+}
+
+// It could otherwise find and delete the key of the caller's next turn.
+func TestAbandonedUnlockEndsAtOnce(t *testing.T) {
+	withMember(t, func(m *member) {
+		m.begin(rpc.UnlockMethod, asMessage(&unlockRequest{Key: own.Key}))
+		pending := m.expect(read)
+		m.abandon()
+		m.expectOutcome(errAbandoned)
+		pending.respond(queueOf(own))
+	})
+}
+
+func TestLockAndUnlockOutlastALostMember(t *testing.T) {
+	withMember(t, func(m *member) {
+		m.acquire(rpc.LockMethod)
+		m.expect(txn).fail(errBroken)
+		m.expect(txn).respond(written(own))
+		m.expectOutcome(nil)
+		m.begin(rpc.UnlockMethod, asMessage(&unlockRequest{Key: own.Key}))
+		m.expectDeletion(5).fail(errBroken)
+		m.expectDeletion(5).respond(&pb.TxnResponse{Succeeded: true})
+		m.expectOutcome(nil)
+	})
+}
+
+func TestNewCallEndsWhereEtcdsOwnWould(t *testing.T) {
+	for err, attempts := range map[error]int{rpctypes.ErrGRPCTimeout: 1, rpctypes.ErrGRPCNoLeader: 1, rpctypes.ErrGRPCNotSupportedForLearner: maxLearnerRefusals} {
+		withMember(t, func(m *member) {
+			m.acquire(rpc.LockMethod)
+			for range attempts {
+				(<-m.requests).fail(err)
+			}
+			m.expectOutcome(err)
+		})
+	}
+}
+
+func TestWaiterThatMovesWatchesTheKeyThatIsAheadNow(t *testing.T) {
+	for ahead, reads := range map[*mvccpb.KeyValue]int{rival: 1, keyOf("name/3", 2, 2): 2} {
+		withMember(t, func(m *member) {
+			m.queue(rpc.LockMethod).fail(errBroken)
+			for range reads {
+				m.expect(read).respond(queueOf(own, ahead))
+			}
+			r := &pb.WatchRequest{}
+			if _ = m.expect(watch).RecvMsg(r); string(r.GetCreateRequest().GetKey()) != string(ahead.Key) {
+				m.Errorf("got %v, want a watch of %s", r, ahead.Key)
+			}
+			m.channel.Close()
+		})
+	}
+}
+
+// Our recipe would queue inside the namespace, where the proxy's other clients do not.
+func TestLockIsLeftToAProxyWithANamespace(t *testing.T) {
+	withMember(t, func(m *member) {
+		stateOf(m.channel).namespace = namespaceFinding{}
+		m.acquire(rpc.LockMethod)
+		m.expect(txn).fail(rpctypes.ErrGRPCInvalidAuthToken)
+		m.expectOutcome(rpctypes.ErrGRPCInvalidAuthToken)
+		for _, probes := range []bool{true, false} {
+			if m.acquire(rpc.LockMethod); probes {
+				m.expect(txn).respond(&pb.TxnResponse{})
+			}
+			m.expect(rpc.LockMethod).respond(&headerResponse{})
+			m.expectOutcome(nil)
+		}
+	})
+}
