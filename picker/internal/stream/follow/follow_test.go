@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -29,10 +30,22 @@ var (
 
 type reply = emptypb.Empty
 
+// loginCounter stands for the channel of clientv3, which logs in for each stream.
+type loginCounter struct {
+	grpc.ClientConnInterface
+	logins int
+}
+
+func (c *loginCounter) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	c.logins++
+	return nil, io.EOF
+}
+
 // fixture is the source of a stream, and a caller that always waits for its next response.
 type fixture struct {
 	*testing.T
 	cluster teststream.Cluster
+	channel loginCounter
 	first   *teststream.Stream
 	cancel  context.CancelFunc
 
@@ -59,7 +72,7 @@ func withNewStream(t *testing.T, kind reopen.Kind, caller send.Caller, test func
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(token.With(t.Context(), teststream.OwnToken))
 		f := &fixture{T: t, cancel: cancel, responses: make(chan Response[*reply], 10), end: make(chan error, 1)}
-		s, err := Open(ctx, reopen.NewClient(ctx, kind, nil, caller), f, testProbation)
+		s, err := Open(ctx, reopen.NewClient(ctx, kind, &f.channel, caller), f, testProbation)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -238,6 +251,16 @@ func TestOnlyAStreamThatEtcdHasAllowedBorrowsAToken(t *testing.T) {
 		next := f.cluster.NewestStream()
 		if borrowed := f.respond(next); own.IsBorrowed || !borrowed.IsBorrowed || next.Token() != teststream.NewerToken {
 			f.Errorf("got %+v, and then %+v with the token %q", own, borrowed, next.Token())
+		}
+	})
+}
+
+func TestLibraryLogsInAfterARefusal(t *testing.T) {
+	withNewStream(t, reopen.Observe, nil, func(f *fixture) {
+		f.first.Fail(errToken)
+		f.expectOpenFor(failurePause)
+		if f.respond(f.cluster.NewestStream()); f.channel.logins != 1 {
+			f.Errorf("%d logins, want one", f.channel.logins)
 		}
 	})
 }

@@ -51,7 +51,7 @@ func (st *Stream) observeRevision(h *pb.ResponseHeader) {
 func (st *Stream) skipSeenRevisions(w *watch, created *pb.ResponseHeader) {
 	st.observeRevision(created)
 	past := min(w.notBefore, st.memberRevision)
-	if past == 0 || created == nil {
+	if created == nil {
 		return
 	}
 	w.earliestStart = past + 1

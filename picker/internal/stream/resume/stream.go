@@ -145,7 +145,7 @@ func (st *Stream) onWatchResponse(sub *subscription, r *pb.WatchResponse) {
 	sub.completeThrough(revision)
 	s.deliveredRevision, r.WatchId = max(s.deliveredRevision, revision), w.clientID
 	s.respondInParts(sub, r)
-	if len(s.streams) > 1 || sub.leavesGap() { // Otherwise the watch has only this subscription, which works.
+	if len(s.streams) > 1 { // Otherwise the watch has only this subscription, which works.
 		s.reconcile(w)
 	}
 }
