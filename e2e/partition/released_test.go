@@ -1,7 +1,7 @@
 package main
 
-// These tests list what scripts written for the releases eba8bf5, 00099d6, a1c0de1, 30de249, 0fda215, 31e6106, 59650d0 and 1394029
-// rely on. Entries may be added, but never changed or removed.
+// These tests list what scripts written for the releases eba8bf5, 00099d6, a1c0de1, 30de249, 0fda215, 31e6106, 59650d0,
+// 1394029 and 91dcebe rely on. Entries may be added, but never changed or removed.
 
 import (
 	"encoding/json"
@@ -90,6 +90,28 @@ func TestReleasedScenarioNames(t *testing.T) {
 		lock-rpcs-deadline-leader-cut gateway-grpc-lock-rpcs-deadline-leader-cut`) {
 		if _, err := choose([]string{name}); err != nil {
 			t.Error(err)
+		}
+	}
+}
+
+// These scenarios, which only exec takes, came with 91dcebe.
+func TestReleasedRestoreScenarioNames(t *testing.T) {
+	for name := range strings.FieldsSeq("restore gateway-grpc-restore") {
+		if _, _, err := findForExec(name); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// The field Recovery came with 91dcebe.
+func TestReleasedPlayJSON(t *testing.T) {
+	text, err := json.Marshal(load.Play{Recovery: map[string][]load.Record{load.Ours: nil}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for field := range strings.FieldsSeq("Began Fault Healed Ended Apps History Beats Elections Recovery") {
+		if !strings.Contains(string(text), `"`+field+`":`) {
+			t.Errorf("play.json has no field %s", field)
 		}
 	}
 }

@@ -1,7 +1,8 @@
 package command
 
 // These tests list what scripts, dashboards and health checkers written for the releases eba8bf5,
-// 00099d6, a1c0de1, 30de249, 0fda215, 31e6106, 59650d0 and 1394029 rely on. Entries may be added, but never changed or removed.
+// 00099d6, a1c0de1, 30de249, 0fda215, 31e6106, 59650d0, 1394029 and 91dcebe rely on.
+// Entries may be added, but never changed or removed.
 // `.ci/run api` checks the Go API. The tests that need real time are in released_acceptance_test.go.
 
 import (
@@ -9,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -96,6 +98,11 @@ var releasedFlags = []releasedFlag{
 	{"serve", "handover", "never", "always"},
 	{"serve", "handover", "never", "announced"},
 	{"gateway", "advertise-client-url", "", "auto"},
+
+	// These flags and the list of URLs came with 91dcebe.
+	{"serve gateway", "enable-pprof", "false", "true"},
+	{"gateway", "wait-for-dns", "false", "true"},
+	{"gateway", "advertise-client-url", "", "http://a:23790,http://b:23790"},
 }
 
 // parsedFlag returns the value that a command would run with.
@@ -316,6 +323,26 @@ func TestReleasedGRPCGatewayRoutesAndMetrics(t *testing.T) {
 		`grpc_server_msg_sent_total{`+labels+`} [1-9]`,
 		`quorumwise_client_disconnects_total{endpoint="`+first+`",state="unhealthy"} \d`,
 		`quorumwise_client_repeated_reads_total \d`)
+}
+
+// These metrics and routes came with 91dcebe.
+func TestReleasedBuildInfoAndProfiles(t *testing.T) {
+	for args, metric := range map[string]string{
+		"serve --listen 127.0.0.1:0 --drain-time 0 --drop-late-writes=false --etcd-endpoint": "quorumshim_build_info",
+		"gateway --listen-addr 127.0.0.1:0 --endpoints":                                      "quorumwise_gateway_build_info",
+	} {
+		t.Run(metric, func(t *testing.T) {
+			url := startDaemon(t, args, "--enable-pprof")
+			awaitPage(t, url+"/metrics", metric+`{goversion=".+",version=".+"} 1`)
+			for path := range strings.FieldsSeq("heap?gc=1 allocs goroutine?debug=2 threadcreate block mutex") {
+				expectStatus(t, url+"/debug/pprof/"+path, http.StatusOK)
+			}
+			// A recording would take real time. The refusal shows that its route and its parameter exist.
+			for path := range strings.FieldsSeq("profile trace") {
+				expectStatus(t, url+"/debug/pprof/"+path+"?seconds=soon", http.StatusBadRequest)
+			}
+		})
+	}
 }
 
 // describeClientMetrics returns a line for each metric of the Go client, even if it has no series yet.
