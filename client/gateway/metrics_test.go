@@ -16,6 +16,9 @@ import (
 
 func TestMetricsPortLimitsItsConnectionsAndKeepsNoIdleOne(t *testing.T) {
 	const limit = 16
+	// net/http can linger before it closes a connection with an unread body. How long depends on the version of Go, so the
+	// margin only has to tell a request that has waited for one read timeout from one that has waited for none or two.
+	const margin = metricsReadTimeout / 2
 	if got := metricsConnectionLimit(64); got != limit {
 		t.Errorf("64 descriptors allow %d connections, want %d", got, limit)
 	}
@@ -39,8 +42,9 @@ func TestMetricsPortLimitsItsConnectionsAndKeepsNoIdleOne(t *testing.T) {
 			began := time.Now()
 			conn := s.connects()
 			io.WriteString(conn, "GET /health HTTP/1.0\r\n\r\n")
-			if page, _ := io.ReadAll(conn); !strings.Contains(string(page), "200 OK") || time.Since(began) != others.delay {
-				s.Errorf("%s: got %q after %v, want status 200 after %v", name, page, time.Since(began), others.delay)
+			page, _ := io.ReadAll(conn)
+			if took := time.Since(began); !strings.Contains(string(page), "200 OK") || took < others.delay || took > others.delay+margin {
+				s.Errorf("%s: got %q after %v, want status 200 after %v to %v", name, page, took, others.delay, others.delay+margin)
 			}
 		})
 	}
