@@ -9,11 +9,22 @@ on:
 permissions:
   contents: read
 
+# .ci/steps/other_go lists the same versions of Go.
 jobs:
   first-tier:
+    strategy:
+      fail-fast: false
+      matrix:
+        go: ['1.26', '1.27']
     uses: ./.github/workflows/tier.yaml
+    with:
+      go: ${{ matrix.go }}
 
   macos:
+    strategy:
+      fail-fast: false
+      matrix:
+        go: ['1.26', '1.27']
     runs-on: macos-15
     timeout-minutes: 30
     steps:
@@ -22,5 +33,5 @@ jobs:
         persist-credentials: false
     - uses: actions/setup-go@v6
       with:
-        go-version: 1.26.x
+        go-version: ${{ matrix.go }}.x
     - run: go test ./...

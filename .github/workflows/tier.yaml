@@ -8,6 +8,10 @@ on:
         description: nightly, release, or empty for the first tier
         type: string
         default: ''
+      go:
+        description: the minor version of Go
+        type: string
+        default: '1.26'
 
 permissions:
   contents: read
@@ -42,7 +46,7 @@ jobs:
     container:
       # The steps install Debian's packages. Their faults need network namespaces and loop devices.
       # The step maintenance boots hosts, for which it needs root and cgroups that it can write.
-      image: golang:1.26-bookworm
+      image: golang:${{ inputs.go }}-bookworm
       options: --init --privileged --user root
     steps:
     - uses: actions/checkout@v5
@@ -61,7 +65,7 @@ jobs:
         path: |
           /go/pkg/mod
           ~/.cache/go-build
-        key: go1.26-${{ matrix.steps }}-${{ hashFiles('**/go.sum') }}
+        key: go${{ inputs.go }}-${{ matrix.steps }}-${{ hashFiles('**/go.sum') }}
     - env:
         STEPS: ${{ matrix.steps }}
       run: echo "$STEPS" | xargs .ci/run
@@ -72,6 +76,6 @@ jobs:
     - uses: actions/upload-artifact@v6
       if: failure()
       with:
-        name: reports of ${{ matrix.steps }}, attempt ${{ github.run_attempt }}
+        name: reports of ${{ matrix.steps }}, Go ${{ inputs.go }}, attempt ${{ github.run_attempt }}
         path: reports.tar.gz
         retention-days: 14
