@@ -103,7 +103,7 @@ func (c caller) renewalsToPass() int {
 
 // keepSession grants a lease, and waits until etcd has confirmed its renewals.
 func (c caller) keepSession(ctx context.Context) error {
-	ttl := c.app.Profile.TTL
+	ttl := min(c.app.Profile.TTL, recovery.Timeout/3) // The renewals of a longer lease would leave no time for another try.
 	ctx, cancel := context.WithTimeout(ctx, c.timeout()+ttl/2)
 	defer cancel()
 	id, err := c.grant(ctx, ttl)

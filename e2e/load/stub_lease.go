@@ -107,7 +107,7 @@ func (s *stub) renew(ctx context.Context, id clientv3.LeaseID, renewed func()) e
 	stream, resp, err := s.renewOnNewStream(ctx, request)
 	for err == nil && resp.TTL > 0 {
 		renewed()
-		clock.Sleep(ctx, s.app.Profile.TTL/3)
+		clock.Sleep(ctx, time.Duration(resp.TTL)*time.Second/3)
 		if s.usage.SharesRenewals {
 			_ = stream.Send(request) // If it fails, Recv has the reason.
 			resp, err = stream.Recv()
