@@ -47,9 +47,10 @@
 //     The references must have been active in both halves of that time. A watch may be silent while the applications
 //     are idle and nobody writes, unless a reference is told that there is no leader.
 //   - "health": The client reports a member as healthy that has been partitioned, frozen or down for 4 s plus four
-//     RTTs, or for 7 s plus four RTTs if the fault affects all members. It is also a violation to report a member as
-//     unhealthy or excluded 75 s after the last fault. However, a client that first connects through a distant load
-//     balancer may report a member as unhealthy while it warns of unreachable members.
+//     RTTs, or for 7 s plus four RTTs if the fault affects all members. The 4 s include two election timeouts, and
+//     grow with them. It is also a violation to report a member as unhealthy or excluded 75 s after the last fault.
+//     However, a client that first connects through a distant load balancer may report a member as unhealthy while
+//     it warns of unreachable members.
 //   - "false warning": The client gives a warning that neither the deployment nor a fault of the last 75 s justifies.
 //     The gateway's own warnings are not checked.
 package judge

@@ -31,6 +31,7 @@ type habitCase struct {
 	members        int // 0: three
 	justified      []prober.Cause
 	late           bool
+	timers         habit.Timers
 	want           []Rule
 }
 
@@ -38,7 +39,7 @@ func checkHabits(t *testing.T, cases map[string]habitCase) {
 	t.Helper()
 	for name, c := range cases {
 		fault := habit.Period{From: at(0), To: at(healedAt)}
-		truth := habit.Truth{Members: cmp.Or(c.members, 3), Disturbed: []habit.Period{fault}, Impaired: []habit.Impairment{{Member: 1, Period: fault}}, Warnings: c.justified, FindsMembersLate: c.late}
+		truth := habit.Truth{Members: cmp.Or(c.members, 3), Disturbed: []habit.Period{fault}, Impaired: []habit.Impairment{{Member: 1, Period: fault}}, Warnings: c.justified, FindsMembersLate: c.late, Timers: c.timers}
 		p := load.Play{Began: at(-endedAt), Fault: at(0), Healed: at(healedAt), Ended: at(endedAt), Apps: map[string]records{load.Ours: c.ours, load.Official: c.official}}
 		findings := Habits(p, truth, c.excepted...)
 		var got []Rule
@@ -165,10 +166,13 @@ func TestHealthMatchesTheFaults(t *testing.T) {
 		return records{{Worker: habit.Asker.Worker(0), What: habit.Reported, Member: member, Value: state, Begin: at(ms), End: at(ms)}}
 	}
 	wrong := []Rule{healthRule}
+	slow := habit.Timers{ElectionTimeout: 5 * time.Second, HeartbeatInterval: time.Second}
 	checkHabits(t, map[string]habitCase{
 		"healthy just after the fault began": {ours: says(1, "healthy", inFault)},
 		"healthy long after the fault began": {ours: says(1, "healthy", 9000), want: wrong},
 		"healthy after an election":          {ours: says(1, "healthy", 5000), want: wrong},
+		"healthy during a slow election":     {ours: says(1, "healthy", 11_000), timers: slow},
+		"healthy after a slow election":      {ours: says(1, "healthy", 13_000), timers: slow, want: wrong},
 		"healthy with no other to compare":   {ours: says(1, "healthy", 5000), members: 1},
 		"another member is healthy":          {ours: says(2, "healthy", 9000)},
 		"healthy after the heal":             {ours: says(1, "healthy", healedAt+1)},

@@ -23,7 +23,7 @@ func noticeTime(truth habit.Truth, at time.Time) time.Duration {
 	if truth.Members == 1 || truth.ImpairedFor(habit.AllMembers, at) > 0 {
 		return outage + roundTrips*truth.RTT
 	}
-	return election + roundTrips*truth.RTT
+	return election + truth.Timers.ExtraElectionTime() + roundTrips*truth.RTT
 }
 
 // falseHealth describes the members whose reported state contradicts what was done to them.

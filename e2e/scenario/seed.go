@@ -15,7 +15,8 @@ func FromSeed(seed uint) Scenario { return fromPlan(seed, draw.From(seed)) }
 func fromPlan(seed uint, plan draw.Plan) Scenario {
 	sc := Scenario{
 		Name: fmt.Sprint("seed-", seed), About: plan.String(), plan: &plan, seed: seed, life: plan.Life,
-		Members: plan.Members, Hits: HitsFollower, Act: drawnFaults(plan), After: 3*time.Second + timeForDistance(plan),
+		Members: plan.Members, Hits: HitsFollower, Act: drawnFaults(plan),
+		After:     3*time.Second + plan.Timers.ExtraElectionTime() + timeForDistance(plan),
 		ShimFlags: []string{"--drain-time", "1h"}, // A drain lasts until it is healed.
 		Grey:      !verdict.CanFailOver(plan), Calm: verdict.NeedsNoFailover(plan),
 	}

@@ -34,6 +34,10 @@ func eventFlags(p draw.Plan, dir string) (flags []string, err error) {
 	if p.Has(draw.Snapshot) {
 		flags = append(flags, "--snapshot-catchup-entries", strconv.Itoa(catchUpEntries))
 	}
+	if !p.Timers.AreDefault() {
+		// The election timeout is in [cluster.Config], because the shims need it too.
+		flags = append(flags, "--heartbeat-interval", fmt.Sprint(p.Timers.HeartbeatInterval.Milliseconds()))
+	}
 	if p.Compaction > 0 {
 		flags = append(flags, "--auto-compaction-retention", p.Compaction.String())
 	}

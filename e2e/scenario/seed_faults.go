@@ -35,11 +35,11 @@ func (r *run) injectDrawnFaults(ctx context.Context, _ *Stage) (func() error, er
 	for _, f := range plan.Faults {
 		r.rest(ctx, f.Rest, f.AtRest)
 		if f.AtRest && f.Rest == 0 {
-			gap = faultGap // The workers finish their turns. Otherwise chance decides which application still has a call.
+			gap = max(gap, faultGap) // The workers finish their turns. Otherwise chance decides which application still has a call.
 		}
 		for _, act := range r.actsOf(f.Kind, plan.RTT) {
 			clock.Sleep(ctx, gap)
-			gap = faultGap
+			gap = plan.Timers.Scale(faultGap)
 			if heal, err := r.inject(ctx, f, act); err != nil {
 				return heal, fmt.Errorf("%s: %w", f.Kind, err)
 			}

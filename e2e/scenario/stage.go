@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -84,7 +85,9 @@ func (s *Stage) startCluster(ctx context.Context, sc Scenario) error {
 	gatewayIP, _, _ := net.SplitHostPort(gateway)
 	o := s.options
 	etcdFlags := sc.etcdFlags(o)
+	var electionTimeout time.Duration
 	if sc.plan != nil {
+		electionTimeout = sc.plan.Timers.ElectionTimeout
 		flags, err := eventFlags(*sc.plan, o.Dir)
 		if err != nil {
 			return err
@@ -95,7 +98,7 @@ func (s *Stage) startCluster(ctx context.Context, sc Scenario) error {
 		Network: s.Network, Dir: o.Dir, Etcd: o.Etcd,
 		TLS: o.TLS, Auth: o.Auth, Topology: o.Topology, StandardPorts: o.StandardPorts,
 		Members: sc.Members, Shims: sc.Shims, ShimFlags: sc.shimFlags(o), EtcdFlags: etcdFlags,
-		Disks: sc.Needs == Disks, SlowDisks: sc.Needs == SlowDisks,
+		Disks: sc.Needs == Disks, SlowDisks: sc.Needs == SlowDisks, ElectionTimeout: electionTimeout,
 		ServerNames: func(names []string) []string { return append(names, gatewayIP) },
 	})
 	return err

@@ -28,12 +28,14 @@
 //
 // [Simulated] starts from the same plan. To save CPU time, it has at most 600 watches and half as many clusters of
 // five, and in most seeds a worker calls every 250 ms instead of every 100 ms. It adds the following, with the weights
-// in simulated.go, habits.go and life.go.
+// in simulated.go, habits.go, timers.go and life.go.
 //
 //   - The applications rest, which means that they make no calls. In one seed of five they rest for 20 or 70 s around
 //     the faults, and in one of ten for 5 to 20 minutes in all. A rest can have bursts of calls, other writers or none,
 //     and faults of its own. Seeds with long rests compact automatically.
 //   - The RTT can be 60, 200 or 600 ms, and a follower can lag by 5 or 50 ms.
+//   - In about one seed of seven, etcd has the timers that installers set: an election timeout of 5 s, and a heartbeat
+//     interval of 250, 500 or 1,000 ms. Lease TTLs are then five times as long, and so are the faults, up to 40 s.
 //   - Tokens are simple ones or JWTs, and last for etcd's default of five minutes.
 //   - Up to two events join the faults: a member catches up by snapshot, a follower restarts and then leads, all
 //     members restart in turn, a member is replaced, users and roles change, a password is set again, a NAT forgets all

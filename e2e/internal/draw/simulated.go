@@ -12,6 +12,7 @@ import (
 type Simulation struct {
 	Virtual bool // It is always set.
 	Habits  habit.Set
+	Timers  habit.Timers
 
 	JWT bool          // With passwords, tokens are JWTs instead of etcd's simple ones.
 	Lag time.Duration // One follower hears from its peers so much later.
@@ -66,6 +67,7 @@ func Simulated(seed uint) Plan {
 	p.drawRests(seed, rests)
 	p.drawHabits(seed)
 	p.App.TTL = p.leaseTTL()
+	p.drawTimers(seed)
 	p.Habits.Sparse = chance(seed, "sparse calls", 0.85)
 	p.Life = p.drawLife(seed)
 	return p

@@ -37,12 +37,13 @@ func TestSimulatedPlansArePlayable(t *testing.T) {
 		p := Simulated(seed)
 		last := slices.IndexFunc(p.Faults, func(f Fault) bool { return f.Kind.isLast() })
 		for flaw, found := range map[string]bool{
-			"another plan each time":         Simulated(seed).String() != p.String(),
-			"too long a rest":                p.Rest() > maxRest,
-			"a fault after the last":         last >= 0 && last < len(p.Faults)-1,
-			"a missing follower":             p.Members == 1 && (p.Lag > 0 || p.Has(Snapshot, RestartAndLead, RollingRestart, Replacement)),
-			"users without passwords":        !p.Auth && (p.JWT || p.Has(UsersChange, PasswordReset)),
-			"a restart of a missing gateway": p.Has(GatewayRestart) && p.Entry != Gateway && p.Entry != GRPCGateway,
+			"another plan each time":          Simulated(seed).String() != p.String(),
+			"too long a rest":                 p.Rest() > maxRest,
+			"a fault after the last":          last >= 0 && last < len(p.Faults)-1,
+			"a fault as long as the deadline": slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.For == p.App.Deadline }),
+			"a missing follower":              p.Members == 1 && (p.Lag > 0 || p.Has(Snapshot, RestartAndLead, RollingRestart, Replacement)),
+			"users without passwords":         !p.Auth && (p.JWT || p.Has(UsersChange, PasswordReset)),
+			"a restart of a missing gateway":  p.Has(GatewayRestart) && p.Entry != Gateway && p.Entry != GRPCGateway,
 		} {
 			if found {
 				t.Fatalf("seed %d has %s: %v", seed, flaw, p)

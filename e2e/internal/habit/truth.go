@@ -10,6 +10,7 @@ import (
 type Truth struct {
 	Members int
 	RTT     time.Duration // between the clients and the members
+	Timers  Timers
 
 	// Disturbed covers every fault and event that can make a call fail or a member look bad.
 	Disturbed []Period

@@ -71,9 +71,10 @@ func (n Name) appliesToEitherClient() bool {
 	return slices.ContainsFunc(exceptions, func(e exception) bool { return e.name == n && e.eitherClient })
 }
 
+// electionTime is how long after a short fault of the leader its successor can still be unknown.
+func (f Facts) electionTime() time.Duration { return f.Plan.Timers.Scale(2 * time.Second) }
+
 const (
-	// electionTime is how long after a short fault of the leader its successor can still be unknown.
-	electionTime = 2 * time.Second
 	// checkedWithin is how long after the leader's last answer a write can be sent to it without a check. The check is
 	// left out at an RTT of checkedBelowRTT or more.
 	checkedWithin, checkedBelowRTT = 110 * time.Millisecond, 20 * time.Millisecond
@@ -88,7 +89,7 @@ const (
 // wasAtLostLeader covers the writes that a lost leader has not answered, and the wait for a mutex whose Lock or Unlock
 // was among them. Far from the members, a rolling restart can fail the writes of a worker at one leader after another.
 func (t trial) wasAtLostLeader(l loss.Loss) bool {
-	if !t.leaderWasLost() || !t.during(l, hitLeader, electionTime) {
+	if !t.leaderWasLost() || !t.during(l, hitLeader, t.electionTime()) {
 		return false
 	}
 	if l.Is(loss.Time) && isOf(l, habit.Mutex) && t.isSeed() {
@@ -113,7 +114,7 @@ func (t trial) leaderWasLost() bool {
 // could know.
 func (t trial) mayHaveReachedLostLeader(l loss.Loss) bool {
 	isRolling := func(i Incident) bool { return i.HitLeader && i.Kind == draw.RollingRestart }
-	if t.during(l, isRolling, electionTime) {
+	if t.during(l, isRolling, t.electionTime()) {
 		return true // It reaches the leader at some point, which then hands over without an outage.
 	}
 	window := checkedWithin
@@ -252,7 +253,7 @@ const tripsOfMutex = 12
 // decides in which application it meets the restarted follower.
 func (t trial) waitedForDistantRestart(l loss.Loss) bool {
 	isResume := l.Is(loss.Time) && isOf(l, habit.Mutex) && l.End.Sub(l.Begin) <= tripsOfMutex*t.Plan.RTT
-	return isResume && t.during(l, ofKind(draw.RestartAndLead), electionTime)
+	return isResume && t.during(l, ofKind(draw.RestartAndLead), t.electionTime())
 }
 
 // waitedAtLoneSlowLeader covers a mutex that waits up to twice as long as the official client's. A slow leader answers
@@ -354,14 +355,14 @@ func (t trial) loggedInAfterRoleChange(l loss.Loss) bool {
 	}
 	isTight := t.Plan.App.TTL <= load.LeaseTTL && tripsWithForgottenToken*t.Plan.RTT >= time.Second
 	isOutdated := t.Plan.JWT && t.during(l, ofKind(draw.UsersChange), load.LeaseTTL)
-	return showsLostLease(l) && isTight && isOutdated && t.during(l, ofKind(draw.Stall, draw.StallInTurn), electionTime)
+	return showsLostLease(l) && isTight && isOutdated && t.during(l, ofKind(draw.Stall, draw.StallInTurn), t.electionTime())
 }
 
 // isLoginInElection applies behind the relay, because the library and the gRPC mode repeat such a login. etcd never
 // gives this error to a watch stream itself.
 func (t trial) isLoginInElection(l loss.Loss) bool {
 	endsWatch := l.Is(loss.Watches, loss.QuietWatches) && says(l, rpctypes.ErrLeaderChanged)
-	return endsWatch && t.Relay && t.Plan.Auth && t.during(l, hitLeader, electionTime)
+	return endsWatch && t.Relay && t.Plan.Auth && t.during(l, hitLeader, t.electionTime())
 }
 
 // hadNoTimeAfterElection covers the reads of stubs, whose references at the other members have nothing to fail over from.

@@ -50,7 +50,7 @@ func (t trial) markDisplaced(app []load.Record) {
 func (t trial) cleanUpAfter(end time.Time) habit.Period {
 	cleanUp := habit.Period{From: end, To: end.Add(transitTime + t.Plan.RTT + t.Plan.Lag)}
 	for _, i := range t.Incidents {
-		disturbed := habit.Period{From: i.From, To: i.To.Add(electionTime + t.Plan.RTT)}
+		disturbed := habit.Period{From: i.From, To: i.To.Add(t.electionTime() + t.Plan.RTT)}
 		if disturbed.Overlaps(cleanUp.From, cleanUp.To) && disturbed.To.After(cleanUp.To) {
 			cleanUp.To = disturbed.To
 		}

@@ -16,7 +16,7 @@ const readyLag = time.Second
 // truth says what the deployment and the faults of a seed really were.
 func (t trial) truth() habit.Truth {
 	plan, p := t.Plan, t.play
-	truth := habit.Truth{Members: plan.Members, RTT: plan.RTT, Warnings: JustifiedWarnings(plan), FindsMembersLate: findsMembersLate(plan)}
+	truth := habit.Truth{Members: plan.Members, RTT: plan.RTT, Timers: plan.Timers, Warnings: JustifiedWarnings(plan), FindsMembersLate: findsMembersLate(plan)}
 	for _, i := range t.Incidents {
 		disturbed := i.Period
 		// A connection that cannot be made again stays lost, and one that a NAT has forgotten fails only when it is used.
