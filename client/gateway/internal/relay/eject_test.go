@@ -2,6 +2,7 @@ package relay
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -48,6 +49,46 @@ func TestWhichConnectionsAreClosed(t *testing.T) {
 		}
 		if got, _ := v.decide(missed.Add(tt.now), link{tt.endpoint, tt.remote, missed.Add(tt.progress)}); got != tt.want {
 			t.Errorf("%s: got action %d, want %d", tt.name, got, tt.want)
+		}
+	}
+}
+
+// A partitioned member still sends whatever needs no quorum. The relay cannot read it, so a flood looks like a download.
+func TestTrickleKeepsNoConnectionAtALostMember(t *testing.T) {
+	const ms = time.Millisecond
+	const ejectedAfter = 400 * ms
+	for _, tt := range []struct {
+		name           string
+		sent, received int
+		every, within  time.Duration
+	}{
+		{"pings", 17, 17, ms, ejectedAfter},
+		{"health checks", 40, 60, ms, ejectedAfter},
+		{"serializable reads", 60, 500, ms, ejectedAfter},
+		{"progress notifications", 0, 50, 20 * ms, ejectedAfter + time.Second},
+		{"a flood of progress notifications", 0, 50, ms, 5 * time.Second},
+	} {
+		for before := 0; before < 100; before += 10 { // The fault can find the meter at any level.
+			synctest.Test(t, func(t *testing.T) {
+				var meter downloadMeter
+				exchange := func() {
+					time.Sleep(tt.every)
+					meter.sent(tt.sent)
+					meter.received(tt.received)
+				}
+				for range before {
+					exchange()
+				}
+				v, missed := View{Members: membersIn("uh")}, time.Now()
+				v.Members[0].Since = missed
+				for ; time.Since(missed) <= tt.within; exchange() {
+					got, _ := v.decide(time.Now(), link{endpoint: "a", progress: meter.lastProgress()})
+					if got == disconnect && time.Since(missed) >= ejectedAfter {
+						return
+					}
+				}
+				t.Fatalf("%s: the connection is still open after %v", tt.name, tt.within)
+			})
 		}
 	}
 }
