@@ -179,7 +179,9 @@ func (m *grpcMode) viewOf(s *prober.Snapshot, given seeds.List) view {
 		v.members, v.quorum = []prober.Member{only}, only.State == prober.Healthy
 	}
 	if m.balanced.observe(time.Now(), v.members, m.config.Cluster) && m.needsRelay.Load() {
-		m.warnings.raise(relayedToBalancer)
+		m.warnings.raise(relayedToBalancer(m.config.Cluster))
+	} else {
+		m.warnings.withdraw(relayedToBalancer(m.config.Cluster))
 	}
 	return v.withWarnings(s.Warnings).withWarnings(m.warnings.all())
 }

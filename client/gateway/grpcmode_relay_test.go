@@ -127,18 +127,27 @@ func TestRelayedClientsOfGRPCModeFailOverBehindALoadBalancerWithCluster(t *testi
 func TestGRPCModeWithClusterWaitsForTheURLsOfRestartedMembers(t *testing.T) {
 	const balancer = "10.0.0.9:2379"
 	for unreachableFor, want := range map[time.Duration]bool{35 * time.Second: false, 55 * time.Second: true} {
+		logged := captureLog(t)
 		play(t, Config{Endpoints: []string{balancer}, Cluster: true, GRPC: &GRPCConfig{}}, "", func(s *story) {
 			s.Set(func() { s.Routes = map[string][]*fakemember.Member{balancer: s.Members} })
-			s.connectsWithoutGRPC()
+			client := s.connectsWithoutGRPC()
 			time.Sleep(unreachableFor)
+			page := s.healthPage()
+			if strings.Contains(page, "members_unreachable") != want || strings.Contains(page, "--cluster") {
+				s.Errorf("the URLs have been unreachable for %v: %s", unreachableFor, page)
+			}
 			for i, address := range three {
 				s.Set(func() { s.Routes[address] = s.Members[i : i+1] })
 			}
-			time.Sleep(30 * time.Second)
-			if page := s.healthPage(); strings.Contains(page, "members_unreachable") != want {
-				s.Errorf("the URLs were unreachable for %v: %s", unreachableFor, page)
+			client.Close()
+			time.Sleep(9 * time.Minute) // Only every 16th survey of discovery tries the URLs again.
+			if page := s.healthPage(); strings.Contains(page, "members_unreachable") {
+				s.Errorf("the URLs are reachable again after %v: %s", unreachableFor, page)
 			}
 		})
+		if text := logged.String(); strings.Contains(text, "members_unreachable") != want || strings.Contains(text, "--cluster") {
+			t.Errorf("the URLs were unreachable for %v, and the log says:\n%s", unreachableFor, text)
+		}
 	}
 }
 
