@@ -25,7 +25,6 @@ type connection struct {
 	open   context.Context // It ends when the connection is closed.
 	remote net.Addr
 	calls  openCalls
-	spent  spentStreams
 	logins atomic.Pointer[logins] // The connections of one JSON client share them, see [tokenIndex].
 
 	manyCallsWarning rate.Sometimes

@@ -57,6 +57,7 @@ type Config struct {
 	// NewServer sets these.
 	work   *pending.Work
 	health *healthMonitor
+	spent  *spentPool
 }
 
 // CallOptions returns the default call options that the channel needs.

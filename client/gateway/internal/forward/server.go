@@ -27,7 +27,7 @@ type Server struct {
 
 // NewServer returns a server that has to be stopped.
 func NewServer(c Config) *Server {
-	c.work, c.health = pending.New(), &healthMonitor{channel: c.Channel}
+	c.work, c.health, c.spent = pending.New(), &healthMonitor{channel: c.Channel}, &spentPool{}
 	s := &Server{config: c}
 	common := []grpc.ServerOption{
 		grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {

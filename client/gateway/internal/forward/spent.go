@@ -1,10 +1,8 @@
 package forward
 
 import (
-	"container/list"
 	"context"
 	"io"
-	"sync"
 	"sync/atomic"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -17,14 +15,7 @@ import (
 // to the member. etcd would keep the client's stream open, and jetcd depends on that: it reports an orderly end as a second
 // completion of the watch. So we hold such a stream too, but only up to a bound, because jetcd never cancels it.
 
-// maxSpentStreams is how many a connection keeps. They do not count towards [MaxCalls], but towards [MaxStreams].
-const maxSpentStreams = MaxCalls / 4
-
-var (
-	errTooManySpent = status.Errorf(codes.Canceled,
-		"quorumwise: the gateway keeps %d half-closed watch streams without a watch on a connection: cancel a stream that is no longer needed", maxSpentStreams)
-	errStopping = status.Error(codes.Unavailable, "quorumwise: the gateway is stopping")
-)
+var errStopping = status.Error(codes.Unavailable, "quorumwise: the gateway is stopping")
 
 // spentError takes the place of io.EOF at the end of a spent stream. It never reaches a client.
 type spentError struct{ wasRefused bool }
@@ -74,43 +65,17 @@ func (s *watchStream) RecvMsg(m message) error {
 	return nil
 }
 
-// holdSpent returns the status of a spent stream when its client has left, when it is the oldest beyond the bound, or when
+// holdSpent returns the status of a spent stream when its client has left, when the [spentPool] evicts it, or when
 // the gateway stops. A connection that has only spent streams thus does not delay a stop.
 func (c *Config) holdSpent(ctx context.Context, spent spentError) error {
-	evicted, remove := connectionOf(ctx).spent.add()
+	held, remove := c.spent.add(connectionOf(ctx))
 	defer remove()
 	select {
 	case <-ctx.Done():
 		return status.FromContextError(ctx.Err()).Err()
-	case <-evicted:
-		return spent.status(errTooManySpent)
+	case <-held.Done():
+		return spent.status(context.Cause(held))
 	case <-c.work.Stopping():
 		return spent.status(errStopping)
-	}
-}
-
-// spentStreams are those of one connection. The zero value is ready for use.
-type spentStreams struct {
-	mu    sync.Mutex
-	byAge list.List // Oldest first. Each value is the chan struct{} that is closed to evict its stream.
-}
-
-// add evicts the oldest stream if the new one exceeds the bound.
-func (s *spentStreams) add() (evicted <-chan struct{}, remove func()) {
-	own := make(chan struct{})
-	var oldest chan struct{}
-	s.mu.Lock()
-	entry := s.byAge.PushBack(own)
-	if s.byAge.Len() > maxSpentStreams {
-		oldest = s.byAge.Remove(s.byAge.Front()).(chan struct{})
-	}
-	s.mu.Unlock()
-	if oldest != nil {
-		close(oldest)
-	}
-	return own, func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.byAge.Remove(entry) // It does nothing after an eviction.
 	}
 }

@@ -116,7 +116,7 @@ func TestOnlyTheOldestSpentStreamEndsBeyondTheBound(t *testing.T) {
 			cancel() // This stream gives its place back.
 			synctest.Wait()
 			for range maxSpentStreams - 2 {
-				s.client.spent.add()
+				s.server.config.spent.add(s.client)
 			}
 			if err := oldest(); err != nil {
 				s.Errorf("at the bound, the oldest stream has ended with %v", err)
@@ -170,6 +170,28 @@ func TestStopEndsTheStreamOfARefusedWatchWithoutAnError(t *testing.T) {
 		go s.server.Work().Finish(s.Context())
 		if end() != io.EOF {
 			s.Errorf("the stream has ended with %v, want EOF", end())
+		}
+	})
+}
+
+func TestSpentStreamsOfAllConnectionsShareABound(t *testing.T) {
+	playWatches(t, nil, func(s *watchStory) {
+		var clients [][]func() error
+		for _, streams := range []int{200, 2500, 2500} {
+			s.reconnect()
+			var ends []func() error
+			for range streams {
+				ends = append(ends, s.halfClose())
+			}
+			clients = append(clients, ends)
+		}
+		// The first client has the oldest streams, but the fewest.
+		for client, wantEnded := range []int{0, 100, 100} {
+			for i, end := range clients[client] {
+				if (status.Code(end()) == codes.Canceled) != (i < wantEnded) {
+					s.Fatalf("stream %d of client %d has the end %v, want its oldest %d cancelled", i, client, end(), wantEnded)
+				}
+			}
 		}
 	})
 }
