@@ -28,7 +28,8 @@
 package gateway
 
 // The gRPC mode is in grpcmode.go, and the relay mode in relaymode.go. Each mode has one view of the cluster, which
-// publisher.go passes to the relay, the metrics and the health page.
+// publisher.go passes to the relay, the metrics and the health page. outage.go says what gRPC clients see while all members
+// are down.
 //
 // The work is done by the packages under internal:
 //
@@ -47,12 +48,12 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/activation"
 	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc/credentials/insecure"
 
@@ -74,7 +75,7 @@ type gateway struct {
 	parts
 	listener  net.Listener
 	dialer    func(context.Context, string) (net.Conn, error)
-	slots     *semaphore.Weighted // One for each client, which includes a connection to a member.
+	clients   atomic.Int64 // It counts the open connections of clients. Only accept raises it.
 	overLimit rate.Sometimes
 }
 
@@ -92,6 +93,8 @@ type mode interface {
 	run(ctx context.Context, given seeds.List, newSeeds <-chan seeds.List)
 	// serve returns when the connection has ended.
 	serve(ctx context.Context, client net.Conn)
+	// retiredConnections returns how many connections take no new calls, and stay open only for their old ones.
+	retiredConnections() int
 }
 
 // Run serves clients until ctx is done, and then closes their connections and returns nil. In gRPC mode, calls in
@@ -157,7 +160,7 @@ func newGateway(c Config, lis net.Listener) *gateway {
 	}
 	g := &gateway{
 		Config: c, listener: lis, dialer: dialerBeside(lis),
-		slots: semaphore.NewWeighted(int64(c.MaxConnections)), overLimit: rate.Sometimes{Interval: logInterval},
+		overLimit: rate.Sometimes{Interval: logInterval},
 	}
 	g.dial, g.log = g.dialMember, slog.Default()
 	g.relay = relay.New(c.forRelay(g.dial, g.noteRefusal))
@@ -203,7 +206,7 @@ func (g *gateway) run(ctx context.Context, given seeds.List) error {
 	tasks.Go(func() error { return g.supplySeeds(ctx, given, newSeeds) })
 	running.Go(func() { g.relay.Run(ctx) })
 	running.Go(func() { m.run(ctx, given, newSeeds) })
-	tasks.Go(func() error { return g.accept(ctx, &running, func(client net.Conn) { m.serve(ctx, client) }) })
+	tasks.Go(func() error { return g.accept(ctx, &running, m) })
 	return tasks.Wait()
 }
 
@@ -216,7 +219,7 @@ func (g *gateway) newMode(given seeds.List) (mode, error) {
 
 // accept serves each client in a goroutine of running. A client over the limit is accepted and
 // closed, because it would hang if it were left in the listen queue.
-func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup, serve func(net.Conn)) error {
+func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup, m mode) error {
 	failures := rate.Sometimes{Interval: logInterval}
 	for {
 		client, err := g.listener.Accept()
@@ -228,10 +231,11 @@ func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup, serve fun
 		case err != nil:
 			failures.Do(func() { g.log.Error("cannot accept connections", "error", err) })
 			time.Sleep(acceptPause)
-		case g.slots.TryAcquire(1):
+		case hasRoom(int(g.clients.Load()), m.retiredConnections(), g.MaxConnections):
+			g.clients.Add(1)
 			running.Go(func() {
-				defer g.slots.Release(1)
-				serve(client)
+				defer g.clients.Add(-1)
+				m.serve(ctx, client)
 			})
 		default:
 			g.noteRefusal()

@@ -41,11 +41,11 @@ type grpcMode struct {
 	config Config
 	parts  parts
 
-	endpoints *manual.Resolver
-	channel   *grpc.ClientConn
-	calls     *forward.Server
-	handoff   *mux.Handoff // For the connections that carry only gRPC.
-	http      *httpServer
+	endpoints   *manual.Resolver
+	channel     *grpc.ClientConn
+	calls       *forward.Server
+	generations *generations
+	http        *httpServer
 
 	sockets      context.Context // When it ends, the sockets of all clients are closed.
 	closeSockets context.CancelFunc
@@ -60,7 +60,7 @@ type grpcMode struct {
 
 func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMode, error) {
 	m := &grpcMode{
-		config: c, parts: p, endpoints: manual.NewBuilderWithScheme("gateway"), handoff: mux.NewHandoff(address),
+		config: c, parts: p, endpoints: manual.NewBuilderWithScheme("gateway"),
 		warnings: lastingWarnings{log: p.log}, refusals: rate.Sometimes{Interval: logInterval},
 	}
 	if given != nil {
@@ -75,7 +75,10 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 	m.calls = forward.NewServer(forward.Config{
 		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Log: p.log,
 		AdvertiseURLs: c.GRPC.advertisedURLs(), OnPlainMemberList: func() { m.warnings.raise(plainMemberList) },
+		IsConnected: m.isConnected,
 	})
+	m.generations = &generations{calls: m.calls, address: address}
+	m.generations.begin() // A client can arrive before run has started.
 	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC, PrefersMember: c.Prefer == First || c.Prefer == Leader}
 	m.http = newHTTPServer(address, m.calls, p.relay, api, func(r *http.Request) error {
 		if dependsOnRelay(r) {
@@ -126,7 +129,6 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 	defer m.channel.Close()
 	defer running.Wait()
 	m.channel.Connect()
-	running.Go(func() { _ = m.calls.Serve(m.handoff) }) // It fails only when it is stopped.
 	running.Go(m.http.run)
 	defer m.stop()
 	if given == nil {
@@ -135,6 +137,9 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 		}
 		m.start(given)
 	}
+	var following sync.WaitGroup
+	defer following.Wait() // No generation may begin during the stop.
+	following.Go(func() { m.followOutages(ctx) })
 	m.parts.views.acceptRefreshes(ctx)
 	var refreshed chan<- view // Nil unless somebody waits for a current view.
 	for {
@@ -175,7 +180,7 @@ func (m *grpcMode) prepareRelay(ctx context.Context) error {
 func (m *grpcMode) viewOf(s *prober.Snapshot, given seeds.List) view {
 	v := view{members: s.Members, quorum: s.Lost.IsZero(), hasProblem: s.Warnings != nil, given: given, shared: given.Addresses()}
 	if len(s.Members) == 1 {
-		only := judgeOnlyMember(time.Now(), s, m.channel.GetState() == connectivity.Ready)
+		only := judgeOnlyMember(time.Now(), s, m.isConnected())
 		v.members, v.quorum = []prober.Member{only}, only.State == prober.Healthy
 	}
 	if m.balanced.observe(time.Now(), v.members, m.config.Cluster) && m.needsRelay.Load() {
@@ -186,9 +191,11 @@ func (m *grpcMode) viewOf(s *prober.Snapshot, given seeds.List) view {
 	return v.withWarnings(s.Warnings).withWarnings(m.warnings.all())
 }
 
+func (m *grpcMode) isConnected() bool { return m.channel.GetState() == connectivity.Ready }
+
 // noteConnection reports whether the channel has ever reached a member.
 func (m *grpcMode) noteConnection() bool {
-	if m.channel.GetState() == connectivity.Ready {
+	if m.isConnected() {
 		m.wasConnected.Store(true)
 	}
 	return m.wasConnected.Load()
@@ -208,13 +215,15 @@ func (m *grpcMode) hasGRPC(ctx context.Context) bool {
 	return m.noteConnection()
 }
 
+func (m *grpcMode) retiredConnections() int { return m.generations.retiredConnections() }
+
 // serve returns when the connection has ended.
 func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 	defer context.AfterFunc(m.sockets, func() { raw.Close() })()
 	defer m.calls.Work().AllowForDistance(raw)()
 	ctx, cancel := withHandshakeWait(ctx)
 	defer cancel()
-	client, spoken, err := mux.Sniff(ctx, raw, m.config.GRPC.ServerTLS)
+	client, spoken, err := mux.Sniff(ctx, raw, m.config.GRPC.ServerTLS, m.generations.isRefusing)
 	if err != nil {
 		raw.Close()
 		if !errors.Is(err, io.EOF) && ctx.Err() == nil { // TCP health checks connect and leave.
@@ -235,7 +244,7 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 	grpcConnections.Inc()
 	defer grpcConnections.Dec()
 	if spoken == mux.GRPC {
-		m.handoff.Serve(forward.Count(client))
+		m.generations.serve(client)
 	} else {
 		m.http.serve(client)
 	}

@@ -48,7 +48,7 @@ func (m *grpcMode) stop() {
 	defer draining.Wait()
 	draining.Go(func() {
 		var servers sync.WaitGroup
-		servers.Go(m.calls.Drain)
+		servers.Go(m.generations.drain)
 		servers.Go(func() { _ = m.http.server.Shutdown(grace) })
 		servers.Wait()
 		endGrace()

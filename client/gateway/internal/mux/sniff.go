@@ -37,7 +37,8 @@ const (
 )
 
 // Sniff finds out what a client speaks, and returns a connection from which that can still be read.
-func Sniff(ctx context.Context, conn net.Conn, server *tls.Config) (net.Conn, Protocol, error) {
+// While refusesGRPC reports true, it does not complete the handshake of HTTP/2, see [Refuse].
+func Sniff(ctx context.Context, conn net.Conn, server *tls.Config, refusesGRPC func() bool) (net.Conn, Protocol, error) {
 	raw := conn
 	_ = raw.SetDeadline(time.Now().Add(SniffTimeout))
 	defer raw.SetDeadline(time.Time{})
@@ -52,19 +53,19 @@ func Sniff(ctx context.Context, conn net.Conn, server *tls.Config) (net.Conn, Pr
 	}
 	switch {
 	case first[0] == tlsHandshake:
-		return &sniffedConn{conn, first}, TLS, nil
+		return &sniffedConn{Conn: conn, unread: first}, TLS, nil
 	case string(first) != prefaceStart:
-		return &sniffedConn{conn, first}, HTTP, nil
+		return &sniffedConn{Conn: conn, unread: first}, HTTP, nil
 	case server == nil:
-		return &sniffedConn{conn, first}, GRPC, nil
+		return &sniffedConn{Conn: conn, unread: first}, GRPC, nil
 	}
 	preface := first[:cap(first)]
 	if _, err := io.ReadFull(conn, preface[len(first):]); err != nil {
 		return nil, 0, err
 	}
-	o := opening{offersHTTP1: slices.Contains(offered, alpnHTTP1)}
+	o := opening{offersHTTP1: slices.Contains(offered, alpnHTTP1), isPassive: refusesGRPC()}
 	frames, err := o.read(conn)
-	return &sniffedConn{conn, append(preface, frames...)}, o.protocol(), err
+	return &sniffedConn{Conn: conn, unread: append(preface, frames...), hasSettings: !o.isPassive}, o.protocol(), err
 }
 
 // preferringHTTP2 selects the protocol as etcd does, and stores what the client has offered.
@@ -87,7 +88,8 @@ func preferringHTTP2(server *tls.Config, offered *[]string) *tls.Config {
 
 type sniffedConn struct {
 	net.Conn
-	unread []byte
+	unread      []byte
+	hasSettings bool // The client has been sent HTTP/2 settings, and so takes the connection for established.
 }
 
 // Read implements net.Conn.
