@@ -20,6 +20,7 @@
 //
 //	QUORUMWISE_JETCD     a directory with the jars of jetcd, and the classes of the Java driver
 //	QUORUMWISE_OLD_JETCD the same for jetcd 0.7.7
+//	QUORUMWISE_JETCD_073 the same for jetcd 0.7.3
 //	QUORUMWISE_RUST      the Rust driver
 //
 // QUORUMWISE_QUORUMSHIM and QUORUMWISE_WATCH_ETCD name programs to run instead of the built-in quorumshim and etcd.

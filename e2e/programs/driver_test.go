@@ -47,6 +47,7 @@ const (
 
 	// Only the Java driver has these.
 	watchHistory      task = "watch-history" // The first watch starts at revision 1.
+	watchPlain        task = "watch-plain"   // It reports only events, and is the only watch that works with jetcd 0.7.3.
 	observeElection   task = "observe"
 	lockAndUnlock     task = "lock"
 	campaignAndResign task = "campaign"

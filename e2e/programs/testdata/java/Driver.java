@@ -39,6 +39,7 @@ record Driver(Client client) {
             case "renew" -> renew(grant(Long.parseLong(argument)));
             case "watch" -> watch(key, 0);
             case "watch-history" -> watch(key, 1);
+            case "watch-plain" -> watchPlain(key);
             case "observe" -> observe(key);
             case "lock" -> report("turn", lockAndUnlock(key));
             case "campaign" -> report("turn", campaignAndResign(key));
@@ -66,7 +67,7 @@ record Driver(Client client) {
                 if (response.isCreatedNotify()) {
                     System.out.println("created");
                 }
-                response.getEvents().forEach(event -> System.out.println("event " + event.getKeyValue().getVersion()));
+                printEvents(response);
             }
 
             @Override public void onError(Throwable error) { fail("change", error); }
@@ -76,6 +77,15 @@ record Driver(Client client) {
                 watch(key, 0);
             }
         });
+    }
+
+    /** This uses no options, because jetcd 0.7.3 lacks those of the other watches. */
+    private void watchPlain(ByteSequence key) {
+        client.getWatchClient().watch(key, Watch.listener(Driver::printEvents));
+    }
+
+    private static void printEvents(WatchResponse response) {
+        response.getEvents().forEach(event -> System.out.println("event " + event.getKeyValue().getVersion()));
     }
 
     private void observe(ByteSequence election) {
