@@ -139,3 +139,23 @@ func TestGatewayAnswersJSONWhileItRefusesGRPC(t *testing.T) {
 		}
 	})
 }
+
+// Its client would otherwise resume the watch from its last event, whose revision may be compacted.
+func TestQuietWatchGetsItsProgressBeforeAnOutageEndsIt(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		w := &watchTest{T: t, admin: leaderOf(t, c).Client()}
+		watch := openRawWatchWith(t.Context(), t, rawDial(t, grpcGatewayStart(t, c).address, nil), &pb.WatchCreateRequest{Key: []byte("quiet")})
+		watch.expectCreated(0)
+		revision := w.put("other", "")
+		time.Sleep(watchProgressAge + time.Second)
+
+		fault.KillAll(c)
+		if r, err := watch.Recv(); r.GetHeader().GetRevision() != revision {
+			t.Errorf("got %v (%v), want a notification of revision %d", r, err, revision)
+		}
+		if _, err := watch.Recv(); status.Code(err) != codes.Unavailable {
+			t.Errorf("the stream has ended with %v, want Unavailable", err)
+		}
+	})
+}

@@ -3,6 +3,7 @@ package watch
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"reflect"
@@ -204,6 +205,10 @@ func (s *stream) onEnd(a *attempt, err error) {
 		s.DropReplacement()
 	case s.Replacement != nil && s.Replacement.stream != nil:
 		s.Promote()
+	case errors.Is(err, inflight.ErrNoMember) && !s.planner.IsJSON():
+		// The gateway's client resumes on a new connection, as after a stop. No member can say what has been compacted.
+		s.session.ReportProgress()
+		s.fail(err)
 	case isForClient || !reopens:
 		s.fail(err)
 	default:
