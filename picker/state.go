@@ -134,6 +134,7 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 	// Replace the connections that do not work, and warn of the problems that remain.
 	s.conns.Repair(snapshot, wake)
 	statuses := s.conns.Statuses(snapshot)
+	s.problems.Discovery = c.Discovery
 	s.problems.Observe(statuses, snapshot, c.logger, wake)
 	mismatch := s.problems.ConfirmMismatch(s.conns.Warnings(), c.logger, wake)
 	warnings := slices.Concat(mismatch, report.Clientv3Changed(c.broken), found.Warnings)

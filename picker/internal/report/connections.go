@@ -14,6 +14,9 @@ import (
 // ConnProblems tracks the problems of one client's data connections. The prober cannot see those, because its checks use
 // other connections. The zero value is ready for use. It is not safe for concurrent use.
 type ConnProblems struct {
+	// Discovery is the client's mode, so that no remedy advises what is already set.
+	Discovery discovery.Mode
+
 	unreachable []unreachableMember
 	shortage    streamShortage
 	mismatch    clusterMismatch
@@ -45,7 +48,7 @@ func (p *ConnProblems) ConfirmMismatch(found []prober.Warning, logger *slog.Logg
 
 // Observe takes in the status of the client's connections and the prober's snapshot. It logs each problem when it begins.
 func (p *ConnProblems) Observe(statuses []conns.Status, snapshot *prober.Snapshot, logger *slog.Logger, wake *schedule.Schedule) {
-	p.unreachable = observeReachability(p.unreachable, statuses, snapshot, logger, wake)
+	p.unreachable = observeReachability(p.unreachable, statuses, snapshot, p.Discovery, logger, wake)
 	p.shortage.observe(statuses, logger, wake)
 }
 
@@ -57,7 +60,7 @@ func (p *ConnProblems) Apply(snapshot *prober.Snapshot, warnings []prober.Warnin
 	warnings = slices.Concat(warnings, view.Warnings, p.shortage.warnings)
 	for _, u := range p.unreachable {
 		if i := conns.IndexOfMember(view.Members, u.endpoint); i >= 0 && u.shown {
-			warning, m := u.warning(), &view.Members[i]
+			warning, m := u.warning(p.Discovery), &view.Members[i]
 			m.State, m.Since, m.Reason = prober.Unhealthy, u.since, warning.Detail
 			if u.blamed {
 				warnings = append(warnings, warning)

@@ -43,7 +43,7 @@ type unreachableMember struct {
 
 // observeReachability returns the members that are unreachable now, given those that were in the previous step. It logs the
 // warning cannot_connect, or members_unreachable behind a load balancer, when no restart explains that any more.
-func observeReachability(previous []unreachableMember, statuses []conns.Status, snapshot *prober.Snapshot, logger *slog.Logger, wake *schedule.Schedule) (current []unreachableMember) {
+func observeReachability(previous []unreachableMember, statuses []conns.Status, snapshot *prober.Snapshot, mode discovery.Mode, logger *slog.Logger, wake *schedule.Schedule) (current []unreachableMember) {
 	for _, s := range statuses {
 		passesChecks := s.Member == prober.Healthy || s.Member == prober.Suspect
 		if s.Working || !passesChecks {
@@ -55,7 +55,7 @@ func observeReachability(previous []unreachableMember, statuses []conns.Status, 
 		}
 		next := u.next(s, snapshot.Lost.IsZero(), wake)
 		if next.blamed && !u.blamed {
-			Log(logger, next.warning())
+			Log(logger, next.warning(mode))
 		}
 		current = append(current, next)
 	}
@@ -84,12 +84,16 @@ func isRefusedByTLS(err error) bool {
 	return err != nil && (strings.Contains(err.Error(), "tls: ") || strings.Contains(err.Error(), "x509: "))
 }
 
-func (u unreachableMember) warning() prober.Warning {
+func (u unreachableMember) warning(mode discovery.Mode) prober.Warning {
 	if u.endpoint.Member != 0 && u.err == nil { // Connections through the load balancer succeed, but all reach other members.
+		remedy := "set the load balancer to round robin or random, or allow the members' advertised URLs (client.WithDiscovery, or --cluster for the gateway)"
+		if mode == discovery.Always {
+			remedy = "set the load balancer to round robin or random, or make each member's --advertise-client-urls reachable from here"
+		}
 		return prober.Warning{
 			Cause:  discovery.CauseMembersUnreachable,
 			Detail: fmt.Sprintf("the load balancer %s gives this client no connection to member %v", u.endpoint.Address, u.endpoint.Member),
-			Remedy: "set the load balancer to round robin or random, or allow the members' advertised URLs (client.WithDiscovery, or --cluster for the gateway)",
+			Remedy: remedy,
 		}
 	}
 	return prober.Warning{
