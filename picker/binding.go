@@ -56,10 +56,9 @@ func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
 // call carries only its own metadata.
 //
 // Such a channel has no clientv3 above it, so the interceptors take over that work: they retry reads, wait for a
-// connection, and reopen watch and keepalive streams. They retry the grant and the revocation of a lease if etcd chooses its ID.
-// They also keep the callers' auth tokens from expiring on any
-// member while those are in use, and try another member if one no longer knows a token. A gRPC health check for the
-// empty service name returns SERVING if any member does.
+// connection, and reopen watch and keepalive streams. They retry the grant and the revocation of a lease if etcd chooses
+// its ID. They also keep the callers' auth tokens from expiring on any member while those are in use, and try another
+// member if one no longer knows a token. A gRPC health check for the empty service name returns SERVING if any member does.
 func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.DialOption {
 	options := c.bind(&binding{logger: logger, credentials: login.Credentials{User: user, Password: password}, isGateway: true})
 	forwarding := send.Options{

@@ -58,6 +58,7 @@ package picker
 //	recipe           is the pure core of lock
 //	chain            hides the calls of lock from the application's interceptors
 //	tokenrefresh     keeps the tokens of the gateway's clients from expiring
+//	teststream       plays the policy and the members in the tests of streams
 //	send             makes the attempts of one call, and decides which calls are retried
 //
 // Both:
