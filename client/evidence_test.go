@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -25,10 +26,14 @@ func expectGet(t *testing.T, cli *clientv3.Client, within time.Duration, opts ..
 }
 
 // callUntilChecked makes calls until just after the members have been checked for them, so the next round is 5 s away.
+// It never returns in the instant of that round, after which another could not begin at once.
 func callUntilChecked(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
 	unused := c.Members[2]
-	for checks := unused.Requests("Range"); unused.Requests("Range") == checks; time.Sleep(300 * time.Millisecond) {
+	checks := unused.Requests("Range")
+	for isChecked := false; !isChecked; time.Sleep(300 * time.Millisecond) {
 		expectGet(t, cli, 0)
+		synctest.Wait()
+		isChecked = unused.Requests("Range") != checks
 	}
 }
 
