@@ -40,6 +40,14 @@ func (c outageCall) String() string {
 	return fmt.Sprintf("(require leader: %t) %v", c.requiresLeader, c.request)
 }
 
+// timeout gives a snapshot the time to arrive. It needs no leader, but many round trips if the client's window is small.
+func (c outageCall) timeout() time.Duration {
+	if c.method == pb.Maintenance_Snapshot_FullMethodName {
+		return 10 * outageTimeout
+	}
+	return outageTimeout
+}
+
 func drawOutage(d dice, p plan) []step {
 	var open []outageCall
 	for _, r := range d.streamRequests() {
@@ -51,7 +59,7 @@ func drawOutage(d dice, p plan) []step {
 		for c.mayBeInvalidWrite() {
 			c.request = d.outageRequest(p.habits.API)
 		}
-		steps = append(steps, step{fmt.Sprint("without a leader: ", c), func(s *side) { s.record(s.callInOutage(c, outageTimeout)...) }})
+		steps = append(steps, step{fmt.Sprint("without a leader: ", c), func(s *side) { s.record(s.callInOutage(c, c.timeout())...) }})
 	}
 	return steps
 }
