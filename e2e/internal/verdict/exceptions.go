@@ -46,6 +46,7 @@ var exceptions = []exception{
 	{name: "only a slow leader is left", manual: "The leader's disk is slow", applies: trial.waitedAtLoneSlowLeader},
 
 	{name: "the deadline has no room for a login", manual: "The leader has restarted and forgotten your token", applies: trial.hadNoTimeToLogIn},
+	{name: "a call after a rest meets a forgotten token", manual: "The leader has restarted and forgotten your token", applies: trial.metForgottenTokenAfterRest},
 	{name: "a member does not know a new token yet", manual: "A member has not yet applied a login", applies: trial.isLoginRace, eitherClient: true},
 	{name: "a password is set between a login and its call", manual: "A password was set", applies: trial.isOvertakenByPasswordReset, eitherClient: true},
 	{name: "a change of roles costs a login", manual: "Users or roles have changed", applies: trial.loggedInAfterRoleChange, eitherClient: true},
@@ -282,6 +283,24 @@ func (t trial) hadNoTimeToLogIn(l loss.Loss) bool {
 func (t trial) waitedForTokenSearch(l loss.Loss) bool {
 	isSearch := l.Is(loss.Time) && l.End.Sub(l.Begin) <= (tripsWithForgottenToken+1)*t.Plan.RTT
 	return isSearch && isOf(l, habit.StubPut, habit.StubRereader) && t.followsForgottenToken(l)
+}
+
+// metForgottenTokenAfterRest covers the round trips of a worker's first call since the leader has restarted in a rest. The
+// official client has logged in during that rest, because its streams broke. A stub does not log in, and so pays after each rest.
+func (t trial) metForgottenTokenAfterRest(l loss.Loss) bool {
+	isFirstCall := isOf(l, habit.Get, habit.Put, habit.Txn, habit.Rereader) && t.during(l, ofKind(draw.RestartAndLead), 0)
+	paysForToken := isFirstCall || isOf(l, habit.StubPut, habit.StubRereader)
+	if !l.Is(loss.Time) || !paysForToken || !t.followsForgottenToken(l) {
+		return false
+	}
+	app := t.play.Apps[t.loser]
+	next := slices.IndexFunc(app, func(r load.Record) bool { return r.Worker == l.Worker && r.End.After(l.Begin) })
+	if next < 0 {
+		return false
+	}
+	resumed := app[next].Begin
+	const trips = tripsWithForgottenToken + 2 // A worker can make a read with its write.
+	return restedIn(app, habit.Period{From: l.Begin, To: resumed}) > 0 && l.End.Sub(resumed) < trips*t.Plan.RTT
 }
 
 // followsExpiredJWT reports whether the first tokens had run out, which unlike simple ones they do while in use.

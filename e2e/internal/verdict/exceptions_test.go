@@ -95,6 +95,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	staleStream := of(habit.Mutex, failure(load.Locked, 1, 2, rpctypes.ErrGRPCInvalidAuthToken))
 	lastInTheRun := of(habit.Mutex, failure(load.Locked, 6, 7, rpctypes.ErrGRPCInvalidAuthToken))
 	rest := load.Record{Worker: "client", What: habit.Rested, Begin: at(2), End: at(20)}
+	putAfterRest := of(habit.Put, load.Record{What: load.Put, Begin: at(20), End: at(21.8)})
 	declared := situationOf(Facts{}, loss.Locks, broken)
 	declared.Declared = []judge.Loss{judge.FailedWrites, judge.LostTime}
 	officialTurn := func(seconds float64) load.Record {
@@ -195,6 +196,10 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			muchLater, between(-2, -1), byWorker(habit.Get), given(seed(gateway, draw.NATForgets, stubsOn(wire.HTTP2))), given(seed(gateway, draw.Stall, stubsOn(wire.HTTP11)))}},
 		{"the gateway waits for a member", situationOf(seed(gateway, draw.Restart, oneMember), loss.Time, wait(habit.StubGet)), []change{
 			muchLater, byWorker(habit.StubWatch), given(seed(gateway, draw.Restart))}},
+		{"a call after a rest meets a forgotten token", situationOf(seed(gateway, draw.RestartAndLead, passwords, distant), loss.Time,
+			of(habit.Put, load.Record{Begin: at(1), End: putAfterRest.End}), rest, putAfterRest), []change{
+			between(1, 23), between(7, 21.8), beside(putAfterRest), beside(rest),
+			given(seed(gateway, draw.RestartAndLead, passwords)), given(seed(gateway, draw.RestartAndLead, jwt, distant))}},
 		{"the gateway looks for a member that knows the token", situationOf(seed(gateway, draw.RestartAndLead, passwords, distant), loss.Time, wait(habit.StubPut)), []change{
 			between(1, 4), byWorker(habit.Put), given(seed(gateway, draw.RestartAndLead, distant))}},
 		{"the gateway hands a stream over", situationOf(seed(gateway, draw.PasswordReset, passwords), loss.ExtraProgress, load.Record{}), []change{
