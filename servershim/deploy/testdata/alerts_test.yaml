@@ -1,4 +1,5 @@
 # In each test, exactly one alert fires, and only for the instance or endpoint "bad".
+# The first test of each alert also checks its notification: the labels, the expanded summary and the link to the runbook.
 rule_files: [../alerts.yaml]
 tests:
 - name: QuorumshimDown
@@ -10,6 +11,14 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="QuorumshimDown",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: QuorumshimDown
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, job: quorumshim, severity: warning}
+      exp_annotations:
+        summary: "bad: no shim; clients check this member themselves"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#quorumshimdown
 - name: EtcdGatewayDown
   interval: 1m
   input_series:
@@ -19,6 +28,14 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="EtcdGatewayDown",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: EtcdGatewayDown
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, job: quorumshim-gateway, severity: critical}
+      exp_annotations:
+        summary: "bad: the gateway is down; its clients cannot reach etcd"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdgatewaydown
 - name: EtcdMemberWithoutQuorum
   interval: 1m
   input_series:
@@ -31,6 +48,14 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="EtcdMemberWithoutQuorum",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: EtcdMemberWithoutQuorum
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, severity: critical}
+      exp_annotations:
+        summary: "bad: the etcd member reaches no majority; quorumshim status tells why"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdmemberwithoutquorum
 - name: EtcdMemberWithoutQuorum beside an older shim
   interval: 1m
   input_series:
@@ -51,6 +76,14 @@ tests:
   - expr: count by (alertname, endpoint) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="EtcdMemberUnhealthy",endpoint="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: EtcdMemberUnhealthy
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {endpoint: bad, severity: warning}
+      exp_annotations:
+        summary: "bad: an etcd member is partitioned or unreachable, as seen by 1 of its clients; quorumshim status tells why"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdmemberunhealthy
 - name: EtcdMemberUnhealthy from the library
   interval: 1m
   input_series:
@@ -96,6 +129,14 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="EtcdMemberSlow",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: EtcdMemberSlow
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, severity: warning}
+      exp_annotations:
+        summary: "bad: one of ten linearizable reads takes over 0.25 s; look at disk and network"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdmemberslow
 - name: EtcdGatewayWithoutMember
   interval: 1m
   input_series:
@@ -106,6 +147,14 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="EtcdGatewayWithoutMember",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: EtcdGatewayWithoutMember
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, severity: critical}
+      exp_annotations:
+        summary: "bad: the gateway finds no healthy member; its log tells why"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdgatewaywithoutmember
 - name: EtcdMemberCorrupt
   interval: 1m
   input_series:
@@ -116,6 +165,14 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="EtcdMemberCorrupt",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: EtcdMemberCorrupt
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, severity: critical}
+      exp_annotations:
+        summary: "bad: a CORRUPT alarm names this member; replace it or restore its data"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdmembercorrupt
 - name: EtcdMemberSlowDisk
   interval: 1m
   input_series:
@@ -126,6 +183,14 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="EtcdMemberSlowDisk",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: EtcdMemberSlowDisk
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, severity: warning}
+      exp_annotations:
+        summary: "bad: a WAL fsync takes 200ms; if this member leads, it slows every client"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdmemberslowdisk
 - name: EtcdSlowLeaderReplaced
   interval: 1m
   input_series:
@@ -135,6 +200,14 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="EtcdSlowLeaderReplaced",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: EtcdSlowLeaderReplaced
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, severity: info}
+      exp_annotations:
+        summary: "bad: the shim moved the leadership away from this member; check its disk"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdslowleaderreplaced
 - name: EtcdSlowLeaderNotReplaced
   interval: 1m
   input_series:
@@ -144,6 +217,14 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="EtcdSlowLeaderNotReplaced",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: EtcdSlowLeaderNotReplaced
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, severity: warning}
+      exp_annotations:
+        summary: "bad: the shim could not move the leadership away from a slow disk; its log tells why"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdslowleadernotreplaced
 - name: QuorumshimUnprotected
   interval: 1m
   input_series:
@@ -155,6 +236,14 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="QuorumshimUnprotected",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: QuorumshimUnprotected
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, cause: no_login, severity: warning}
+      exp_annotations:
+        summary: "bad: the shim cannot give full protection (no_login); quorumshim status names the remedy"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#quorumshimunprotected
 - name: EtcdClientUnprotected
   interval: 1m
   input_series:
@@ -165,6 +254,14 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="EtcdClientUnprotected",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: EtcdClientUnprotected
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, cause: leader_unknown, severity: warning}
+      exp_annotations:
+        summary: "bad: failover or leader routing cannot work (leader_unknown); the application's log names the remedy"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdclientunprotected
 - name: EtcdGatewayUnprotected
   interval: 1m
   input_series:
@@ -175,6 +272,14 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="EtcdGatewayUnprotected",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: EtcdGatewayUnprotected
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, cause: checks_fail, severity: warning}
+      exp_annotations:
+        summary: "bad: failover or leader routing cannot work (checks_fail); the gateway's /health names the remedy"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdgatewayunprotected
 - name: QuorumshimConnectionLimit
   interval: 1m
   input_series:
@@ -184,6 +289,14 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="QuorumshimConnectionLimit",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: QuorumshimConnectionLimit
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, severity: warning}
+      exp_annotations:
+        summary: "bad: the shim turns clients away, which then check the member themselves; see --max-connections"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#quorumshimconnectionlimit
 - name: EtcdGatewayConnectionLimit
   interval: 1m
   input_series:
@@ -193,3 +306,11 @@ tests:
   - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 20m
     exp_samples: [{labels: '{alertname="EtcdGatewayConnectionLimit",instance="bad"}', value: 1}]
+  alert_rule_test:
+  - alertname: EtcdGatewayConnectionLimit
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: bad, severity: critical}
+      exp_annotations:
+        summary: "bad: the gateway refuses connections; raise --max-connections or the file descriptor limit"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdgatewayconnectionlimit
