@@ -6,7 +6,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 )
 
 // probeKey is what the reads here ask for. Whether it exists does not matter.
@@ -38,6 +41,13 @@ func CheckQuorum(ctx context.Context, conn grpc.ClientConnInterface) (Report, er
 func CheckRead(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
 	header, err := read(ctx, conn, true)
 	return identity(header), err
+}
+
+// Ping reports whether the gRPC server of the member at conn answers. That needs no quorum, no login and no disk, whereas
+// even a serializable read would wait for a slow disk.
+func Ping(ctx context.Context, conn grpc.ClientConnInterface) bool {
+	_, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
+	return err == nil || status.Code(err) == codes.Unimplemented
 }
 
 func read(ctx context.Context, conn grpc.ClientConnInterface, serializable bool) (*pb.ResponseHeader, error) {

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -20,7 +21,7 @@ var causes = []struct{ text, means string }{
 	{"tls: certificate required", "the server wants a client certificate: give one"},
 	{"tls: bad certificate", "the server refuses our client certificate, or wants one"},
 	{"first record does not look like a TLS handshake", "the server speaks plain text, not TLS: start it with --cert-file and --key-file, or use http"},
-	{"authentication handshake failed: EOF", "the server closes TLS connections: if it speaks plain text, use http"},
+	{"authentication handshake failed: EOF", closesTLS},
 	{"connection refused", "nothing listens there"},
 	{"no such host", "the host name does not resolve"},
 	{"missing selected ALPN property", notEtcd},
@@ -39,6 +40,20 @@ const (
 	// server's TLS alert is lost.
 	Broken  = "the connection breaks: if the server wants a client certificate, give one that it accepts"
 	notEtcd = "what answers there is not etcd: give the address of its client URL"
+)
+
+// These texts are added to the reason of a member whose quorum checks time out.
+const (
+	// AnswersPings describes a member that runs and can be reached. A partition and a hanging disk both look like this.
+	AnswersPings = "it answers pings, but shows no quorum"
+	// IgnoresPings describes a member that is down, frozen or out of reach.
+	IgnoresPings = "it does not answer pings either"
+)
+
+// A server with the other scheme closes new connections, and so does a proxy whose member has stopped.
+const (
+	closesTLS       = "the server closes TLS connections: if it speaks plain text, use http"
+	closesPlainText = "the server closes plain-text connections: if it speaks TLS, use https"
 )
 
 // unanswered and broken are what stands in the errors of those two kinds.
@@ -63,7 +78,7 @@ const (
 // can be compared with ==. The zero value means no error.
 type Failure struct {
 	kind  failureKind
-	cause string // Of a namedFailure.
+	cause string // Of a namedFailure. For a broken connection, it replaces the usual text.
 }
 
 // FailureOf classifies an error, which may be nil.
@@ -79,7 +94,7 @@ func FailureOf(err error) Failure {
 	case slices.ContainsFunc(unanswered, occurs):
 		return Failure{kind: timedOut}
 	case occurs("error reading server preface"):
-		return Failure{kind: namedFailure, cause: "the server closes plain-text connections: if it speaks TLS, use https"}
+		return Failure{kind: namedFailure, cause: closesPlainText}
 	case slices.ContainsFunc(broken, occurs):
 		return Failure{kind: connectionBroke}
 	}
@@ -102,13 +117,26 @@ func (f Failure) After(earlier Failure) Failure {
 	return f
 }
 
+// AfterSuccess returns the failure as it should be reported for a member that has answered us before. It leaves out the
+// guesses that the scheme or the client certificate is wrong, because a member that stops causes the same errors. A cause
+// that the error itself names, such as an expired certificate, stays.
+func (f Failure) AfterSuccess() Failure {
+	switch {
+	case f.kind == connectionBroke:
+		f.cause = "the connection breaks"
+	case f.cause == closesTLS, f.cause == closesPlainText:
+		f.cause = "the member, or a proxy on the way, closes new connections"
+	}
+	return f
+}
+
 // String returns the same text as [Explain].
 func (f Failure) String() string {
 	switch f.kind {
 	case timedOut:
 		return NoAnswer
 	case connectionBroke:
-		return Broken
+		return cmp.Or(f.cause, Broken)
 	}
 	return f.cause
 }

@@ -80,6 +80,9 @@ func (m *member) failed(began time.Time, r membership.Report, err error) {
 	}
 	m.learner = r.Learner
 	m.failure = membership.FailureOf(err).After(m.failure)
+	if !m.checked.IsZero() {
+		m.failure = m.failure.AfterSuccess()
+	}
 }
 
 // readPassed takes in a read that needs no other member. Without a quorum ids and the term come from here alone.

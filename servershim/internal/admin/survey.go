@@ -160,7 +160,12 @@ func (c *Client) ownsShim(e endpoint.Endpoint, id, shimFor membership.ID) bool {
 // check asks the member itself, without a shim. The member list is empty unless the member has
 // quorum and lets the user read it.
 func (c *Client) check(ctx context.Context, e endpoint.Endpoint) (state healthsvc.State, roster membership.Roster) {
+	var answers bool
 	state, err := call(ctx, c.config, e, func(ctx context.Context, conn grpc.ClientConnInterface) (healthsvc.State, error) {
+		// Any read can hang at a member that runs: a partitioned one holds a call whose token is from a login that it has missed.
+		var pinging sync.WaitGroup
+		defer pinging.Wait()
+		pinging.Go(func() { answers = membership.Ping(ctx, conn) })
 		login := c.loginFor(e)
 		state, err := checkMember(ctx, conn, login)
 		if state.Quorum {
@@ -168,8 +173,21 @@ func (c *Client) check(ctx context.Context, e endpoint.Endpoint) (state healthsv
 		}
 		return state, err
 	})
-	state.Reason = membership.Explain(err)
+	state.Reason = explainFailure(membership.FailureOf(err), answers)
 	return state, roster
+}
+
+// explainFailure tells a member that answers without a quorum from one that does not answer.
+func explainFailure(failure membership.Failure, answersPings bool) string {
+	switch {
+	case failure.TimedOut() && answersPings:
+		return failure.String() + "; " + membership.AnswersPings
+	case failure.TimedOut():
+		return failure.String() + "; " + membership.IgnoresPings
+	case answersPings:
+		return failure.AfterSuccess().String()
+	}
+	return failure.String()
 }
 
 // checkMember returns what it has learned up to the first check that failed.
