@@ -79,6 +79,9 @@ func (m *machine) finishRound(now time.Time, round finding.Round) {
 	for _, i := range m.health.StartPings(now, m.roles(), m.identity.Tenure()) {
 		m.send(now, i, pingRequest)
 	}
+	for _, i := range m.health.UpdateContacts(now, round, roles) {
+		m.send(now, i, contactRequest)
+	}
 	for _, i := range m.health.StartSlowChecks(roles) {
 		m.send(now, i, slowCheckRequest)
 	}

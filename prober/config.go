@@ -50,7 +50,8 @@ type Config struct {
 	// Login authenticates the prober's calls. Quorum checks work without it. If etcd requires authentication, the
 	// prober needs either a Login or a shim to learn who the leader is. Nil means no credentials.
 	Login *membership.Login
-	// Logger receives state changes and warnings. The default is [slog.Default].
+	// Logger receives state changes, warnings and the summaries of incidents. The default is [slog.Default]. A handler
+	// that blocks delays no check.
 	Logger *slog.Logger
 	// StallTolerance is how long a member may fail checks that another one passes before it becomes [Unhealthy].
 	// Zero means [DefaultStallTolerance]. Values below 200 ms act as 200 ms.

@@ -21,6 +21,7 @@ const (
 	rpcStatus    rpc = "status"     // Answered by a statusResult.
 	rpcList      rpc = "list"       // MemberList, answered by a listResult.
 	rpcPing      rpc = "ping"       // A call that needs neither disk nor quorum, answered by a pingResult.
+	rpcContact   rpc = "contact"    // A ping that only explains a failure, answered by a contactResult.
 	rpcSlowCheck rpc = "slow-check" // A quorum check that counts in no round, answered by a slowCheckResult.
 	rpcIdentify  rpc = "identify"   // A call that needs neither quorum nor login, answered by an identityResult.
 	rpcRedial    rpc = "redial"     // The replacement of the connection, answered by a redialResult.
@@ -50,6 +51,7 @@ var (
 		identity.AskAnew:     {rpc: rpcRedial, timeout: redialTimeout},
 	}
 	pingRequest      = request{rpc: rpcPing, timeout: timing.Ping}
+	contactRequest   = request{rpc: rpcContact, timeout: timing.Ping}
 	slowCheckRequest = request{rpc: rpcSlowCheck, timeout: 10 * time.Second} // Longer than etcd's own request timeout.
 )
 
@@ -96,6 +98,8 @@ type redialResult struct{}
 
 type pingResult struct{ answered bool }
 
+type contactResult struct{ answered bool }
+
 type slowCheckResult struct{ passed bool }
 
 type heartbeat evidence.Heartbeat
@@ -107,6 +111,7 @@ func (checkResult) isEvent()     {}
 func (statusResult) isEvent()    {}
 func (listResult) isEvent()      {}
 func (pingResult) isEvent()      {}
+func (contactResult) isEvent()   {}
 func (identityResult) isEvent()  {}
 func (slowCheckResult) isEvent() {}
 func (heartbeat) isEvent()       {}

@@ -23,7 +23,7 @@ func (s *simulation) logAfter(changes string, d time.Duration) (lines []string) 
 		}
 		return slog.Attr{}
 	}
-	p := &Prober{config: Config{Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{ReplaceAttr: brief}))}}
+	p := &Prober{logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{ReplaceAttr: brief}))}
 	for _, out := range record.outputs {
 		p.log(s.t.Context(), out)
 	}

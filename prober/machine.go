@@ -115,6 +115,8 @@ func (m *machine) handle(now time.Time, from serial, e event) {
 	case pingResult:
 		m.health.OnPing(now, i, e.answered)
 		m.stale = true
+	case contactResult:
+		m.health.OnContact(now, i, e.answered)
 	case slowCheckResult:
 		m.health.OnSlowCheck(now, i, e.passed)
 		m.stale = true

@@ -152,7 +152,7 @@ func (c *memberConn) redial(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	if !ping(ctx, l) {
+	if !membership.Ping(ctx, l) {
 		l.Close()
 		return
 	}

@@ -1,20 +1,24 @@
 package prober
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"runtime"
 	"sync"
 	"time"
 
+	"github.com/quorumwise/quorumwise/prober/incident"
 	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
 // Prober checks the members of one cluster in the background. Call [Open] to start one, and use it through the returned
 // [Handle].
 type Prober struct {
-	config  Config // Without Endpoints, which the machine holds.
+	config Config // Without Endpoints, which the machine holds.
+	// logger and incidents share one queue, so a blocked handler delays no check.
+	logger    *slog.Logger
+	incidents *incident.Log
+
 	wake    chan struct{}
 	stop    context.CancelFunc
 	running sync.WaitGroup // The loop, and every goroutine that it starts.
@@ -31,6 +35,8 @@ func start(c Config, m *machine) *Prober {
 	ctx, stop := context.WithCancel(context.Background())
 	p := &Prober{config: c, wake: make(chan struct{}, 1), stop: stop, machine: m, changed: make(chan struct{})}
 	p.config.Endpoints = nil
+	p.logger, _ = incident.NonBlocking(c.Logger) // Closing the incident log flushes it.
+	p.incidents = incident.NewLog(p.logger)
 	p.setEndpoints(c.Endpoints)
 	p.running.Go(func() { p.run(ctx) })
 	return p
@@ -39,6 +45,7 @@ func start(c Config, m *machine) *Prober {
 func (p *Prober) close() {
 	p.stop()
 	p.running.Wait()
+	p.incidents.Close()
 }
 
 // Snapshot returns the newest snapshot, and a channel that is closed when there is a newer one.
@@ -101,6 +108,7 @@ func (p *Prober) wakeLoop() {
 }
 
 func (p *Prober) publishLocked(s *Snapshot) {
+	s.incidents = p.incidents
 	close(p.changed)
 	p.snapshot, p.changed = s, make(chan struct{})
 }
@@ -109,6 +117,7 @@ func (p *Prober) run(ctx context.Context) {
 	peers := make(map[serial]*peer)
 	timer := time.NewTimer(timing.Round)
 	defer timer.Stop()
+	var stall time.Duration
 	for ctx.Err() == nil {
 		out := p.advance()
 		if out.endpoints != nil {
@@ -120,12 +129,17 @@ func (p *Prober) run(ctx context.Context) {
 			}
 		}
 		p.log(ctx, out)
-		timer.Reset(time.Until(out.wakeAt))
+		latest, _ := p.Snapshot()
+		p.incidents.Observe(viewOf(latest, stall))
+		wait := time.Until(out.wakeAt)
+		due := time.Now().Add(max(wait, 0))
+		timer.Reset(wait)
 		select {
 		case <-ctx.Done():
 		case <-p.wake:
 		case <-timer.C:
 		}
+		stall = max(time.Since(due), 0)
 		if out.yields && !time.Now().Before(out.wakeAt) {
 			runtime.Gosched()
 		}
@@ -174,34 +188,4 @@ func (p *Prober) awaitQuorum(ctx context.Context) {
 			return
 		}
 	}
-}
-
-func (p *Prober) log(ctx context.Context, out output) {
-	logger := cmp.Or(p.config.Logger, slog.Default())
-	if out.recovered {
-		logger.InfoContext(ctx, "quorumwise: etcd has a quorum again")
-	}
-	for _, t := range out.transitions {
-		logger.Log(ctx, t.level(), t.message(), "endpoint", t.to.Endpoint, "member", t.to.ID, "reason", t.to.Reason)
-	}
-	for _, w := range out.raised {
-		logger.WarnContext(ctx, "quorumwise: "+w.Detail, "cause", w.Cause, "remedy", w.Remedy)
-	}
-}
-
-func (t transition) message() string {
-	if t.to.State == Unknown {
-		return "quorumwise: the health of an etcd member is unknown"
-	}
-	return "quorumwise: etcd member is " + string(t.to.State)
-}
-
-func (t transition) level() slog.Level {
-	switch {
-	case t.minor:
-		return slog.LevelDebug
-	case t.to.State == Healthy:
-		return slog.LevelInfo
-	}
-	return slog.LevelWarn
 }

@@ -6,10 +6,6 @@ import (
 	"sync/atomic"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/membership"
 )
@@ -47,7 +43,9 @@ func (p *peer) call(req request) event {
 		p.conn.redial(ctx)
 		return redialResult{}
 	case rpcPing:
-		return pingResult{answered: ping(ctx, p.conn)}
+		return pingResult{answered: membership.Ping(ctx, p.conn)}
+	case rpcContact:
+		return contactResult{answered: membership.Ping(ctx, p.conn)}
 	case rpcSlowCheck:
 		_, err := membership.CheckQuorum(ctx, p.login.TokenConn(p.conn))
 		return slowCheckResult{passed: err == nil}
@@ -87,10 +85,4 @@ func (p *peer) status(ctx context.Context) statusResult {
 func (p *peer) mayBeUnknownUser() bool {
 	anonymous := !p.login.HasCredentials() && !p.login.Pending()
 	return anonymous && p.denied.Load() && !p.userKnown.Load()
-}
-
-// ping reports whether the member's gRPC server answers. Even a serializable read would wait for a slow disk.
-func ping(ctx context.Context, conn grpc.ClientConnInterface) bool {
-	_, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
-	return err == nil || status.Code(err) == codes.Unimplemented
 }

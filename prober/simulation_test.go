@@ -275,6 +275,8 @@ func (s *simulation) answer(member *simMember, req request, err error) event {
 		return redialResult{}
 	case rpcPing:
 		return pingResult{answered: err == nil}
+	case rpcContact:
+		return contactResult{answered: err == nil}
 	case rpcSlowCheck:
 		return slowCheckResult{passed: err == nil}
 	case rpcIdentify:

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober/incident"
 	"github.com/quorumwise/quorumwise/prober/internal/finding"
+	"github.com/quorumwise/quorumwise/prober/internal/health"
 	"github.com/quorumwise/quorumwise/prober/internal/identity"
 )
 
@@ -30,7 +32,13 @@ type Snapshot struct {
 	// CheckTime is the approximate latency of a quorum check at the leader, or at the fastest member if the leader's is
 	// not known. It is zero until a check has been measured.
 	CheckTime time.Duration
+
+	incidents *incident.Log
 }
+
+// Incidents returns the log in which the prober sums up each incident. A program that routes calls by the snapshot can add
+// what that has cost. The prober closes the log. The result is nil, which is a valid log, unless the snapshot is a prober's.
+func (s *Snapshot) Incidents() *incident.Log { return s.incidents }
 
 // Leader is the cluster's leader, according to members that have a quorum.
 type Leader struct {
@@ -73,6 +81,12 @@ type Member struct {
 	// Unreachable is true for an ejected leader that does not even answer a call that needs neither disk nor quorum. It
 	// tells a leader that is down or cut off from one that is slow. It is always false for followers.
 	Unreachable bool
+	// AnswersPings is true if the member misses its quorum checks, but answers a call that needs neither disk nor quorum.
+	// It runs and can be reached, so it is cut off from its peers, stalled by its disk, or overloaded.
+	AnswersPings bool
+	// IgnoresPings is true if the member answers neither. It is down, frozen, or out of this host's reach. Both fields are
+	// false while the member passes, and for its first missed checks.
+	IgnoresPings bool
 	// SlowPass is when the member last passed one of the checks that [Config.SlowChecks] sends to unhealthy members. It
 	// is zero without that setting.
 	SlowPass time.Time
@@ -145,6 +159,8 @@ func (m *machine) snapshot(now time.Time) *Snapshot {
 			Draining:     described.Exclusion.Cause == identity.Draining && !ejected,
 			NotInCluster: described.Exclusion.Cause == identity.Removed || described.Exclusion.Cause == identity.Foreign,
 			Unreachable:  found.Leads && ejected && m.health.IgnoresPings(i),
+			AnswersPings: m.health.Contact(i) == health.Answers,
+			IgnoresPings: m.health.Contact(i) == health.Silent,
 			SlowPass:     m.health.SlowPass(i),
 			Outdated:     m.isOutdated(now, cluster, i),
 		}
@@ -178,11 +194,23 @@ func (m *machine) reason(now time.Time, i int, found finding.Member) string {
 	case found.HoldDown > 0:
 		return "it failed again soon after its readmission, and must pass all checks for " + found.HoldDown.String()
 	}
-	reason := m.evidence.FailureReason(now, i)
+	reason := m.failureReason(now, i)
 	if urls := m.identity.UnlistedURLs(); found.State == finding.Unknown && len(urls) > 0 {
 		reason += "; the cluster has members that are not among the endpoints: " + strings.Join(urls, ", ")
 	}
 	return reason
+}
+
+// failureReason says why a member does not pass. If its checks only time out, it adds whether the member answers at all.
+func (m *machine) failureReason(now time.Time, i int) string {
+	reason, isExplained := m.evidence.FailureReason(now, i)
+	switch contact := m.health.Contact(i); {
+	case isExplained, contact == health.ContactUnknown:
+		return reason
+	case contact == health.Answers:
+		return reason + "; " + membership.AnswersPings
+	}
+	return reason + "; " + membership.IgnoresPings
 }
 
 // isOutdated reports whether a member's state rests on a check that can be seconds old. A new check ends that only when

@@ -106,7 +106,7 @@ func (m *machine) checksFail(now time.Time) *Warning {
 	}
 	return &Warning{
 		Cause:  CauseChecksFail,
-		Detail: fmt.Sprintf("no etcd member has a quorum, or none can be reached, so there is none to fail over to (%s: %s)", m.members[0].endpoint.Address, m.evidence.FailureReason(now, 0)),
+		Detail: fmt.Sprintf("no etcd member has a quorum, or none can be reached, so there is none to fail over to (%s: %s)", m.members[0].endpoint.Address, m.failureReason(now, 0)),
 		Remedy: "if the cluster has a quorum, check the endpoints, the network and the TLS settings",
 	}
 }

@@ -11,12 +11,14 @@ import (
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/incident"
 	"github.com/quorumwise/quorumwise/prober/internal/blame"
 )
 
 // loop repeats the survey for all handles with one configuration.
 type loop struct {
 	config    Config
+	logger    *slog.Logger // It never blocks.
 	cancel    context.CancelFunc
 	running   sync.WaitGroup
 	refresh   chan struct{}
@@ -36,7 +38,12 @@ func startLoop(c Config, initial plan) *loop {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &loop{config: c, cancel: cancel, refresh: make(chan struct{}, 1), search: make(chan membership.ID, 1)}
 	l.published.Store(&publication{plan: initial, result: initial.result(c.Endpoints), outdated: make(chan struct{})})
-	l.running.Go(func() { l.run(ctx, initial) })
+	logger, flush := incident.NonBlocking(c.Logger)
+	l.logger = logger
+	l.running.Go(func() {
+		defer flush()
+		l.run(ctx, initial)
+	})
 	return l
 }
 
@@ -82,8 +89,12 @@ func (l *loop) logFirstFailure(found *findings, earlier blame.Ledger) {
 		_, known := earlier[string(w.Cause)]
 		if w.Cause == CauseDiscoveryFailed && !known && !found.isCertain(w.Cause) {
 			address := l.config.Endpoints[0].Address
-			reason := cmp.Or(found.sites[address].problem.String(), w.Detail)
-			cmp.Or(l.config.Logger, slog.Default()).Info("quorumwise: discovery keeps trying", "endpoint", address, "reason", reason)
+			problem := found.sites[address].problem
+			if hasAnswered := l.published.Load().result.Cluster != 0; hasAnswered {
+				problem = problem.AfterSuccess()
+			}
+			reason := cmp.Or(problem.String(), w.Detail)
+			l.logger.Info("quorumwise: discovery keeps trying", "endpoint", address, "reason", reason)
 		}
 	}
 }
@@ -103,18 +114,17 @@ func (l *loop) publish(p plan, warnings []prober.Warning, notes []note) {
 }
 
 func (l *loop) logChanges(old, next *publication) {
-	logger := cmp.Or(l.config.Logger, slog.Default())
 	for _, note := range next.notes {
 		if !slices.Contains(old.notes, note) {
-			logger.Warn("quorumwise: discovery skipped an address", "detail", note.text)
+			l.logger.Warn("quorumwise: discovery skipped an address", "detail", note.text)
 		}
 	}
 	if !slices.Equal(old.result.Endpoints, next.result.Endpoints) {
-		logger.Info("quorumwise: discovered etcd members", "endpoints", describe(l.config.Endpoints), "members", describe(next.result.Endpoints))
+		l.logger.Info("quorumwise: discovered etcd members", "endpoints", describe(l.config.Endpoints), "members", describe(next.result.Endpoints))
 	}
 	for _, w := range next.result.Warnings {
 		if !slices.ContainsFunc(old.result.Warnings, func(known prober.Warning) bool { return known.Cause == w.Cause }) {
-			logger.Warn("quorumwise: "+w.Detail, "cause", w.Cause, "remedy", w.Remedy)
+			l.logger.Warn("quorumwise: "+w.Detail, "cause", w.Cause, "remedy", w.Remedy)
 		}
 	}
 }

@@ -1,8 +1,6 @@
 package evidence
 
 import (
-	"errors"
-	"slices"
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -16,17 +14,8 @@ type checkState struct {
 	lastAnswered time.Time          // When the newest check that has ended was sent.
 	lastSuccess  time.Time          // When one last succeeded, even late. Zero if one has missed its round since.
 	failure      membership.Failure // Why the latest one failed, if it did.
-	everPassed   bool               // So the endpoint has the right scheme.
+	everPassed   bool               // So the endpoint has the right scheme, and accepts our certificate.
 }
-
-// A proxy accepts connections for a member that has stopped, and then closes them. So does a server with the other scheme.
-var (
-	adviseOtherScheme = []membership.Failure{
-		membership.FailureOf(errors.New("authentication handshake failed: EOF")),
-		membership.FailureOf(errors.New("error reading server preface: EOF")),
-	}
-	closesConnections = membership.FailureOf(errors.New("the member, or a proxy on the way, closes new connections"))
-)
 
 func (c *checkState) record(now, sent time.Time, err error) {
 	if sent.Before(c.lastAnswered) {
@@ -39,8 +28,8 @@ func (c *checkState) record(now, sent time.Time, err error) {
 	}
 	c.lastSuccess = time.Time{}
 	c.failure = membership.FailureOf(err).After(c.failure)
-	if c.everPassed && slices.Contains(adviseOtherScheme, c.failure) {
-		c.failure = closesConnections
+	if c.everPassed {
+		c.failure = c.failure.AfterSuccess()
 	}
 }
 

@@ -7,16 +7,24 @@ import (
 	"time"
 )
 
-func TestOtherSchemeIsAdvisedOnlyUntilACheckHasPassed(t *testing.T) {
-	for _, text := range []string{"error reading server preface: EOF", "authentication handshake failed: EOF"} {
+func TestMemberThatHasPassedGetsNoAdviceOnItsSchemeOrOurCertificate(t *testing.T) {
+	for text, want := range map[string]struct{ before, after string }{
+		"authentication handshake failed: EOF": {"use http", "the member, or a proxy on the way, closes new connections"},
+		"error reading server preface: EOF":    {"use https", "the member, or a proxy on the way, closes new connections"},
+		"read: connection reset by peer":       {"client certificate", "the connection breaks"},
+		"write: broken pipe":                   {"client certificate", "the connection breaks"},
+		"tls: expired certificate":             {"it has expired", "the server refuses our client certificate: it has expired"},
+	} {
 		var c checkState
-		now := time.Now()
-		if c.record(now, now, errors.New(text)); !strings.Contains(c.failure.String(), "use http") {
-			t.Errorf("%q at the first check: %v", text, c.failure)
+		now, err := time.Unix(1000, 0), errors.New(text)
+		if c.record(now, now, err); !strings.Contains(c.failure.String(), want.before) {
+			t.Errorf("%s before a pass: got %q, want %q in it", text, c.failure, want.before)
 		}
 		c.record(now, now, nil)
-		if c.record(now, now, errors.New(text)); c.failure != closesConnections {
-			t.Errorf("%q after a check has passed: %v", text, c.failure)
+		for range 2 {
+			if c.record(now, now, err); c.failure.String() != want.after {
+				t.Errorf("%s after a pass: got %q, want %q", text, c.failure, want.after)
+			}
 		}
 	}
 }

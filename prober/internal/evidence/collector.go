@@ -84,16 +84,16 @@ func (c *Collector) anyVoter(cluster finding.Cluster, matches func(*member, find
 	return false
 }
 
-// FailureReason says why a member does not pass.
-func (c *Collector) FailureReason(now time.Time, i int) string {
+// FailureReason says why a member does not pass. isExplained is false if our own checks have only timed out.
+func (c *Collector) FailureReason(now time.Time, i int) (reason string, isExplained bool) {
 	mem := &c.members[i]
 	switch {
 	case mem.shim.vouches(now):
-		return "it has only just recovered"
+		return "it has only just recovered", true
 	case mem.shim.reportsNoQuorum(now) && mem.checks.lastSuccess.Before(mem.shim.lastHeartbeat):
-		return "its shim says that it has no quorum: " + mem.shim.reason
+		return "its shim says that it has no quorum: " + mem.shim.reason, mem.checks.failure.HasCause()
 	case !mem.checks.failure.HasCause():
-		return "no answer to a quorum check in time"
+		return "no answer to a quorum check in time", false
 	}
-	return mem.checks.failure.String()
+	return mem.checks.failure.String(), true
 }

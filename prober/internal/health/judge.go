@@ -4,6 +4,7 @@
 //	record.go    suspicion, ejection and readmission
 //	quorum.go    when an outage begins and ends
 //	followup.go  which failing members are asked whether they are only slow
+//	contact.go   whether a failing member answers at all, for the operator
 package health
 
 import (
@@ -28,6 +29,7 @@ type member struct {
 	lastAnswer time.Time // When it last passed a check or answered a ping.
 	ping       pingState
 	slow       slowCheckState
+	contact    contactState
 }
 
 // New returns a judge without members.
@@ -45,7 +47,7 @@ func (j *Judge) Keep(indexes []int) { j.members = finding.Select(j.members, inde
 func (j Judge) Fork() Judge {
 	j.members = slices.Clone(j.members)
 	for i := range j.members {
-		j.members[i].slow.inFlight = false
+		j.members[i].slow.inFlight, j.members[i].contact = false, contactState{}
 	}
 	return j
 }
