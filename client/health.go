@@ -69,7 +69,7 @@ func snapshot(ctx context.Context, cli *clientv3.Client) *prober.Snapshot {
 	return noPolicy
 }
 
-// Metrics returns the Prometheus collectors for the members' states, the failovers and the warnings. They cover all
+// Metrics returns the Prometheus collectors for the members' states, the failovers, their cost and the warnings. They cover all
 // clients of the process, so register them once:
 //
 //	prometheus.MustRegister(client.Metrics()...)

@@ -56,8 +56,9 @@ func WithDiscovery() Option { return func(s *settings) { s.Discovery = discovery
 // with several members behind it.
 func WithoutDiscovery() Option { return func(s *settings) { s.Discovery = discovery.Off } }
 
-// WithLogger sets the logger for changes of a member's state, discovered members and warnings. The default is
-// [slog.Default]; clientv3.Config.Logger gets only clientv3's own messages.
+// WithLogger sets the logger for changes of a member's state, discovered members, warnings and the summary of each
+// incident. The default is [slog.Default]; clientv3.Config.Logger gets only clientv3's own messages. A handler that
+// blocks delays no call.
 //
 // Clients of one process with the same endpoints, credentials and options share their quorum checks. To keep that
 // saving, give them all the same *slog.Logger.

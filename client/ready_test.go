@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -222,12 +223,15 @@ func TestOutageIsLoggedOnceAndSoIsItsEnd(t *testing.T) {
 		log.take()
 		for _, step := range []struct {
 			lost bool
-			want string
-		}{{true, "no etcd member has a quorum"}, {false, "etcd has a quorum again"}} {
+			want []string
+		}{
+			{true, []string{"no etcd member has a quorum", `summary" status=ongoing`}},
+			{false, []string{"etcd has a quorum again", "no etcd member passed a quorum check", `summary" status=over`}},
+		} {
 			setAllLost(c, step.lost)
 			time.Sleep(time.Minute)
-			if lines := log.take(); len(lines) != 1 || !strings.Contains(lines[0], step.want) {
-				t.Errorf("got %q, want one line with %q", lines, step.want)
+			if lines := log.take(); !slices.EqualFunc(lines, step.want, strings.Contains) {
+				t.Errorf("got %q, want one line with each of %q", lines, step.want)
 			}
 		}
 	})

@@ -35,7 +35,7 @@ func (builder) Name() string { return Name }
 func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfig, error) {
 	// Dial uses the target and the options of the client's main channel, possibly with the same
 	// endpoint, and either channel may connect first. Only the call stack tells them apart.
-	c := &channelConfig{targeted: compat.IsTargetedDial()}
+	c := &channelConfig{targeted: compat.IsTargetedDial(), logs: newLoggers(nil)}
 	if err := json.Unmarshal(js, &c.Config); err != nil {
 		return nil, fmt.Errorf("%s: %w", Name, err)
 	}
@@ -45,7 +45,7 @@ func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfi
 	b := bindings.Load(c.Binding)
 	if b != nil {
 		b.parsed.Store(true)
-		c.logger, c.credentials, c.isGateway = b.logger, b.credentials, b.isGateway
+		c.logs, c.credentials, c.isGateway = b.logs, b.credentials, b.isGateway
 	}
 	if b == nil || !b.isGateway {
 		c.broken = compat.Check()

@@ -18,13 +18,14 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/tokenrefresh"
 	"github.com/quorumwise/quorumwise/picker/internal/weakmap"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // binding carries to the policy what the JSON of a service config cannot: a logger and credentials. The JSON has only its
 // number in [Config.Binding], by which ParseConfig looks it up. Its interceptors keep it alive for as long as the dial
 // options or a channel exist.
 type binding struct {
-	logger      *slog.Logger
+	logs        loggers
 	credentials login.Credentials
 	isGateway   bool // It was made by [Config.BindProxy].
 
@@ -34,6 +35,18 @@ type binding struct {
 	replaced report.ReplacedChannels
 
 	logins login.Sharing
+}
+
+// loggers are the application's logger, and the way to it that the policy takes.
+type loggers struct {
+	given  *slog.Logger // Nil means the default logger.
+	queued *slog.Logger // It never blocks.
+	flush  func()
+}
+
+func newLoggers(given *slog.Logger) loggers {
+	queued, flush := incident.NonBlocking(given)
+	return loggers{given, queued, flush}
 }
 
 var (
@@ -48,7 +61,7 @@ var (
 // A nil logger means [slog.Default]. The token is a fixed etcd auth token, as in clientv3.Config. If it is empty, the
 // policy uses the credentials with which clientv3.New authenticates, if there are any.
 func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
-	return c.bind(&binding{logger: logger, credentials: login.Credentials{Token: token}})
+	return c.bind(&binding{logs: newLoggers(logger), credentials: login.Credentials{Token: token}})
 }
 
 // BindProxy is like [Config.Bind], but for a channel that forwards the calls of other clients, as the gateway does. The
@@ -60,7 +73,7 @@ func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
 // its ID. They also keep the callers' auth tokens from expiring on any member while those are in use, and try another
 // member if one no longer knows a token. A gRPC health check for the empty service name returns SERVING if any member does.
 func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.DialOption {
-	options := c.bind(&binding{logger: logger, credentials: login.Credentials{User: user, Password: password}, isGateway: true})
+	options := c.bind(&binding{logs: newLoggers(logger), credentials: login.Credentials{User: user, Password: password}, isGateway: true})
 	forwarding := send.Options{
 		MonotonicReads: true, RetryUnavailable: true, Leases: &send.GeneratedLeases{}, FailWithoutMembers: true, TryOtherMembers: true,
 	}
@@ -96,7 +109,7 @@ func (b *binding) hasPolicy(opts []grpc.CallOption) bool {
 // unary is the interceptor that reports a replaced policy, and shows Authenticate calls to package login.
 func (b *binding) unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	if !b.hasPolicy(opts) && cc.GetState() != connectivity.Shutdown {
-		b.replaced.Add(cc, b.logger)
+		b.replaced.Add(cc, b.logs.queued)
 		if route.AnswerSnapshot(ctx, report.PolicyReplaced) {
 			return nil
 		}
@@ -104,7 +117,7 @@ func (b *binding) unary(ctx context.Context, method string, req, reply any, cc *
 	if request, ok := req.(*pb.AuthenticateRequest); ok {
 		response, _ := reply.(*pb.AuthenticateResponse)
 		call := login.Call{
-			Channel: cc, Caller: send.CallerOf(opts), Request: request, Reply: response,
+			Channel: cc, Caller: send.CallerOf(opts), Request: request, Reply: response, Logger: b.logs.queued,
 			Send: func() error { return invoke(ctx, method, req, reply, cc, opts...) },
 		}
 		return login.Intercept(ctx, cc, request, response, func() error { return b.logins.Do(ctx, call) })
@@ -115,7 +128,7 @@ func (b *binding) unary(ctx context.Context, method string, req, reply any, cc *
 // stream is the interceptor that reports a replaced policy for a client that only opens streams.
 func (b *binding) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	if !b.hasPolicy(opts) {
-		b.replaced.Add(cc, b.logger)
+		b.replaced.Add(cc, b.logs.queued)
 	}
 	return open(ctx, desc, cc, method, opts...)
 }

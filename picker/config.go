@@ -1,7 +1,6 @@
 package picker
 
 import (
-	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,8 +40,8 @@ type Config struct {
 // gRPC closes the policy but keeps the config, so this also holds the state that has to outlast a policy.
 type channelConfig struct {
 	Config
-	// These come from the binding, and are zero if there is none.
-	logger      *slog.Logger
+	// These come from the binding, and have their defaults if there is none.
+	logs        loggers
 	credentials login.Credentials
 	isGateway   bool
 

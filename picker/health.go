@@ -10,6 +10,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/route"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // CauseCannotConnect means that a member passes its quorum checks, but the client has had no working connection to it
@@ -43,5 +44,5 @@ func LastSnapshot(ctx context.Context, conn grpc.ClientConnInterface) *prober.Sn
 // Metrics returns Prometheus collectors that cover all channels with this policy in the process. The caller registers
 // them.
 func Metrics() []prometheus.Collector {
-	return []prometheus.Collector{route.Departures, send.RepeatedReads, report.Gauges}
+	return append([]prometheus.Collector{route.Departures, send.RepeatedReads, report.Gauges}, incident.Metrics()...)
 }

@@ -40,7 +40,7 @@ type channelState struct {
 
 // newChannelState returns a state without endpoints. It calls onChange, which must not block, when its view is outdated.
 func newChannelState(cc balancer.ClientConn, opts balancer.BuildOptions, onChange func()) *channelState {
-	s := &channelState{opts: opts, config: &channelConfig{}, conns: conns.NewSet(cc, opts, onChange)}
+	s := &channelState{opts: opts, config: &channelConfig{logs: newLoggers(nil)}, conns: conns.NewSet(cc, opts, onChange)}
 	if opts.CredsBundle != nil {
 		s.opts.DialCreds = opts.CredsBundle.TransportCredentials()
 	}
@@ -72,7 +72,7 @@ func (s *channelState) updateLogin(endpoints []prober.Endpoint) {
 		if c.targeted {
 			c.login = login.OfTargeted(s.opts.Target.String())
 		} else {
-			report.Log(c.logger, report.Clientv3Changed(c.broken)...)
+			report.Log(c.logs.queued, report.Clientv3Changed(c.broken)...)
 			c.login = login.Find(time.Now(), s.opts.Target.String(), c.credentials, c.path, endpoints)
 		}
 	})
@@ -90,7 +90,7 @@ func (s *channelState) configureMonitor(endpoints []prober.Endpoint) {
 	s.monitor.Configure(monitor.Config{
 		Endpoints: endpoints, Dial: probeDialer(s.opts.Dialer), Credentials: s.opts.DialCreds, Path: c.path, Login: c.login,
 		Shims: c.Shims, Discovery: c.Discovery, StallTolerance: c.StallTolerance,
-		Logger: c.logger, Targeted: c.targeted, IsGateway: c.isGateway,
+		Logger: c.logs.given, QueuedLogger: c.logs.queued, Targeted: c.targeted, IsGateway: c.isGateway,
 	})
 }
 
@@ -99,6 +99,9 @@ func (s *channelState) setResolverError(err error) {
 	defer s.mu.Unlock()
 	s.conns.SetResolverError(err)
 }
+
+// outageLogInterval is how often the log of a client with one endpoint is shown an outage, so that it sees how long that lasts.
+const outageLogInterval = 250 * time.Millisecond
 
 // view is the state of a policy's connections and members at one step.
 type view struct {
@@ -135,8 +138,8 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 	s.conns.Repair(snapshot, wake)
 	statuses := s.conns.Statuses(snapshot)
 	s.problems.Discovery = c.Discovery
-	s.problems.Observe(statuses, snapshot, c.logger, wake)
-	mismatch := s.problems.ConfirmMismatch(s.conns.Warnings(), c.logger, wake)
+	s.problems.Observe(statuses, snapshot, c.logs.queued, wake)
+	mismatch := s.problems.ConfirmMismatch(s.conns.Warnings(), c.logs.queued, wake)
 	warnings := slices.Concat(mismatch, report.Clientv3Changed(c.broken), found.Warnings)
 
 	v := view{
@@ -145,10 +148,13 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 		snapshotOutdated: snapshotOutdated, discoveryOutdated: discoveryOutdated,
 	}
 	s.conns.AdmitCalls()
-	v.topology.Snapshot, v.topology.Nearest = v.reported, c.Nearest
+	v.topology.Snapshot, v.topology.Nearest, v.topology.Incidents = v.reported, c.Nearest, s.monitor.Incidents(snapshot)
 	isConnected := slices.ContainsFunc(statuses, func(status conns.Status) bool { return status.Ready })
 	if only, outdated := s.monitor.CheckOnlyEndpoint(healthRequested, isConnected); only != nil {
 		v.reported, v.checked, v.snapshotOutdated = s.problems.Apply(only, warnings), true, outdated
+		if !only.Lost.IsZero() {
+			wake.WakeIfPending(wake.Now.Add(outageLogInterval))
+		}
 	}
 	if c.isGateway && v.reported.Warnings == nil {
 		v.reported.Warnings = found.Warnings // It is empty, but tells the relay of a pending warning, see [discovery.Result].
@@ -166,4 +172,5 @@ func (s *channelState) close() {
 	s.config.wasIdle.Store(true)
 	s.conns.Close()
 	s.monitor.Close()
+	s.config.logs.flush()
 }

@@ -2,15 +2,18 @@ package conns
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/balancer"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // A data connection can die while its member is healthy, for example when a NAT drops the flow. The quorum checks do not
@@ -178,14 +181,28 @@ func (set *Set) replace(now time.Time, s *slot, wake *schedule.Schedule) *slot {
 	case next == nil:
 		s.replacement = set.newSlot(s.endpoint, s.origin) // The state listener of its subchannel causes the next step.
 		set.hasRedialed = true
+		s.conn.Debug("a connection gets a replacement", slog.Bool("answers_pings", !s.liveness.dead), slog.Bool("leads_outside_cluster", s.isAstray))
 	case !next.isUsable(set.adoption.cluster), s.isAstray && !next.isIdentified():
 	case next.usableSince.IsZero():
 		next.usableSince = now
 		wake.WakeIfPending(now.Add(replacementWait))
 	case !wake.WakeIfPending(next.usableSince.Add(replacementWait)):
 		s.replacement = nil
+		s.noteReplaced()
 		s.close()
 		return next
 	}
 	return s
+}
+
+// noteReplaced reports a dead connection, which no quorum check shows. After an ejection, that is no news.
+func (s *slot) noteReplaced() {
+	s.conn.Debug("a connection is replaced")
+	if s.liveness.dead && !s.liveness.wasEjected {
+		s.conn.Incidents.Load().Note(incident.Event{
+			Weight: incident.Serious, Reason: account.ConnectionReplaced,
+			Detail: "the connection to " + s.conn.Address + " had stopped answering while a new one works, and was replaced",
+			Remedy: "unless the network has just been down, look for a NAT or firewall on the way that drops idle connections",
+		})
+	}
 }

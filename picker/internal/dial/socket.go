@@ -28,9 +28,12 @@ type Socket struct {
 	Dialed time.Time
 	// Needed reports whether the end of the connection would do more harm than a late write. It may be nil.
 	Needed func() bool
+	// OnReset is called when [Socket.Reset] ends the connection. It must not block, and may be nil.
+	OnReset func()
 
 	conn     net.Conn
 	observed *observedConn // Nil if the kernel answers.
+	wasReset atomic.Bool
 
 	mu           sync.Mutex // Guards the following.
 	abandoned    time.Time  // When a write was last abandoned.
@@ -108,6 +111,9 @@ func (s *Socket) DiscardOnClose() {
 func (s *Socket) Reset() (done bool) {
 	if s.Needed != nil && s.Needed() {
 		return false
+	}
+	if s.OnReset != nil && !s.wasReset.Swap(true) {
+		s.OnReset()
 	}
 	s.Abort()
 	return true

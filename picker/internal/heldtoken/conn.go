@@ -3,7 +3,6 @@ package heldtoken
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
@@ -30,7 +30,7 @@ const (
 )
 
 var (
-	errHeld      = errors.New("quorumwise: the member waits for the raft index in the auth token, as after a restore: log in again")
+	errHeld      = account.Because(account.HeldToken, "quorumwise: the member waits for the raft index in the auth token, as after a restore: log in again")
 	errOtherConn = status.Error(codes.Unavailable, "quorumwise: the probed connection has ended")
 )
 
@@ -65,6 +65,8 @@ func (c *Conn) BeforeCall(ctx context.Context) (substitute string, _ error) {
 	current, previous := c.detector.own.OfCall(ctx)
 	if current != "" && c.isHeld(current) {
 		c.detector.own.OnRejection()
+		call, _ := inflight.CallOf(ctx)
+		call.Incidents().Debug("a call gets an invalid token in place of one that its member would hold, so that etcd rejects it at once")
 		return voidToken, nil
 	}
 	// etcd ignores the token of a login.
@@ -210,6 +212,7 @@ func (c *Conn) noteHeld(t token.Simple) {
 // end ends a call whose token is held, unless it no longer waits.
 func (c *Conn) end(w *inflight.Wait) {
 	if w.IsPending() {
+		w.Call.Incidents().Debug("a call is ended, because its member waits for the raft index in its token")
 		w.Call.End(causeFor(w.Call.Request, time.Since(w.Began), c.detector.own == nil))
 	}
 }

@@ -16,6 +16,7 @@
 package inflight
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -28,6 +29,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // ErrNoMember ends a stream that has [StreamInfo.FailWithoutMembers].
@@ -60,6 +62,7 @@ type Call struct {
 	conn    *Conn
 	placed  Placement
 	arrival Arrival
+	heldBy  Policy // The policy that has kept the call waiting, or nil.
 }
 
 // CallerKey is equal for the calls of one client of the gateway, and nil for those of the library. It is only compared.
@@ -103,6 +106,8 @@ type Policy interface {
 	// ElectedSince reports whether a leader has been lost and replaced since the given time. The answer to a write of
 	// that age has waited for the election or for the end of a partition, so it shows a quorum but no latency.
 	ElectedSince(time.Time) bool
+	// Incidents returns the log for what happens to its calls.
+	Incidents() *incident.Log
 }
 
 // Refusers are the members that have refused a request which another member may accept. It can try each once.
@@ -147,6 +152,28 @@ func (c *Call) LatestSend() (*Conn, Placement) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.conn, c.placed
+}
+
+// NoteHeld records that a policy has seen the call without placing it, and reports whether that was the first time.
+func (c *Call) NoteHeld(by Policy) (isFirst bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	isFirst, c.heldBy = c.heldBy == nil, by
+	return isFirst
+}
+
+// Incidents returns the log of the policy that has seen the call, or nil. The receiver may be nil.
+func (c *Call) Incidents() *incident.Log {
+	if c == nil {
+		return nil
+	}
+	c.mu.Lock()
+	policy := cmp.Or(c.placed.Policy, c.heldBy)
+	c.mu.Unlock()
+	if policy == nil {
+		return nil
+	}
+	return policy.Incidents()
 }
 
 // WasSent reports whether our policy has given the call to a member.

@@ -1,6 +1,7 @@
 package inflight
 
 import (
+	"log/slog"
 	"net"
 	"slices"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/dial"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // Conn is a connection of a policy, across reconnects, with the calls in flight on it. Several can
@@ -21,8 +23,9 @@ type Conn struct {
 	Changes   Changes
 	Writes    WriteLatency
 	Streams   StreamLimit
-	IsEjected atomic.Bool              // As of the latest step.
-	Progress  atomic.Pointer[Progress] // The latest reply on any of its watch streams.
+	IsEjected atomic.Bool                  // As of the latest step.
+	Progress  atomic.Pointer[Progress]     // The latest reply on any of its watch streams.
+	Incidents atomic.Pointer[incident.Log] // That of the policy, as of the latest step.
 
 	inFlight [rpc.Kinds]atomic.Int32
 	socket   atomic.Pointer[dial.Socket] // The newest.
@@ -43,8 +46,16 @@ type Progress struct {
 func (m *Conn) Dialed(conn net.Conn) net.Conn {
 	socket, observed := dial.Observe(conn)
 	socket.Needed = m.isNeeded
+	socket.OnReset = func() {
+		m.Debug("a connection is reset, so that a write which its caller has given up cannot arrive late")
+	}
 	m.socket.Store(socket)
 	return observed
+}
+
+// Debug logs a decision about the connection.
+func (m *Conn) Debug(message string, attrs ...slog.Attr) {
+	m.Incidents.Load().Debug(message, append([]slog.Attr{slog.String("endpoint", m.Address)}, attrs...)...)
 }
 
 // Socket returns the newest socket, or nil.

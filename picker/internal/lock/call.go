@@ -15,11 +15,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/chain"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/recipe"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // maxLearnerRefusals take most of a second, in which a new client connects to the other members. One that lists only a
@@ -51,12 +53,16 @@ type call struct {
 	peer peer.Peer
 	// queuedHeader is that of the first write that was applied, and latestHeader that of the latest response.
 	queuedHeader, latestHeader *pb.ResponseHeader
+
+	// These two are for [call.noteResult], which can run while a goroutine still withdraws the key.
+	latestAttempt atomic.Pointer[inflight.Call]
+	hasWaited     atomic.Bool // It has found the lock taken.
 }
 
 func newCall(ctx context.Context, outer chain.Call, request []byte) *call {
 	return &call{
 		method: outer.Method, request: request, channel: outer.Channel, state: stateOf(outer.Channel),
-		options:    slices.Clip(slices.DeleteFunc(slices.Clone(outer.Options), isForOuterCallOnly)),
+		options:    slices.Clip(append(slices.DeleteFunc(slices.Clone(outer.Options), isForOuterCallOnly), &send.Inner{})),
 		leaderMode: rpc.LeaderModeOf(ctx), afterFailedWatch: send.Pauses{Endless: true},
 	}
 }
@@ -86,6 +92,7 @@ func (c *call) step(ctx context.Context, machine recipe.Machine) error {
 		machine.OnWrite(response)
 	case recipe.Read:
 		if step.After != nil {
+			c.hasWaited.Store(true)
 			c.awaitDeletion(ctx, step)
 		}
 		response, err := request[pb.RangeResponse](ctx, c, pb.KV_Range_FullMethodName, step.Request)
@@ -183,12 +190,28 @@ func (c *call) sendToTheEnd(ctx context.Context, method string, req, reply messa
 
 // invoke is a grpc.UnaryInvoker that bypasses the interceptors, and notes where the request went.
 func (c *call) invoke(ctx context.Context, method string, req, reply message, cc *grpc.ClientConn, opts ...grpc.CallOption) error {
+	attempt, _ := inflight.CallOf(ctx)
+	c.latestAttempt.Store(attempt)
 	err := chain.Invoke(ctx, method, req, reply, cc, append(opts, grpc.Peer(&c.peer))...)
-	if attempt, _ := inflight.CallOf(ctx); attempt.WasSent() {
+	if attempt.WasSent() {
 		_, placed := attempt.LatestSend()
 		c.policy = placed.Policy
 	}
 	return err
+}
+
+// noteResult reports a call that has failed or taken long. Waiting for a lock that is taken is neither, even if the caller
+// gives up.
+func (c *call) noteResult(ctx context.Context, took time.Duration, err error) {
+	if c.hasWaited.Load() {
+		if took = 0; err == nil || ctx.Err() != nil {
+			return
+		}
+	}
+	account.Call{
+		Context: ctx, Kind: incident.Lock, Method: c.method, Latest: c.latestAttempt.Load(), Took: took, Err: err,
+		ForGateway: send.CallerOf(c.options) != nil, HasLostItsLease: err == errSessionExpired || err == errNotLeader,
+	}.Note()
 }
 
 // passOn sends the call itself to a member, which then runs etcd's own recipe. Both messages keep the fields that their

@@ -14,6 +14,7 @@ package lock
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -46,8 +47,9 @@ func Answers(method string) bool { return serviceOf(method) != nil }
 // grpc-proxy with a namespace, it passes the call on instead, see [call.hasNamespace]. Its requests carry only the metadata
 // and the credentials of that call.
 func Answer(ctx context.Context, outer chain.Call) error {
-	return outer.Answer(ctx, func(ctx context.Context, request []byte) (chain.Response, error) {
-		c := newCall(ctx, outer, request)
+	return outer.Answer(ctx, func(ctx context.Context, request []byte) (_ chain.Response, err error) {
+		c, began := newCall(ctx, outer, request), time.Now()
+		defer func() { c.noteResult(ctx, time.Since(began), err) }()
 		hasNamespace, err := c.hasNamespace(ctx)
 		if err != nil {
 			return chain.Response{}, errorForCaller(ctx, err)

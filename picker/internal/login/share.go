@@ -2,6 +2,7 @@ package login
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -69,6 +70,7 @@ type Call struct {
 	Request *pb.AuthenticateRequest
 	Reply   *pb.AuthenticateResponse
 	Send    func() error
+	Logger  *slog.Logger // It must not block, and may be nil.
 }
 
 // isShareable reports whether we know which client the login is for. The application's own logins may be for others.
@@ -92,6 +94,9 @@ func (s *Sharing) Do(ctx context.Context, c Call) error {
 	select {
 	case shared := <-p.next:
 		if shared != nil {
+			if c.Logger != nil {
+				c.Logger.Debug("quorumwise: a login has got the result of an equal one that was in flight")
+			}
 			proto.Merge(c.Reply, shared.reply)
 			return shared.err
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // Config is what discovery and the prober need to know about a client.
@@ -41,7 +42,9 @@ type Config struct {
 	Discovery      discovery.Mode
 	StallTolerance time.Duration
 
-	Logger *slog.Logger // Nil means the default logger.
+	// Logger is the application's, by which clients are compared for sharing. Nil means the default logger. QueuedLogger
+	// leads to it, and never blocks.
+	Logger, QueuedLogger *slog.Logger
 	// Targeted is set for a channel whose calls must stay on their endpoint. Discovery is then not started.
 	Targeted bool
 	// IsGateway is set for the channel of the gateway, which needs more checks than a client. See
@@ -59,6 +62,7 @@ type Monitor struct {
 	memberLogin *membership.Login // The login that the client had at that time.
 	prober      *prober.Handle    // It is nil with fewer than two members, because calls then have no choice.
 	only        onlyEndpoint      // It is used instead if there is exactly one.
+	ownLog      *incident.Log     // See [Monitor.Incidents]. It is nil until it is needed.
 }
 
 // Configure applies new settings. Discovery follows at once, and the prober at the next call of [Monitor.SetMembers].
@@ -133,6 +137,30 @@ func (m *Monitor) Snapshot() (*prober.Snapshot, <-chan struct{}) {
 	return m.prober.Snapshot()
 }
 
+// Incidents returns the log for the client's calls, given the result of [Monitor.Snapshot]. That is the prober's log if there
+// is one. A targeted channel has none, because it lasts for one call whose error tells all.
+func (m *Monitor) Incidents(snapshot *prober.Snapshot) *incident.Log {
+	log := snapshot.Incidents()
+	switch {
+	case m.config.Targeted:
+		return nil
+	case log != nil:
+		m.closeOwnLog()
+	case m.ownLog == nil:
+		m.ownLog = incident.NewLog(m.config.QueuedLogger)
+	}
+	log = cmp.Or(log, m.ownLog)
+	log.FollowCalls()
+	return log
+}
+
+func (m *Monitor) closeOwnLog() {
+	if m.ownLog != nil {
+		m.ownLog.Close()
+		m.ownLog = nil
+	}
+}
+
 // ReportFailures shows discovery a snapshot. A member that has begun to fail may have moved to another address, so
 // discovery then looks for it.
 func (m *Monitor) ReportFailures(snapshot *prober.Snapshot) {
@@ -179,6 +207,7 @@ func (m *Monitor) closeProber() {
 // Close releases the handles.
 func (m *Monitor) Close() {
 	m.only.close()
+	m.closeOwnLog()
 	m.closeProber()
 	if m.discovery != nil {
 		m.discovery.Close()

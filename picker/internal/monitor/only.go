@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/report"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 const onlyEndpointReason = "it is the only endpoint, so there is none to compare it with"
@@ -39,7 +40,13 @@ func (m *Monitor) CheckOnlyEndpoint(healthRequested, connected bool) (*prober.Sn
 	}
 	m.only.prober.SetIntervals(m.demand(Usage{HealthRequested: healthRequested}, uncheckedSnapshot(m.members)).Intervals())
 	checked, outdated := m.only.prober.Snapshot()
-	return m.only.update(checked, connected, m.config.Logger), outdated
+	reported := m.only.update(checked, connected, m.config.QueuedLogger)
+	if m.only.hasPassed || !connected { // See the comment in update.
+		found := checked.Members[0]
+		member := incident.Member{Endpoint: found.Endpoint, ID: found.ID, AnswersPings: found.AnswersPings, IgnoresPings: found.IgnoresPings}
+		m.ownLog.Observe(incident.View{Members: []incident.Member{member}, Lost: checked.Lost})
+	}
+	return reported, outdated
 }
 
 func (o *onlyEndpoint) close() {
@@ -56,6 +63,7 @@ func (o *onlyEndpoint) update(checked *prober.Snapshot, connected bool, logger *
 	member := prober.Member{
 		Endpoint: found.Endpoint, ServerName: found.ServerName, ID: found.ID, State: prober.Unknown, Since: found.Since,
 		Reason: onlyEndpointReason, Leads: found.Leads, Outdated: found.Outdated,
+		AnswersPings: found.AnswersPings, IgnoresPings: found.IgnoresPings,
 	}
 	if !checked.Lost.IsZero() {
 		member.Reason = cmp.Or(found.Reason, member.Reason)

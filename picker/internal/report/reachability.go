@@ -2,7 +2,6 @@ package report
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -98,23 +97,7 @@ func (u unreachableMember) warning(mode discovery.Mode) prober.Warning {
 	}
 	return prober.Warning{
 		Cause:  CauseCannotConnect,
-		Detail: fmt.Sprintf("the member at %s passes its checks, but this client cannot connect to it: %s", u.endpoint.Address, explainConnectError(u.err)),
+		Detail: fmt.Sprintf("the member at %s passes its checks, but this client cannot connect to it: %s", u.endpoint.Address, cmp.Or(membership.FailureOf(u.err).AfterSuccess().String(), membership.NoAnswer)),
 		Remedy: "check the client's certificate, the name's DNS records, and firewalls or connection limits on the way",
 	}
-}
-
-// closedEarly are the failures of a connection that the other side has closed without a reason, during and after the handshake.
-var closedEarly = []membership.Failure{
-	membership.FailureOf(errors.New("authentication handshake failed: EOF")),
-	membership.FailureOf(errors.New("error reading server preface: EOF")),
-}
-
-// explainConnectError is [membership.Explain] without its advice to switch between http and https. The checks pass with the
-// same scheme, so that is the right one.
-func explainConnectError(err error) string {
-	failure := membership.FailureOf(err)
-	if slices.Contains(closedEarly, failure) {
-		return "the member, or a proxy on the way, closes new connections"
-	}
-	return cmp.Or(failure.String(), membership.NoAnswer)
 }

@@ -11,7 +11,8 @@
 //	routes.go      which members get which calls
 //	candidate.go   how members are ranked
 //
-// leadership.go remembers when the leader has changed, and metrics.go counts the failovers. intervals.go stands apart: it
+// leadership.go remembers when the leader has changed, metrics.go counts the failovers, and log.go has the debug lines.
+// intervals.go stands apart: it
 // says how often the prober has to check each member, and so how soon a failure is detected.
 //
 // The scripts in testdata show the rules with exact times; script_test.go describes them.

@@ -4,16 +4,19 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"google.golang.org/grpc/balancer"
 
+	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // closeTimeout is how long a member may take to read the end of its connection. gRPC allows 5 s.
@@ -21,9 +24,9 @@ const closeTimeout = 500 * time.Millisecond
 
 // These are the reasons for ending a call, besides the state of its member.
 var (
-	errLeaderLost = errors.New("quorumwise: the leader that the call went to is lost")
-	errNoEndpoint = errors.New("quorumwise: the member is no longer an endpoint of this client")
-	errReplaced   = errors.New("quorumwise: the connection had stopped answering, and was replaced")
+	errLeaderLost = account.Because(account.LeaderLost, "quorumwise: the leader that the call went to is lost")
+	errNoEndpoint = account.Because(account.EndpointRemoved, "quorumwise: the member is no longer an endpoint of this client")
+	errReplaced   = account.Because(account.ConnectionReplaced, "quorumwise: the connection had stopped answering, and was replaced")
 	errClosed     = errors.New("quorumwise: the client was closed")
 )
 
@@ -54,6 +57,7 @@ func NewLoop(publish func(balancer.State), check Check) *Loop {
 // Step returns when the next step is due. It publishes the new routes before it ends any call, so
 // that a repeated call does not return to the same member.
 func (l *Loop) Step(now time.Time, t Topology) time.Time {
+	l.shared.incidents.Store(t.Incidents)
 	all := l.updateLinks(now, t)
 	retired := l.noteRetired(now, all)
 	l.shared.order.forgetIdle(now)
@@ -101,7 +105,10 @@ func (l *Loop) updateLinks(now time.Time, t Topology) []candidate {
 			l.conns[c.Conn] = record
 			startCounting(c.Conn.Address)
 		}
+		c.Conn.Incidents.Store(t.Incidents)
+		before := record.link
 		record.update(now, c.State, c.Conn.Socket())
+		logLinkChange(c.Conn, before, record.link)
 		if c.Unresponsive && !record.unresponsive {
 			record.silent = now
 		}
@@ -130,6 +137,7 @@ func (l *Loop) applyVerdict(c candidate, v verdict, t inflight.Traffic, choices 
 func (l *Loop) apply(c candidate, v verdict, t inflight.Traffic, why error, choices int, wake *schedule.Schedule) {
 	if record := l.conns[c.conn]; record.verdict != v {
 		record.verdict = v
+		logVerdict(c, v, len(t.Calls))
 		wake.WakeIfPending(wake.Now.Add(minPoll)) // A call that the previous routes have picked may still arrive.
 	}
 	plan := planEjection(wake.Now, v, c.health, t, l.leadership)
@@ -158,6 +166,7 @@ func (l *Loop) retire(conn *inflight.Conn, all []candidate, wake *schedule.Sched
 		l.apply(candidate{conn: conn, health: prober.Member{Since: record.removed}}, v, t, errNoEndpoint, 0, wake)
 		return
 	}
+	conn.Debug("a connection is closed", slog.String("reason", record.reasonForClosing().Error()), slog.Int("calls", len(t.Calls)))
 	conn.Close(record.reasonForClosing())
 	delete(l.conns, conn)
 }
@@ -207,6 +216,9 @@ type leftError struct {
 	health prober.Member
 	at     time.Time
 }
+
+// Explain implements [account.Cause].
+func (leftError) Explain() incident.Event { return incident.Event{Reason: account.MemberLeft} }
 
 func (e leftError) Error() string {
 	h := e.health

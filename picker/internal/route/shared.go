@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // turns holds a policy's round-robin positions. Costly requests have their own, so that no
@@ -20,10 +21,11 @@ type turns struct {
 
 // shared is what outlasts the routes of a policy. It implements [inflight.Policy].
 type shared struct {
-	turns  turns
-	order  writeOrder
-	newest inflight.Newest
-	latest atomic.Pointer[routes]
+	turns     turns
+	order     writeOrder
+	newest    inflight.Newest
+	latest    atomic.Pointer[routes]
+	incidents atomic.Pointer[incident.Log]
 
 	closingWrites inflight.ClosingWrites
 }
@@ -63,3 +65,6 @@ func (s *shared) ClosingWrites() *inflight.ClosingWrites { return &s.closingWrit
 
 // ElectedSince implements [inflight.Policy].
 func (s *shared) ElectedSince(t time.Time) bool { return s.latest.Load().leadership.electedSince(t) }
+
+// Incidents implements [inflight.Policy].
+func (s *shared) Incidents() *incident.Log { return s.incidents.Load() }

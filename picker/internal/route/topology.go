@@ -7,15 +7,17 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // Topology is the state of a client's connections and of their members at one moment.
 type Topology struct {
-	Conns    []ConnState
-	Overall  balancer.State // It is for calls that find no member connected.
-	Nearest  bool           // Watches and serializable reads go to the nearest members.
-	Snapshot *prober.Snapshot
-	Report   Report
+	Conns     []ConnState
+	Overall   balancer.State // It is for calls that find no member connected.
+	Nearest   bool           // Watches and serializable reads go to the nearest members.
+	Snapshot  *prober.Snapshot
+	Report    Report
+	Incidents *incident.Log
 }
 
 // ConnState is the state of one connection.

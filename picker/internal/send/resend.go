@@ -1,6 +1,7 @@
 package send
 
 import (
+	"context"
 	"errors"
 	"reflect"
 	"sync"
@@ -8,13 +9,15 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // resendWindow is how long a write that was given up is remembered. clientv3 resends it after 25 ms by default.
 const resendWindow = 30 * time.Second
 
-var errGivenUp = errors.New("quorumwise: an interceptor gave up on the write, which is not sent again")
+var errGivenUp = account.Because(account.NotResent, "quorumwise: an interceptor gave up on the write, which is not sent again")
 
 // writeID is equal for all attempts of one call. Generated clients allocate a new reply for each call.
 type writeID struct {
@@ -50,11 +53,18 @@ func WithoutResend(request, reply any, call func() error) error {
 		return call()
 	}
 	if !unsettledWrites.begin(id) {
-		return unanswered{errGivenUp}
+		return refuseResend(incident.Lock)
 	}
 	err := call()
 	unsettledWrites.end(id, rpc.EndsLikeAContext(err) && !errors.Is(err, ErrClientClosed))
 	return err
+}
+
+// refuseResend returns the error for a second attempt. No policy has seen that attempt, so it is counted but not logged. The
+// first one has been reported with its unknown outcome.
+func refuseResend(kind incident.Kind) error {
+	account.Call{Context: context.Background(), Kind: kind, Err: errGivenUp}.Note()
+	return unanswered{errGivenUp}
 }
 
 // begin reports false if an earlier attempt is in flight or was given up. A third attempt is let

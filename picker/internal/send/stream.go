@@ -1,6 +1,7 @@
 package send
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -10,8 +11,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // Opener opens a gRPC stream.
@@ -31,6 +34,8 @@ type StreamConfig struct {
 	Elsewhere bool
 	// Attempt is how many streams with the same request the policy has ended.
 	Attempt int
+	// Account is that of the caller's stream. If it is nil, this gRPC stream gets one of its own.
+	Account *account.Stream
 }
 
 // Stream is a gRPC stream that the policy tracks. It ends with the context that it was opened with.
@@ -39,6 +44,9 @@ type Stream struct {
 	caller   context.Context
 	call     *inflight.Call
 	progress progressSharing
+	account  *account.Stream
+	// endsWithCaller is set if the end of this gRPC stream is that of the caller's stream, and so has to be reported here.
+	endsWithCaller bool
 }
 
 // OpenStream opens a tracked stream.
@@ -58,10 +66,29 @@ func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 	if errors.Is(err, inflight.ErrUnverified) {
 		s, err = config.Open(c) // The next pick avoids that connection.
 	}
-	if err != nil {
-		return nil, outcome(ctx, c, err)
+	opened := &Stream{ClientStream: s, caller: ctx, call: c, account: config.Account, endsWithCaller: config.Account == nil}
+	if opened.account == nil {
+		opened.account = account.NewStream(ctx, kindOfStream(r), false)
 	}
-	return &Stream{ClientStream: s, caller: ctx, call: c}, nil
+	if opened.account.OnOpen(c, err); err != nil {
+		return nil, opened.Fail(err)
+	}
+	return opened, nil
+}
+
+func kindOfStream(r rpc.Request) incident.Kind {
+	if r.Kind == rpc.Watch {
+		return incident.WatchStream
+	}
+	return incident.OtherStream
+}
+
+// Attempt returns the record of the gRPC stream, or nil if the receiver is nil.
+func (s *Stream) Attempt() *inflight.Call {
+	if s == nil {
+		return nil
+	}
+	return s.call
 }
 
 // conn is nil if another policy has routed the stream.
@@ -98,7 +125,12 @@ func (s *Stream) RecvMsg(m any) error {
 }
 
 // Fail ends the stream and returns the error that its caller should see.
-func (s *Stream) Fail(err error) error { return outcome(s.caller, s.call, err) }
+func (s *Stream) Fail(err error) error {
+	if err = outcome(s.caller, s.call, err); s.endsWithCaller {
+		s.account.End(err, 0)
+	}
+	return err
+}
 
 // Repetition takes the result of the first RecvMsg of a download, and the configuration that it was opened with. It reports
 // whether the request should be sent to another member, and returns the configuration for that.
@@ -110,11 +142,15 @@ func (s *Stream) Repetition(config StreamConfig, err error) (_ StreamConfig, rep
 		Request: s.call.Request, method: config.Method, err: err, sent: true,
 		ended: why != nil && why != context.Canceled, callerGaveUp: s.caller.Err() != nil, outage: s.SeesOutage(),
 	}
-	switch decide(r, config.Options) {
+	step := decide(r, config.Options)
+	switch step {
 	case repeatAtOnce:
 		config.Attempt, repeats = config.Attempt+1, true
 	case repeatAtOtherMember:
 		config.Refusers, repeats = s.Refused(config.Refusers)
+	}
+	if repeats {
+		s.account.OnFailure(s.call, cmp.Or(err, why), "it is repeated "+step.String())
 	}
 	return config, repeats
 }

@@ -6,6 +6,7 @@
 //	refusal.go   trying another member after one has rejected the token
 //	resend.go    keeping clientv3 from resending a write that an interceptor has timed out
 //	outcome.go   which error the caller sees
+//	account.go   which calls are reported to the log
 //	stream.go    one gRPC stream that the policy tracks; progress.go shares its progress replies
 //	options.go   what the gateway's calls need beyond those of clientv3
 package send
@@ -18,8 +19,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
+	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // RepeatedReads counts for all clients of the process.
@@ -49,7 +52,7 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 	id, identified := writeIDOf(req, reply)
 	guarded := identified && r.Mutates()
 	if guarded && !unsettledWrites.begin(id) {
-		return unanswered{errGivenUp}
+		return refuseResend(incident.Write)
 	}
 	u.options.Leases.noteRequest(req)
 	sent, err := u.sendAttempts(ctx, r)
@@ -76,13 +79,15 @@ type unaryCall struct {
 func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool, _ error) {
 	var paced Pauses
 	var refusers inflight.Refusers
+	began := time.Now()
 	for attempt := 0; ; attempt++ {
 		c := inflight.NewCall(ctx, r)
 		c.Attempt, c.Required, c.Refusers = attempt-len(refusers), RequiredConn(u.opts), refusers
 		c.Caller = CallerOf(u.opts)
 		err := u.invoke(c, u.method, u.req, u.reply, u.cc, u.opts...)
 		latest, repeats := u.release(ctx, c, err), true
-		switch decide(latest, u.options) {
+		step := decide(latest, u.options)
+		switch step {
 		case returnResult:
 			repeats = false
 		case repeatAtOnce:
@@ -95,8 +100,12 @@ func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool,
 			refusers, repeats = findOtherMember(ctx, c, u.quorumRead)
 		}
 		if !repeats {
+			if took := time.Since(began); latest.err != nil || took >= account.MinWait {
+				u.noteResult(ctx, c, latest, step, took)
+			}
 			return latest.sent, latest.err
 		}
+		account.Repetition(c, u.method, latest.err, step.String(), attempt == 0)
 	}
 }
 

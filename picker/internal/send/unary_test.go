@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 var errLeaderLost = errors.New("the leader is lost")
@@ -136,6 +137,7 @@ func TestOnlyACallWithoutADeadlineTimesOutAtItsMember(t *testing.T) {
 type laterTermPolicy struct{ inflight.Policy }
 
 func (laterTermPolicy) Newest() *inflight.Newest                       { return &inflight.Newest{} }
+func (laterTermPolicy) Incidents() *incident.Log                       { return nil }
 func (laterTermPolicy) ElectedSince(time.Time) bool                    { return false }
 func (laterTermPolicy) HasUntried(rpc.Request, inflight.Refusers) bool { return true }
 

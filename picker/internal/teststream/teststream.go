@@ -17,6 +17,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // message is a protobuf message. gRPC takes no narrower type.
@@ -41,6 +42,9 @@ func (*Cluster) SeesOutage() bool { return false }
 
 // ElectedSince implements inflight.Policy.
 func (*Cluster) ElectedSince(time.Time) bool { return false }
+
+// Incidents implements inflight.Policy.
+func (*Cluster) Incidents() *incident.Log { return nil }
 
 // Open is a send.Opener. It places the stream on the first member that has not refused it.
 func (c *Cluster) Open(ctx context.Context) (grpc.ClientStream, error) {

@@ -11,17 +11,26 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // Open opens a stream of any method that none of the other stream packages handles.
 func Open(ctx context.Context, config send.StreamConfig) (grpc.ClientStream, error) {
-	first, err := send.OpenStream(ctx, config)
-	if err != nil {
-		return nil, err
+	isDownload := rpc.OfMethod(config.Method).Kind == rpc.Download
+	if isDownload {
+		config.Account = account.NewStream(ctx, incident.OtherStream, false)
 	}
-	if rpc.OfMethod(config.Method).Kind != rpc.Download {
+	first, err := send.OpenStream(ctx, config)
+	switch {
+	case err != nil && isDownload:
+		config.Account.End(err, 0)
+		return nil, err
+	case err != nil:
+		return nil, err
+	case !isDownload:
 		return first, nil
 	}
 	s := &singleRequestStream{caller: ctx, config: config}
@@ -50,6 +59,17 @@ func (s *singleRequestStream) SendMsg(m any) error {
 
 // RecvMsg implements grpc.ClientStream.
 func (s *singleRequestStream) RecvMsg(m any) error {
+	err := s.receive(m)
+	if err != nil {
+		s.config.Account.End(err, 0)
+	}
+	return err
+}
+
+// message is a response of the caller's own type.
+type message = any
+
+func (s *singleRequestStream) receive(m message) error {
 	for {
 		current := s.current.Load()
 		err := current.RecvMsg(m)

@@ -7,17 +7,20 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc/status"
 
+	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // ErrDone is the error with which a [Source] ends the whole stream, and not only one attempt.
@@ -70,6 +73,7 @@ func Open[T any](ctx context.Context, client reopen.Client, source Source[T], pr
 	first := s.newAttempt(reopen.First(time.Now()))
 	if first.opened, err = source.Open(first.ctx, first.placement()); err != nil {
 		s.cancel()
+		client.NoteEnd(err, 0)
 		return nil, err
 	}
 	s.attempts.Current = first
@@ -95,9 +99,35 @@ func (s *Stream[T]) Next() (Response[T], error) {
 			return s.take(r), nil
 		}
 	}
+	s.planner.NoteEnd(s.explainEnd(), 0)
 	s.cancel()
 	s.running.Wait()
 	return Response[T]{}, s.err
+}
+
+// errRefused stands for [reopen.ErrUnexplained] in the log.
+var errRefused = &account.StreamError{Event: incident.Event{
+	Reason: account.Refused, Remedy: account.TokenRemedy,
+	Detail: "an Observe stream was ended, because it had to move and the next member has ended it, as for an expired token",
+}}
+
+func (s *Stream[T]) explainEnd() error {
+	if s.err == reopen.ErrUnexplained {
+		return errRefused
+	}
+	return s.err
+}
+
+// promote continues on the replacement. why is the reason for the move, unless the policy has advised it.
+func (s *Stream[T]) promote(why incident.Reason) {
+	if advice, _ := s.attempts.Current.latestAdvice(); advice >= inflight.Leave {
+		why = account.MoveReason(advice, why)
+	}
+	s.planner.Account.Leave(why)
+	s.attempts.Promote()
+	if a := s.attempts.Current; !a.firstResponse.IsZero() {
+		s.planner.Account.Arrive(a.opened.Attempt(), 0)
+	}
 }
 
 // RestartSilentReplacement drops a replacement that has had no response, so that no response which it has in flight is
@@ -129,7 +159,7 @@ func (s *Stream[T]) awaitResult() (_ result[T], arrived bool) {
 	case r := <-fromReplacement:
 		return r, true
 	case <-takeover:
-		s.attempts.Promote()
+		s.promote(account.Leave)
 	case <-s.adviceChanged:
 	case <-s.ctx.Done():
 		s.err = status.FromContextError(s.ctx.Err()).Err()
@@ -150,6 +180,7 @@ func (s *Stream[T]) followAdvice() <-chan time.Time {
 		return nil
 	}
 	if next := s.attempts.Replacement; next == nil || next.mustMove() {
+		s.planner.Account.Debug("a stream opens a replacement", slog.String("reason", string(account.MoveReason(advice, ""))))
 		s.openReplacement(reopen.RetryNow, reopen.Plan{})
 	}
 	switch answered := s.attempts.Replacement.firstResponse; {
@@ -168,6 +199,9 @@ func (s *Stream[T]) take(r result[T]) Response[T] {
 	response := Response[T]{Message: r.response, IsBorrowed: a.plan.IsBorrowed(), from: a}
 	if a.firstResponse.IsZero() {
 		a.firstResponse, response.IsFresh = time.Now(), a == s.newest
+		if a == s.attempts.Current {
+			s.planner.Account.Arrive(a.opened.Attempt(), 0)
+		}
 	}
 	if !response.IsBorrowed {
 		s.standing = reopen.Allowed
@@ -182,7 +216,7 @@ func (s *Stream[T]) onEnd(a *attempt[T], err error) {
 	case err == ErrDone, s.ctx.Err() != nil:
 		s.err = err
 	case a == s.attempts.Current && s.attempts.Replacement != nil:
-		s.attempts.Promote()
+		s.promote(account.BreakReason(err))
 	case err != io.EOF:
 		s.continueAfter(a, err)
 	case a.isEstablished():
@@ -205,6 +239,10 @@ func (s *Stream[T]) onEnd(a *attempt[T], err error) {
 // leader" ends the stream: the caller has asked for that error.
 func (s *Stream[T]) continueAfter(a *attempt[T], err error) {
 	step, plan := s.planner.After(time.Now(), a.plan, reopen.Failure{Err: err, Standing: s.standing, Member: a.opened})
+	s.planner.Account.OnFailure(a.opened.Attempt(), err, step.String())
+	if a == s.attempts.Current {
+		s.planner.Account.Leave(account.BreakReason(err))
+	}
 	switch {
 	case step.Retries(), step == reopen.LogIn:
 		s.replace(a, step, plan)
@@ -220,7 +258,7 @@ func (s *Stream[T]) continueAfter(a *attempt[T], err error) {
 func (s *Stream[T]) replace(a *attempt[T], step reopen.Step, plan reopen.Plan) {
 	s.openReplacement(step, plan)
 	if a == s.attempts.Current {
-		s.attempts.Promote()
+		s.promote(account.Token)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // failurePause is the pause before and after a replacement that has failed. It keeps replacements from being opened in a
@@ -28,6 +29,8 @@ type attempt struct {
 	advice inflight.Advice // The policy's latest advice about its member.
 	// broken is true if the gRPC stream has ended. The attempt then stays current until a replacement is open.
 	broken bool
+	// brokenBy says why, for the log.
+	brokenBy incident.Reason
 	// needsPause is true if it has broken, and its replacement has to wait for failurePause.
 	needsPause bool
 	// nextToSend is the number of the next renewal to send on this attempt. See [stream.firstPending].
@@ -71,7 +74,7 @@ func (a *attempt) update(change func()) (inUse bool) {
 
 func (a *attempt) open(config send.StreamConfig) (*send.Stream, error) {
 	config.Method, config.Open, config.Mover = pb.Lease_LeaseKeepAlive_FullMethodName, a.owner.open, a
-	config.Options = a.owner.options
+	config.Options, config.Account = a.owner.options, a.owner.planner.Account
 	return send.OpenStream(a.ctx, config)
 }
 

@@ -11,6 +11,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,10 +21,12 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 const (
@@ -68,6 +72,7 @@ func Open(ctx context.Context, open send.Opener, options send.Options, client re
 	opened, err := first.open(send.StreamConfig{})
 	if err != nil {
 		first.cancel()
+		client.NoteEnd(err, 0)
 		return nil, err
 	}
 	s.update(func() {
@@ -106,12 +111,40 @@ func (s *stream) openReplacement() {
 	s.DropReplacement()
 	s.Replacement = s.newAttempt(s.planner.Begin(time.Now(), s.nextPlan))
 	config := send.StreamConfig{Replaces: s.Current.stream, Refusers: s.nextPlan.Refusers, Elsewhere: s.Current.advice < inflight.Leave}
+	s.planner.Account.Debug("a stream opens a replacement", slog.String("reason", string(s.moveReason())), slog.Int("pending_renewals", len(s.pending)))
 	go s.Replacement.run(s.Current.needsPause, config)
 }
 
 func (s *stream) promoteAndRestartTimer() {
+	reason := s.moveReason()
+	s.planner.Account.Leave(reason)
 	s.Promote()
 	s.restartHedgeTimer()
+	// The next response, which would prove the move, can be minutes away. After a refusal, a renewal is already pending.
+	if s.standing() != reopen.Unanswered && reason != account.Token {
+		s.planner.Account.Arrive(s.Current.stream.Attempt(), 0)
+	}
+}
+
+// moveReason says why the current attempt is being replaced.
+func (s *stream) moveReason() incident.Reason {
+	switch a := s.Current; {
+	case a.brokenBy != "":
+		return a.brokenBy
+	case a.advice >= inflight.Leave:
+		return account.MoveReason(a.advice, "")
+	}
+	return account.Silent
+}
+
+// noteResponse reports that the attempt works, and a lease that no longer exists. The caller can have sent many renewals of
+// that lease while it waited.
+func (s *stream) noteResponse(r *pb.LeaseKeepAliveResponse) {
+	s.planner.Account.Arrive(s.Current.stream.Attempt(), 0)
+	isRepeated := func(later *pb.LeaseKeepAliveRequest) bool { return later.GetID() == r.GetID() }
+	if r.GetTTL() <= 0 && len(s.pending) > 0 && !slices.ContainsFunc(s.pending[1:], isRepeated) {
+		s.planner.Account.Note(incident.Event{Action: incident.Failed, Kind: incident.Lease, Reason: account.Expired})
+	}
 }
 
 // restartHedgeTimer gives the oldest pending renewal a full hedgeDelay. It stops the timer if none is pending.
@@ -143,6 +176,7 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	} else if s.Current.advice < inflight.Leave {
 		s.DropReplacement()
 	}
+	s.noteResponse(r)
 	if len(s.pending) > 0 {
 		s.pending, s.firstPending = s.pending[1:], s.firstPending+1
 	}
@@ -155,6 +189,10 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 func (s *stream) onEnd(a *attempt, err error) {
 	a.plan.Refusers = s.nextPlan.Refusers // The other attempt may have been refused meanwhile.
 	step, plan := s.planner.After(time.Now(), a.plan, reopen.Failure{Err: err, Standing: s.standing(), Member: a.stream})
+	s.planner.Account.OnFailure(a.stream.Attempt(), err, step.String())
+	if a == s.Current {
+		a.brokenBy = account.BreakReason(err)
+	}
 	if step == reopen.RetryNow || step == reopen.TellClient {
 		s.nextPlan = plan
 	}
@@ -186,6 +224,7 @@ func (s *stream) standing() reopen.Standing {
 // fail ends the stream. The caller gets err after the responses that it has not read yet.
 func (s *stream) fail(err error) {
 	s.err = err
+	s.planner.NoteEnd(err, 0)
 	s.hedge.Stop()
 	s.Current.cancel()
 	s.DropReplacement()

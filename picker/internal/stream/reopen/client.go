@@ -8,10 +8,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // These are the results of [Client.StayForToken]. The shortest outlasts a stall of a second, and ends the stream within 3 s
@@ -32,8 +35,15 @@ const (
 	Lock
 )
 
+var reportedKinds = [...]incident.Kind{
+	Watch: incident.WatchStream, Renewals: incident.KeepAliveStream, Observe: incident.ObserveStream, Lock: incident.Lock,
+}
+
 // Client is the owner of one stream: the library's own client, or a client of the gateway. It is safe for concurrent use.
 type Client struct {
+	// Account reports what happens to the stream.
+	Account *account.Stream
+
 	kind    Kind
 	ctx     context.Context // It has the metadata of the stream.
 	channel grpc.ClientConnInterface
@@ -44,6 +54,7 @@ type Client struct {
 // NewClient describes who opens a stream with ctx. The caller is nil for the library.
 func NewClient(ctx context.Context, kind Kind, channel grpc.ClientConnInterface, caller send.Caller) Client {
 	c := Client{kind: kind, ctx: ctx, channel: channel, caller: caller}
+	c.Account = account.NewStream(ctx, reportedKinds[kind], caller != nil)
 	if caller != nil {
 		c.user = caller.UserOf(token.Of(ctx))
 	}
@@ -54,6 +65,18 @@ func (c Client) isLibrary() bool { return c.caller == nil }
 
 // isLeftToClientv3 holds for the library's renewals. clientv3 logs in and opens the stream of KeepAlive again.
 func (c Client) isLeftToClientv3() bool { return c.isLibrary() && c.kind == Renewals }
+
+// NoteEnd reports the error with which the stream ends for its caller. That of a waiting lock only wakes its call.
+func (c Client) NoteEnd(err error, watches int) {
+	switch {
+	case c.kind == Lock:
+		c.Account.Debug("the watch of a waiting lock has ended, so the call reads its queue")
+	case c.isLeftToClientv3() && !rpc.IsNoLeader(err):
+		c.Account.EndForClientv3(err)
+	default:
+		c.Account.End(err, watches)
+	}
+}
 
 // IsClientv3 reports whether the gateway's client is the official one.
 func (c Client) IsClientv3() bool { return compat.IsForwardedClientv3(c.ctx) }
@@ -101,6 +124,7 @@ func (c Client) StayBeginsAt() inflight.Advice {
 
 // LogIn carries out the step of that name: it has clientv3 fetch a new token. It retries while etcd is unavailable.
 func (c Client) LogIn(ctx context.Context) error {
+	c.Account.Debug("the client logs in to get a stream a new token")
 	for pauses := (send.Pauses{Endless: true}); ; {
 		if err := compat.LogIn(ctx, c.channel); !send.CanReopen(err) || !pauses.Wait(ctx) {
 			return err

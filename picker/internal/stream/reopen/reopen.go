@@ -36,6 +36,14 @@ const (
 	AwaitLogin
 )
 
+// String describes the step for the debug log.
+func (s Step) String() string {
+	return [...]string{
+		GiveUp: "no further attempt", RetryLater: "retry after a pause", RetryNow: "retry at another member or with a newer token",
+		LogIn: "log in and retry", TellClient: "the client has to log in", AwaitLogin: "wait for the client to log in",
+	}[s]
+}
+
 // Retries reports whether the next attempt needs no login.
 func (s Step) Retries() bool { return s == RetryLater || s == RetryNow }
 

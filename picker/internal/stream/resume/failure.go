@@ -90,10 +90,10 @@ func (s *Session) deliverFailure(sub *subscription) {
 	r.WatchId = w.clientID
 	if w.announced() && r.GetCreated() {
 		r.Header, r.Created, r.Canceled = s.history.header(w.start()), false, true
-		s.responses = append(s.responses, Response{WatchResponse: r, Kind: Rejection, Progress: s.progressOf(w)})
+		s.responses = append(s.responses, Response{WatchResponse: r, Kind: Rejection, Progress: s.progressOf(w), WasMoved: true})
 		return
 	}
-	if s.respond(Plain, r); !w.announced() {
+	if s.responses = append(s.responses, Response{WatchResponse: r, WasMoved: sub.resumed}); !w.announced() {
 		s.finishFirstPending()
 	}
 }

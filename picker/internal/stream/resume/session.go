@@ -33,6 +33,8 @@ type Response struct {
 	// Progress is set only for a [Rejection]. It is the notification that [Session.ReportProgress] would have queued for the
 	// rejected watch, or nil.
 	Progress *pb.WatchResponse
+	// WasMoved is set if the response ends a watch on a stream to which the session has moved it.
+	WasMoved bool
 }
 
 // Kind tells the responses that etcd could have sent from those that the watch protocol has no message for.
@@ -124,6 +126,16 @@ func (s *Session) HasWatches() bool {
 		}
 	}
 	return len(s.pending) > 0
+}
+
+// Watches returns how many announced watches have not ended.
+func (s *Session) Watches() (count int) {
+	for _, w := range s.watches {
+		if !w.ended {
+			count++
+		}
+	}
+	return count
 }
 
 // OnRequest takes a request from the client. One that may concern a watch which is still being created waits for that

@@ -11,6 +11,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // attempt is one of the gRPC streams behind a watch stream. Its goroutines end with its context. The lock of its owner
@@ -19,10 +20,11 @@ type attempt struct {
 	owner   *stream
 	ctx     context.Context
 	cancel  context.CancelFunc
-	state   *resume.Stream // The watches on this gRPC stream, and the requests to send on it.
-	began   time.Time      // When it was decided to open the attempt.
-	purpose purpose        // Why it was opened, if it is a replacement.
-	plan    reopen.Plan    // Its token, and the members that it avoids.
+	state   *resume.Stream  // The watches on this gRPC stream, and the requests to send on it.
+	began   time.Time       // When it was decided to open the attempt.
+	purpose purpose         // Why it was opened, if it is a replacement.
+	reason  incident.Reason // The same, as the log reports it.
+	plan    reopen.Plan     // Its token, and the members that it avoids.
 
 	stream *send.Stream // It is nil until the gRPC stream is open.
 	opened time.Time    // When the gRPC stream was opened.
@@ -35,6 +37,7 @@ type attempt struct {
 	ejectedStayLimit      time.Duration   // See attemptStatus. It is lowered when there is no token left to try.
 
 	hasResponded           bool // The member has sent at least one response.
+	hasArrived             bool // It has worked as the current attempt, and that has been reported.
 	isForNewWatch          bool // It was opened only because a new watch was rejected.
 	loggingIn, awaitsLogin bool // The goroutine of logIn is running, or that of awaitLogin has been started.
 	sending, reading       bool // The goroutine of sendRequests, or that of readKeys, is running.
@@ -72,7 +75,11 @@ func (a *attempt) status() attemptStatus {
 
 // after returns what follows a failure of the attempt, or of one of its watches.
 func (a *attempt) after(err error, standing reopen.Standing) (reopen.Step, reopen.Plan) {
-	return a.owner.planner.After(time.Now(), a.plan, reopen.Failure{Err: err, Standing: standing, Member: a.stream})
+	step, plan := a.owner.planner.After(time.Now(), a.plan, reopen.Failure{Err: err, Standing: standing, Member: a.stream})
+	if !resumesInClient(err) {
+		a.owner.planner.Account.OnFailure(a.stream.Attempt(), err, step.String())
+	}
+	return step, plan
 }
 
 // standing is that of the whole gRPC stream. etcd allows only its single watches.
@@ -111,7 +118,7 @@ func (a *attempt) Close() {
 }
 
 func (a *attempt) open(config send.StreamConfig) (*send.Stream, error) {
-	config.Method, config.Mover = pb.Watch_Watch_FullMethodName, a
+	config.Method, config.Mover, config.Account = pb.Watch_Watch_FullMethodName, a, a.owner.planner.Account
 	return send.OpenStream(a.ctx, config)
 }
 
@@ -153,7 +160,7 @@ func (a *attempt) receive(opened *send.Stream) error {
 		a.owner.client.beforeResponse(a, opened, r)
 		continues, backlogged := a.deliver(opened, r)
 		if !continues {
-			return errResumeInClient
+			return errOtherHistory
 		}
 		if backlogged {
 			a.update(a.awaitRoom)

@@ -42,9 +42,10 @@ func (c *clientv3) prepareReplacement() send.Options {
 func (c *clientv3) receive(message *pb.WatchResponse) error {
 	for !c.injection.Next(message) {
 		r, err := c.stream.nextResponse()
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
+		}
+		switch c.stream.noteResponse(r); {
 		case r.Kind == resume.Plain:
 			fill(message, r.WatchResponse)
 			return nil

@@ -116,7 +116,7 @@ func (g *gatewayClient) receive(message *pb.WatchResponse) error {
 	switch {
 	case err == nil:
 		g.toldRevision = max(g.toldRevision, message.GetHeader().GetRevision())
-	case err == errResumeInClient && !g.stream.planner.IsJSON():
+	case resumesInClient(err) && !g.stream.planner.IsJSON():
 		g.caller.NoteInterruption(g.toldRevision)
 	}
 	return err
@@ -131,12 +131,13 @@ func (g *gatewayClient) nextResponse(message *pb.WatchResponse) error {
 			return err
 		}
 		if !g.isForClientToRecreate(r) {
+			g.stream.noteResponse(r)
 			fill(message, r.WatchResponse)
 			return nil
 		}
 		// The client creates the watch again on its next stream. Before this one ends, it gets a progress notification for
 		// each watch, including the rejected one.
-		if g.stream.update(g.endWithProgress); r.Progress != nil {
+		if g.stream.update(func() { g.endWithProgress(r) }); r.Progress != nil {
 			fill(message, r.Progress)
 			return nil
 		}
@@ -165,7 +166,11 @@ func (g *gatewayClient) movedWithNewerToken() bool {
 
 // endWithProgress ends the stream after a progress notification for each watch that has advanced. Without those, the client
 // would resume a quiet watch from its last event, whose revision may be compacted.
-func (g *gatewayClient) endWithProgress() {
+func (g *gatewayClient) endWithProgress(rejection resume.Response) {
+	why := errWatchRefused
+	if tokenFault(rejection.WatchResponse) != token.NotAtFault {
+		why = errExpiredToken
+	}
 	g.stream.session.ReportProgress()
-	g.stream.fail(errResumeInClient)
+	g.stream.fail(why)
 }

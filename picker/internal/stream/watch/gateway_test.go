@@ -71,7 +71,7 @@ func TestStreamWithARefusedTokenEndsTheSoonerTheLikelierALoginIs(t *testing.T) {
 			f.advise(inflight.Ejected)
 			(<-f.opened).answer(rpctypes.ErrGRPCInvalidAuthToken)
 			err := f.awaitEnd()
-			if took := time.Since(began); !errors.Is(err, errResumeInClient) || took < tt.want || took > tt.want+4*time.Second {
+			if took := time.Since(began); !errors.Is(err, errExpiredToken) || took < tt.want || took > tt.want+4*time.Second {
 				f.Errorf("%s: got %v after %v, want it to resume after %v", tt.name, err, took, tt.want)
 			}
 		})
@@ -244,7 +244,7 @@ func TestShutdownWaitsForADistantMemberButNotForASilentOne(t *testing.T) {
 			began := time.Now()
 			f.stream.client.(*gatewayClient).endAtShutdown()
 			took := time.Since(began)
-			if err := f.awaitEnd(); errors.Is(err, errResumeInClient) != handsOver || took > maxShutdownWait {
+			if err := f.awaitEnd(); errors.Is(err, errGatewayStops) != handsOver || took > maxShutdownWait {
 				f.Errorf("a read takes %v: got %v after %v, want a handover: %t", readTime, err, took, handsOver)
 			}
 		})
@@ -264,7 +264,7 @@ func TestShutdownTellsTheClientWhereToResumeAfterACompaction(t *testing.T) {
 		f.first.sendEvent(12)
 		f.expectEvent(12)
 		defer time.AfterFunc(lastProgressWait, f.stream.cancel).Stop()
-		if r, err := f.receive(), f.awaitEnd(); r.WatchId != quiet || r.Header.Revision != 10 || !errors.Is(err, errResumeInClient) {
+		if r, err := f.receive(), f.awaitEnd(); r.WatchId != quiet || r.Header.Revision != 10 || !errors.Is(err, errGatewayStops) {
 			f.Errorf("got %v and %v, want the revision of the quiet watch and the end of the stream", r, err)
 		}
 	})
@@ -301,7 +301,7 @@ func TestShutdownWaitsForNoProgressReplyOfAnOldMember(t *testing.T) {
 		f.readErrors <- rpctypes.ErrGRPCCompacted
 		began := time.Now()
 		f.stream.client.(*gatewayClient).endAtShutdown()
-		if took, err := time.Since(began), f.awaitEnd(); !errors.Is(err, errResumeInClient) || took > lastProgressPoll {
+		if took, err := time.Since(began), f.awaitEnd(); !errors.Is(err, errGatewayStops) || took > lastProgressPoll {
 			f.Errorf("got %v after %v, want the end of the stream at once", err, took)
 		}
 	})
@@ -327,7 +327,7 @@ func TestRefusedWatchThatHasAdvancedIsToldWhereToResume(t *testing.T) {
 		second := <-f.opened
 		<-second.requests
 		second.responses <- &pb.WatchResponse{Header: progress.Header, WatchId: -1, Created: true, Canceled: true, CancelReason: rpctypes.ErrGRPCAuthOldRevision.Error()}
-		if r, err := f.receive(), f.awaitEnd(); r.Canceled || r.Header.Revision != 20 || !errors.Is(err, errResumeInClient) {
+		if r, err := f.receive(), f.awaitEnd(); r.Canceled || r.Header.Revision != 20 || !errors.Is(err, errExpiredToken) {
 			f.Errorf("got %v and %v, want revision 20 and the end of the stream", r, err)
 		}
 	})
@@ -338,7 +338,7 @@ func TestHalfClosedStreamThatCannotMoveEndsWithAnError(t *testing.T) {
 		_ = f.stream.CloseSend()
 		close(f.first.responses)
 		(<-f.opened).answer(rpctypes.ErrGRPCAuthOldRevision)
-		if err := f.awaitEnd(); !errors.Is(err, errResumeInClient) {
+		if err := f.awaitEnd(); !errors.Is(err, errExpiredToken) {
 			f.Errorf("got %v, want the client to resume", err)
 		}
 	})

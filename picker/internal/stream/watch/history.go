@@ -52,8 +52,10 @@ func (a *attempt) verifyHistory(opened *send.Stream, first *pb.WatchResponse) (d
 			switch current, err := a.readAtMember(opened, check); {
 			case rpc.IsNoLeader(err):
 				a.update(func() { a.owner.onEnd(a, err) })
-			case err != nil || !origin.LeadsTo(current, keptRunning):
-				a.update(func() { a.owner.onEnd(a, errResumeInClient) })
+			case err != nil:
+				a.update(func() { a.owner.onEnd(a, errUnconfirmedHistory) })
+			case !origin.LeadsTo(current, keptRunning):
+				a.update(func() { a.owner.onEnd(a, errOtherHistory) })
 			}
 		})
 	})

@@ -37,7 +37,7 @@ func TestRefusedHistoryCheckEndsTheStream(t *testing.T) {
 	withOneWatch(t, func(f fixture) {
 		f.readErrors <- rpctypes.ErrGRPCPermissionDenied
 		f.reopenInALowerTerm()
-		if err := f.awaitEnd(); !errors.Is(err, errResumeInClient) {
+		if err := f.awaitEnd(); !errors.Is(err, errUnconfirmedHistory) {
 			f.Errorf("the stream ends with %v, want the client to resume", err)
 		}
 	})

@@ -57,7 +57,7 @@ func (g *gatewayClient) endAtShutdown() {
 	// The end of a stream costs both sides far more than a notification, so it must not get ahead of those of other streams.
 	s.update(s.session.ReportProgress)
 	time.Sleep(g.stop.deliveryTime())
-	s.update(func() { s.fail(errResumeInClient) })
+	s.update(func() { s.fail(errGatewayStops) })
 }
 
 // lastProgress is the progress request with which a stream advances its watches before a stop.

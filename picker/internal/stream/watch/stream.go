@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"reflect"
 	"sync"
 	"time"
@@ -13,10 +14,10 @@ import (
 	"github.com/cenkalti/backoff/v4"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
@@ -32,9 +33,6 @@ const (
 	// maxUndeliveredBytes. After that, gRPC's flow control holds the member back.
 	maxUndelivered, maxUndeliveredBytes = 16, 256 << 10
 )
-
-// errResumeInClient ends a stream in a way that makes clientv3 open a new one, and resume each watch after its last event.
-var errResumeInClient = status.Error(codes.Unavailable, "quorumwise: the watch stream must be reopened")
 
 // client is the part of a stream's behavior that depends on who reads it: [clientv3] in this process, or a [gatewayClient].
 // Its methods are called under the lock of the stream, unless their comments say otherwise.
@@ -123,6 +121,7 @@ func (s *stream) update(change func()) {
 	for s.err == nil && s.takeAction() {
 	}
 	if s.err == nil {
+		s.noteArrival()
 		s.Current.startIO()
 		s.Replacement.startIO()
 	}
@@ -148,10 +147,14 @@ func (s *stream) takeAction() bool {
 		*s.optionalMoves.latest(current) = now
 		if s.session.Resumable() && s.session.Replay() <= maxOptionalReplay {
 			s.openReplacement(optionalPurpose(current), reopen.Plan{})
+		} else {
+			s.planner.Account.Debug("a stream stays, because an optional move would replay too much", slog.Int64("revisions", s.session.Replay()))
 		}
 	case promote:
+		s.planner.Account.Leave(s.Replacement.reason)
 		s.Promote()
 	case drop:
+		s.planner.Account.Debug("a stream drops its replacement, which is not needed or has not caught up in time")
 		s.DropReplacement()
 	}
 	return decision != wait
@@ -171,11 +174,12 @@ func (s *stream) newest() *attempt { return cmp.Or(s.Replacement, s.Current) }
 // before the earlier one leaves it, because a watch ends as soon as it has failed on every attempt in the session.
 func (s *stream) openReplacement(why purpose, plan reopen.Plan) {
 	if !s.session.Resumable() {
-		s.fail(errResumeInClient)
+		s.fail(errNotResumable)
 		return
 	}
 	next := s.newAttempt(why, s.planner.Begin(time.Now(), plan))
-	next.revisionsLearnedSince = s.Current.revisionsLearnedSince
+	next.revisionsLearnedSince, next.reason = s.Current.revisionsLearnedSince, s.moveReason(why)
+	s.logReplacement(next)
 	s.DropReplacement()
 	s.Replacement = next
 	options := s.client.prepareReplacement()
@@ -192,8 +196,11 @@ func (s *stream) openReplacement(why purpose, plan reopen.Plan) {
 // other attempt, or on a new one.
 func (s *stream) onEnd(a *attempt, err error) {
 	step, plan := a.after(err, a.standing())
+	if a == s.Current {
+		s.planner.Account.Leave(account.BreakReason(err))
+	}
 	reopens := step.Retries()
-	isForClient := err == errResumeInClient || rpc.IsNoLeader(err) && !reopens
+	isForClient := resumesInClient(err) || rpc.IsNoLeader(err) && !reopens
 	switch {
 	case s.ctx.Err() != nil:
 		s.fail(err)
@@ -227,6 +234,7 @@ func (s *stream) replaceCurrent(plan reopen.Plan) {
 // fail ends the stream. The client still gets the responses that it has not read.
 func (s *stream) fail(err error) {
 	s.err = err
+	s.planner.NoteEnd(err, s.session.Watches())
 	s.cancel()
 	s.Current.stop()
 	if s.Replacement != nil {

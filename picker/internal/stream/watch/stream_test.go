@@ -263,7 +263,7 @@ func TestEveryRefusalOfTheTokenCausesALogin(t *testing.T) {
 					}
 				}
 			}()
-			if err := f.stream.RecvMsg(&pb.WatchResponse{}); err != errResumeInClient {
+			if err := f.stream.RecvMsg(&pb.WatchResponse{}); !resumesInClient(err) {
 				f.Errorf("%v: the client of the gateway got %v, want it to resume after its last event on a new stream", refusal, err)
 			}
 		})
@@ -277,7 +277,7 @@ func TestRestoredClusterIsLeftToClientv3(t *testing.T) {
 		second := <-f.opened
 		second.answer(nil)
 		second.sendEvent(12)
-		if err := f.stream.RecvMsg(&pb.WatchResponse{}); err != errResumeInClient {
+		if err := f.stream.RecvMsg(&pb.WatchResponse{}); err != errOtherHistory {
 			f.Errorf("got %v, want the stream to end", err)
 		}
 	})
@@ -291,7 +291,7 @@ func TestRestoreThatOnlyTheReplacementFindsIsLeftToClientv3(t *testing.T) {
 		<-f.opened
 		f.advise(inflight.Spread)
 		(<-f.opened).answer(nil)
-		if err := f.awaitEnd(); err != errResumeInClient {
+		if err := f.awaitEnd(); err != errOtherHistory {
 			f.Errorf("got %v, want the stream to end", err)
 		}
 	})

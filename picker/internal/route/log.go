@@ -1,0 +1,52 @@
+package route
+
+import (
+	"log/slog"
+
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+)
+
+// This file has the debug lines about connections, and about the calls that have to wait for one.
+
+func (v verdict) String() string {
+	return [...]string{
+		keep: "they stay", moveReads: "reads and watches may move", vacate: "what can move does, and the rest may finish",
+		abandon: "what can move does, and writes without a deadline end", retire: "they leave the removed endpoint", eject: "they move or end",
+	}[v]
+}
+
+func logVerdict(c candidate, v verdict, calls int) {
+	c.conn.Debug("the verdict on the calls of a connection has changed", slog.String("verdict", v.String()), slog.Int("calls", calls),
+		slog.String("state", string(c.health.State)), slog.Bool("answers_pings", !c.unresponsive), slog.String("reason", c.health.Reason))
+}
+
+func logLinkChange(conn *inflight.Conn, before, after link) {
+	switch {
+	case after.connected() && after.picker != before.picker:
+		conn.Debug("a connection is ready")
+	case before.connected() && !after.connected():
+		conn.Debug("a connection is lost")
+	case after.failed && !before.failed:
+		conn.Debug("an attempt to connect has failed")
+	}
+}
+
+// noteHeld lets a call that is not placed find the log. It logs the wait once, unless that is only for the routine check
+// before a write, or for a new client's connections.
+func (p *picker) noteHeld(c *inflight.Call) {
+	if c == untracked || !c.NoteHeld(p.shared) || !p.Incidents().LogsDebug() {
+		return
+	}
+	var reason string
+	switch {
+	case len(p.calls) == 0:
+		reason = "no member is connected"
+	case c.Mutates() && !p.gate.doubted.IsZero():
+		reason = "the leader is in doubt, so a write needs a quorum check first"
+	case c.Stream != nil && c.Stream.Elsewhere:
+		reason = "no other member passes its checks"
+	default:
+		return
+	}
+	p.Incidents().Debug("a call or stream is not sent yet", slog.String("reason", reason))
+}
