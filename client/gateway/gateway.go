@@ -22,7 +22,7 @@
 //
 // # Logs and metrics
 //
-// The gateway logs to [slog.Default]. Importing this package registers the quorumwise_gateway_* metrics with
+// The gateway logs to [slog.Default], whose handler delays no call if it blocks. Importing this package registers the quorumwise_gateway_* metrics with
 // Prometheus's default registry. [Config.MetricsListen] serves those and, in gRPC mode, the metrics of calls and
 // failovers.
 package gateway
@@ -60,6 +60,7 @@ import (
 	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 const (
@@ -77,12 +78,13 @@ type gateway struct {
 	dialer    func(context.Context, string) (net.Conn, error)
 	clients   atomic.Int64 // It counts the open connections of clients. Only accept raises it.
 	overLimit rate.Sometimes
+	flushLog  func()
 }
 
 // parts are what both modes work with.
 type parts struct {
 	dial  func(context.Context, string) (net.Conn, error)
-	log   *slog.Logger
+	log   *slog.Logger // It never blocks.
 	relay *relay.Relay
 	views *publisher
 }
@@ -129,6 +131,7 @@ func Run(ctx context.Context, c Config) (err error) {
 		return err
 	}
 	g := newGateway(c, lis)
+	defer g.flushLog()
 	server, err := g.serveMetrics()
 	if err != nil {
 		return fmt.Errorf("--metrics-listen: %w: want a free host:port", err)
@@ -162,7 +165,8 @@ func newGateway(c Config, lis net.Listener) *gateway {
 		Config: c, listener: lis, dialer: dialerBeside(lis),
 		overLimit: rate.Sometimes{Interval: logInterval},
 	}
-	g.dial, g.log = g.dialMember, slog.Default()
+	g.dial = g.dialMember
+	g.log, g.flushLog = incident.NonBlocking(slog.Default())
 	g.relay = relay.New(c.forRelay(g.dial, g.noteRefusal))
 	g.views = newPublisher(g.relay, c.Prefer, g.log)
 	if !c.WaitForDNS {
@@ -225,6 +229,7 @@ func (g *gateway) accept(ctx context.Context, running *sync.WaitGroup, m mode) e
 		client, err := g.listener.Accept()
 		switch {
 		case err != nil && ctx.Err() != nil:
+			g.log.Info("stopping", "connections", g.clients.Load())
 			return nil
 		case errors.Is(err, net.ErrClosed):
 			return err

@@ -178,7 +178,7 @@ func (m *grpcMode) prepareRelay(ctx context.Context) error {
 }
 
 func (m *grpcMode) viewOf(s *prober.Snapshot, given seeds.List) view {
-	v := view{members: s.Members, quorum: s.Lost.IsZero(), hasProblem: s.Warnings != nil, given: given, shared: given.Addresses()}
+	v := view{members: s.Members, quorum: s.Lost.IsZero(), hasProblem: s.Warnings != nil, given: given, shared: given.Addresses(), incidents: s.Incidents()}
 	if len(s.Members) == 1 {
 		only := judgeOnlyMember(time.Now(), s, m.isConnected())
 		v.members, v.quorum = []prober.Member{only}, only.State == prober.Healthy

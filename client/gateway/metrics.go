@@ -17,6 +17,7 @@ import (
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 	"github.com/quorumwise/quorumwise/picker"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 var (
@@ -87,19 +88,24 @@ func export(earlier, current view) {
 // metricsHandler keeps the metrics of calls and failovers out of the default registry. A program that embeds the gateway
 // may register the same names there, for a client or a gRPC server of its own, and its series then win.
 func (g *gateway) metricsHandler() http.Handler {
-	if g.GRPC == nil {
-		return promhttp.Handler()
-	}
 	own := prometheus.NewRegistry()
-	own.MustRegister(forward.Metrics)
-	for _, collector := range picker.Metrics() {
-		switch collector.(type) {
-		case prometheus.Counter, *prometheus.CounterVec: // The picker's gauges would repeat the gateway's, and their alerts.
-			own.MustRegister(collector)
-		}
+	if g.GRPC == nil {
+		own.MustRegister(incident.Metrics()...)
+	} else {
+		own.MustRegister(forward.Metrics)
+		own.MustRegister(slices.DeleteFunc(picker.Metrics(), isGaugeOfPicker)...)
 	}
 	both := promhttp.HandlerFor(prometheus.Gatherers{prometheus.DefaultGatherer, own}, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError})
 	return promhttp.InstrumentMetricHandler(prometheus.DefaultRegisterer, both)
+}
+
+// isGaugeOfPicker finds the collector whose gauges would repeat the gateway's, and their alerts.
+func isGaugeOfPicker(c prometheus.Collector) bool {
+	switch c.(type) {
+	case prometheus.Metric, *prometheus.CounterVec:
+		return false
+	}
+	return true
 }
 
 func (g *gateway) serveMetrics() (*http.Server, error) {

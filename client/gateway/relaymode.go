@@ -77,7 +77,7 @@ func (m *relayMode) serve(ctx context.Context, client net.Conn) {
 
 // newView leaves out the warnings about the leader, unless the relay looks for it.
 func newView(snapshot *prober.Snapshot, found *discovery.Result, c Config) view {
-	v := view{members: snapshot.Members, quorum: snapshot.Lost.IsZero(), hasProblem: found.Warnings != nil}
+	v := view{members: snapshot.Members, quorum: snapshot.Lost.IsZero(), hasProblem: found.Warnings != nil, incidents: snapshot.Incidents()}
 	for _, e := range found.Fallback {
 		v.shared = append(v.shared, e.Address)
 	}

@@ -9,15 +9,17 @@ import (
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // view is what the gateway knows about the cluster at one moment. It is immutable.
 type view struct {
-	members  []prober.Member
-	shared   []string // Given endpoints that may lead to any member. They are the relay's last resort.
-	warnings []prober.Warning
-	quorum   bool // Some member passes its checks.
-	given    seeds.List
+	members   []prober.Member
+	shared    []string // Given endpoints that may lead to any member. They are the relay's last resort.
+	warnings  []prober.Warning
+	quorum    bool // Some member passes its checks.
+	given     seeds.List
+	incidents *incident.Log
 	// hasProblem is set if discovery has found one, even while the warning waits for a restart to end.
 	hasProblem bool
 }
@@ -44,7 +46,7 @@ func (v view) forRelay() relay.View {
 	}
 	return relay.View{
 		Members: members, Shared: slices.DeleteFunc(slices.Clone(v.shared), isOfMember),
-		First: v.given[0].Address(), Shares: v.given.Shares(endpoints), ServerNames: serverNames,
+		First: v.given[0].Address(), Shares: v.given.Shares(endpoints), ServerNames: serverNames, Incidents: v.incidents,
 	}
 }
 

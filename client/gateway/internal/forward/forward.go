@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 const (
@@ -91,6 +92,7 @@ func (c *Config) forward(s grpc.ServerStream, name string, m *method) error {
 		client.warnOfManyCalls(s.Context(), c.Log)
 	}
 	if open > MaxCalls {
+		c.noteEnd(s.Context(), incident.OtherCall, tooManyCalls)
 		return errTooManyCalls
 	}
 	md, _ := metadata.FromIncomingContext(s.Context())

@@ -3,7 +3,6 @@ package forward
 import (
 	"context"
 	"io"
-	"net"
 	"net/http"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -28,6 +27,13 @@ type localChannel struct {
 // call must derive from that of an HTTP request, whose connection is the caller. The only call option is [BeforeDecode].
 func (s *Server) Local() grpc.ClientConnInterface {
 	return localChannel{config: &s.config, codec: newCodec(), tokens: &s.tokens}
+}
+
+type userAgentKey struct{}
+
+// WithUserAgent gives the calls on [Server.Local] the user agent of their HTTP request, by which the log names the client.
+func WithUserAgent(ctx context.Context, agent string) context.Context {
+	return context.WithValue(ctx, userAgentKey{}, agent)
 }
 
 // BeforeDecode is a call option for [Server.Local].
@@ -74,7 +80,11 @@ type localCall struct {
 // the connection that made that login from now on, see [tokenIndex].
 func (l localChannel) newCall(ctx context.Context, opts []grpc.CallOption) *localCall {
 	md, _ := metadata.FromOutgoingContext(ctx)
-	ctx = peer.NewContext(metadata.NewIncomingContext(ctx, md), &peer.Peer{LocalAddr: ctx.Value(http.LocalAddrContextKey).(net.Addr)})
+	client := ctx.Value(http.LocalAddrContextKey).(*connection)
+	if agent, isKnown := ctx.Value(userAgentKey{}).(string); isKnown {
+		md = metadata.Join(md, metadata.Pairs("user-agent", agent)) // gRPC replaces it on the way to a member.
+	}
+	ctx = peer.NewContext(metadata.NewIncomingContext(ctx, md), &peer.Peer{Addr: client.remote, LocalAddr: client})
 	if issuer := l.tokens.find(tokenOf(md)); issuer != nil {
 		connectionOf(ctx).logins.Store(issuer)
 	}

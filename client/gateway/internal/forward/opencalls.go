@@ -34,8 +34,8 @@ func (o *openCalls) add(method string, delta int32) int32 {
 	return o.all.Add(delta)
 }
 
-// warnOfManyCalls takes the context of the latest call. One that was translated from JSON has no user agent. etcd has no
-// limit of calls by default, so a client's leak of streams may never have shown before.
+// warnOfManyCalls takes the context of the latest call. etcd has no limit of calls by default, so a client's leak of
+// streams may never have shown before.
 func (c *connection) warnOfManyCalls(ctx context.Context, log *slog.Logger) {
 	c.manyCallsWarning.Do(func() {
 		agent := strings.Join(metadata.ValueFromIncomingContext(ctx, "user-agent"), " ")

@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // A watch stream is spent when its client has half-closed it and it has no watch left. The picker then releases the stream
@@ -74,6 +76,7 @@ func (c *Config) holdSpent(ctx context.Context, spent spentError) error {
 	case <-ctx.Done():
 		return status.FromContextError(ctx.Err()).Err()
 	case <-held.Done():
+		c.noteEnd(ctx, incident.WatchStream, halfClosed)
 		return spent.status(context.Cause(held))
 	case <-c.work.Stopping():
 		return spent.status(errStopping)

@@ -33,6 +33,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 )
 
 // Config says where requests go.
@@ -210,5 +212,5 @@ func forRoutes(ctx context.Context, r *http.Request, path string, body *requestB
 			header[name] = values
 		}
 	}
-	return (&http.Request{Method: r.Method, URL: &url.URL{Path: path}, Header: header, Body: body}).WithContext(ctx)
+	return (&http.Request{Method: r.Method, URL: &url.URL{Path: path}, Header: header, Body: body}).WithContext(forward.WithUserAgent(ctx, r.UserAgent()))
 }

@@ -13,6 +13,7 @@ type connection struct {
 	endpoint       string
 	client, member net.Conn // client is nil if the gateway itself uses the member's connection.
 	began          time.Time
+	wasSpared      bool // That has been logged. The lock of the relay guards it.
 	download       downloadMeter
 	host           atomic.Pointer[string] // It is set once the client's first bytes have passed.
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"log/slog"
 	"net"
 	"net/http/httptrace"
 	"slices"
@@ -120,6 +121,7 @@ func (r *Relay) recordFailure(address string) {
 	defer r.mu.Unlock()
 	r.order.release(address)
 	r.order.failed[address] = time.Now()
+	r.view.Incidents.Debug("the relay cannot connect, and tries another member", slog.String("endpoint", address))
 }
 
 // register records a new connection, unless its member was ejected during the dial.
@@ -133,6 +135,7 @@ func (r *Relay) register(c *connection) bool {
 	}
 	r.connections[c] = struct{}{}
 	openConnections.WithLabelValues(c.endpoint).Inc()
+	r.view.Incidents.Debug("a connection is relayed", c.attrs()...)
 	return true
 }
 

@@ -99,9 +99,11 @@ func (r *Relay) eject() {
 		switch action, cause := r.view.decide(now, c.link()); action {
 		case spare:
 			signal(r.review)
+			c.noteSpared(r.view.Incidents)
 		case disconnect:
 			r.unregister(c)
 			disconnects.WithLabelValues(c.endpoint, string(cause.State)).Inc()
+			c.noteClosed(r.view.Incidents, cause)
 			leaving = append(leaving, c)
 		}
 	}
@@ -115,6 +117,7 @@ func (r *Relay) eject() {
 func (r *Relay) Serve(ctx context.Context, client net.Conn) {
 	c, err := r.connect(ctx, client)
 	if err != nil {
+		r.noteUnserved(ctx, client)
 		client.Close()
 		return
 	}

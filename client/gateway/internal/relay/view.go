@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // View is what the relay knows about the cluster at one moment. It is immutable, and its maps are keyed by endpoint.
@@ -16,6 +17,9 @@ type View struct {
 	First       string // The endpoint that [First] prefers.
 	Shares      map[string]seeds.Share
 	ServerNames map[string]string // What the gateway itself expects in a certificate, if it is not the endpoint.
+
+	// Incidents gets the connections that the relay closes. It may be nil.
+	Incidents *incident.Log
 
 	stallTolerance time.Duration
 }
