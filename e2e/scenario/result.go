@@ -105,9 +105,13 @@ func Once(ctx context.Context, sc Scenario, o Options) Try {
 }
 
 func (sc Scenario) attempt(ctx context.Context, o Options) Try {
+	endedBefore := endedSoFar()
 	r, err := play(ctx, sc, o)
 	if err == nil {
 		r.facts.FalseWarnings, err = r.falseWarnings()
+	}
+	if err == nil {
+		r.facts.LogFindings, err = r.logFindings(endedBefore)
 	}
 	if err != nil {
 		return Try{Play: r.play, Status: Broken, Why: []string{err.Error()}}

@@ -72,6 +72,11 @@
 // [BlameRule] is broken by any warning in the log of our client, gateway or shims, other than checks_fail and the
 // [JustifiedWarnings] of a seed. No fault excuses one. On real processes, it applies only if QUORUMWISE_CHECK_WARNINGS is set.
 //
+// # The log
+//
+// [LogRule] is broken if the log of a simulated seed contradicts its faults, or if the log or the metrics count fewer
+// ended calls and streams than the application has seen. Package logged has the conditions.
+//
 // # Exceptions
 //
 // An exception is a documented case in which a loss does not count against our client. A loss is a failed call, a lost
@@ -95,7 +100,7 @@
 //   - A seed on real processes fails if three attempts break the same rule, and passes as soon as one attempt passes.
 //     It is inconclusive if the attempts break different rules, or if two cannot be judged. If the harness could not
 //     finish the second of those two, it is broken ([RealSeed]).
-//   - In the simulation, [FailoverRule], [BlameRule], [LeakRule] and [CrashRule] fail at once. Any other rule must be broken again
+//   - In the simulation, [FailoverRule], [BlameRule], [LogRule], [LeakRule] and [CrashRule] fail at once. Any other rule must be broken again
 //     by three quarters of the repeats, or the outcome is [Rare]. Three attempts that cannot be judged are inconclusive
 //     ([Simulation]).
 //

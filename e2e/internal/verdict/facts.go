@@ -26,6 +26,8 @@ type Facts struct {
 	Transfers []Transfer
 	// FalseWarnings are the lines of our logs that blame a correct set-up.
 	FalseWarnings []string
+	// LogFindings say where our log contradicts a fault, or leaves out a call or stream that was lost.
+	LogFindings []string
 
 	// Only a seed has these.
 	Plan   draw.Plan

@@ -38,7 +38,7 @@ var (
 
 // Simulation requires three quarters of the repeats that follow a finding to break the same rule.
 func Simulation(repeats int) Policy {
-	return Policy{attempts: 1 + repeats, confirmations: 1 + repeats - repeats/4, unjudged: 3, certain: []judge.Rule{FailoverRule, BlameRule, LeakRule, CrashRule}}
+	return Policy{attempts: 1 + repeats, confirmations: 1 + repeats - repeats/4, unjudged: 3, certain: []judge.Rule{FailoverRule, BlameRule, LogRule, LeakRule, CrashRule}}
 }
 
 // isCertain reports whether one finding of the rule is a failure.

@@ -17,6 +17,7 @@ const (
 	BlameRule     judge.Rule = "blame"    // A warning in a log blames a correct set-up.
 
 	// Only the simulation checks these.
+	LogRule     judge.Rule = "log"     // Our log or metrics misstate what has happened.
 	HarnessRule judge.Rule = "harness" // The scenario could not be played to its end.
 	LeakRule    judge.Rule = "leak"    // Goroutines have outlived the run.
 	CrashRule   judge.Rule = "crash"   // The program has panicked, or its virtual time stood still.
@@ -93,6 +94,10 @@ func Judge(p load.Play, want Expectation, facts Facts) Verdict {
 	// These come last, because unequal exposure does not excuse them either.
 	if len(facts.FalseWarnings) > 0 {
 		v.add(BlameRule, facts.FalseWarnings...)
+		v.Doubts = nil
+	}
+	if len(facts.LogFindings) > 0 {
+		v.add(LogRule, facts.LogFindings...)
 		v.Doubts = nil
 	}
 	if stuck := checkRecovery(p.Recovery); len(stuck) > 0 {
