@@ -188,7 +188,7 @@ func (g *gateway) announce(ctx context.Context, given seeds.List) error {
 	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
 		return fmt.Errorf("tell systemd that the gateway is ready: %w", err)
 	}
-	g.log.Info("listening", "address", g.listener.Addr().String(), "endpoints", endpoints, "max_connections", g.MaxConnections)
+	g.log.Info("listening", "address", g.listener.Addr().String(), "endpoints", endpoints, "max_connections", g.MaxConnections, "grpc", g.GRPC != nil)
 	return nil
 }
 

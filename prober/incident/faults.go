@@ -189,7 +189,7 @@ func (f *faults) addOngoing(now time.Time, t tally) tally {
 // overload look alike from here.
 func (f *faults) outageLine() line {
 	o := f.outage
-	l := line{slog.LevelWarn, "no etcd member passed a quorum check", []slog.Attr{duration("for", o.length(o.ended))}}
+	l := line{slog.LevelWarn, "an outage has ended, in which no etcd member passed a quorum check", []slog.Attr{duration("for", o.length(o.ended))}}
 	if len(o.pings) > 0 {
 		l.attrs = append(l.attrs, slog.String("answered_pings", o.members(true)), slog.String("silent", o.members(false)))
 	}

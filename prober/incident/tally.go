@@ -80,8 +80,9 @@ func (t *tally) countLost(matches func(loss) bool) (sum int) {
 	return sum
 }
 
+// isCall leaves out logins. A client makes most of them by itself, and again and again in an outage.
 func (l loss) isCall() bool {
-	return slices.Contains([]Kind{Read, Write, Login, Lock, OtherCall}, l.kind)
+	return slices.Contains([]Kind{Read, Write, Lock, OtherCall}, l.kind)
 }
 
 func (l loss) isStream() bool {

@@ -11,7 +11,7 @@ import (
 // These are the messages about incidents, without their common prefix.
 const (
 	Ejection  = "etcd member is unhealthy"
-	Outage    = "no etcd member passed a quorum check"
+	Outage    = "an outage has ended"
 	NewLeader = "etcd has a new leader"
 	Summary   = "incident summary"
 )
