@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -51,6 +52,29 @@ func TestBlockedLogDelaysNoCallNoFailoverAndNoClose(t *testing.T) {
 		began := time.Now()
 		if cli.Close(); time.Since(began) >= time.Second {
 			t.Errorf("Close took %v", time.Since(began))
+		}
+	})
+}
+
+// With one endpoint left, the policy closes its prober. Status has a channel of its own, which it closes too.
+func TestBlockedLogDelaysNoCallThatClosesSomething(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := fakemember.New(threeMembers...)
+		defer c.Close()
+		handler := blockedHandler{slog.DiscardHandler, make(chan struct{})}
+		defer close(handler.unblocked)
+		cli, err := client.New(clientv3.Config{Endpoints: threeMembers, Logger: zap.NewNop()}, client.WithDialer(c.Dial), client.WithLogger(slog.New(handler)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cli.Close()
+		time.Sleep(time.Second)
+		began := time.Now()
+		cli.SetEndpoints(threeMembers[0])
+		_, getErr := cli.Get(t.Context(), "key")
+		_, statusErr := cli.Status(t.Context(), threeMembers[0])
+		if err := errors.Join(getErr, statusErr); err != nil || time.Since(began) > 100*time.Millisecond {
+			t.Errorf("the calls have returned %v after %v", err, time.Since(began))
 		}
 	})
 }

@@ -64,7 +64,7 @@ package picker
 // Both:
 //
 //	route     places each call, and ends it or advises it to move; its rules are pure functions
-//	account   describes what has happened to a call or stream, for the log and the counters of package incident
+//	events    describes what has happened to a call or stream, for the log and the counters of package incident
 //	inflight  records the calls on each connection
 //	rpc       says what kind of request a call is
 //	token     finds the token of a call, and recognizes errors about it

@@ -172,5 +172,7 @@ func (s *channelState) close() {
 	s.config.wasIdle.Store(true)
 	s.conns.Close()
 	s.monitor.Close()
-	s.config.logs.flush()
+	if !s.config.targeted { // The caller of Status waits for such a channel to close.
+		s.config.logs.flush()
+	}
 }

@@ -103,10 +103,11 @@ func (h *Handle) reportLocked() {
 }
 
 // Close releases the handle. Closing a prober's last handle stops the prober and waits for its goroutines. An
-// unresponsive member does not block Close.
+// unresponsive member does not block Close, and a blocked log handler does so for 200 ms.
 func (h *Handle) Close() {
 	if unused := h.release(); unused != nil {
 		unused.close()
+		unused.flushLog()
 	}
 }
 

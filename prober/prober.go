@@ -17,6 +17,7 @@ type Prober struct {
 	config Config // Without Endpoints, which the machine holds.
 	// logger and incidents share one queue, so a blocked handler delays no check.
 	logger    *slog.Logger
+	flushLog  func()
 	incidents *incident.Log
 
 	wake    chan struct{}
@@ -35,7 +36,7 @@ func start(c Config, m *machine) *Prober {
 	ctx, stop := context.WithCancel(context.Background())
 	p := &Prober{config: c, wake: make(chan struct{}, 1), stop: stop, machine: m, changed: make(chan struct{})}
 	p.config.Endpoints = nil
-	p.logger, _ = incident.NonBlocking(c.Logger) // Closing the incident log flushes it.
+	p.logger, p.flushLog = incident.NonBlocking(c.Logger)
 	p.incidents = incident.NewLog(p.logger)
 	p.setEndpoints(c.Endpoints)
 	p.running.Go(func() { p.run(ctx) })

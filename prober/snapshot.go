@@ -158,7 +158,7 @@ func (m *machine) snapshot(now time.Time) *Snapshot {
 			Reason: m.reason(now, i, found), Leads: found.Leads,
 			Draining:     described.Exclusion.Cause == identity.Draining && !ejected,
 			NotInCluster: described.Exclusion.Cause == identity.Removed || described.Exclusion.Cause == identity.Foreign,
-			Unreachable:  found.Leads && ejected && m.health.IgnoresPings(i),
+			Unreachable:  found.Leads && ejected && m.health.IsUnreachable(i),
 			AnswersPings: m.health.Contact(i) == health.Answers,
 			IgnoresPings: m.health.Contact(i) == health.Silent,
 			SlowPass:     m.health.SlowPass(i),

@@ -139,7 +139,7 @@ func (m *machine) leaderUnknown() *Warning {
 func (m *machine) leaderNotListed() *Warning {
 	leader := m.identity.Leader().ID
 	mayLead := func(i int) bool {
-		if m.members[i].endpoint.Member != 0 && m.health.IgnoresPings(i) {
+		if m.members[i].endpoint.Member != 0 && m.health.IsUnreachable(i) {
 			return false // The load balancer does not lead to it.
 		}
 		id := m.identity.Describe(i).ID

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 	"sync"
@@ -54,6 +55,10 @@ func (m *grpcMode) stop() {
 		endGrace()
 	})
 	m.calls.Work().Finish(grace)
+	if unfinished := m.calls.Work().Unfinished(); unfinished > 0 && errors.Is(grace.Err(), context.DeadlineExceeded) {
+		m.parts.log.Warn("the stop ends requests that have not finished in time, so writes among them have an unknown outcome",
+			"unfinished", unfinished, "waited", stopGrace)
+	}
 	endGrace()
 
 	time.AfterFunc(closeWait, m.closeSockets)

@@ -104,6 +104,7 @@ func (h *Handle) Close() {
 	h.mu.Unlock()
 	if !wasClosed {
 		release(shared)
+		shared.Value.flushLog()
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 type loop struct {
 	config    Config
 	logger    *slog.Logger // It never blocks.
+	flushLog  func()
 	cancel    context.CancelFunc
 	running   sync.WaitGroup
 	refresh   chan struct{}
@@ -38,12 +39,8 @@ func startLoop(c Config, initial plan) *loop {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &loop{config: c, cancel: cancel, refresh: make(chan struct{}, 1), search: make(chan membership.ID, 1)}
 	l.published.Store(&publication{plan: initial, result: initial.result(c.Endpoints), outdated: make(chan struct{})})
-	logger, flush := incident.NonBlocking(c.Logger)
-	l.logger = logger
-	l.running.Go(func() {
-		defer flush()
-		l.run(ctx, initial)
-	})
+	l.logger, l.flushLog = incident.NonBlocking(c.Logger)
+	l.running.Go(func() { l.run(ctx, initial) })
 	return l
 }
 

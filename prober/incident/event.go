@@ -11,10 +11,10 @@ package incident
 //
 //	event.go    what the picker and the gateway report about a call, stream or connection
 //	view.go     what the prober reports about the cluster
-//	story.go    when an incident begins and ends, and which lines are due; it has no goroutine, lock, clock or I/O
+//	tracker.go    when an incident begins and ends, and which lines are due; it has no goroutine, lock, clock or I/O
 //	faults.go   follows outages, ejections and the leader through the views
 //	tally.go    what an incident has consisted of, and its summary
-//	log.go      runs the story, and writes the debug lines
+//	log.go      runs the tracker, and writes the debug lines
 //	metrics.go  the counters
 //	queue.go    keeps a slow log handler from delaying anything
 

@@ -82,8 +82,8 @@ type leaderChange struct {
 	seen     time.Time
 }
 
-// news is what one view has added.
-type news struct {
+// changes is what one view has added.
+type changes struct {
 	// trouble is set if calls may be delayed now: a member or this process has missed a check, or has just been left.
 	trouble bool
 	// serious is set for a fault that is an incident even if it costs nothing.
@@ -93,35 +93,35 @@ type news struct {
 }
 
 // observe takes in a view, and adds the faults that it shows to the tally.
-func (f *faults) observe(now time.Time, v View, t *tally) (n news) {
+func (f *faults) observe(now time.Time, v View, t *tally) (found changes) {
 	wereMissingChecks := f.areMissingChecks
-	f.observeQuorum(now, v, t, &n)
-	f.observeMembers(now, v, t, &n)
+	f.observeQuorum(now, v, t, &found)
+	f.observeMembers(now, v, t, &found)
 	f.areMissingChecks = f.lacksQuorum() || slices.ContainsFunc(v.Members, func(m Member) bool { return m.Suspect })
-	n.trouble = wereMissingChecks || f.areMissingChecks || n.serious
+	found.trouble = wereMissingChecks || f.areMissingChecks || found.serious
 	if v.Stall >= minStall {
 		t.stalled += v.Stall
-		n.trouble = true
+		found.trouble = true
 	}
 	if v.Leader != 0 {
 		current := leader{id: v.Leader, description: v.describeLeader()}
 		if f.leader.id != 0 && f.leader.id != current.id {
-			n.leader = &leaderChange{from: f.leader, to: current, term: v.Term, seen: now}
+			found.leader = &leaderChange{from: f.leader, to: current, term: v.Term, seen: now}
 			t.leaderChanges++
 		}
 		f.leader = current
 	}
-	return n
+	return found
 }
 
-func (f *faults) observeQuorum(now time.Time, v View, t *tally, n *news) {
+func (f *faults) observeQuorum(now time.Time, v View, t *tally, found *changes) {
 	o := &f.outage
 	if v.Lost.IsZero() {
 		if f.lacksQuorum() {
 			t.noQuorum += o.length(now)
 		}
 		if o.isOngoing() {
-			o.ended, n.endedOutage = now, o.isLong
+			o.ended, found.endedOutage = now, o.isLong
 		}
 		f.hadQuorum = true
 		return
@@ -136,23 +136,23 @@ func (f *faults) observeQuorum(now time.Time, v View, t *tally, n *news) {
 	if f.hadQuorum {
 		threshold = minOutage
 	}
-	n.serious = !o.isLong && now.Sub(o.noticed) >= threshold
-	o.isLong = o.isLong || n.serious
+	found.serious = !o.isLong && now.Sub(o.noticed) >= threshold
+	o.isLong = o.isLong || found.serious
 }
 
 // lacksQuorum reports whether no member passes its checks, unless that is only because the checks have just begun.
 func (f *faults) lacksQuorum() bool { return f.outage.isOngoing() && (f.hadQuorum || f.outage.isLong) }
 
-func (f *faults) observeMembers(now time.Time, v View, t *tally, n *news) {
+func (f *faults) observeMembers(now time.Time, v View, t *tally, found *changes) {
 	ejected, usable := make(map[string]time.Time), make(map[string]bool)
 	for _, m := range v.Members {
 		switch name := v.nameOf(m); {
 		case m.Ejected:
 			since, wasEjected := f.ejected[name]
-			ejected[name], n.serious = cmp.Or(since, now), n.serious || !wasEjected
-		case m.Excluded && f.usable[name]: // One that has never had calls, such as a learner, is no news.
+			ejected[name], found.serious = cmp.Or(since, now), found.serious || !wasEjected
+		case m.Excluded && f.usable[name]: // One that has never had calls, such as a learner, is not reported.
 			t.excluded = withName(t.excluded, name)
-			n.serious = true
+			found.serious = true
 		case m.Suspect:
 			t.suspected = withName(t.suspected, name)
 			usable[name] = f.usable[name]

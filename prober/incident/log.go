@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -11,25 +12,25 @@ import (
 const prefix = "quorumwise: "
 
 // Log writes the lines about the incidents of one cluster. The clients that share a prober share its Log, and so get one
-// summary between them. It is safe for concurrent use, and only Close waits for the log handler.
+// summary between them. It is safe for concurrent use, and never waits for the log handler.
 //
 // A nil Log counts its events in [Metrics], and writes nothing.
 type Log struct {
 	logger *slog.Logger
-	flush  func()
+	closed atomic.Bool
 
 	mu       sync.Mutex // Guards the following fields.
-	story    *story
+	tracker  *tracker
 	timer    *time.Timer // It fires at wakeAt. It is nil before the first incident.
 	wakeAt   time.Time
 	inOutage bool // The counter of the time without a quorum includes this log.
-	closed   bool
 }
 
-// NewLog returns a log that has to be closed. A nil logger means [slog.Default].
+// NewLog returns a log that has to be closed. A nil logger means [slog.Default]. To wait for the last lines, give it a
+// logger from [NonBlocking], and flush that.
 func NewLog(logger *slog.Logger) *Log {
-	l := &Log{story: newStory()}
-	l.logger, l.flush = NonBlocking(logger)
+	l := &Log{tracker: newTracker()}
+	l.logger, _ = NonBlocking(logger)
 	return l
 }
 
@@ -37,14 +38,14 @@ func NewLog(logger *slog.Logger) *Log {
 // know what was lost.
 func (l *Log) FollowCalls() {
 	l.update(func(time.Time) []line {
-		l.story.seesCalls = true
+		l.tracker.seesCalls = true
 		return nil
 	})
 }
 
 // Observe takes in the state of the cluster. Call it after each round of checks.
 func (l *Log) Observe(v View) {
-	l.update(func(now time.Time) []line { return l.story.observe(now, v) })
+	l.update(func(now time.Time) []line { return l.tracker.observe(now, v) })
 }
 
 // Note counts an event, and adds it to the current incident. It also logs the event at the debug level, with the given
@@ -54,12 +55,12 @@ func (l *Log) Note(e Event, attrs ...slog.Attr) {
 	if e.Action != "" && l.LogsDebug() {
 		l.Debug(string(e.Kind)+" "+string(e.Action), append(attrs, e.attrs()...)...)
 	}
-	l.update(func(now time.Time) []line { return l.story.note(now, e) })
+	l.update(func(now time.Time) []line { return l.tracker.note(now, e) })
 }
 
 // LogsDebug reports whether [Log.Debug] has an effect.
 func (l *Log) LogsDebug() bool {
-	return l != nil && l.logger.Enabled(context.Background(), slog.LevelDebug)
+	return l != nil && !l.closed.Load() && l.logger.Enabled(context.Background(), slog.LevelDebug)
 }
 
 // Debug logs a decision that is not counted.
@@ -69,18 +70,15 @@ func (l *Log) Debug(message string, attrs ...slog.Attr) {
 	}
 }
 
-// Close writes the summary of an incident that is under way, and waits briefly for the log handler.
+// Close writes the summary of an incident that is under way. Later events are only counted.
 func (l *Log) Close() {
 	l.update(func(now time.Time) []line {
-		l.closed = true
-		return l.story.finish(now)
+		l.closed.Store(true)
+		return l.tracker.finish(now)
 	})
-	if l != nil {
-		l.flush()
-	}
 }
 
-// update changes the story, and writes the lines that follow. It does so under the lock, which keeps their order. That is
+// update changes the tracker, and writes the lines that follow. It does so under the lock, which keeps their order. That is
 // safe, because the logger only queues them.
 func (l *Log) update(change func(now time.Time) []line) {
 	if l == nil {
@@ -88,21 +86,21 @@ func (l *Log) update(change func(now time.Time) []line) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed {
+	if l.closed.Load() {
 		return
 	}
 	now := time.Now()
 	l.write(change(now)...)
 	l.countOutage(now)
 	var due time.Time
-	if !l.closed {
-		l.write(l.story.advance(now)...)
-		due, _ = l.story.nextSummary(now)
+	if !l.closed.Load() {
+		l.write(l.tracker.advance(now)...)
+		due, _ = l.tracker.nextSummary(now)
 	}
 	l.wake(due)
 }
 
-// wake has the story advanced at the given time, or never if that is zero.
+// wake has the tracker advanced at the given time, or never if that is zero.
 func (l *Log) wake(at time.Time) {
 	if at.Equal(l.wakeAt) {
 		return
@@ -116,9 +114,9 @@ func (l *Log) wake(at time.Time) {
 }
 
 func (l *Log) countOutage(now time.Time) {
-	switch inOutage := !l.closed && l.story.faults.isInLongOutage(); {
+	switch inOutage := !l.closed.Load() && l.tracker.faults.isInLongOutage(); {
 	case inOutage && !l.inOutage:
-		outages.begin(l.story.faults.outage.lost)
+		outages.begin(l.tracker.faults.outage.lost)
 	case !inOutage && l.inOutage:
 		outages.end(now)
 	default:

@@ -144,7 +144,7 @@ func TestSummaryIncludesWhatMovedBeforeTheEjection(t *testing.T) {
 		f.set(1, healthy)
 		f.run(round)
 		f.expect(`level=INFO msg="quorumwise: incident summary" status=over lasted=13.3s ejected="b for 8s" watches_moved=5 renewals_moved=0 locks_moved=1 ` +
-			`reads_repeated=0 calls_waited=0 calls_failed=0 writes_unknown=0 streams_failed=0 ended_by_quorumwise=0 lost=nothing`)
+			`reads_repeated=0 calls_waited=0 calls_failed=0 writes_unknown=0 streams_failed=0 ended_by_quorumwise=0 lost="nothing observed"`)
 	})
 }
 
@@ -209,7 +209,7 @@ func TestElectionNamesBothLeadersAndTheFirstAnswerOfEachMember(t *testing.T) {
 
 func TestLogThatSeesNoCallsDoesNotClaimThatNothingWasLost(t *testing.T) {
 	withLog(t, func(f *fixture) {
-		f.log.story.seesCalls = false
+		f.log.tracker.seesCalls = false
 		f.log.Note(Event{Action: Ended, Kind: Connection, Reason: "test", Weight: Serious})
 		f.run(5 * time.Second)
 		f.expect(`connections_closed=1 lost="unknown`)

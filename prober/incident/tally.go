@@ -156,7 +156,7 @@ func (t *tally) describeLosses() string {
 	for _, class := range slices.Sorted(maps.Keys(counts)) {
 		items = append(items, fmt.Sprint(counts[class], " ", class))
 	}
-	return cmp.Or(strings.Join(items, ", "), "nothing")
+	return cmp.Or(strings.Join(items, ", "), "nothing observed")
 }
 
 // rounded drops the digits that the checks, which are 250 ms apart, cannot support.

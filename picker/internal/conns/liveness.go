@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/balancer"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/quorumwise/quorumwise/picker/internal/account"
+	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
@@ -200,7 +200,7 @@ func (s *slot) noteReplaced() {
 	s.conn.Debug("a connection is replaced")
 	if s.liveness.dead && !s.liveness.wasEjected {
 		s.conn.Incidents.Load().Note(incident.Event{
-			Weight: incident.Serious, Reason: account.ConnectionReplaced,
+			Weight: incident.Serious, Reason: events.ConnectionReplaced,
 			Detail: "the connection to " + s.conn.Address + " had stopped answering while a new one works, and was replaced",
 			Remedy: "unless the network has just been down, look for a NAT or firewall on the way that drops idle connections",
 		})

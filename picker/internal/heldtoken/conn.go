@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/picker/internal/account"
+	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
@@ -30,7 +30,7 @@ const (
 )
 
 var (
-	errHeld      = account.Because(account.HeldToken, "quorumwise: the member waits for the raft index in the auth token, as after a restore: log in again")
+	errHeld      = events.Because(events.HeldToken, "quorumwise: the member waits for the raft index in the auth token, as after a restore: log in again")
 	errOtherConn = status.Error(codes.Unavailable, "quorumwise: the probed connection has ended")
 )
 

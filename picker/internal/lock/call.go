@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/chain"
+	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/recipe"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
@@ -62,7 +62,7 @@ type call struct {
 func newCall(ctx context.Context, outer chain.Call, request []byte) *call {
 	return &call{
 		method: outer.Method, request: request, channel: outer.Channel, state: stateOf(outer.Channel),
-		options:    slices.Clip(append(slices.DeleteFunc(slices.Clone(outer.Options), isForOuterCallOnly), &send.Inner{})),
+		options:    slices.Clip(append(slices.DeleteFunc(slices.Clone(outer.Options), isForOuterCallOnly), &send.PartOfCall{})),
 		leaderMode: rpc.LeaderModeOf(ctx), afterFailedWatch: send.Pauses{Endless: true},
 	}
 }
@@ -208,7 +208,7 @@ func (c *call) noteResult(ctx context.Context, took time.Duration, err error) {
 			return
 		}
 	}
-	account.Call{
+	events.Call{
 		Context: ctx, Kind: incident.Lock, Method: c.method, Latest: c.latestAttempt.Load(), Took: took, Err: err,
 		ForGateway: send.CallerOf(c.options) != nil, HasLostItsLease: err == errSessionExpired || err == errNotLeader,
 	}.Note()

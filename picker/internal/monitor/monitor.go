@@ -13,6 +13,7 @@ import (
 	"cmp"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/credentials"
@@ -63,6 +64,7 @@ type Monitor struct {
 	prober      *prober.Handle    // It is nil with fewer than two members, because calls then have no choice.
 	only        onlyEndpoint      // It is used instead if there is exactly one.
 	ownLog      *incident.Log     // See [Monitor.Incidents]. It is nil until it is needed.
+	closing     sync.WaitGroup    // It counts the goroutines that close a prober.
 }
 
 // Configure applies new settings. Discovery follows at once, and the prober at the next call of [Monitor.SetMembers].
@@ -199,7 +201,7 @@ func (m *Monitor) demand(usage Usage, snapshot *prober.Snapshot) route.Demand {
 
 func (m *Monitor) closeProber() {
 	if m.prober != nil {
-		m.prober.Close()
+		m.closing.Go(m.prober.Close) // That can wait for the log handler, which a step of the policy must not.
 		m.prober = nil
 	}
 }
@@ -212,4 +214,5 @@ func (m *Monitor) Close() {
 	if m.discovery != nil {
 		m.discovery.Close()
 	}
+	m.closing.Wait()
 }

@@ -41,7 +41,7 @@ func (m *Monitor) CheckOnlyEndpoint(healthRequested, connected bool) (*prober.Sn
 	m.only.prober.SetIntervals(m.demand(Usage{HealthRequested: healthRequested}, uncheckedSnapshot(m.members)).Intervals())
 	checked, outdated := m.only.prober.Snapshot()
 	reported := m.only.update(checked, connected, m.config.QueuedLogger)
-	if m.only.hasPassed || !connected { // See the comment in update.
+	if m.only.hasPassed || !connected { // Checks that have never passed say nothing about a connection that works.
 		found := checked.Members[0]
 		member := incident.Member{Endpoint: found.Endpoint, ID: found.ID, AnswersPings: found.AnswersPings, IgnoresPings: found.IgnoresPings}
 		m.ownLog.Observe(incident.View{Members: []incident.Member{member}, Lost: checked.Lost})

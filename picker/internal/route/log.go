@@ -10,13 +10,13 @@ import (
 
 func (v verdict) String() string {
 	return [...]string{
-		keep: "they stay", moveReads: "reads and watches may move", vacate: "what can move does, and the rest may finish",
-		abandon: "what can move does, and writes without a deadline end", retire: "they leave the removed endpoint", eject: "they move or end",
+		keep: "keep all calls", moveReads: "move reads and watches", vacate: "move reads and streams, and let writes finish",
+		abandon: "move reads and streams, and end writes without a deadline", retire: "move or end all calls", eject: "move or end all calls",
 	}[v]
 }
 
 func logVerdict(c candidate, v verdict, calls int) {
-	c.conn.Debug("the verdict on the calls of a connection has changed", slog.String("verdict", v.String()), slog.Int("calls", calls),
+	c.conn.Debug("the plan for the calls on a connection has changed", slog.String("plan", v.String()), slog.Int("calls", calls),
 		slog.String("state", string(c.health.State)), slog.Bool("answers_pings", !c.unresponsive), slog.String("reason", c.health.Reason))
 }
 

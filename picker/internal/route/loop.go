@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/grpc/balancer"
 
-	"github.com/quorumwise/quorumwise/picker/internal/account"
+	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
@@ -24,9 +24,9 @@ const closeTimeout = 500 * time.Millisecond
 
 // These are the reasons for ending a call, besides the state of its member.
 var (
-	errLeaderLost = account.Because(account.LeaderLost, "quorumwise: the leader that the call went to is lost")
-	errNoEndpoint = account.Because(account.EndpointRemoved, "quorumwise: the member is no longer an endpoint of this client")
-	errReplaced   = account.Because(account.ConnectionReplaced, "quorumwise: the connection had stopped answering, and was replaced")
+	errLeaderLost = events.Because(events.LeaderLost, "quorumwise: the leader that the call went to is lost")
+	errNoEndpoint = events.Because(events.EndpointRemoved, "quorumwise: the member is no longer an endpoint of this client")
+	errReplaced   = events.Because(events.ConnectionReplaced, "quorumwise: the connection had stopped answering, and was replaced")
 	errClosed     = errors.New("quorumwise: the client was closed")
 )
 
@@ -217,8 +217,8 @@ type leftError struct {
 	at     time.Time
 }
 
-// Explain implements [account.Cause].
-func (leftError) Explain() incident.Event { return incident.Event{Reason: account.MemberLeft} }
+// Explain implements [events.Cause].
+func (leftError) Explain() incident.Event { return incident.Event{Reason: events.MemberLeft} }
 
 func (e leftError) Error() string {
 	h := e.health

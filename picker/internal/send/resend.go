@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/quorumwise/quorumwise/picker/internal/account"
+	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/prober/incident"
 )
@@ -17,7 +17,7 @@ import (
 // resendWindow is how long a write that was given up is remembered. clientv3 resends it after 25 ms by default.
 const resendWindow = 30 * time.Second
 
-var errGivenUp = account.Because(account.NotResent, "quorumwise: an interceptor gave up on the write, which is not sent again")
+var errGivenUp = events.Because(events.NotResent, "quorumwise: an interceptor gave up on the write, which is not sent again")
 
 // writeID is equal for all attempts of one call. Generated clients allocate a new reply for each call.
 type writeID struct {
@@ -63,7 +63,7 @@ func WithoutResend(request, reply any, call func() error) error {
 // refuseResend returns the error for a second attempt. No policy has seen that attempt, so it is counted but not logged. The
 // first one has been reported with its unknown outcome.
 func refuseResend(kind incident.Kind) error {
-	account.Call{Context: context.Background(), Kind: kind, Err: errGivenUp}.Note()
+	events.Call{Context: context.Background(), Kind: kind, Err: errGivenUp}.Note()
 	return unanswered{errGivenUp}
 }
 

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/picker/internal/account"
+	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/prober/incident"
@@ -34,8 +34,8 @@ type StreamConfig struct {
 	Elsewhere bool
 	// Attempt is how many streams with the same request the policy has ended.
 	Attempt int
-	// Account is that of the caller's stream. If it is nil, this gRPC stream gets one of its own.
-	Account *account.Stream
+	// Events is that of the caller's stream. If it is nil, this gRPC stream gets one of its own.
+	Events *events.Stream
 }
 
 // Stream is a gRPC stream that the policy tracks. It ends with the context that it was opened with.
@@ -44,7 +44,7 @@ type Stream struct {
 	caller   context.Context
 	call     *inflight.Call
 	progress progressSharing
-	account  *account.Stream
+	events   *events.Stream
 	// endsWithCaller is set if the end of this gRPC stream is that of the caller's stream, and so has to be reported here.
 	endsWithCaller bool
 }
@@ -66,11 +66,11 @@ func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 	if errors.Is(err, inflight.ErrUnverified) {
 		s, err = config.Open(c) // The next pick avoids that connection.
 	}
-	opened := &Stream{ClientStream: s, caller: ctx, call: c, account: config.Account, endsWithCaller: config.Account == nil}
-	if opened.account == nil {
-		opened.account = account.NewStream(ctx, kindOfStream(r), false)
+	opened := &Stream{ClientStream: s, caller: ctx, call: c, events: config.Events, endsWithCaller: config.Events == nil}
+	if opened.events == nil {
+		opened.events = events.NewStream(ctx, kindOfStream(r), false)
 	}
-	if opened.account.OnOpen(c, err); err != nil {
+	if opened.events.OnOpen(c, err); err != nil {
 		return nil, opened.Fail(err)
 	}
 	return opened, nil
@@ -127,7 +127,7 @@ func (s *Stream) RecvMsg(m any) error {
 // Fail ends the stream and returns the error that its caller should see.
 func (s *Stream) Fail(err error) error {
 	if err = outcome(s.caller, s.call, err); s.endsWithCaller {
-		s.account.End(err, 0)
+		s.events.End(err, 0)
 	}
 	return err
 }
@@ -150,7 +150,7 @@ func (s *Stream) Repetition(config StreamConfig, err error) (_ StreamConfig, rep
 		config.Refusers, repeats = s.Refused(config.Refusers)
 	}
 	if repeats {
-		s.account.OnFailure(s.call, cmp.Or(err, why), "it is repeated "+step.String())
+		s.events.OnFailure(s.call, cmp.Or(err, why), "it is repeated "+step.String())
 	}
 	return config, repeats
 }

@@ -6,7 +6,7 @@
 //	refusal.go   trying another member after one has rejected the token
 //	resend.go    keeping clientv3 from resending a write that an interceptor has timed out
 //	outcome.go   which error the caller sees
-//	account.go   which calls are reported to the log
+//	events.go    which calls are reported to the log
 //	stream.go    one gRPC stream that the policy tracks; progress.go shares its progress replies
 //	options.go   what the gateway's calls need beyond those of clientv3
 package send
@@ -19,7 +19,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
-	"github.com/quorumwise/quorumwise/picker/internal/account"
+	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/prober/incident"
@@ -50,6 +50,7 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 		r.Timeout = time.Until(deadline)
 	}
 	id, identified := writeIDOf(req, reply)
+	u.isRetry = identified && retryable.onCall(id)
 	guarded := identified && r.Mutates()
 	if guarded && !unsettledWrites.begin(id) {
 		return refuseResend(incident.Write)
@@ -73,6 +74,7 @@ type unaryCall struct {
 	invoke     grpc.UnaryInvoker
 	opts       []grpc.CallOption
 	options    Options
+	isRetry    bool // clientv3 has sent this call before, see [retryableCalls].
 }
 
 // sendAttempts makes a call, and reports whether its last attempt was sent to a member.
@@ -100,12 +102,12 @@ func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool,
 			refusers, repeats = findOtherMember(ctx, c, u.quorumRead)
 		}
 		if !repeats {
-			if took := time.Since(began); latest.err != nil || took >= account.MinWait {
-				u.noteResult(ctx, c, latest, step, took)
+			if took := time.Since(began); latest.err != nil || took >= events.MinWait {
+				u.noteResult(ctx, c, latest, took)
 			}
 			return latest.sent, latest.err
 		}
-		account.Repetition(c, u.method, latest.err, step.String(), attempt == 0)
+		events.Repetition(c, u.method, latest.err, step.String(), attempt == 0 && !u.isRetry)
 	}
 }
 

@@ -42,8 +42,8 @@ func (j *Judge) OnPing(now time.Time, i int, answered bool) {
 	}
 }
 
-// IgnoresPings reports whether a member is being pinged, and has not answered the latest one.
-func (j *Judge) IgnoresPings(i int) bool { return j.members[i].ping.unanswered }
+// IsUnreachable reports whether a member is being pinged, and has not answered the latest one.
+func (j *Judge) IsUnreachable(i int) bool { return j.members[i].ping.unanswered }
 
 // slowCheckState is what has come of the checks of an unhealthy member that wait for their answer.
 type slowCheckState struct {

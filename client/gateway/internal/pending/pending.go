@@ -46,6 +46,12 @@ func (w *Work) Begin() { w.begun.Add(1) }
 // End undoes one call of [Work.Begin].
 func (w *Work) End() { w.ended.Add(1) }
 
+// Unfinished returns how much work is in flight.
+func (w *Work) Unfinished() uint64 {
+	ended := w.ended.Load()
+	return w.begun.Load() - ended
+}
+
 // BeginQueued is like [Work.Begin] for a call that waits for its turn at a lock or in an election. A stop does not wait for
 // one that is already older than standbyAfter.
 func (w *Work) BeginQueued() (end func()) {

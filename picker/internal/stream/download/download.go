@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/quorumwise/quorumwise/picker/internal/account"
+	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/prober/incident"
@@ -21,12 +21,12 @@ import (
 func Open(ctx context.Context, config send.StreamConfig) (grpc.ClientStream, error) {
 	isDownload := rpc.OfMethod(config.Method).Kind == rpc.Download
 	if isDownload {
-		config.Account = account.NewStream(ctx, incident.OtherStream, false)
+		config.Events = events.NewStream(ctx, incident.OtherStream, false)
 	}
 	first, err := send.OpenStream(ctx, config)
 	switch {
 	case err != nil && isDownload:
-		config.Account.End(err, 0)
+		config.Events.End(err, 0)
 		return nil, err
 	case err != nil:
 		return nil, err
@@ -61,12 +61,12 @@ func (s *singleRequestStream) SendMsg(m any) error {
 func (s *singleRequestStream) RecvMsg(m any) error {
 	err := s.receive(m)
 	if err != nil {
-		s.config.Account.End(err, 0)
+		s.config.Events.End(err, 0)
 	}
 	return err
 }
 
-// message is a response of the caller's own type.
+// message is a response of the caller's own type. gRPC takes no narrower one.
 type message = any
 
 func (s *singleRequestStream) receive(m message) error {

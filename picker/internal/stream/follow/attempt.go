@@ -88,7 +88,7 @@ func (a *attempt[T]) isEstablished() bool {
 }
 
 func (a *attempt[T]) placement() send.StreamConfig {
-	return send.StreamConfig{Mover: a, Refusers: a.plan.Refusers, Account: a.owner.planner.Account}
+	return send.StreamConfig{Mover: a, Refusers: a.plan.Refusers, Events: a.owner.planner.Events}
 }
 
 // run is the goroutine of a replacement. It takes the step, opens the gRPC stream and receives the first response.

@@ -13,7 +13,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/picker/internal/account"
+	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
@@ -106,8 +106,8 @@ func (s *Stream[T]) Next() (Response[T], error) {
 }
 
 // errRefused stands for [reopen.ErrUnexplained] in the log.
-var errRefused = &account.StreamError{Event: incident.Event{
-	Reason: account.Refused, Remedy: account.TokenRemedy,
+var errRefused = &events.StreamError{Event: incident.Event{
+	Reason: events.Refused, Remedy: events.TokenRemedy,
 	Detail: "an Observe stream was ended, because it had to move and the next member has ended it, as for an expired token",
 }}
 
@@ -121,12 +121,12 @@ func (s *Stream[T]) explainEnd() error {
 // promote continues on the replacement. why is the reason for the move, unless the policy has advised it.
 func (s *Stream[T]) promote(why incident.Reason) {
 	if advice, _ := s.attempts.Current.latestAdvice(); advice >= inflight.Leave {
-		why = account.MoveReason(advice, why)
+		why = events.MoveReason(advice, why)
 	}
-	s.planner.Account.Leave(why)
+	s.planner.Events.Leave(why)
 	s.attempts.Promote()
 	if a := s.attempts.Current; !a.firstResponse.IsZero() {
-		s.planner.Account.Arrive(a.opened.Attempt(), 0)
+		s.planner.Events.Arrive(a.opened.Attempt(), 0)
 	}
 }
 
@@ -159,7 +159,7 @@ func (s *Stream[T]) awaitResult() (_ result[T], arrived bool) {
 	case r := <-fromReplacement:
 		return r, true
 	case <-takeover:
-		s.promote(account.Leave)
+		s.promote(events.Leave)
 	case <-s.adviceChanged:
 	case <-s.ctx.Done():
 		s.err = status.FromContextError(s.ctx.Err()).Err()
@@ -180,7 +180,7 @@ func (s *Stream[T]) followAdvice() <-chan time.Time {
 		return nil
 	}
 	if next := s.attempts.Replacement; next == nil || next.mustMove() {
-		s.planner.Account.Debug("a stream opens a replacement", slog.String("reason", string(account.MoveReason(advice, ""))))
+		s.planner.Events.Debug("a stream opens a replacement", slog.String("reason", string(events.MoveReason(advice, ""))))
 		s.openReplacement(reopen.RetryNow, reopen.Plan{})
 	}
 	switch answered := s.attempts.Replacement.firstResponse; {
@@ -200,7 +200,7 @@ func (s *Stream[T]) take(r result[T]) Response[T] {
 	if a.firstResponse.IsZero() {
 		a.firstResponse, response.IsFresh = time.Now(), a == s.newest
 		if a == s.attempts.Current {
-			s.planner.Account.Arrive(a.opened.Attempt(), 0)
+			s.planner.Events.Arrive(a.opened.Attempt(), 0)
 		}
 	}
 	if !response.IsBorrowed {
@@ -216,7 +216,7 @@ func (s *Stream[T]) onEnd(a *attempt[T], err error) {
 	case err == ErrDone, s.ctx.Err() != nil:
 		s.err = err
 	case a == s.attempts.Current && s.attempts.Replacement != nil:
-		s.promote(account.BreakReason(err))
+		s.promote(events.BreakReason(err))
 	case err != io.EOF:
 		s.continueAfter(a, err)
 	case a.isEstablished():
@@ -239,9 +239,9 @@ func (s *Stream[T]) onEnd(a *attempt[T], err error) {
 // leader" ends the stream: the caller has asked for that error.
 func (s *Stream[T]) continueAfter(a *attempt[T], err error) {
 	step, plan := s.planner.After(time.Now(), a.plan, reopen.Failure{Err: err, Standing: s.standing, Member: a.opened})
-	s.planner.Account.OnFailure(a.opened.Attempt(), err, step.String())
+	s.planner.Events.OnFailure(a.opened.Attempt(), err, step.String())
 	if a == s.attempts.Current {
-		s.planner.Account.Leave(account.BreakReason(err))
+		s.planner.Events.Leave(events.BreakReason(err))
 	}
 	switch {
 	case step.Retries(), step == reopen.LogIn:
@@ -258,7 +258,7 @@ func (s *Stream[T]) continueAfter(a *attempt[T], err error) {
 func (s *Stream[T]) replace(a *attempt[T], step reopen.Step, plan reopen.Plan) {
 	s.openReplacement(step, plan)
 	if a == s.attempts.Current {
-		s.promote(account.Token)
+		s.promote(events.Token)
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -21,7 +20,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/quorumwise/quorumwise/picker/internal/account"
+	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
@@ -60,8 +59,9 @@ type stream struct {
 	// them.
 	firstPending int
 	responses    []*pb.LeaseKeepAliveResponse // The responses that the caller has not read yet.
-	halfClosed   bool                         // The caller has called CloseSend.
-	err          error                        // Why the stream has ended, or nil.
+	leases       events.Leases
+	halfClosed   bool  // The caller has called CloseSend.
+	err          error // Why the stream has ended, or nil.
 }
 
 // Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails.
@@ -111,18 +111,18 @@ func (s *stream) openReplacement() {
 	s.DropReplacement()
 	s.Replacement = s.newAttempt(s.planner.Begin(time.Now(), s.nextPlan))
 	config := send.StreamConfig{Replaces: s.Current.stream, Refusers: s.nextPlan.Refusers, Elsewhere: s.Current.advice < inflight.Leave}
-	s.planner.Account.Debug("a stream opens a replacement", slog.String("reason", string(s.moveReason())), slog.Int("pending_renewals", len(s.pending)))
+	s.planner.Events.Debug("a stream opens a replacement", slog.String("reason", string(s.moveReason())), slog.Int("pending_renewals", len(s.pending)))
 	go s.Replacement.run(s.Current.needsPause, config)
 }
 
 func (s *stream) promoteAndRestartTimer() {
 	reason := s.moveReason()
-	s.planner.Account.Leave(reason)
+	s.planner.Events.Leave(reason)
 	s.Promote()
 	s.restartHedgeTimer()
 	// The next response, which would prove the move, can be minutes away. After a refusal, a renewal is already pending.
-	if s.standing() != reopen.Unanswered && reason != account.Token {
-		s.planner.Account.Arrive(s.Current.stream.Attempt(), 0)
+	if s.standing() != reopen.Unanswered && reason != events.Token {
+		s.planner.Events.Arrive(s.Current.stream.Attempt(), 0)
 	}
 }
 
@@ -132,18 +132,20 @@ func (s *stream) moveReason() incident.Reason {
 	case a.brokenBy != "":
 		return a.brokenBy
 	case a.advice >= inflight.Leave:
-		return account.MoveReason(a.advice, "")
+		return events.MoveReason(a.advice, "")
 	}
-	return account.Silent
+	return events.Silent
 }
 
-// noteResponse reports that the attempt works, and a lease that no longer exists. The caller can have sent many renewals of
-// that lease while it waited.
+// noteResponse reports that the attempt works, and a lease that is lost.
 func (s *stream) noteResponse(r *pb.LeaseKeepAliveResponse) {
-	s.planner.Account.Arrive(s.Current.stream.Attempt(), 0)
-	isRepeated := func(later *pb.LeaseKeepAliveRequest) bool { return later.GetID() == r.GetID() }
-	if r.GetTTL() <= 0 && len(s.pending) > 0 && !slices.ContainsFunc(s.pending[1:], isRepeated) {
-		s.planner.Account.Note(incident.Event{Action: incident.Failed, Kind: incident.Lease, Reason: account.Expired})
+	now := time.Now()
+	s.planner.Events.Arrive(s.Current.stream.Attempt(), 0)
+	if loss, isLost := s.leases.OnResponse(now, r.GetID(), r.GetTTL()); isLost {
+		s.planner.Events.Note(loss)
+	}
+	if len(s.pending) <= 1 {
+		s.leases.Prune(now)
 	}
 }
 
@@ -189,9 +191,9 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 func (s *stream) onEnd(a *attempt, err error) {
 	a.plan.Refusers = s.nextPlan.Refusers // The other attempt may have been refused meanwhile.
 	step, plan := s.planner.After(time.Now(), a.plan, reopen.Failure{Err: err, Standing: s.standing(), Member: a.stream})
-	s.planner.Account.OnFailure(a.stream.Attempt(), err, step.String())
+	s.planner.Events.OnFailure(a.stream.Attempt(), err, step.String())
 	if a == s.Current {
-		a.brokenBy = account.BreakReason(err)
+		a.brokenBy = events.BreakReason(err)
 	}
 	if step == reopen.RetryNow || step == reopen.TellClient {
 		s.nextPlan = plan

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/quorumwise/quorumwise/picker/internal/account"
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
+	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
@@ -41,8 +41,8 @@ var reportedKinds = [...]incident.Kind{
 
 // Client is the owner of one stream: the library's own client, or a client of the gateway. It is safe for concurrent use.
 type Client struct {
-	// Account reports what happens to the stream.
-	Account *account.Stream
+	// Events reports what happens to the stream.
+	Events *events.Stream
 
 	kind    Kind
 	ctx     context.Context // It has the metadata of the stream.
@@ -54,7 +54,7 @@ type Client struct {
 // NewClient describes who opens a stream with ctx. The caller is nil for the library.
 func NewClient(ctx context.Context, kind Kind, channel grpc.ClientConnInterface, caller send.Caller) Client {
 	c := Client{kind: kind, ctx: ctx, channel: channel, caller: caller}
-	c.Account = account.NewStream(ctx, reportedKinds[kind], caller != nil)
+	c.Events = events.NewStream(ctx, reportedKinds[kind], caller != nil)
 	if caller != nil {
 		c.user = caller.UserOf(token.Of(ctx))
 	}
@@ -70,11 +70,11 @@ func (c Client) isLeftToClientv3() bool { return c.isLibrary() && c.kind == Rene
 func (c Client) NoteEnd(err error, watches int) {
 	switch {
 	case c.kind == Lock:
-		c.Account.Debug("the watch of a waiting lock has ended, so the call reads its queue")
+		c.Events.Debug("the watch of a waiting lock has ended, so the call reads its queue")
 	case c.isLeftToClientv3() && !rpc.IsNoLeader(err):
-		c.Account.EndForClientv3(err)
+		c.Events.EndForClientv3(err)
 	default:
-		c.Account.End(err, watches)
+		c.Events.End(err, watches)
 	}
 }
 
@@ -124,7 +124,7 @@ func (c Client) StayBeginsAt() inflight.Advice {
 
 // LogIn carries out the step of that name: it has clientv3 fetch a new token. It retries while etcd is unavailable.
 func (c Client) LogIn(ctx context.Context) error {
-	c.Account.Debug("the client logs in to get a stream a new token")
+	c.Events.Debug("the client logs in to get a stream a new token")
 	for pauses := (send.Pauses{Endless: true}); ; {
 		if err := compat.LogIn(ctx, c.channel); !send.CanReopen(err) || !pauses.Wait(ctx) {
 			return err

@@ -93,7 +93,8 @@ func (s *Session) deliverFailure(sub *subscription) {
 		s.responses = append(s.responses, Response{WatchResponse: r, Kind: Rejection, Progress: s.progressOf(w), WasMoved: true})
 		return
 	}
-	if s.responses = append(s.responses, Response{WatchResponse: r, WasMoved: sub.resumed}); !w.announced() {
+	isCatchingUp := sub.resumed && w.start() < sub.createdAt
+	if s.responses = append(s.responses, Response{WatchResponse: r, WasMoved: isCatchingUp}); !w.announced() {
 		s.finishFirstPending()
 	}
 }

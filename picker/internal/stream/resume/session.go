@@ -33,7 +33,7 @@ type Response struct {
 	// Progress is set only for a [Rejection]. It is the notification that [Session.ReportProgress] would have queued for the
 	// rejected watch, or nil.
 	Progress *pb.WatchResponse
-	// WasMoved is set if the response ends a watch on a stream to which the session has moved it.
+	// WasMoved is set if the response ends a watch that has not caught up since the session moved it.
 	WasMoved bool
 }
 

@@ -77,7 +77,7 @@ func (a *attempt) status() attemptStatus {
 func (a *attempt) after(err error, standing reopen.Standing) (reopen.Step, reopen.Plan) {
 	step, plan := a.owner.planner.After(time.Now(), a.plan, reopen.Failure{Err: err, Standing: standing, Member: a.stream})
 	if !resumesInClient(err) {
-		a.owner.planner.Account.OnFailure(a.stream.Attempt(), err, step.String())
+		a.owner.planner.Events.OnFailure(a.stream.Attempt(), err, step.String())
 	}
 	return step, plan
 }
@@ -118,7 +118,7 @@ func (a *attempt) Close() {
 }
 
 func (a *attempt) open(config send.StreamConfig) (*send.Stream, error) {
-	config.Method, config.Mover, config.Account = pb.Watch_Watch_FullMethodName, a, a.owner.planner.Account
+	config.Method, config.Mover, config.Events = pb.Watch_Watch_FullMethodName, a, a.owner.planner.Events
 	return send.OpenStream(a.ctx, config)
 }
 

@@ -20,7 +20,7 @@
 //	clientv3.go     what is special if the client is clientv3 in this process
 //	gateway.go      what is special if it is a client of the gateway
 //	token.go        what follows a rejected watch
-//	account.go      why a stream has moved or ended, for its client and the log
+//	events.go       why a stream has moved or ended, for its client and the log
 //	shutdown.go     what a stopping gateway tells its clients
 //	history.go      the reads that detect a restored cluster, or let a compacted watch continue
 //	version.go      the call that finds out whether the member's progress replies are reliable

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/picker/internal/account"
+	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
@@ -148,13 +148,13 @@ func (s *stream) takeAction() bool {
 		if s.session.Resumable() && s.session.Replay() <= maxOptionalReplay {
 			s.openReplacement(optionalPurpose(current), reopen.Plan{})
 		} else {
-			s.planner.Account.Debug("a stream stays, because an optional move would replay too much", slog.Int64("revisions", s.session.Replay()))
+			s.planner.Events.Debug("a stream stays, because an optional move would replay too much", slog.Int64("revisions", s.session.Replay()))
 		}
 	case promote:
-		s.planner.Account.Leave(s.Replacement.reason)
+		s.planner.Events.Leave(s.Replacement.reason)
 		s.Promote()
 	case drop:
-		s.planner.Account.Debug("a stream drops its replacement, which is not needed or has not caught up in time")
+		s.planner.Events.Debug("a stream drops its replacement, which is not needed or has not caught up in time")
 		s.DropReplacement()
 	}
 	return decision != wait
@@ -197,7 +197,7 @@ func (s *stream) openReplacement(why purpose, plan reopen.Plan) {
 func (s *stream) onEnd(a *attempt, err error) {
 	step, plan := a.after(err, a.standing())
 	if a == s.Current {
-		s.planner.Account.Leave(account.BreakReason(err))
+		s.planner.Events.Leave(events.BreakReason(err))
 	}
 	reopens := step.Retries()
 	isForClient := resumesInClient(err) || rpc.IsNoLeader(err) && !reopens

@@ -1,12 +1,13 @@
-// Package account describes what has happened to a call or stream, as an event for package incident. It only observes: no
+// Package events describes what has happened to a call or stream, as an event for package incident. It only observes: no
 // decision depends on it.
 //
 //	reason.go  the reasons, and which one an error has
 //	call.go    the result of a unary call
 //	stream.go  the life of a stream, through its moves
+//	leases.go  the leases that a keepalive stream has lost
 //
 // An error's own text is never passed on, because an interceptor of the application may have put a key into it.
-package account
+package events
 
 import (
 	"context"
@@ -55,6 +56,7 @@ const (
 	Canceled    incident.Reason = "canceled"
 	Unavailable incident.Reason = "unavailable"
 	Expired     incident.Reason = "expired"
+	Overdue     incident.Reason = "overdue"
 )
 
 func init() {

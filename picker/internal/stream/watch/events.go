@@ -3,7 +3,7 @@ package watch
 import (
 	"log/slog"
 
-	"github.com/quorumwise/quorumwise/picker/internal/account"
+	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 	"github.com/quorumwise/quorumwise/prober/incident"
@@ -17,16 +17,16 @@ const mustReopen = "quorumwise: the watch stream must be reopened"
 // These errors end a stream in a way that makes clientv3 open a new one, and resume each watch after its last event. None may
 // quote an error of etcd, on which a client would act.
 var (
-	errExpiredToken = reopenError(account.Token, "no member accepts its token, which may have expired", account.TokenRemedy)
-	errWatchRefused = reopenError(account.Refused, "the next member has refused one of its watches", refusalRemedy)
-	errOtherHistory = reopenError(account.OtherHistory,
+	errExpiredToken = reopenError(events.Token, "no member accepts its token, which may have expired", events.TokenRemedy)
+	errWatchRefused = reopenError(events.Refused, "the next member has refused one of its watches", refusalRemedy)
+	errOtherHistory = reopenError(events.OtherHistory,
 		"the cluster lacks the history that its watches have seen, as after a restore from a snapshot", restoreRemedy)
-	errUnconfirmedHistory = reopenError(account.OtherHistory,
+	errUnconfirmedHistory = reopenError(events.OtherHistory,
 		"the member reports an older state than its watches have seen, as after a restore from a snapshot, and has refused the read that would confirm that", restoreRemedy)
-	errNotResumable = reopenError(account.NotResumable, "it has to move, and the server has not said from which revision it could continue",
+	errNotResumable = reopenError(events.NotResumable, "it has to move, and the server has not said from which revision it could continue",
 		"the client has to create its watches again, as clientv3 does")
-	errGatewayStops = &account.StreamError{
-		Message: mustReopen + ": the gateway is stopping", Event: incident.Event{Reason: account.GatewayStop, Weight: incident.Routine},
+	errGatewayStops = &events.StreamError{
+		Message: mustReopen + ": the gateway is stopping", Event: incident.Event{Reason: events.GatewayStop, Weight: incident.Routine},
 	}
 )
 
@@ -36,7 +36,7 @@ const (
 )
 
 func reopenError(reason incident.Reason, why, remedy string) error {
-	return &account.StreamError{
+	return &events.StreamError{
 		Message: mustReopen + ": " + why,
 		Event:   incident.Event{Reason: reason, Detail: "a watch stream was ended, because " + why, Remedy: remedy},
 	}
@@ -44,19 +44,19 @@ func reopenError(reason incident.Reason, why, remedy string) error {
 
 // resumesInClient reports whether err is one of those errors.
 func resumesInClient(err error) bool {
-	_, isOurs := err.(*account.StreamError)
+	_, isOurs := err.(*events.StreamError)
 	return isOurs
 }
 
 // moveReason says why the stream would leave its current attempt for a replacement with this purpose.
 func (s *stream) moveReason(why purpose) incident.Reason {
-	withoutAdvice := [...]incident.Reason{forAdvice: account.ConnectionLost, forStall: account.Silent, forToken: account.Token}
-	return account.MoveReason(s.Current.advice, withoutAdvice[why])
+	withoutAdvice := [...]incident.Reason{forAdvice: events.ConnectionLost, forStall: events.Silent, forToken: events.Token}
+	return events.MoveReason(s.Current.advice, withoutAdvice[why])
 }
 
 func (s *stream) logReplacement(next *attempt) {
-	if s.planner.Account.LogsDebug() { // The figures take a pass over all watches.
-		s.planner.Account.Debug("a stream opens a replacement", slog.String("reason", string(next.reason)), slog.Int("watches", s.session.Watches()),
+	if s.planner.Events.LogsDebug() { // The figures take a pass over all watches.
+		s.planner.Events.Debug("a stream opens a replacement", slog.String("reason", string(next.reason)), slog.Int("watches", s.session.Watches()),
 			slog.Int64("revisions_to_replay", s.session.Replay()), slog.Bool("borrowed_token", next.plan.IsBorrowed()))
 	}
 }
@@ -65,7 +65,7 @@ func (s *stream) logReplacement(next *attempt) {
 func (s *stream) noteArrival() {
 	if a := s.Current; !a.hasArrived && a.stream != nil && (a.plan.IsAccepted() || !s.session.HasWatches()) {
 		a.hasArrived = true
-		s.planner.Account.Arrive(a.stream.Attempt(), s.session.Watches())
+		s.planner.Events.Arrive(a.stream.Attempt(), s.session.Watches())
 	}
 }
 
@@ -78,11 +78,11 @@ func (s *stream) noteResponse(r resume.Response) {
 	watchID := slog.Int64("watch_id", r.GetWatchId())
 	switch {
 	case r.WasMoved:
-		s.planner.Account.Note(explainLostWatch(r), watchID)
+		s.planner.Events.Note(explainLostWatch(r), watchID)
 	case isEnd:
-		s.planner.Account.Debug("a watch is canceled, compacted or refused", watchID, slog.Int64("compact_revision", r.GetCompactRevision()))
+		s.planner.Events.Debug("a watch is canceled, compacted or refused", watchID, slog.Int64("compact_revision", r.GetCompactRevision()))
 	default:
-		s.planner.Account.Debug("a watch is created", watchID, slog.Int64("revision", r.GetHeader().GetRevision()))
+		s.planner.Events.Debug("a watch is created", watchID, slog.Int64("revision", r.GetHeader().GetRevision()))
 	}
 }
 
@@ -90,12 +90,12 @@ func explainLostWatch(r resume.Response) incident.Event {
 	e := incident.Event{Action: incident.Ended, Kind: incident.Watch, Weight: incident.Serious}
 	switch {
 	case r.GetCompactRevision() != 0:
-		e.Reason, e.Detail = account.Compacted, "a watch was ended after a move, because etcd has compacted the revision from which it had to continue"
+		e.Reason, e.Detail = events.Compacted, "a watch was ended after a move, because etcd has compacted the revision from which it had to continue"
 		e.Remedy = "the client has to read its keys again, and watch from that revision"
 	case tokenFault(r.WatchResponse) != token.NotAtFault:
-		e.Reason, e.Detail, e.Remedy = account.Token, "a watch was ended, because no member accepts its token", account.TokenRemedy
+		e.Reason, e.Detail, e.Remedy = events.Token, "a watch was ended, because no member accepts its token", events.TokenRemedy
 	default:
-		e.Reason, e.Detail, e.Remedy = account.Refused, "a watch was ended, because the next member has refused it", refusalRemedy
+		e.Reason, e.Detail, e.Remedy = events.Refused, "a watch was ended, because the next member has refused it", refusalRemedy
 	}
 	return e
 }

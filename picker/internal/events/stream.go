@@ -1,4 +1,4 @@
-package account
+package events
 
 import (
 	"context"
@@ -6,8 +6,10 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
@@ -20,6 +22,7 @@ type Stream struct {
 	kind       incident.Kind
 	number     uint64
 	forGateway bool
+	began      time.Time
 	latest     atomic.Pointer[inflight.Call] // The attempt that was opened last. It leads to the log.
 
 	mu       sync.Mutex // Guards the following fields.
@@ -28,9 +31,9 @@ type Stream struct {
 	hasEnded bool
 }
 
-// NewStream returns the account of a stream that a caller opens with ctx.
+// NewStream begins to follow a stream that a caller opens with ctx.
 func NewStream(ctx context.Context, kind incident.Kind, forGateway bool) *Stream {
-	return &Stream{ctx: ctx, kind: kind, number: lastStream.Add(1), forGateway: forGateway}
+	return &Stream{ctx: ctx, kind: kind, number: lastStream.Add(1), forGateway: forGateway, began: time.Now()}
 }
 
 // MoveReason returns why a stream leaves an attempt about which the policy has given this advice, or otherwise.
@@ -108,7 +111,7 @@ func (s *Stream) EndForClientv3(err error) {
 	s.mu.Lock()
 	hasServed := s.serving != nil
 	s.mu.Unlock()
-	if !s.takeEnd() {
+	if !s.markEnded() || s.noteDeadline(err) {
 		return
 	}
 	s.Debug("a stream has ended, and clientv3 can open another", slog.String("reason", describe(s.latest.Load(), err)))
@@ -119,7 +122,7 @@ func (s *Stream) EndForClientv3(err error) {
 
 // End takes in the error with which the caller's stream ends. Only the first call counts.
 func (s *Stream) End(err error, watches int) {
-	if !s.takeEnd() {
+	if !s.markEnded() || s.noteDeadline(err) {
 		return
 	}
 	if s.ctx.Err() != nil || err == io.EOF || isClientClosed(err) {
@@ -134,6 +137,16 @@ func (s *Stream) End(err error, watches int) {
 	s.Note(e)
 }
 
+// noteDeadline reports a stream that stands for one call, such as KeepAliveOnce or Snapshot, and has reached its deadline. A
+// deadline is the ordinary end of a watch.
+func (s *Stream) noteDeadline(err error) (hasTimedOut bool) {
+	isOneCall := s.kind == incident.KeepAliveStream || s.kind == incident.OtherStream
+	if hasTimedOut = isOneCall && err != io.EOF && isAtDeadline(s.ctx); hasTimedOut {
+		s.Note(incident.Event{Action: incident.Failed, Reason: Deadline, Took: min(time.Since(s.began), rpc.RequestTimeout)})
+	}
+	return hasTimedOut
+}
+
 // streamFailure describes an error of a member. A refusal is ordinary, unless it coincides with a failover.
 func streamFailure(reason incident.Reason) incident.Event {
 	e := incident.Event{Action: incident.Failed, Reason: reason}
@@ -146,7 +159,7 @@ func streamFailure(reason incident.Reason) incident.Event {
 	return e
 }
 
-func (s *Stream) takeEnd() (isFirst bool) {
+func (s *Stream) markEnded() (isFirst bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	isFirst, s.hasEnded = !s.hasEnded, true

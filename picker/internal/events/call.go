@@ -1,4 +1,4 @@
-package account
+package events
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
@@ -35,8 +36,8 @@ type Call struct {
 	Err     error
 
 	ForGateway bool
-	// IsRetriedAbove is set if clientv3 makes the call again, so that the application does not see this error.
-	IsRetriedAbove bool
+	// IsRetriedByClientv3 is set if clientv3 makes the call again, so that the application does not see this error.
+	IsRetriedByClientv3 bool
 	// HasLostItsLease is set for a lock call whose key was deleted while it waited.
 	HasLostItsLease bool
 }
@@ -55,18 +56,21 @@ func KindOf(r rpc.Request) incident.Kind {
 }
 
 // Note reports the call if it has waited, or has failed for another reason than a refusal by etcd.
-func (c Call) Note() {
+func (c Call) Note() { c.Prepare()() }
+
+// Prepare is like [Call.Note], but leaves the report to the returned function. The caller's context may have ended by then.
+func (c Call) Prepare() (note func()) {
 	e := c.event()
 	if e.Action == "" {
-		return
+		return func() {}
 	}
-	if e.Kind, e.Took = c.Kind, c.Took; c.IsRetriedAbove {
+	if e.Kind, e.Took = c.Kind, c.Took; c.IsRetriedByClientv3 {
 		e.Weight = incident.Routine
 	}
 	if c.ForGateway {
 		e.Client, e.UserAgent = clientOf(c.Context)
 	}
-	c.Latest.Incidents().Note(e, methodAttr(c.Method), endpointAttr(c.Latest))
+	return func() { c.Latest.Incidents().Note(e, methodAttr(c.Method), endpointAttr(c.Latest)) }
 }
 
 func (c Call) event() incident.Event {
@@ -86,13 +90,13 @@ func (c Call) event() incident.Event {
 }
 
 func (c Call) failure(wasSent bool) incident.Event {
-	deadline, hasDeadline := c.Context.Deadline()
-	isAtDeadline := hasDeadline && time.Until(deadline) < deadlineSlack
 	if own, isOurs := endedByUs(c.Latest, c.Err); isOurs && c.Context.Err() == nil {
 		return own
 	}
 	switch reason := reasonOf(c.Err); {
-	case isAtDeadline && !isRefusal(c.Err):
+	case isRefusal(c.Err):
+		return incident.Event{}
+	case isAtDeadline(c.Context):
 		return incident.Event{Action: incident.Failed, Reason: Deadline}
 	case c.Context.Err() != nil:
 		return incident.Event{Action: incident.Failed, Reason: Canceled}
@@ -109,7 +113,13 @@ func (c Call) failure(wasSent bool) incident.Event {
 // isRefusal reports whether etcd has answered the call. It gives some of its timeouts the code Unknown.
 func isRefusal(err error) bool {
 	code := status.Code(err)
-	return code != codes.Unavailable && code != codes.Unknown && !rpc.EndsLikeAContext(err)
+	mayBeTimeout := code == codes.Unavailable || code == codes.Unknown || rpc.EndsLikeAContext(err)
+	return !mayBeTimeout || rpctypes.Error(err) == rpctypes.ErrUnhealthy // That one refuses a change of the members.
+}
+
+func isAtDeadline(ctx context.Context) bool {
+	deadline, hasDeadline := ctx.Deadline()
+	return hasDeadline && time.Until(deadline) < deadlineSlack
 }
 
 // Repetition reports that an attempt, which has ended with err or succeeded, is followed by another. how says where and

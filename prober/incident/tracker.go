@@ -17,6 +17,8 @@ const (
 	leadIn = time.Second
 	// maxLeadIn applies while trouble goes on without an incident, as when members are often suspect under load.
 	maxLeadIn = time.Minute
+	// leaseAftermath is how long after trouble the end of a lease is put down to that, and not to its owner.
+	leaseAftermath = 10 * time.Second
 	// minDelay is how long a call must have lasted for a missed check to explain its failure. It is a check's deadline.
 	minDelay = 100 * time.Millisecond
 
@@ -46,18 +48,18 @@ const (
 	interrupted status = "interrupted" // The client or gateway was closed before the faults ended.
 )
 
-// story follows the incidents of one cluster, and says what to log. Its methods take the time, and return the lines.
-type story struct {
+// tracker follows the incidents of one cluster, and says what to log. Its methods take the time, and return the lines.
+type tracker struct {
 	faults    faults
 	seesCalls bool // See [Log.FollowCalls].
 	summaries *rate.Limiter
 
-	troubled time.Time // When there was last trouble, see [news].
-	chapter  chapter
+	troubled time.Time // When there was last trouble, see [changes].
+	window   window
 }
 
-// chapter is an incident, or else the recent past, which becomes part of one that begins now.
-type chapter struct {
+// window is an incident, or else the recent past, which becomes part of one that begins now.
+type window struct {
 	began      time.Time // When its earliest call or fault began. It is zero while nothing has happened.
 	opened     time.Time // When that was first reported.
 	isIncident bool
@@ -68,7 +70,7 @@ type chapter struct {
 	lastLoss       time.Time     // That of a serious event counts too.
 	lastFault      time.Time     // When an ejection or an outage was last seen to last.
 
-	reportAt   time.Time // When an ongoing incident is due for a summary, or zero if it has no news.
+	reportAt   time.Time // When an ongoing incident is due for a summary, or zero if it has nothing new.
 	reported   time.Time // When it last had one.
 	faultLines int
 	eventLines []eventClass
@@ -80,49 +82,50 @@ type eventClass struct {
 	host, userAgent string
 }
 
-func newStory() *story {
-	return &story{summaries: rate.NewLimiter(rate.Every(summaryInterval), summaryBurst)}
+func newTracker() *tracker {
+	return &tracker{summaries: rate.NewLimiter(rate.Every(summaryInterval), summaryBurst)}
 }
 
 // observe takes in a view of the cluster.
-func (s *story) observe(now time.Time, v View) (lines []line) {
-	c := s.currentChapter(now)
+func (s *tracker) observe(now time.Time, v View) (lines []line) {
+	c := s.currentWindow(now)
 	if s.faults.areOngoing() {
 		c.lastFault = now
 	}
-	n := s.faults.observe(now, v, &c.tally)
-	if n.trouble {
+	found := s.faults.observe(now, v, &c.tally)
+	if found.trouble {
 		s.troubled = now
 	}
-	if n.leader != nil {
-		c.leaderChange = n.leader
+	if found.leader != nil {
+		c.leaderChange = found.leader
 	}
-	if n.trouble || n.leader != nil {
+	if found.trouble || found.leader != nil {
 		c.include(now.Add(-v.Stall))
 	}
 	if s.faults.lacksQuorum() {
 		c.include(s.faults.outage.lost)
 	}
-	if n.serious || n.trouble && c.slowCallFailed {
+	if found.serious || found.trouble && c.slowCallFailed {
 		c.isIncident = true
 	}
-	if n.serious {
+	if found.serious {
 		c.reportBy(now.Add(ongoingAfter))
 	}
-	if n.endedOutage {
+	if found.endedOutage {
 		lines = append(lines, c.limitFaultLine(s.faults.outageLine()))
 	}
 	return append(lines, s.takeLeaderLine()...)
 }
 
 // note takes in an event.
-func (s *story) note(now time.Time, e Event) (lines []line) {
+func (s *tracker) note(now time.Time, e Event) (lines []line) {
 	began := now.Add(-e.Took)
 	metTrouble := s.faults.areMissingChecks || !began.After(s.troubled)
-	if e.Weight == Routine || !metTrouble && isOrdinaryCall(e) {
+	isRevoked := e.Kind == Lease && !metTrouble && now.Sub(s.troubled) > leaseAftermath
+	if e.Weight == Routine || isRevoked || !metTrouble && isOrdinaryCall(e) {
 		return nil
 	}
-	c := s.currentChapter(now)
+	c := s.currentWindow(now)
 	c.include(began)
 	c.tally.add(e)
 	if e.isLoss() {
@@ -143,12 +146,12 @@ func isOrdinaryCall(e Event) bool {
 	return e.Action == Waited || isBrief
 }
 
-// currentChapter first forgets a recent past that no incident has followed.
-func (s *story) currentChapter(now time.Time) *chapter {
-	c := &s.chapter
+// currentWindow first forgets a recent past that no incident has followed.
+func (s *tracker) currentWindow(now time.Time) *window {
+	c := &s.window
 	isCalm := !s.faults.areMissingChecks && now.Sub(later(c.opened, s.troubled)) > leadIn
 	if !c.isIncident && (isCalm || now.Sub(c.opened) > maxLeadIn) {
-		*c = chapter{}
+		*c = window{}
 	}
 	if c.began.IsZero() {
 		c.opened = now
@@ -156,15 +159,15 @@ func (s *story) currentChapter(now time.Time) *chapter {
 	return c
 }
 
-// include extends the chapter back to the given time.
-func (c *chapter) include(t time.Time) {
+// include extends the window back to the given time.
+func (c *window) include(t time.Time) {
 	if c.began.IsZero() || t.Before(c.began) {
 		c.began = t
 	}
 }
 
 // reportBy has a summary written by the given time if the incident lasts until then.
-func (c *chapter) reportBy(t time.Time) {
+func (c *window) reportBy(t time.Time) {
 	if !c.reported.IsZero() {
 		t = later(t, c.reported.Add(summaryInterval))
 	}
@@ -175,8 +178,8 @@ func (c *chapter) reportBy(t time.Time) {
 
 // takeLeaderLine logs a change of the leader only as part of an incident, because a healthy cluster can have one too. It
 // waits for the end of the outage, whose length the line has.
-func (s *story) takeLeaderLine() []line {
-	c := &s.chapter
+func (s *tracker) takeLeaderLine() []line {
+	c := &s.window
 	change := c.leaderChange
 	if change == nil || !c.isIncident || s.faults.outage.isOngoing() {
 		return nil
@@ -186,7 +189,7 @@ func (s *story) takeLeaderLine() []line {
 }
 
 // limitFaultLine lowers a line to the debug level if the incident has had enough of them. The summary still has its figures.
-func (c *chapter) limitFaultLine(l line) line {
+func (c *window) limitFaultLine(l line) line {
 	if c.faultLines++; c.faultLines > maxFaultLines {
 		l.level = slog.LevelDebug
 	}
@@ -194,7 +197,7 @@ func (c *chapter) limitFaultLine(l line) line {
 }
 
 // takeEventLine returns the line of an event that has a remedy, unless a like event or too many others have had one.
-func (c *chapter) takeEventLine(e Event) []line {
+func (c *window) takeEventLine(e Event) []line {
 	host, _, _ := net.SplitHostPort(e.Client) // A client that reconnects has another port.
 	class := eventClass{e.Reason, host, e.UserAgent}
 	hasRoom := len(c.eventLines) < maxEventLines && !slices.Contains(c.eventLines, class)
@@ -206,8 +209,8 @@ func (c *chapter) takeEventLine(e Event) []line {
 }
 
 // nextSummary returns when a summary is due and with which status, or the zero time.
-func (s *story) nextSummary(now time.Time) (time.Time, status) {
-	c := &s.chapter
+func (s *tracker) nextSummary(now time.Time) (time.Time, status) {
+	c := &s.window
 	if !c.isIncident {
 		return time.Time{}, ""
 	}
@@ -222,15 +225,15 @@ func (s *story) nextSummary(now time.Time) (time.Time, status) {
 }
 
 // advance returns the summary if one is due.
-func (s *story) advance(now time.Time) []line {
+func (s *tracker) advance(now time.Time) []line {
 	due, kind := s.nextSummary(now)
 	if due.IsZero() || now.Before(due) {
 		return nil
 	}
 	s.summaries.AllowN(now, 1)
-	summary, c := s.summary(now, kind), &s.chapter
+	summary, c := s.summary(now, kind), &s.window
 	if kind == over {
-		*c = chapter{}
+		*c = window{}
 	} else {
 		c.reportAt, c.reported, c.faultLines, c.eventLines = time.Time{}, now, 0, nil
 	}
@@ -238,9 +241,9 @@ func (s *story) advance(now time.Time) []line {
 }
 
 // finish returns the summary of an incident that has not had its last one.
-func (s *story) finish(now time.Time) []line {
+func (s *tracker) finish(now time.Time) []line {
 	switch {
-	case !s.chapter.isIncident:
+	case !s.window.isIncident:
 		return nil
 	case s.faults.areOngoing():
 		return []line{s.summary(now, interrupted)}
@@ -248,8 +251,8 @@ func (s *story) finish(now time.Time) []line {
 	return []line{s.summary(now, over)}
 }
 
-func (s *story) summary(now time.Time, kind status) line {
-	c := &s.chapter
+func (s *tracker) summary(now time.Time, kind status) line {
+	c := &s.window
 	t, end := s.faults.addOngoing(now, c.tally), now
 	if kind == over {
 		end = later(c.lastFault, later(s.troubled, c.lastLoss))
