@@ -54,8 +54,8 @@ func (j *Judge) UpdateContacts(now time.Time, round finding.Round, roles []findi
 			*c = contactState{inFlight: c.inFlight} // An answer from before the outage says nothing about it.
 		}
 		c.inOutage = !j.quorum.holds
-		c.conclude(round.Started)
-		if j.needsContact(now, mem) && !c.inFlight && now.Sub(c.sent) >= timing.Ping {
+		c.conclude(now, round.Started, result.CheckDeadline)
+		if j.needsContact(now, mem.record) && !c.inFlight && now.Sub(c.sent) >= timing.Ping {
 			c.sent, c.inFlight, c.answered = now, true, time.Time{}
 			members = append(members, i)
 		}
@@ -63,23 +63,24 @@ func (j *Judge) UpdateContacts(now time.Time, round finding.Round, roles []findi
 	return members
 }
 
-func (j *Judge) needsContact(now time.Time, mem *member) bool {
+func (j *Judge) needsContact(now time.Time, r record) bool {
 	minOutage := timing.Current
-	if mem.lastAnswer.IsZero() {
-		minOutage = timing.Memory / 2 // A whole fleet may be connecting. This is still in time for the warning checks_fail.
+	if !j.quorum.hasHeld {
+		minOutage = timing.Memory / 2 // The members may be distant, or a whole fleet may be connecting. This is still in time for the warning checks_fail.
 	}
-	nearEjection := mem.record.state == finding.Suspect && j.ejections.missesLeft(mem.record) <= contactLead
-	return nearEjection || mem.record.state == finding.Unhealthy || j.quorum.outage(now) >= minOutage
+	nearEjection := r.state == finding.Suspect && j.ejections.missesLeft(r) <= contactLead
+	return nearEjection || r.state == finding.Unhealthy || j.quorum.outage(now) >= minOutage
 }
 
 // conclude is called at the end of a round that the member has missed.
-func (c *contactState) conclude(roundStart time.Time) {
+func (c *contactState) conclude(now, roundStart time.Time, deadline time.Duration) {
 	if c.sent.IsZero() {
 		return
 	}
 	if c.answered.IsZero() {
-		// One that has answered before gets the whole timeout, so that a short delay does not change the reason back and forth.
-		if !c.inFlight || c.shown != Answers {
+		// A ping gets as long as a check. After an earlier answer it gets its whole timeout, so that a short delay does not
+		// change the reason back and forth.
+		if isOverdue := c.shown != Answers && now.Sub(c.sent) >= deadline; isOverdue || !c.inFlight {
 			c.shown = Silent
 		}
 		return

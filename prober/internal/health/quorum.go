@@ -13,6 +13,7 @@ const minNetworkOutage = time.Second
 // quorumState says whether the cluster, as far as we can see it, has a quorum.
 type quorumState struct {
 	holds          bool
+	hasHeld        bool // At some time since the checks began.
 	lastSeen       time.Time
 	lost, regained time.Time // The bounds of the latest outage that was longer than minNetworkOutage.
 }
@@ -21,7 +22,7 @@ func (q *quorumState) seen(at time.Time) {
 	if q.outage(at) > minNetworkOutage {
 		q.lost, q.regained = q.lastSeen, at
 	}
-	q.holds, q.lastSeen = true, at
+	q.holds, q.hasHeld, q.lastSeen = true, true, at
 }
 
 func (q quorumState) outage(now time.Time) time.Duration {
