@@ -49,7 +49,7 @@ func TestMetricsKeepTheirEarlierNames(t *testing.T) {
 func TestWarningIsLoggedOnceAndExportedWhileItLasts(t *testing.T) {
 	var log strings.Builder
 	registry := prometheus.NewRegistry()
-	w := &New(nil, healthsvc.NewServer(), Options{Registerer: registry, Logger: slog.New(slog.NewTextHandler(&log, nil))}).warnings
+	w := &warnings{log: slog.New(slog.NewTextHandler(&log, nil)), gauge: New(nil, healthsvc.NewServer(), Options{Registerer: registry}).warnings.gauge}
 	for _, detail := range []string{"timeout", "reset"} {
 		w.set(healthsvc.Warning{Cause: healthsvc.CauseNoMetrics, Detail: detail, Remedy: "fix"})
 	}

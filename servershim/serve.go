@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
+	"github.com/quorumwise/quorumwise/prober/incident"
 	"github.com/quorumwise/quorumwise/servershim/internal/connlimit"
 )
 
@@ -35,7 +36,9 @@ func Serve(ctx context.Context, cfg Config) error {
 	if cfg.Pprof != nil && cfg.MetricsListen == "" {
 		return errors.New("--enable-pprof needs --metrics-listen, where the profiles are served: give a host:port")
 	}
-	log, registry := cmp.Or(cfg.Logger, slog.Default()), prometheus.NewRegistry()
+	log, flushLog := incident.NonBlocking(cmp.Or(cfg.Logger, slog.Default()))
+	defer flushLog()
+	registry := prometheus.NewRegistry()
 	opts := Options{
 		ElectionTimeout: cfg.ElectionTimeout, Interval: cfg.Interval, WindowFloor: cfg.WindowFloor,
 		MoveSlowLeader: cfg.MoveSlowLeader, PeerShims: cfg.PeerShims, AllowDrain: cfg.AllowDrain,

@@ -30,6 +30,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
 // Source is the interface through which a [Shim] queries its member. The functions of the same names in package
@@ -50,7 +51,8 @@ type Shim struct {
 	src      Source
 	opts     Options
 	health   *healthsvc.Server
-	log      *slog.Logger
+	log      *slog.Logger // It never blocks, because heartbeats would stop meanwhile.
+	flushLog func()
 	metrics  *metrics
 	warnings warnings
 	told     healthsvc.State // newest; owned by Run
@@ -65,10 +67,11 @@ type Shim struct {
 // New returns a shim that queries its member through src and publishes the results to health. The caller registers
 // health with a gRPC server. New does not validate opts, so call [Options.Validate] first.
 func New(src Source, health *healthsvc.Server, opts Options) *Shim {
-	log, metrics := cmp.Or(opts.Logger, slog.Default()), newMetrics(opts.Registerer, health)
+	log, flushLog := incident.NonBlocking(cmp.Or(opts.Logger, slog.Default()))
+	metrics := newMetrics(opts.Registerer, health)
 	health.SetDrainPolicy(opts.AllowDrain, log)
 	return &Shim{
-		src: src, opts: opts, health: health, log: log, metrics: metrics,
+		src: src, opts: opts, health: health, log: log, flushLog: flushLog, metrics: metrics,
 		warnings: warnings{log: log, gauge: metrics.unprotected},
 		member: member{
 			election: cmp.Or(opts.ElectionTimeout, defaultElectionTimeout), fixedInterval: opts.Interval, fixedFloor: opts.WindowFloor,
@@ -80,6 +83,7 @@ func New(src Source, health *healthsvc.Server, opts Options) *Shim {
 // cannot be undone. With [Options.Handover], it first tries for up to 2.5 s to transfer the leadership, and logs a
 // failure.
 func (s *Shim) Drain() {
+	defer s.flushLog()
 	if s.opts.Handover {
 		s.handover.Do(func() { s.handOver(maxHandoverTime) })
 	}
@@ -113,6 +117,7 @@ func (s *Shim) state() healthsvc.State {
 // Run checks the member and publishes its health until ctx is done. Call it only once. Calls to the [Source] run
 // concurrently, so a slow call delays neither the next check nor a heartbeat.
 func (s *Shim) Run(ctx context.Context) {
+	defer s.flushLog()
 	if src, ok := s.src.(limitedSource); ok {
 		s.warnings.set(src.Limitation())
 	}

@@ -312,3 +312,24 @@ func TestOnlyALeaderWithASlowDiskGetsALongerWindow(t *testing.T) {
 		}
 	}
 }
+
+// blockedWriter is like a pipe that nobody reads until the channel is closed.
+type blockedWriter chan struct{}
+
+func (w blockedWriter) Write(line []byte) (int, error) {
+	<-w
+	return len(line), nil
+}
+
+func TestBlockedLogStopsNoCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, log := &fakeMember{}, make(blockedWriter)
+		defer close(log)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		New(source, healthsvc.NewServer(), Options{Logger: slog.New(slog.NewTextHandler(log, nil))}).Run(ctx)
+		if checks := source.checks.Load(); checks < 20 {
+			t.Errorf("the shim has made %d checks in 5 s", checks)
+		}
+	})
+}
