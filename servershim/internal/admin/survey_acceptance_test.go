@@ -55,7 +55,7 @@ func TestDialTimeoutEndsTheWaitForAFrozenMember(t *testing.T) {
 	_, frozen := listen(t)
 	c := newClient(frozen.Port, frozen)
 	c.config.Dialer.Timeout = 10 * time.Millisecond
-	if state, _ := c.check(t.Context(), frozen); state.Reason != membership.NoAnswer {
+	if state, _ := c.check(t.Context(), frozen); state.Reason != membership.NoAnswer+"; "+membership.IgnoresPings {
 		t.Errorf("got %q", state.Reason)
 	}
 }
