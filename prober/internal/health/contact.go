@@ -37,8 +37,8 @@ type contactState struct {
 }
 
 // UpdateContacts takes in a round, and returns the members to ping. Those are the ones that have missed it, if they are
-// ejected or about to be, or if no member has passed a check for [timing.Current]. Each gets at most one ping per
-// [timing.Ping].
+// ejected or about to be, or if no member has passed a check for two rounds or [timing.Current]. Each gets at most one ping
+// per [timing.Ping].
 func (j *Judge) UpdateContacts(now time.Time, round finding.Round, roles []finding.Role) (members []int) {
 	for i, result := range round.Results {
 		mem := &j.members[i]
@@ -53,9 +53,11 @@ func (j *Judge) UpdateContacts(now time.Time, round finding.Round, roles []findi
 		if !j.quorum.holds && !c.inOutage {
 			*c = contactState{inFlight: c.inFlight} // An answer from before the outage says nothing about it.
 		}
+		// A shim reports an outage early. This ping has its result by the time that the outage is long enough to be logged.
+		outageGoesOn := c.inOutage && !j.quorum.holds && j.quorum.hasHeld
 		c.inOutage = !j.quorum.holds
 		c.conclude(now, round.Started, result.CheckDeadline)
-		if j.needsContact(now, mem.record) && !c.inFlight && now.Sub(c.sent) >= timing.Ping {
+		if (outageGoesOn || j.needsContact(now, mem.record)) && !c.inFlight && now.Sub(c.sent) >= timing.Ping {
 			c.sent, c.inFlight, c.answered = now, true, time.Time{}
 			members = append(members, i)
 		}
