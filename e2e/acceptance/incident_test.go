@@ -132,11 +132,9 @@ func lossOfAFollower(inject fault.Injector, reason string) func(*testing.T, *inc
 		follower := followersOf(t, a.cluster)[0]
 		heal, err := inject(a.cluster, follower)
 		must(t, err)
-		time.Sleep(900 * time.Millisecond) // After its election timeout, a follower says by itself that it has no leader.
-		if health := a.reasons(); !strings.Contains(health, reason) {
-			t.Errorf("the health report lacks %q: %s", reason, health)
-		}
-		time.Sleep(length - 900*time.Millisecond)
+		began := time.Now()
+		expectReason(t, a, reason)
+		time.Sleep(length - time.Since(began))
 		must(t, heal())
 		return func(log logged.Log) {
 			ejection, summary := onlyLine(t, log, logged.Ejection), onlyLine(t, log, logged.Summary)
@@ -148,6 +146,18 @@ func lossOfAFollower(inject fault.Injector, reason string) func(*testing.T, *inc
 				expectAttr(t, summary, "lost", "nothing")
 				expectMoves(t, log)
 			}
+		}
+	}
+}
+
+// expectReason looks early and often. From 0.8 s after a partition, a follower can say by itself that it has no leader, and
+// that becomes the reason.
+func expectReason(t *testing.T, a *incidentApp, reason string) {
+	t.Helper()
+	for deadline := time.Now().Add(900 * time.Millisecond); !strings.Contains(a.reasons(), reason); time.Sleep(50 * time.Millisecond) {
+		if !time.Now().Before(deadline) {
+			t.Errorf("the health report lacks %q: %s", reason, a.reasons())
+			return
 		}
 	}
 }
