@@ -193,7 +193,7 @@ func (m *member) servesReads(now time.Time) bool {
 	return m.refusesAllCalls() || now.Sub(m.read) <= readInterval+m.election
 }
 
-// reason is why there is no quorum.
+// reason is why there is no quorum. The prober recognizes a reason that begins with "the member answers".
 func (m *member) reason() string {
 	switch {
 	case m.failure.HasCause():

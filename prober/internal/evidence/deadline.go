@@ -30,6 +30,15 @@ func (c *Collector) checkDeadline(now time.Time, cluster finding.Cluster, mem *m
 	return max(own, 2*c.fastest(cluster, bound), c.crowdInterval(now))
 }
 
+// pingDeadline is that of a check, unless the shim says that the member answers. Heartbeats leave the RTT estimate stale,
+// so only a ping that has timed out may contradict the shim.
+func (c *Collector) pingDeadline(now time.Time, cluster finding.Cluster, mem *member) time.Duration {
+	if mem.shim.saysMemberAnswers(now) {
+		return timing.Ping
+	}
+	return c.checkDeadline(now, cluster, mem)
+}
+
 // checkTimeout lets a check outlive its deadline, since a late answer is still evidence. It grows while nobody
 // passes a round, as the cause may be no more than a very slow network. It is long from the start for a member that is not
 // checked in every round.

@@ -135,7 +135,7 @@ func (c *Collector) EndRound(now time.Time, cluster finding.Cluster) (ended find
 			Spared:        t.spared,
 			EarlierMisses: earlierMisses(mem, t),
 			CheckInterval: mem.demand.interval,
-			CheckDeadline: c.checkDeadline(now, cluster, mem),
+			PingDeadline:  c.pingDeadline(now, cluster, mem),
 		})
 	}
 	return ended, true

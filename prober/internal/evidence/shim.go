@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"strings"
 	"time"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
@@ -39,6 +40,12 @@ func (s *shimState) record(now time.Time, beat Heartbeat) {
 func (s shimState) present(now time.Time) bool { return now.Sub(s.lastHeartbeat) <= timing.Memory }
 
 func (s shimState) reportsNoQuorum(now time.Time) bool { return s.present(now) && !s.quorum }
+
+// saysMemberAnswers reads the reason, because a heartbeat has no field for this. The text is from member.reason in package
+// servershim, and released shims send it too.
+func (s shimState) saysMemberAnswers(now time.Time) bool {
+	return s.reportsNoQuorum(now) && strings.HasPrefix(s.reason, "the member answers")
+}
 
 // vouches reports whether a good heartbeat lets the member pass a round without a check. It does so for one and a half
 // heartbeat intervals, and for at least one interval plus 100 ms, unless a bad heartbeat follows.

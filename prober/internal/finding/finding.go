@@ -29,8 +29,8 @@ type Result struct {
 	EarlierMisses int
 	// CheckInterval is the time between its checks, or zero if it gets one in every round.
 	CheckInterval time.Duration
-	// CheckDeadline is how long it may take for an answer.
-	CheckDeadline time.Duration
+	// PingDeadline is how long it may take to answer a ping before it is called silent.
+	PingDeadline time.Duration
 }
 
 // Counts reports whether the misses of this round are held against their members. That takes a *witness*: a voting member

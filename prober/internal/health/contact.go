@@ -56,7 +56,7 @@ func (j *Judge) UpdateContacts(now time.Time, round finding.Round, roles []findi
 		// A shim reports an outage early. This ping has its result by the time that the outage is long enough to be logged.
 		outageGoesOn := c.inOutage && !j.quorum.holds && j.quorum.hasHeld
 		c.inOutage = !j.quorum.holds
-		c.conclude(now, round.Started, result.CheckDeadline)
+		c.conclude(now, round.Started, result.PingDeadline)
 		if (outageGoesOn || j.needsContact(now, mem.record)) && !c.inFlight && now.Sub(c.sent) >= timing.Ping {
 			c.sent, c.inFlight, c.answered = now, true, time.Time{}
 			members = append(members, i)
@@ -80,8 +80,7 @@ func (c *contactState) conclude(now, roundStart time.Time, deadline time.Duratio
 		return
 	}
 	if c.answered.IsZero() {
-		// A ping gets as long as a check. After an earlier answer it gets its whole timeout, so that a short delay does not
-		// change the reason back and forth.
+		// After an earlier answer, a ping gets its whole timeout, so that a short delay does not change the reason back and forth.
 		if isOverdue := c.shown != Answers && now.Sub(c.sent) >= deadline; isOverdue || !c.inFlight {
 			c.shown = Silent
 		}
