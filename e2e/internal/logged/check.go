@@ -63,7 +63,8 @@ func isEndedByUs(text string) bool {
 	return strings.Contains(text, "quorumwise: ") && !slices.ContainsFunc([]string{"with a quorum can be reached", "cannot tell whether", "gateway is stopping"}, isOther)
 }
 
-// checkFailedCalls requires a count for each read and write that has timed out while no member could serve it.
+// checkFailedCalls requires a count for each read and write that has timed out while no member could serve it. clientv3
+// sends no call while it waits for a login, so such a call shows only as that login.
 func (log Log) checkFailedCalls(t Truth) []string {
 	if !t.seesCalls() {
 		return nil
@@ -76,8 +77,8 @@ func (log Log) checkFailedCalls(t Truth) []string {
 			failed++
 		}
 	}
-	if counted := log.Total("calls_failed"); counted < failed {
-		return []string{fmt.Sprintf("the log counts %d failed calls, but %d have timed out while no member answered", counted, failed)}
+	if counted := log.Total("calls_failed") + log.failedLogins(); counted < failed {
+		return []string{fmt.Sprintf("the log counts %d failed calls and logins, but %d have timed out while no member answered", counted, failed)}
 	}
 	return nil
 }

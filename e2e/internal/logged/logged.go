@@ -69,6 +69,20 @@ func (log Log) Total(key string) (sum int) {
 	return sum
 }
 
+var lostLogins = regexp.MustCompile(`(\d+) login \(`)
+
+// failedLogins adds up the logins that the final summaries list as lost.
+func (log Log) failedLogins() (sum int) {
+	for _, l := range log.With(Summary) {
+		for _, match := range lostLogins.FindAllStringSubmatch(l.Attrs["lost"], -1) {
+			if count, _ := strconv.Atoi(match[1]); l.Attrs["status"] != "ongoing" {
+				sum += count
+			}
+		}
+	}
+	return sum
+}
+
 // Duration returns zero if the line lacks the attribute.
 func (l Line) Duration(key string) time.Duration {
 	d, _ := time.ParseDuration(l.Attrs[key])
