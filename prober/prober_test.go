@@ -153,6 +153,7 @@ func TestEndpointsThatLeftTheCluster(t *testing.T) {
 	var told bytes.Buffer
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(&told)
+	const where = "the cluster has members that are not among the endpoints: http://new:2379"
 	probing(t, nil, func(t *testing.T, c *fakemember.Cluster, p *Prober) {
 		leave := func(m *fakemember.Member) {
 			c.Set(func() { m.Lost, m.Removed = true, true })
@@ -165,11 +166,14 @@ func TestEndpointsThatLeftTheCluster(t *testing.T) {
 		leave(c.Members[0])
 		time.Sleep(5 * time.Second)
 		expect(t, p, "all have left", "?ee")
-		where := "the cluster has members that are not among the endpoints: http://new:2379"
-		if s, _ := p.Snapshot(); !strings.Contains(s.Members[1].Reason, where) || !strings.Contains(told.String(), where) {
-			t.Errorf("%+v, want to read where the cluster is, in the log too:\n%s", s.Members, &told)
+		if s, _ := p.Snapshot(); !strings.Contains(s.Members[1].Reason, where) {
+			t.Errorf("%+v, want to read where the cluster is", s.Members)
 		}
 	})
+	// Another goroutine writes the log until the prober has stopped.
+	if !strings.Contains(told.String(), where) {
+		t.Errorf("the log does not say where the cluster is:\n%s", &told)
+	}
 }
 
 // Only its shim tells the new id of a member that asks for a login.
