@@ -105,11 +105,10 @@ func (t Truth) soleIncident(moment time.Time) (sole verdict.Incident, exists boo
 
 // checkEjections requires that a frozen member is not said to answer, nor a partitioned one to be silent.
 func (log Log) checkEjections(t Truth) (findings []string) {
-	wrong := map[draw.Kind]string{draw.Stall: membership.AnswersPings, draw.StallInTurn: membership.AnswersPings, draw.Partition: membership.IgnoresPings}
 	for _, l := range log.With(Ejection) {
 		id, _ := strconv.ParseUint(l.Attrs["member"], 16, 64)
 		i, exists := t.soleIncident(l.Time)
-		if exists && slices.Contains(i.Members, id) && wrong[i.Kind] != "" && strings.Contains(l.Attrs["reason"], wrong[i.Kind]) {
+		if exists && slices.Contains(i.Members, id) && contradicts(l.Attrs["reason"], i.Kind) {
 			findings = append(findings, fmt.Sprintf("the log contradicts the fault %q: %s", i.Kind, l.Text))
 		}
 	}
@@ -127,13 +126,13 @@ func (log Log) checkOutages(t Truth) (findings []string) {
 			findings = append(findings, "the log has an outage without a fault: "+l.Text)
 		}
 		i, exists := t.soleIncident(outage.From.Add(noticeTime))
-		if answered := l.Attrs["answered_pings"]; exists && silencesAll(i) && answered != "" && answered != "none" {
+		if exists && silencesAll(i) && namesAnsweringMember(l) {
 			findings = append(findings, fmt.Sprintf("the log contradicts the fault %q: %s", i.Kind, l.Text))
 		}
 	}
 	for _, i := range t.Incidents {
 		isLogged := slices.ContainsFunc(logged, func(outage habit.Period) bool { return outage.Overlaps(i.From, i.To) })
-		if silencesAll(i) && i.Length() >= longFault+10*t.Plan.RTT && t.Plan.Members > 1 && t.Plan.Rest() == 0 && !isLogged {
+		if t.mustLogOutage(i) && !isLogged {
 			findings = append(findings, fmt.Sprintf("the log has no outage for the fault %q of %v", i.Kind, i.Length()))
 		}
 	}
@@ -155,4 +154,28 @@ func (log Log) checkLeaders(t Truth) []string {
 		return []string{fmt.Sprintf("the log has %d new leaders in %d elections: %s", len(terms), t.Play.Elections, changes[0].Text)}
 	}
 	return nil
+}
+
+// contradicts reports whether the reason for an ejection says what cannot be true of a member with that fault.
+func contradicts(reason string, fault draw.Kind) bool {
+	switch fault {
+	case draw.Stall, draw.StallInTurn:
+		return strings.Contains(reason, membership.AnswersPings)
+	case draw.Partition:
+		return strings.Contains(reason, membership.IgnoresPings)
+	}
+	return false
+}
+
+func namesAnsweringMember(outage Line) bool {
+	answered := outage.Attrs["answered_pings"]
+	return answered != "" && answered != "none"
+}
+
+// mustLogOutage reports whether the client cannot have missed that the fault has silenced every member.
+func (t Truth) mustLogOutage(i verdict.Incident) bool {
+	if t.Plan.Members <= 1 || t.Plan.Rest() != 0 {
+		return false // A client with one member, or one that rests, may make no checks.
+	}
+	return silencesAll(i) && i.Length() >= longFault+10*t.Plan.RTT
 }

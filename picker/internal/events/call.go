@@ -84,9 +84,14 @@ func (c Call) event() incident.Event {
 	}
 	wasSent := c.Latest != nil && c.Latest.WasSent()
 	e := c.failure(wasSent)
-	isRejected := rpc.IsNoLeader(c.Err) || c.Err == inflight.ErrTokenRejected
-	e.OutcomeUnknown = e.Action != "" && c.Kind == incident.Write && wasSent && !isRejected
+	e.OutcomeUnknown = e.Action != "" && c.mayHaveBeenApplied(wasSent)
 	return e
+}
+
+// mayHaveBeenApplied reports whether the failed call is a write that etcd may have applied nevertheless.
+func (c Call) mayHaveBeenApplied(wasSent bool) bool {
+	isRejected := rpc.IsNoLeader(c.Err) || c.Err == inflight.ErrTokenRejected
+	return c.Kind == incident.Write && wasSent && !isRejected
 }
 
 func (c Call) failure(wasSent bool) incident.Event {

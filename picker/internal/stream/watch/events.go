@@ -63,7 +63,11 @@ func (s *stream) logReplacement(next *attempt) {
 
 // noteArrival reports when the current attempt first works. One without a watch gets no response, so it only has to be open.
 func (s *stream) noteArrival() {
-	if a := s.Current; !a.hasArrived && a.stream != nil && (a.plan.IsAccepted() || !s.session.HasWatches()) {
+	a := s.Current
+	if a.hasArrived || a.stream == nil {
+		return
+	}
+	if a.plan.IsAccepted() || !s.session.HasWatches() {
 		a.hasArrived = true
 		s.planner.Events.Arrive(a.stream.Attempt(), s.session.Watches())
 	}
