@@ -281,9 +281,9 @@ func TestHowAStreamEnds(t *testing.T) {
 			f.cluster.NewestStream().Fail(io.EOF)
 		}, reopen.ErrUnexplained},
 		"its move finds no leader for long": {func(f *fixture) {
-			next := f.move(inflight.Leave)
+			f.move(inflight.Leave)
 			time.Sleep(5 * time.Second)
-			next.Fail(rpctypes.ErrGRPCNoLeader)
+			f.cluster.RefuseEverywhere(rpctypes.ErrGRPCNoLeader)
 		}, rpctypes.ErrGRPCNoLeader},
 	} {
 		t.Run(name, func(t *testing.T) {
