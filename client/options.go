@@ -74,6 +74,18 @@ func WithStallTolerance(tolerance time.Duration) Option {
 	return func(s *settings) { s.StallTolerance = tolerance }
 }
 
+// WithCheckInterval sets how often the client checks a healthy member that carries one of its streams, while nothing is
+// late. By default that is two to four times a second. Use a longer interval if the checks of many processes load the
+// members. A watch on a partitioned member is then silent for up to that interval, plus about 0.2 s.
+//
+// A late call, [Health] and [Ready] still have the members checked at once, and writes and serializable reads keep their
+// protection. Clients that share their checks get the shortest interval that any of them needs.
+//
+// Zero selects the default. With any other value below 250 ms or above 2 s, creating the client fails.
+func WithCheckInterval(interval time.Duration) Option {
+	return func(s *settings) { s.CheckInterval = interval }
+}
+
 // withCredentials passes on what dial options cannot see.
 func withCredentials(cfg clientv3.Config) Option {
 	return func(s *settings) { s.token, s.Identity = cfg.Token, tlsIdentity(cfg) }

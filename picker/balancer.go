@@ -42,6 +42,9 @@ func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfi
 	if c.StallTolerance < 0 {
 		return nil, fmt.Errorf("%s: the stall tolerance %v is negative: use 0 for the default of %v", Name, c.StallTolerance, prober.DefaultStallTolerance)
 	}
+	if err := prober.ValidateCheckInterval(c.CheckInterval); err != nil {
+		return nil, fmt.Errorf("%s: check interval %w", Name, err)
+	}
 	b := bindings.Load(c.Binding)
 	if b != nil {
 		b.parsed.Store(true)

@@ -31,6 +31,9 @@ type Config struct {
 	// StallTolerance is how long a member may fail its quorum checks before it is ejected, see
 	// [prober.Config.StallTolerance]. Zero means 400 ms, and a negative value is invalid.
 	StallTolerance time.Duration `json:"stallTolerance,omitempty"`
+	// CheckInterval is how often a healthy member that carries a stream is checked while no call is late. Zero means two
+	// to four times a second, depending on the channel's calls. [prober.ValidateCheckInterval] has the valid range.
+	CheckInterval time.Duration `json:"checkInterval,omitempty"`
 	// Binding refers to the logger and credentials that were given to [Config.Bind] or [Config.BindProxy]. Only those
 	// methods should set it. Zero means that there are none.
 	Binding uint64 `json:"binding,omitempty"`

@@ -89,7 +89,7 @@ func (s *channelState) configureMonitor(endpoints []prober.Endpoint) {
 	c := s.config
 	s.monitor.Configure(monitor.Config{
 		Endpoints: endpoints, Dial: probeDialer(s.opts.Dialer), Credentials: s.opts.DialCreds, Path: c.path, Login: c.login,
-		Shims: c.Shims, Discovery: c.Discovery, StallTolerance: c.StallTolerance,
+		Shims: c.Shims, Discovery: c.Discovery, StallTolerance: c.StallTolerance, CheckInterval: c.CheckInterval,
 		Logger: c.logs.given, QueuedLogger: c.logs.queued, Targeted: c.targeted, IsGateway: c.isGateway,
 	})
 }

@@ -42,6 +42,7 @@ type Config struct {
 	Shims          map[string]string
 	Discovery      discovery.Mode
 	StallTolerance time.Duration
+	CheckInterval  time.Duration
 
 	// Logger is the application's, by which clients are compared for sharing. Nil means the default logger. QueuedLogger
 	// leads to it, and never blocks.
@@ -195,7 +196,7 @@ func (m *Monitor) SetUsage(usage Usage, snapshot *prober.Snapshot) {
 func (m *Monitor) demand(usage Usage, snapshot *prober.Snapshot) route.Demand {
 	return route.Demand{
 		Members: usage.Members, Snapshot: snapshot, Asked: usage.HealthRequested,
-		FollowsQuorum: m.config.IsGateway, StallTolerance: m.config.StallTolerance,
+		FollowsQuorum: m.config.IsGateway, StallTolerance: m.config.StallTolerance, CheckInterval: m.config.CheckInterval,
 	}
 }
 

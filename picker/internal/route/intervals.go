@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -21,7 +22,7 @@ const (
 	// currentInterval is for the streams of a client that makes none, and keeps the reports of health current.
 	currentInterval = 500 * time.Millisecond
 	// slowInterval is for a keepalive stream while another member's checks would show the loss of the leader. A late
-	// renewal moves the stream by itself, but it has to leave a member without a leader before etcd ends it, after 3 s.
+	// renewal moves the stream by itself, and so does etcd's "no leader" after 3 s. This interval normally moves it sooner.
 	// It is also for an ejected member, whose hold-down begins with its first pass, and for a disconnected one, which may
 	// have stopped.
 	slowInterval = 2 * time.Second
@@ -40,6 +41,9 @@ type Demand struct {
 	// FollowsQuorum is set for the gateway, whose /health has to know when an outage began.
 	FollowsQuorum  bool
 	StallTolerance time.Duration // Zero is the default.
+	// CheckInterval is the application's choice for the checks that only look for a silent failure: those for a stream, and
+	// the gateway's for its /health. It is zero if the application has made none.
+	CheckInterval time.Duration
 }
 
 // MemberUse is the use of a connection, and a member that it may lead to.
@@ -55,8 +59,8 @@ type MemberUse struct {
 // [Demand.commonInterval] and [Demand.ownInterval]. A client "has calls" if it has made one in the last 5 s, and is "busy"
 // if a connection has had two within 0.9 s, see [inflight.Use].
 //
-// Unless it has a stream anyway, the gateway also has one healthy member checked at currentInterval. Its TCP relay sets no
-// intervals without --grpc, and so has all members checked in every round.
+// Unless it has a stream anyway, the gateway also has one healthy member checked at currentInterval, or at
+// [Demand.CheckInterval]. Without --grpc it has no picker, and has all members checked alike.
 func (d Demand) Intervals() (all time.Duration, members map[prober.Endpoint]time.Duration) {
 	all, members = d.commonInterval(), make(map[prober.Endpoint]time.Duration)
 	for _, m := range d.Members {
@@ -69,10 +73,11 @@ func (d Demand) Intervals() (all time.Duration, members map[prober.Endpoint]time
 		}
 	}
 	if d.FollowsQuorum && !d.any(hasStream) {
+		interval := cmp.Or(d.CheckInterval, currentInterval)
 		if i := slices.IndexFunc(d.Members, func(m MemberUse) bool { return m.State == prober.Healthy }); i >= 0 {
-			members[d.Members[i].Endpoint] = min(members[d.Members[i].Endpoint], currentInterval)
+			members[d.Members[i].Endpoint] = min(members[d.Members[i].Endpoint], interval)
 		} else {
-			all = min(all, currentInterval)
+			all = min(all, interval)
 		}
 	}
 	return all, members
@@ -107,31 +112,45 @@ func (d Demand) awaitsVerdict() bool {
 //
 //   - A read that needs no quorum, or a write that skips its check, calls for everyRound for the next 5 s. A member that is
 //     cut off answers such a read at once, and such a write relies on the prober.
-//   - A watch, another stream or a long call is silent whether or not its member works. It calls for everyRound if the
-//     client is busy, for streamInterval if it has calls, and otherwise for [Demand.quietInterval].
-//   - A keepalive stream calls for slowInterval if a watch has another member checked often. An isolated leader still
-//     answers renewals, but the checks of any member show its loss. Without such a watch, it calls for quietInterval.
+//   - A watch, another stream or a long call is silent whether or not its member works. It calls for
+//     [Demand.waitInterval].
+//   - A keepalive stream calls for quietInterval, because a partitioned leader still answers renewals. But the checks of any
+//     member show its loss. So beside a watch, it calls only for slowInterval, and for nothing if the application has chosen
+//     to save checks.
 //   - An ejected member is checked in every round if the client has calls, and otherwise at slowInterval.
 func (d Demand) ownInterval(m MemberUse) time.Duration {
-	hasCalls := d.any(isCalled)
 	switch {
-	case m.Unchecked, m.Waits && d.any(isBusy):
+	case m.Unchecked:
 		return everyRound
-	case hasCalls && m.State == prober.Unhealthy:
+	case d.any(isCalled) && m.State == prober.Unhealthy:
 		return everyRound // It is to get calls again as soon as it has recovered.
-	case m.Waits && hasCalls:
-		return streamInterval
-	case m.Waits, m.Renews && !d.any(waits):
+	case m.Waits:
+		return d.waitInterval()
+	case m.Renews && !d.any(waits):
 		return d.quietInterval()
-	case m.Renews, m.State == prober.Unhealthy:
+	case m.Renews && d.CheckInterval == 0, m.State == prober.Unhealthy:
 		return max(slowInterval, d.quietInterval())
 	}
 	return idleInterval
 }
 
-// quietInterval is for the streams of a client without calls. A higher stall tolerance lengthens it in proportion.
+// waitInterval is for a member with a stream or a long call. By default, the busier a client is, the sooner it notices.
+func (d Demand) waitInterval() time.Duration {
+	switch {
+	case d.CheckInterval != 0:
+		return d.CheckInterval
+	case d.any(isBusy):
+		return everyRound
+	case d.any(isCalled):
+		return streamInterval
+	}
+	return d.quietInterval()
+}
+
+// quietInterval is for the streams of a client without calls. By default, a higher stall tolerance lengthens it in proportion.
 func (d Demand) quietInterval() time.Duration {
-	return time.Duration(float64(currentInterval) * max(1, float64(d.StallTolerance)/float64(prober.DefaultStallTolerance)))
+	factor := max(1, float64(d.StallTolerance)/float64(prober.DefaultStallTolerance))
+	return cmp.Or(d.CheckInterval, time.Duration(factor*float64(currentInterval)))
 }
 
 // isUnreachableButHealthy reports whether the client's connection contradicts the member's latest check. Only further checks

@@ -23,6 +23,7 @@ func TestIntervalsFollowWhatMembersCarry(t *testing.T) {
 		healthy    = MemberUse{State: prober.Healthy}
 		leaderless = &prober.Snapshot{}
 		warned     = &prober.Snapshot{Warnings: []prober.Warning{{}}}
+		fleet      = Demand{CheckInterval: time.Second}
 		outage     = &prober.Snapshot{Lost: time.Now()}
 	)
 	for name, tt := range map[string]struct {
@@ -51,6 +52,18 @@ func TestIntervalsFollowWhatMembersCarry(t *testing.T) {
 		"a gateway with one endpoint":  {demand: Demand{FollowsQuorum: true}, want: "[500ms 500ms 500ms]"},
 		"a high tolerance":             {members: members{watch, session}, demand: Demand{StallTolerance: 2 * time.Second}, want: "[2.5s 2.5s 20s]"},
 		"a high tolerance, a question": {members: members{watch}, demand: Demand{StallTolerance: 2 * time.Second, Asked: true}, want: "[500ms 500ms 500ms]"},
+
+		"a check interval, idle":                {demand: fleet, want: "[20s 20s 20s]"},
+		"a check interval, a watch":             {members: members{watch}, demand: fleet, want: "[1s 20s 20s]"},
+		"a check interval, a session":           {members: members{session}, demand: fleet, want: "[1s 20s 20s]"},
+		"a check interval, a service":           {members: members{gets, watch, session}, demand: fleet, want: "[5s 1s 5s]"},
+		"a check interval, a busy service":      {members: members{manyGets, watch, session}, demand: fleet, want: "[5s 1s 5s]"},
+		"a check interval, an unchecked call":   {members: members{staleGets, watch}, demand: fleet, want: "[250ms 1s 5s]"},
+		"a check interval, a late call":         {members: members{lateGet, watch}, demand: fleet, want: "[250ms 250ms 250ms]"},
+		"a check interval, an ejected member":   {members: members{gets, ejected}, demand: fleet, want: "[5s 250ms 5s]"},
+		"a check interval, a question":          {members: members{watch}, demand: Demand{CheckInterval: time.Second, Asked: true}, want: "[500ms 500ms 500ms]"},
+		"a check interval, a gateway":           {members: members{healthy}, demand: Demand{CheckInterval: time.Second, FollowsQuorum: true}, want: "[1s 20s 20s]"},
+		"a check interval and a high tolerance": {members: members{watch}, demand: Demand{CheckInterval: time.Second, StallTolerance: 1200 * time.Millisecond}, want: "[1s 20s 20s]"},
 	} {
 		d := tt.demand
 		if d.Snapshot == nil {
