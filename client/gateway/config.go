@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
+	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
@@ -80,6 +81,10 @@ type Config struct {
 	// unanswered before it is ejected. The default is 400 ms, and the minimum is 200 ms. An ejection closes relayed
 	// connections and can fail writes in flight. In gRPC mode, reads and watches leave after about 0.1 s at any tolerance.
 	StallTolerance time.Duration
+	// CheckInterval is how often a healthy member is checked while nothing is late. The default is two to four times a
+	// second. A longer interval lowers the load on etcd, and delays by as much the failover of a silent stream or a relayed
+	// connection. It has to be from 250 ms to 2 s.
+	CheckInterval time.Duration
 	// MaxConnections limits the number of client connections. Any further connection is closed immediately. The default
 	// is as many as the process's file descriptor limit allows.
 	MaxConnections int
@@ -149,6 +154,9 @@ func (c Config) validate() error {
 		return errors.New("--enable-pprof needs --metrics-listen, where the profiles are served: give a host:port")
 	case c.DialTimeout < 0:
 		return fmt.Errorf("--dial-timeout %v: want a positive duration, such as 2s", c.DialTimeout)
+	}
+	if err := prober.ValidateCheckInterval(c.CheckInterval); err != nil {
+		return fmt.Errorf("--check-interval %w", err)
 	}
 	return c.GRPC.validate()
 }

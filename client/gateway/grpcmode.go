@@ -32,7 +32,7 @@ const (
 	// defaultMaxRequestBytes is above the 10 MiB that etcd recommends at most, so the refusal is usually etcd's own.
 	defaultMaxRequestBytes = 16 << 20
 	// viewInterval is how often the picker's view is read, which has no member checked. While the failover of a relayed
-	// connection depends on the view, a current one is read every relayViewInterval.
+	// connection depends on the view, it is read every relayViewInterval.
 	viewInterval, relayViewInterval = 250 * time.Millisecond, 25 * time.Millisecond
 )
 
@@ -52,6 +52,7 @@ type grpcMode struct {
 
 	warnings     lastingWarnings
 	balanced     balancedMembers // Only run uses it.
+	lastRequest  time.Time       // When run last had the members checked. Only run uses it.
 	wasConnected atomic.Bool     // The channel has reached a member at some time.
 	firstAnswer  sync.Once       // See hasGRPC.
 	needsRelay   atomic.Bool     // Some client has depended on the relay's failover.
@@ -106,7 +107,7 @@ func resolverState(given seeds.List) (state resolver.State) {
 // newChannel has no credentials per call, so a forwarded call can carry no token but its caller's. Its
 // flow-control windows are static, so a stream that its client does not read takes a fixed amount of memory.
 func (m *grpcMode) newChannel() (*grpc.ClientConn, error) {
-	policy := picker.Config{Discovery: m.config.discoveryMode(), StallTolerance: m.config.StallTolerance}
+	policy := picker.Config{Discovery: m.config.discoveryMode(), StallTolerance: m.config.StallTolerance, CheckInterval: m.config.CheckInterval}
 	options := policy.BindProxy(m.parts.log, m.config.User, m.config.Password)
 	serviceConfig, err := json.Marshal(map[string][]map[string]picker.Config{"loadBalancingConfig": {{picker.Name: policy}}})
 	if err != nil {
@@ -144,11 +145,14 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 	var refreshed chan<- view // Nil unless somebody waits for a current view.
 	for {
 		m.noteConnection()
-		read, interval := picker.LastSnapshot, viewInterval
-		if refreshed != nil || m.parts.relay.IsInUse() || !m.parts.views.isSettled() {
-			read, interval = picker.Snapshot, relayViewInterval
+		isAwaited, isRelaying := refreshed != nil || !m.parts.views.isSettled(), m.parts.relay.IsInUse()
+		interval := viewInterval
+		if isAwaited || isRelaying {
+			interval = relayViewInterval
 		}
-		if s := read(ctx, m.channel); s != nil {
+		// The picker does not know of relayed connections, so their checks are requested here.
+		checksAreDue := isRelaying && time.Since(m.lastRequest)+relayViewInterval >= m.config.CheckInterval
+		if s := m.readSnapshot(ctx, isAwaited || checksAreDue); s != nil {
 			m.parts.views.publish(m.viewOf(s, given))
 		}
 		if refreshed != nil {
@@ -166,9 +170,24 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 	}
 }
 
+// readSnapshot returns the picker's view, after a check of all members if checksFirst is set.
+func (m *grpcMode) readSnapshot(ctx context.Context, checksFirst bool) *prober.Snapshot {
+	if !checksFirst {
+		return picker.LastSnapshot(ctx, m.channel)
+	}
+	m.lastRequest = time.Now()
+	s := picker.Snapshot(ctx, m.channel)
+	if isOutage := s != nil && !s.Lost.IsZero(); isOutage && m.config.CheckInterval != 0 {
+		// The picker reports a rarely checked member as unknown in an outage, because that may have begun long ago. The
+		// gateway has noticed it within its check interval, so the members keep their states, and /health outlasts an election.
+		return picker.LastSnapshot(ctx, m.channel)
+	}
+	return s
+}
+
 // prepareRelay returns when the relay can choose a member for a client. The relay has no prober in this mode, and the
 // picker checks an unused member only rarely. So before the relay's first connection, the view is refreshed as for a call
-// of Health. While it has a connection, run does that every relayViewInterval. A second prober would double the checks.
+// of Health. While it has a connection, run keeps doing that. A second prober would double the checks.
 func (m *grpcMode) prepareRelay(ctx context.Context) error {
 	err := m.parts.views.awaitSettled(ctx)
 	if err == nil && !m.parts.relay.IsInUse() {

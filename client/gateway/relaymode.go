@@ -39,6 +39,11 @@ func (m *relayMode) run(ctx context.Context, given seeds.List, newSeeds <-chan s
 		Credentials: m.config.Credentials, Dial: m.parts.dial, Identity: identity, Login: login, Logger: m.parts.log,
 	})
 	defer checker.Close()
+	pace := relayPace{checker: checker, interval: m.config.CheckInterval}
+	if pace.interval != 0 {
+		m.parts.views.acceptRefreshes(ctx)
+	}
+	var refreshed chan<- view // Nil unless somebody waits for a current view.
 	for {
 		found, newMembers := finder.Result()
 		if !slices.Equal(found.Endpoints, probed) {
@@ -49,12 +54,19 @@ func (m *relayMode) run(ctx context.Context, given seeds.List, newSeeds <-chan s
 		current := newView(snapshot, found, m.config)
 		current.given = given
 		m.parts.views.publish(current)
+		if refreshed != nil {
+			refreshed <- *m.parts.views.latest.Load()
+			refreshed = nil
+		}
 		finder.Observe(snapshot)
+		pace.slowDown(snapshot)
 		select {
 		case <-ctx.Done():
 			return
 		case given = <-newSeeds:
 			finder.SetEndpoints(given.Endpoints())
+		case refreshed = <-m.parts.views.refreshes:
+			pace.refresh(ctx)
 		case <-m.parts.relay.WarningsChanged():
 		case <-newMembers:
 		case <-newSnapshot:

@@ -70,6 +70,7 @@ cannot work, and why.`,
 	f.StringVar((*string)(&c.Prefer), "prefer", string(gateway.Any), "where new relayed connections go: any (spread over healthy members), first (endpoint) or leader")
 	f.DurationVar(&c.RetryDelay, "retry-delay", time.Minute, "how long the relay prefers other members after it has failed to connect to one")
 	f.DurationVar(&c.StallTolerance, "stall-tolerance", prober.DefaultStallTolerance, "how long a member may stall before it is ejected")
+	f.DurationVar(&c.CheckInterval, "check-interval", 0, "how often a healthy member is checked while nothing is late, from 250ms to 2s (default: two to four times a second)")
 	f.IntVar(&c.MaxConnections, "max-connections", 0, "refuse clients beyond this `number` (default: as many as the limit of open files allows)")
 	f.StringVar(&c.MetricsListen, "metrics-listen", "", "`host:port` to serve /metrics and /health on (default: none)")
 	o.connection.register(f, time.Second)

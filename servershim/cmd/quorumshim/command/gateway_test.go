@@ -28,6 +28,7 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 		"--endpoints no-such.invalid:2379":                                                                             "--endpoints: no host name resolves, correct them or the DNS: lookup no-such.invalid",
 		"--endpoints unix:///run/etcd.sock":                                                                            "is a Unix socket: want the host and port",
 		"--cluster --no-discovery":                                                                                     "--cluster and --no-discovery contradict each other",
+		"--check-interval 5s":                                                                                          "--check-interval 5s: want 250ms to 2s",
 		"--stall-tolerance 1ms":                                                                                        "--stall-tolerance 1ms: want",
 		"--max-connections 999999999":                                                                                  "--max-connections 999999999: the limit of",
 		"--endpoints http://127.0.0.1:1,127.0.0.1:2,https://127.0.0.1:3":                                               "--endpoints: https://127.0.0.1:3 wants TLS and http://127.0.0.1:1 does not: write the same for all",
