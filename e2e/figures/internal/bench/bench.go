@@ -36,6 +36,7 @@ func Roles() map[string]func() {
 	roles := maps.Clone(load.Role)
 	roles["fleet"] = fleetMain
 	roles["service"] = serviceMain
+	roles["writer"] = serviceMain // The name keeps its log apart.
 	roles["speed"] = speedMain
 	return roles
 }

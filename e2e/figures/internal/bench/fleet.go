@@ -29,6 +29,9 @@ type fleet struct {
 	Watch      bool // each client watches quietKey
 	Endpoints  []string
 	Shims      map[string]string
+
+	CheckInterval time.Duration // Zero is the default.
+	Writes        bool          // Each service also makes a Put a second, and its session has a short TTL.
 }
 
 // fleetMain opens the clients and keeps them until its input ends. It prints a line when all are ready, and
@@ -89,5 +92,5 @@ func (f fleet) open() (*clientv3.Client, error) {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}
-	return client.New(cfg, client.WithShims(f.Shims), client.WithDialer(dial))
+	return client.New(cfg, client.WithShims(f.Shims), client.WithDialer(dial), client.WithCheckInterval(f.CheckInterval))
 }

@@ -16,7 +16,7 @@ func Service(ctx context.Context, c Config) error {
 	if c.Services < 1 {
 		return fmt.Errorf("--clients %d: service needs at least 1", c.Services)
 	}
-	rows, err := selectRows(c.Only, slices.Concat(serviceCallsRows(), serviceCPURows, []fmt.Stringer{serviceCutRow{}}))
+	rows, err := selectRows(c.Only, slices.Concat(serviceCallsRows(), serviceCPURows, serviceCutRows))
 	if err != nil || c.Runs == 0 {
 		return err
 	}
@@ -27,6 +27,27 @@ func Service(ctx context.Context, c Config) error {
 		printTable(ctx, c, rows, printServiceCalls),
 		printTable(ctx, c, rows, printServiceCPU),
 		printTable(ctx, c, rows, printServiceCut))
+}
+
+// serviceSetup is one answer to the question of what a fleet of services should run.
+type serviceSetup struct {
+	checkInterval time.Duration // Zero is the default.
+	shims         shimCount
+}
+
+// These are the setups that the tables compare.
+var (
+	byDefault       = serviceSetup{}
+	everySecond     = serviceSetup{checkInterval: time.Second}
+	everyTwoSeconds = serviceSetup{checkInterval: 2 * time.Second}
+	withShims       = serviceSetup{shims: 3}
+)
+
+func (s serviceSetup) String() string {
+	if s.checkInterval > 0 {
+		return fmt.Sprint("checks every ", s.checkInterval)
+	}
+	return s.shims.String()
 }
 
 // printTable passes the rows of one type to the function that measures them, unless there are none.

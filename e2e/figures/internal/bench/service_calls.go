@@ -17,9 +17,10 @@ import (
 )
 
 const (
-	// A row has few services, because the calls of one do not depend on the others and all rows run at the same time.
+	// A row has few services, because the calls of one do not depend on the others and several rows run at the same time.
 	countedServices = 6
 	countedGateways = 3
+	rowsAtOnce      = 6
 
 	scrapeInterval = 15 * time.Second
 	// callsWindow is a multiple of readyInterval and scrapeInterval, so that their phases do not matter.
@@ -30,16 +31,30 @@ const (
 	gatewayMetricsPort = cluster.GatewayPort + 1
 )
 
+// gatewayMode is the flag that selects a mode of the gateway.
+type gatewayMode string
+
+const (
+	noGateway    gatewayMode = ""
+	grpcGateway  gatewayMode = "--grpc"
+	relayGateway gatewayMode = "--grpc=false"
+)
+
 type serviceCallsRow struct {
 	kind     string
 	streams  bool          // The service has a session and a watch.
-	gateway  bool          // It uses the official client behind a gateway of its own.
+	gateway  gatewayMode   // It uses the official client behind a gateway of its own, unless this is noGateway.
+	interval time.Duration // This is the check interval, or zero for the default.
 	rtt      time.Duration // This lies between the members and the clients or gateways.
 	maxAdded float64       // The unit is calls a second per service.
 }
 
 func (r serviceCallsRow) String() string {
-	return fmt.Sprintf("calls, %s, %d ms", r.kind, r.rtt.Milliseconds())
+	name := fmt.Sprintf("calls, %s, %d ms", r.kind, r.rtt.Milliseconds())
+	if r.interval > 0 {
+		return fmt.Sprint(name, ", ", serviceSetup{checkInterval: r.interval})
+	}
+	return name
 }
 
 func serviceCallsRows() (rows []fmt.Stringer) {
@@ -47,23 +62,28 @@ func serviceCallsRows() (rows []fmt.Stringer) {
 		rows = append(rows,
 			serviceCallsRow{kind: "ordinary", streams: true, rtt: rtt, maxAdded: 5.5},
 			serviceCallsRow{kind: "no streams", rtt: rtt, maxAdded: 2},
-			serviceCallsRow{kind: "gateway", streams: true, gateway: true, rtt: rtt, maxAdded: 5.5})
+			serviceCallsRow{kind: "gateway", streams: true, gateway: grpcGateway, rtt: rtt, maxAdded: 5.5})
 	}
-	return rows
+	interval := everyTwoSeconds.checkInterval
+	return append(rows,
+		serviceCallsRow{kind: "ordinary", streams: true, interval: interval, maxAdded: 1.7},
+		serviceCallsRow{kind: "gateway", streams: true, gateway: grpcGateway, interval: interval, maxAdded: 1.7},
+		serviceCallsRow{kind: "relay", streams: true, gateway: relayGateway, interval: interval, maxAdded: 2.5})
 }
 
 func (r serviceCallsRow) services() int {
-	if r.gateway {
+	if r.gateway != noGateway {
 		return countedGateways
 	}
 	return countedServices
 }
 
-// printServiceCalls measures the rows at the same time, each on a cluster of its own.
+// printServiceCalls measures several rows at the same time, each on a cluster of its own.
 func printServiceCalls(ctx context.Context, c Config, rows []serviceCallsRow) error {
 	runs, err := repeat(ctx, c, func(ctx context.Context, dir string) ([]serviceCost, error) {
 		costs := make([]serviceCost, len(rows))
 		group, ctx := errgroup.WithContext(ctx)
+		group.SetLimit(rowsAtOnce)
 		for i, row := range rows {
 			group.Go(func() (err error) {
 				if costs[i], err = row.run(ctx, dir, c.startEvery()); err != nil {
@@ -107,12 +127,12 @@ func (r serviceCallsRow) run(ctx context.Context, dir string, startEvery time.Du
 	if err := b.relayClients(r.rtt); err != nil {
 		return cost, err
 	}
-	f := fleet{Clients: r.services(), StartEvery: startEvery, Watch: r.streams, Official: true}
+	f := fleet{Clients: r.services(), StartEvery: startEvery, Watch: r.streams, Official: true, CheckInterval: r.interval}
 	if cost.official, err = b.serviceEffort(ctx, f, officialCallsWindow); err != nil {
 		return cost, err
 	}
-	if r.gateway {
-		cost.ours, err = b.effortBehindGateways(ctx, f)
+	if r.gateway != noGateway {
+		cost.ours, err = b.effortBehindGateways(ctx, f, r.gateway)
 		return cost, err
 	}
 	f.Official = false
@@ -134,7 +154,7 @@ func (b *testbed) relayClients(rtt time.Duration) error {
 }
 
 // effortBehindGateways runs each service behind a gateway of its own, whose metrics are scraped.
-func (b *testbed) effortBehindGateways(ctx context.Context, f fleet) (effort, error) {
+func (b *testbed) effortBehindGateways(ctx context.Context, f fleet, mode gatewayMode) (effort, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var scrapers sync.WaitGroup
 	defer scrapers.Wait()
@@ -148,7 +168,7 @@ func (b *testbed) effortBehindGateways(ctx context.Context, f fleet) (effort, er
 			return effort{}, err
 		}
 		gateway, address, err := cluster.Gateway(ctx, b.network, host, "shim", b.endpoints, filepath.Join(b.dir, host+".log"),
-			"--grpc", "--metrics-listen", metrics)
+			string(mode), "--check-interval", f.CheckInterval.String(), "--metrics-listen", metrics)
 		if err != nil {
 			return effort{}, err
 		}

@@ -11,14 +11,19 @@ import (
 )
 
 type serviceCPURow struct {
-	shims    shimCount
+	serviceSetup
 	maxRatio float64 // Zero means no limit.
 }
 
-func (r serviceCPURow) String() string { return fmt.Sprint("cpu, ", r.shims) }
+func (r serviceCPURow) String() string { return fmt.Sprint("cpu, ", r.serviceSetup) }
 
 // The row with shims comes last, because the rows share a cluster whose shims are never stopped.
-var serviceCPURows = []fmt.Stringer{serviceCPURow{maxRatio: 3}, serviceCPURow{shims: 3}}
+var serviceCPURows = []fmt.Stringer{
+	serviceCPURow{serviceSetup: byDefault, maxRatio: 3},
+	serviceCPURow{serviceSetup: everySecond},
+	serviceCPURow{serviceSetup: everyTwoSeconds, maxRatio: 1.7},
+	serviceCPURow{serviceSetup: withShims},
+}
 
 func printServiceCPU(ctx context.Context, c Config, rows []serviceCPURow) error {
 	if runtime.GOOS != "linux" {
@@ -31,7 +36,7 @@ func printServiceCPU(ctx context.Context, c Config, rows []serviceCPURow) error 
 	if err != nil {
 		return fmt.Errorf("cpu: %w", err)
 	}
-	printHeader(c.Out, 1, fmt.Sprint(c.Services, " services"), "CPU of members", "of shims", "of members with the official client", "Ratio", "Limit", "Machine")
+	printHeader(c.Out, 1, fmt.Sprint(c.Services, " services"), "Calls added a second, in all", "CPU of members", "of shims", "of members with the official client", "Ratio", "Limit", "Machine")
 	var violations []error
 	for i, row := range rows {
 		violations = append(violations, row.print(c.Out, costsOfRow(runs, i)))
@@ -45,6 +50,12 @@ func (c serviceCost) cpuRatio() float64 {
 	return cores(c.ours) / cores(c.official)
 }
 
+// addedCalls is how many more calls the members get in a second than with official clients, those of the shims included.
+func (c serviceCost) addedCalls() float64 {
+	rate := func(e effort) float64 { return e.requests / e.elapsed.Seconds() }
+	return rate(c.ours) - rate(c.official)
+}
+
 // print writes the row, and returns an error if it exceeds its limit.
 func (r serviceCPURow) print(out io.Writer, runs []serviceCost) error {
 	run, use := medianBy(runs, serviceCost.cpuRatio), median(runs, serviceCost.peakUse)
@@ -55,7 +66,7 @@ func (r serviceCPURow) print(out io.Writer, runs []serviceCost) error {
 	if r.maxRatio > 0 {
 		limit = fmt.Sprint(r.maxRatio)
 	}
-	printRow(out, r.String(), run.ours.ofACore(run.ours.etcdCPU), shims, run.official.ofACore(run.official.etcdCPU),
+	printRow(out, r.String(), fmt.Sprintf("%.0f", median(runs, serviceCost.addedCalls)), run.ours.ofACore(run.ours.etcdCPU), shims, run.official.ofACore(run.official.etcdCPU),
 		use.mark(fmt.Sprintf("%.2f", run.cpuRatio())), limit, use.String())
 	if r.maxRatio > 0 && run.cpuRatio() > r.maxRatio && !use.saturated() {
 		return fmt.Errorf("%s: the members use %.2f times the CPU that official clients cost; the limit is %v", r, run.cpuRatio(), r.maxRatio)
@@ -83,6 +94,7 @@ func measureServiceCPU(ctx context.Context, dir string, f fleet, rows []serviceC
 				return nil, err
 			}
 		}
+		f.CheckInterval = row.checkInterval
 		ours, err := b.serviceEffort(ctx, f, costWindow)
 		if err != nil {
 			return nil, err

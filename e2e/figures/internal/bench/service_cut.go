@@ -20,60 +20,113 @@ const (
 	cutLength = readyInterval
 	// failoverWindow is the start of the partition, over which the use of the machine is measured.
 	failoverWindow = time.Second
-
-	maxMeanSilence = 350 * time.Millisecond
+	// cutWriters are further services, which also write. Their watches are not timed, because writes make a client busy.
+	cutWriters = 6
 )
 
-type serviceCutRow struct{}
+type serviceCutRow struct {
+	serviceSetup
+	maxMean, maxLongest time.Duration // These limit the silences. Zero means no limit.
+}
 
-func (serviceCutRow) String() string { return "follower-cut" }
+func (r serviceCutRow) String() string { return fmt.Sprint("follower-cut, ", r.serviceSetup) }
 
-// cutRun holds the results of one partition.
+var serviceCutRows = []fmt.Stringer{
+	serviceCutRow{serviceSetup: byDefault, maxMean: 350 * time.Millisecond},
+	serviceCutRow{serviceSetup: everySecond},
+	serviceCutRow{serviceSetup: everyTwoSeconds, maxMean: 1500 * time.Millisecond, maxLongest: 2600 * time.Millisecond},
+	serviceCutRow{serviceSetup: withShims},
+}
+
+// cutRun holds the results of one partition. A lost lease ends the run with an error.
 type cutRun struct {
-	samples                 int           // So many watches were on the partitioned follower.
-	mean, longest           time.Duration // These are the silences of those watches.
-	failedGets, failedReady int           // These count the calls of all services.
-	machine                 machineUse
+	samples       int           // So many watches were on the partitioned follower.
+	mean, longest time.Duration // These are the silences of those watches.
+	failed        failedCalls   // These are of all services.
+	machine       machineUse
 }
 
 func printServiceCut(ctx context.Context, c Config, rows []serviceCutRow) error {
-	row := rows[0]
-	runs, err := repeat(ctx, c, func(ctx context.Context, dir string) (cutRun, error) { return row.run(ctx, dir) })
-	if err != nil {
-		return fmt.Errorf("%s: %w", row, err)
+	printHeader(c.Out, 1, fmt.Sprint(cutServices, " services"), "Watches on the follower", "Their mean silence", "The longest in any run", "Limits",
+		"Failed Gets", "Failed Puts", "Failed Ready calls", "Machine")
+	var violations []error
+	for _, row := range rows {
+		runs, err := repeat(ctx, c, row.run)
+		if err != nil {
+			return fmt.Errorf("%s: %w", row, err)
+		}
+		violations = append(violations, row.print(c.Out, runs))
 	}
-	printHeader(c.Out, 1, fmt.Sprint(cutServices, " services"), "Watches on the follower", "Their mean silence", "Limit", "The longest",
-		"Failed Gets", "Failed Ready calls", "Machine")
-	return row.print(c.Out, runs)
+	return errors.Join(violations...)
 }
 
 // print writes the row, and returns an error if it exceeds a limit.
 func (r serviceCutRow) print(out io.Writer, runs []cutRun) error {
-	var gets, ready tally
+	var gets, puts, ready tally
+	var longest time.Duration
 	for _, run := range runs {
-		gets.add(run.failedGets, run.machine)
-		ready.add(run.failedReady, run.machine)
+		gets.add(run.failed.Gets, run.machine)
+		puts.add(run.failed.Puts, run.machine)
+		ready.add(run.failed.Ready, run.machine)
+		if !run.machine.saturated() {
+			longest = max(longest, run.longest)
+		}
 	}
 	run := medianBy(runs, func(run cutRun) time.Duration { return run.mean })
 	use := median(runs, func(run cutRun) machineUse { return run.machine })
-	seconds := func(d time.Duration) string { return fmt.Sprintf("%.2f s", d.Seconds()) }
-	printRow(out, r.String(), fmt.Sprint(run.samples), use.mark(seconds(run.mean)), seconds(maxMeanSilence), use.mark(seconds(run.longest)),
-		gets.String(), ready.String(), use.String())
-	tooSlow := run.mean > maxMeanSilence && !use.saturated()
-	if tooSlow || gets.unsaturated+ready.unsaturated > 0 {
-		return fmt.Errorf("%s: want a mean silence of at most %v and no failed call", r, maxMeanSilence)
+	limits := seconds(r.maxMean) + " and " + seconds(r.maxLongest)
+	printRow(out, r.String(), fmt.Sprint(run.samples), use.mark(seconds(run.mean)), seconds(longest), limits,
+		gets.String(), puts.String(), ready.String(), use.String())
+	exceeds := func(silence, limit time.Duration) bool { return limit > 0 && silence > limit }
+	switch {
+	case gets.unsaturated+puts.unsaturated+ready.unsaturated > 0:
+		return fmt.Errorf("%s: want no failed call", r)
+	case exceeds(run.mean, r.maxMean) && !use.saturated(), exceeds(longest, r.maxLongest):
+		return fmt.Errorf("%s: the limits of the mean and the longest silence are %s", r, limits)
 	}
 	return nil
 }
 
-func (serviceCutRow) run(ctx context.Context, dir string) (cutRun, error) {
+// seconds formats a duration for a table, in which zero stands for none.
+func seconds(d time.Duration) string {
+	if d == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.2f s", d.Seconds())
+}
+
+// startCutServices returns the services whose watches are timed, followed by the writers.
+func (r serviceCutRow) startCutServices(ctx context.Context, b *testbed) (*runningFleet, error) {
+	if r.shims > 0 {
+		if err := b.addShims(ctx); err != nil {
+			return nil, err
+		}
+	}
+	// The starts are spread over an interval, so that the checks of the services are out of step when the partition begins.
+	spread := max(time.Second, r.checkInterval)
+	f := fleet{Endpoints: b.endpoints, Shims: b.shims, Watch: true, CheckInterval: r.checkInterval}
+	f.Clients, f.StartEvery, f.Writes = cutWriters, spread/cutWriters, true
+	writers, err := b.launchFleet(ctx, "writer", f)
+	if err != nil {
+		return nil, err
+	}
+	f.Clients, f.StartEvery, f.Writes = cutServices, spread/cutServices, false
+	all, err := b.startServices(ctx, f)
+	if err != nil {
+		writers.kill()
+		return nil, err
+	}
+	all.processes = append(all.processes, writers.processes...)
+	return all, nil
+}
+
+func (r serviceCutRow) run(ctx context.Context, dir string) (cutRun, error) {
 	b, err := startTestbed(ctx, dir, cluster.Config{})
 	if err != nil {
 		return cutRun{}, err
 	}
 	defer b.close()
-	// The starts are spread over a second, so that the checks of the services are out of step when the partition begins.
-	p, err := b.startServices(ctx, fleet{Clients: cutServices, StartEvery: time.Second / cutServices, Watch: true})
+	p, err := r.startCutServices(ctx, b)
 	if err != nil {
 		return cutRun{}, err
 	}
@@ -147,16 +200,17 @@ type followerCut struct {
 }
 
 // summarize compares the states before and after the partition. A watch is silent from the cut until the write
-// arrives, and counts only if it was on the partitioned member.
+// arrives, and counts only if it was on the partitioned member and is not a writer's.
 func (c followerCut) summarize(before, after []serviceState) (run cutRun, err error) {
 	var total time.Duration
 	for i, s := range after {
 		if s.Revision < c.revision {
 			return run, fmt.Errorf("a watch has delivered nothing in a partition of %v", cutLength)
 		}
-		run.failedGets += s.FailedGets - before[i].FailedGets
-		run.failedReady += s.FailedReady - before[i].FailedReady
-		if before[i].Member == c.member {
+		run.failed.Gets += s.Failed.Gets - before[i].Failed.Gets
+		run.failed.Puts += s.Failed.Puts - before[i].Failed.Puts
+		run.failed.Ready += s.Failed.Ready - before[i].Failed.Ready
+		if before[i].Member == c.member && !s.Writes {
 			silence := s.Delivered.Sub(c.began)
 			run.samples, run.longest, total = run.samples+1, max(run.longest, silence), total+silence
 		}

@@ -8,13 +8,14 @@ import (
 
 func TestSilenceCountsOnlyWatchesOnThePartitionedFollower(t *testing.T) {
 	c := followerCut{member: 1, began: time.Unix(1000, 0), revision: 7}
-	before := []serviceState{{Member: 1, FailedGets: 1}, {Member: 1}, {Member: 2}}
+	before := []serviceState{{Member: 1, Failed: failedCalls{Gets: 1}}, {Member: 1}, {Member: 2}, {Member: 1}}
 	after := []serviceState{
-		{Member: 2, Revision: 7, Delivered: c.began.Add(200 * time.Millisecond), FailedGets: 1},
+		{Member: 2, Revision: 7, Delivered: c.began.Add(200 * time.Millisecond), Failed: failedCalls{Gets: 1}},
 		{Member: 3, Revision: 7, Delivered: c.began.Add(400 * time.Millisecond)},
-		{Member: 2, Revision: 7, Delivered: c.began, FailedGets: 2, FailedReady: 1},
+		{Member: 2, Revision: 7, Delivered: c.began, Failed: failedCalls{Gets: 2, Ready: 1}},
+		{Member: 2, Revision: 7, Delivered: c.began.Add(time.Second), Writes: true, Failed: failedCalls{Puts: 3}},
 	}
-	want := cutRun{samples: 2, mean: 300 * time.Millisecond, longest: 400 * time.Millisecond, failedGets: 2, failedReady: 1}
+	want := cutRun{samples: 2, mean: 300 * time.Millisecond, longest: 400 * time.Millisecond, failed: failedCalls{Gets: 2, Puts: 3, Ready: 1}}
 	if got, err := c.summarize(before, after); err != nil || got != want {
 		t.Errorf("got %+v and %v, want %+v", got, err, want)
 	}
@@ -35,6 +36,7 @@ func TestServiceLimitsHoldUnlessTheMachineIsSaturated(t *testing.T) {
 		return []serviceCost{{ours, official}}
 	}
 	calls, cpu := serviceCallsRow{maxAdded: 2}, serviceCPURow{maxRatio: 2}
+	cut := serviceCutRow{maxMean: 350 * time.Millisecond, maxLongest: time.Second}
 	for _, test := range []struct {
 		name  string
 		err   error
@@ -46,11 +48,13 @@ func TestServiceLimitsHoldUnlessTheMachineIsSaturated(t *testing.T) {
 		{"CPU at the limit", cpu.print(io.Discard, cost(2, 0.5)), false},
 		{"CPU above it", cpu.print(io.Discard, cost(3, 0.5)), true},
 		{"saturated CPU", cpu.print(io.Discard, cost(3, 0.9)), false},
-		{"CPU with shims", serviceCPURow{shims: 3}.print(io.Discard, cost(3, 0.5)), false},
-		{"silence at the limit", serviceCutRow{}.print(io.Discard, []cutRun{{mean: maxMeanSilence}}), false},
-		{"silence above it", serviceCutRow{}.print(io.Discard, []cutRun{{mean: time.Second}}), true},
-		{"saturated silence", serviceCutRow{}.print(io.Discard, []cutRun{{mean: time.Second, machine: 0.9}}), false},
-		{"a failed call in one of three runs", serviceCutRow{}.print(io.Discard, []cutRun{{}, {}, {failedReady: 1}}), true},
+		{"CPU with shims", serviceCPURow{serviceSetup: withShims}.print(io.Discard, cost(3, 0.5)), false},
+		{"silence at the limit", cut.print(io.Discard, []cutRun{{mean: cut.maxMean, longest: cut.maxLongest}}), false},
+		{"silence above it", cut.print(io.Discard, []cutRun{{mean: time.Second}}), true},
+		{"saturated silence", cut.print(io.Discard, []cutRun{{mean: time.Second, machine: 0.9}}), false},
+		{"a failed call in one of three runs", cut.print(io.Discard, []cutRun{{}, {}, {failed: failedCalls{Ready: 1}}}), true},
+		{"a failed write", cut.print(io.Discard, []cutRun{{failed: failedCalls{Puts: 1}}}), true},
+		{"a long silence in one of three runs", cut.print(io.Discard, []cutRun{{}, {}, {longest: 3 * time.Second}}), true},
 	} {
 		if (test.err != nil) != test.fails {
 			t.Errorf("%s: error = %v, want failure %v", test.name, test.err, test.fails)

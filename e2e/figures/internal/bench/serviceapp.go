@@ -22,6 +22,10 @@ import (
 const (
 	getInterval   = time.Second
 	readyInterval = 10 * time.Second
+
+	// These are the TTLs of sessions, in seconds. That of a writer is shorter than a partition.
+	defaultTTL, writerTTL = 60, 5
+	writtenKey            = "/written"
 )
 
 // serviceState is what a service has seen so far.
@@ -30,8 +34,11 @@ type serviceState struct {
 	Revision  int64     // This is the revision of that event.
 	Delivered time.Time // That event arrived at this time.
 
-	FailedGets, FailedReady int
+	Writes bool // See fleet.
+	Failed failedCalls
 }
+
+type failedCalls struct{ Gets, Puts, Ready int }
 
 // service is an ordinary application. It makes a Get a second, and calls Ready unless its client is the official one.
 // If its fleet watches, it also has a session and a watch.
@@ -54,6 +61,7 @@ func serviceMain() {
 	for i := range services {
 		starting.Go(func() error {
 			time.Sleep(time.Duration(i) * f.StartEvery)
+			services[i].state.Writes = f.Writes
 			return services[i].start(context.Background(), f)
 		})
 	}
@@ -81,21 +89,31 @@ func (s *service) start(ctx context.Context, f fleet) (err error) {
 	if err := s.get(ctx); err != nil {
 		return err
 	}
-	go repeatAtRandomPhase(ctx, getInterval, func() { s.countFailure(ctx, s.get, &s.state.FailedGets) })
+	go repeatAtRandomPhase(ctx, getInterval, func() { s.countFailure(ctx, s.get, &s.state.Failed.Gets) })
+	ttl := defaultTTL
+	if f.Writes {
+		ttl = writerTTL
+		go repeatAtRandomPhase(ctx, getInterval, func() { s.countFailure(ctx, s.put, &s.state.Failed.Puts) })
+	}
 	if f.Watch {
-		if err := s.openStreams(ctx); err != nil {
+		if err := s.openStreams(ctx, ttl); err != nil {
 			return err
 		}
 	}
 	if f.Official {
 		return nil
 	}
-	go repeatAtRandomPhase(ctx, readyInterval, func() { s.countFailure(ctx, s.ready, &s.state.FailedReady) })
+	go repeatAtRandomPhase(ctx, readyInterval, func() { s.countFailure(ctx, s.ready, &s.state.Failed.Ready) })
 	return s.ready(ctx)
 }
 
 func (s *service) get(ctx context.Context) error {
 	_, err := s.cli.Get(ctx, quietKey)
+	return err
+}
+
+func (s *service) put(ctx context.Context) error {
+	_, err := s.cli.Put(ctx, writtenKey, "")
 	return err
 }
 
@@ -112,8 +130,8 @@ func (s *service) countFailure(ctx context.Context, call caller, failures *int) 
 	}
 }
 
-func (s *service) openStreams(ctx context.Context) error {
-	session, err := concurrency.NewSession(s.cli)
+func (s *service) openStreams(ctx context.Context, ttl int) error {
+	session, err := concurrency.NewSession(s.cli, concurrency.WithTTL(ttl))
 	if err != nil {
 		return err
 	}
