@@ -26,7 +26,7 @@ func (a *app) open() (*clientv3.Client, error) {
 		cfg.Username, cfg.Password = cluster.AppUser, cluster.AppPassword
 		cfg.DialTimeout = 2 * callTimeout // bounds the first login
 	}
-	var opts []client.Option
+	opts := []client.Option{client.WithCheckInterval(a.Profile.CheckInterval)}
 	if a.Shared == "" || a.NameShims {
 		opts = append(opts, client.WithShims(a.Shims))
 	}

@@ -13,6 +13,8 @@ import (
 type Profile struct {
 	// DialOptions creates the quorumwise client with client.DialOptions instead of client.New.
 	DialOptions bool
+	// CheckInterval is the argument of client.WithCheckInterval. In a seed, the gateway gets it too.
+	CheckInterval time.Duration
 	// Interceptors adds gRPC interceptors that behave like an application's tracing middleware.
 	Interceptors bool
 	// MaxReceive sets clientv3's MaxCallRecvMsgSize, in bytes. Zero keeps clientv3's default.

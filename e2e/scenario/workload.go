@@ -162,11 +162,13 @@ func (r *run) startGateway(ctx context.Context, host string) (address string, er
 	if r.scenario.Writers > 0 {
 		prefer = "leader"
 	}
-	if r.scenario.plan != nil {
+	var checkInterval time.Duration
+	if plan := r.scenario.plan; plan != nil {
 		prefer = "any" // The application reconnects until it is at the target.
+		checkInterval = plan.App.CheckInterval
 	}
 	var url string
-	r.gateway, url, err = r.StartGateway(ctx, host, filepath.Join(r.options.Dir, "gateway.log"), "--prefer", prefer)
+	r.gateway, url, err = r.StartGateway(ctx, host, filepath.Join(r.options.Dir, "gateway.log"), "--prefer", prefer, "--check-interval", checkInterval.String())
 	return withoutScheme(url), err
 }
 

@@ -13,7 +13,7 @@
 //   - Clients get a list of members, a DNS name or a load balancer, and have an RTT of 0, 1, 5 or 20 ms to the members.
 //     On real processes, the DNS name needs Linux.
 //   - Our application uses client.New, client.DialOptions, or the official client behind the gateway. The gateway runs
-//     with --grpc, or more rarely as a TCP relay.
+//     with --grpc, or more rarely as a TCP relay. In three seeds of ten, it or the library has a check interval of 1 or 2 s.
 //   - One stream has 1 to 5,000 watches, of which up to three watch a busy key and the rest a quiet key. There may be
 //     prefixes, deletes, PrevKv, and values of 100 kB with a receive limit of 250 kB.
 //   - Calls have a deadline of 1.5 to 30 s. The application may have leases, locks and interceptors of its own.

@@ -33,7 +33,7 @@ func TestAHundredSeedsDrawEverything(t *testing.T) {
 		"cluster of 1", "cluster of 3", "cluster of 5", "topology list", "topology dns", "topology lb", "TLS", "passwords", "shims",
 		" 0 ms", "20 ms", "New", "DialOptions", "gateway.", "--grpc", " 1 watch ", "5000 watches", "prefixes", "deletes", "PrevKv", "kB values",
 		"1.5 s deadlines", "30 s deadlines", "leases", "locks", "interceptors", "refused", "expired", "revoked", "compacted",
-		"target stalls", "in turn", "all members", "network is gone", "drains", "leadership", "partitioned", "crashes",
+		"checks every 1s", "checks every 2s", "target stalls", "in turn", "all members", "network is gone", "drains", "leadership", "partitioned", "crashes",
 	} {
 		if !strings.Contains(all.String(), want) {
 			t.Errorf("no seed draws %q", want)

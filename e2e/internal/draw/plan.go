@@ -159,11 +159,21 @@ func (p *Plan) drawApplication(seed uint) {
 		PrevKV:       chance(seed, "prevkv", 0.3),
 		OutsideWatch: p.Obstacle == PermissionRevoked,
 	}
+	p.App.CheckInterval = p.drawCheckInterval(seed)
 	p.Deletes = chance(seed, "deletes", 0.4)
 	if chance(seed, "large values", 0.2) {
 		// One event fits into a message, also with its previous value, but a backlog does not.
 		p.ValueSize, p.App.MaxReceive = 100_000, 250_000
 	}
+}
+
+// drawCheckInterval leaves the TCP relay at the default if the deadline would not outlast its failover. The relay sees no
+// late call, so every call waits for the next check.
+func (p Plan) drawCheckInterval(seed uint) time.Duration {
+	if p.Entry == Gateway && p.App.Deadline < 5*time.Second {
+		return 0
+	}
+	return choose(seed, "check interval", weights[time.Duration]{0: 7, time.Second: 1, 2 * time.Second: 2})
 }
 
 // leaseTTL avoids a TTL near the length of the faults. There, the moment of the last renewal would

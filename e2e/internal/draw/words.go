@@ -12,7 +12,8 @@ func (p Plan) String() string {
 	deployment := list(fmt.Sprint("cluster of ", p.Members), "topology "+string(p.Topology),
 		when(p.TLS, "TLS"), when(p.Auth, "passwords"), when(p.JWT, "JWT"), when(p.Shims, "shims"),
 		when(!p.Timers.AreDefault(), fmt.Sprintf("an election timeout of %v with heartbeats every %v", p.Timers.ElectionTimeout, p.Timers.HeartbeatInterval)),
-		fmt.Sprintf("%d ms RTT", p.RTT.Milliseconds()), string(p.Entry))
+		fmt.Sprintf("%d ms RTT", p.RTT.Milliseconds()), string(p.Entry),
+		when(p.App.CheckInterval > 0, fmt.Sprint("checks every ", p.App.CheckInterval)))
 	application := list(fmt.Sprintf("%d watch%s on one stream", p.App.Watches, when(p.App.Watches > 1, "es")),
 		when(p.App.Prefixes, "prefixes"), when(p.Deletes, "deletes"), when(p.App.PrevKV, "PrevKv"),
 		when(p.ValueSize > 0, fmt.Sprintf("%d kB values with a %d kB receive limit", p.ValueSize/1000, p.App.MaxReceive/1000)),

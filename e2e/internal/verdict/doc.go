@@ -34,7 +34,7 @@
 //
 //   - No worker waits for longer than [Patience], which is 2 s, not counting leaderless time. Where a failover cannot
 //     help, the official client's longest wait is added to that limit. If the mutex is always contended, the other
-//     waits are also compared without it.
+//     waits are also compared without it. A seed's check interval is added for a watch, a mutex and the TCP relay.
 //   - With the Lock and Campaign RPCs, no lock stays free for over 2 s while a contender waits, not counting leaderless
 //     time.
 //   - Where no member has to be ejected, our client closes no more connections than the official client.

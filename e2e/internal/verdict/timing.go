@@ -49,7 +49,7 @@ func (t trial) checkWaits(leftOut func(judge.Wait) bool) (bad []string) {
 	limit, excepted := cmp.Or(t.MaxWait, Patience), loss.ExceptedWaitsOf(t.ours())
 	var longest, worst judge.Wait
 	for _, w := range slices.DeleteFunc(t.waits(load.Ours, t.judgedFrom()), leftOut) {
-		allowed := limit
+		allowed := limit + t.timeToNextCheck(habit.Kind(w.Kind))
 		if !t.failoverEnds(w) {
 			if excepted.Cover(w.Worker, w.From) {
 				continue
@@ -71,6 +71,15 @@ func (t trial) checkWaits(leftOut func(judge.Wait) bool) (bad []string) {
 		bad = append(bad, fmt.Sprintf("%s waited %.1f s, not counting leaderless time", worst.Worker, served(worst).Seconds()))
 	}
 	return bad
+}
+
+// timeToNextCheck is how much longer than by default a worker may wait because of the seed's check interval. A late call has
+// the members checked at once, except behind the TCP relay. A mutex waits for its holder with a watch.
+func (t trial) timeToNextCheck(kind habit.Kind) time.Duration {
+	if t.Relay || kind == habit.Watch || kind == habit.Mutex {
+		return t.Plan.App.CheckInterval
+	}
+	return 0
 }
 
 // failoverEnds reports whether another member could have ended a wait without failing a call.

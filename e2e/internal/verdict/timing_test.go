@@ -28,6 +28,24 @@ func TestOnlyWritesMayWaitForAStalledLeader(t *testing.T) {
 	}
 }
 
+func TestCheckIntervalExcusesOnlyAWaitThatNoCallReveals(t *testing.T) {
+	for _, c := range []struct {
+		entry  draw.Entry
+		worker habit.Kind
+		wait   float64
+		passes bool
+	}{
+		{draw.New, habit.Watch, 3, true}, {draw.New, habit.Watch, 5, false}, {draw.New, habit.Get, 3, false},
+		{draw.GRPCGateway, habit.Put, 3, false}, {draw.Gateway, habit.Get, 3, true},
+	} {
+		facts := seed(c.entry, draw.Partition)
+		facts.Plan.App.CheckInterval = 2 * time.Second
+		if bad := (trial{Facts: facts, play: waiting(c.worker, c.wait, c.wait)}).checkTiming(); (len(bad) == 0) != c.passes {
+			t.Errorf("%s, and a %s waits %g s: %v, want to pass: %v", c.entry, c.worker, c.wait, bad, c.passes)
+		}
+	}
+}
+
 func TestAContendedLockExcusesNoOtherWait(t *testing.T) {
 	for wait, passes := range map[float64]bool{9: true, 12: false} {
 		reads := waiting(habit.Get, wait, 8).Apps
