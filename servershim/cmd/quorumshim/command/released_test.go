@@ -103,6 +103,9 @@ var releasedFlags = []releasedFlag{
 	{"serve gateway", "enable-pprof", "false", "true"},
 	{"gateway", "wait-for-dns", "false", "true"},
 	{"gateway", "advertise-client-url", "", "http://a:23790,http://b:23790"},
+
+	// This flag came after 91dcebe.
+	{"gateway", "check-interval", "0s", "2s"},
 }
 
 // parsedFlag returns the value that a command would run with.
