@@ -76,7 +76,7 @@ func WithStallTolerance(tolerance time.Duration) Option {
 
 // WithCheckInterval sets how often the client checks a healthy member that carries one of its streams, while nothing is
 // late. By default that is two to four times a second. Use a longer interval if the checks of many processes load the
-// members. A watch on a partitioned member is then silent for up to that interval, plus about 0.2 s.
+// members. A watch on a partitioned member is then silent for up to that interval, plus about 0.4 s.
 //
 // A late call, [Health] and [Ready] still have the members checked at once, and writes and serializable reads keep their
 // protection. Clients that share their checks get the shortest interval that any of them needs.
