@@ -54,6 +54,20 @@ func TestHealthPageIsCurrentAtAnyCheckInterval(t *testing.T) {
 	})
 }
 
+func TestPollingTheHealthPageCausesFewChecks(t *testing.T) {
+	playInEachMode(t, func(s *story) {
+		s.Set(func() { s.Members[2].Lost = true })
+		time.Sleep(5 * time.Second)
+		before := s.Members[0].Requests("Range")
+		for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+			s.healthPage()
+		}
+		if checks := s.Members[0].Requests("Range") - before; checks > 40 {
+			s.Errorf("%d checks in 10 s, which is more than without an interval", checks)
+		}
+	})
+}
+
 func TestHealthPageOutlastsAnElectionAtAnyCheckInterval(t *testing.T) {
 	playInEachMode(t, func(s *story) {
 		s.awaitCheck()

@@ -281,9 +281,9 @@ func TestHowAStreamEnds(t *testing.T) {
 			f.cluster.NewestStream().Fail(io.EOF)
 		}, reopen.ErrUnexplained},
 		"its move finds no leader for long": {func(f *fixture) {
-			f.move(inflight.Leave)
+			next := f.move(inflight.Leave)
 			time.Sleep(5 * time.Second)
-			f.cluster.RefuseEverywhere(rpctypes.ErrGRPCNoLeader)
+			next.Fail(rpctypes.ErrGRPCNoLeader)
 		}, rpctypes.ErrGRPCNoLeader},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -265,35 +265,13 @@ func TestFailureToOpenTheFirstStreamIsReturned(t *testing.T) {
 }
 
 func TestRefusalEndsTheGatewaysStream(t *testing.T) {
-	withStream(t, gateway, func(f *fixture) {
-		f.renew(1)
-		f.first.answer(1)
-		f.expectAnswers(1)
-		f.first.fail(rpctypes.ErrGRPCAuthOldRevision)
-		f.expectEnd(rpctypes.ErrGRPCAuthOldRevision)
-	})
-}
-
-// expectEndWithoutALeader has each member answer "no leader" once, without any time passing.
-func (f *fixture) expectEndWithoutALeader() {
-	f.Helper()
-	for range f.members {
-		f.newest().fail(rpctypes.ErrGRPCNoLeader)
-	}
-	f.expectEnd(rpctypes.ErrGRPCNoLeader)
-}
-
-func TestStreamThatItsMemberEndsForLackOfALeaderTriesTheOthers(t *testing.T) {
-	for _, client := range []caller{officialClient, gateway} {
-		withStream(t, client, func(f *fixture) {
+	for _, refusal := range []error{rpctypes.ErrGRPCNoLeader, rpctypes.ErrGRPCAuthOldRevision} {
+		withStream(t, gateway, func(f *fixture) {
 			f.renew(1)
 			f.first.answer(1)
-			f.first.fail(rpctypes.ErrGRPCNoLeader)
-			f.renew(2)
-			f.newest().answer(2)
-			f.expectAnswers(1, 2)
-			f.sleep(time.Minute)
-			f.expectEndWithoutALeader()
+			f.expectAnswers(1)
+			f.first.fail(refusal)
+			f.expectEnd(refusal)
 		})
 	}
 }
@@ -406,7 +384,8 @@ func TestMoveWaitsForALeaderOnlyOnce(t *testing.T) {
 			for f.sleep(lifetime); time.Since(began) < 3*time.Second; f.sleep(step) {
 				f.newest().fail(rpctypes.ErrGRPCNoLeader)
 			}
-			f.expectEndWithoutALeader()
+			f.newest().fail(rpctypes.ErrGRPCNoLeader)
+			f.expectEnd(rpctypes.ErrGRPCNoLeader)
 		})
 	}
 }
@@ -419,18 +398,18 @@ func TestHedgeDoesNotProlongTheWaitForALeader(t *testing.T) {
 		f.startRace(1).fail(rpctypes.ErrGRPCNoLeader)
 		moved.fail(rpctypes.ErrGRPCNoLeader)
 		f.sleep(300 * time.Millisecond) // The stream broke 3.2 s ago, and its retry has no hedge yet.
-		f.expectEndWithoutALeader()
+		f.newest().fail(rpctypes.ErrGRPCNoLeader)
+		f.expectEnd(rpctypes.ErrGRPCNoLeader)
 	})
 }
 
 func TestRefusalEndsAStreamThatIsBeingReopened(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
 		f.first.fail(errBroken)
-		for range 4 {
+		for range 5 { // etcd would have ended an established stream between the last two.
 			f.sleep(700 * time.Millisecond)
 			f.newest().fail(rpctypes.ErrGRPCNoLeader)
 		}
-		f.sleep(700 * time.Millisecond) // etcd would have ended an established stream meanwhile.
-		f.expectEndWithoutALeader()
+		f.expectEnd(rpctypes.ErrGRPCNoLeader)
 	})
 }

@@ -127,16 +127,14 @@ func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 	return p.afterRefusal(now, failed, f)
 }
 
-// afterNoLeader lets a moving stream wait for an election. Any other stream does not wait, but tries the other members. This
-// error can be the first sign of a partition if the member is checked rarely, and can come before the member's ejection.
+// afterNoLeader lets a moving stream wait for an election. A new stream does not wait, but tries the other members, because
+// this refusal can be an idle client's first sign of a partition.
 func (p *Planner) afterNoLeader(now time.Time, failed Plan, f Failure) (Step, Plan) {
-	if !failed.isOpening {
-		p.latestMove = failed.move.continued(now) // The stream has had its wait, or is having it.
-	}
 	switch {
 	case failed.move.awaitsLeader(now):
+		p.latestMove = failed.move.continued(now)
 		return RetryLater, Plan{}
-	case !f.Member.SeesOutage():
+	case failed.isOpening && !f.Member.SeesOutage():
 		return tryOtherMember(failed, f)
 	}
 	return GiveUp, Plan{}
