@@ -149,6 +149,7 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 	}
 	s.conns.AdmitCalls()
 	v.topology.Snapshot, v.topology.Nearest, v.topology.Incidents = v.reported, c.Nearest, s.monitor.Incidents(snapshot)
+	v.topology.HasCheckInterval = c.CheckInterval != 0
 	isConnected := slices.ContainsFunc(statuses, func(status conns.Status) bool { return status.Ready })
 	if only, outdated := s.monitor.CheckOnlyEndpoint(healthRequested, isConnected); only != nil {
 		v.reported, v.checked, v.snapshotOutdated = s.problems.Apply(only, warnings), true, outdated

@@ -4,11 +4,14 @@ package acceptance
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumwise/quorumwise/client"
@@ -150,4 +153,40 @@ func TestCallsSurviveAPartitionedLeaderAtTheLongestCheckInterval(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The gateway has no user, and so knows no leader. Some watches have to move to a member that has no leader either.
+func TestWatchesHearOfALostQuorumAtAnyCheckInterval(t *testing.T) {
+	for _, interval := range []time.Duration{0, longestCheckInterval} {
+		t.Run(interval.String(), func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := start(t, cluster.Config{Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}})
+				gateway, address, err := cluster.Gateway(t.Context(), c.Network(), cluster.ClientHost, "shim", c.Endpoints(),
+					filepath.Join(t.TempDir(), "gateway.log"), "--grpc", "--check-interval", interval.String())
+				must(t, err)
+				t.Cleanup(gateway.Kill)
+				ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(t.Context()))
+				defer cancel()
+				var watches []*timedCall
+				for range 2 * len(c.Members()) {
+					cfg := c.AdminConfig()
+					cfg.Endpoints = []string{address}
+					events := newOfficialClient(t, cfg).Watch(ctx, "key")
+					watches = append(watches, &timedCall{name: "Watch", run: func() error { return new(<-events).Err() }})
+				}
+				time.Sleep(8 * time.Second)
+
+				leader, follower := leaderOf(t, c), followersOf(t, c)[0]
+				must(t, c.SetClientFault(leader, cluster.Fault{Drop: true}))
+				must(t, c.SetPeerFault(leader, cluster.Fault{Drop: true}))
+				must(t, c.SetPeerFault(follower, cluster.Fault{Drop: true}))
+				runTogether(cancel, watches)
+				for _, watch := range watches {
+					if !errors.Is(watch.err, rpctypes.ErrNoLeader) || watch.took > 10*time.Second {
+						t.Errorf("got %v, want no leader within 10 s", watch)
+					}
+				}
+			})
+		})
+	}
 }

@@ -99,6 +99,9 @@ type Policy interface {
 	HasLaterTerm(header *pb.ResponseHeader, sender *Conn, refusers Refusers) bool
 	// SeesOutage reports whether the cluster has had a leader, and no member passes its checks now.
 	SeesOutage() bool
+	// SeesQuorumAtInterval reports whether the application has set a check interval, and the checks show a quorum.
+	// That is at most 2 s old while the client has a stream.
+	SeesQuorumAtInterval() bool
 	// RunningSince returns since when the cluster has certainly not been restored, or nil.
 	RunningSince() *time.Time
 	// ClosingWrites returns what it sends when its channel is closed.

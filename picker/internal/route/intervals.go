@@ -22,7 +22,7 @@ const (
 	// currentInterval is for the streams of a client that makes none, and keeps the reports of health current.
 	currentInterval = 500 * time.Millisecond
 	// slowInterval is for a keepalive stream while another member's checks would show the loss of the leader. A late
-	// renewal moves the stream by itself, and so does etcd's "no leader" after 3 s. This interval normally moves it sooner.
+	// renewal moves the stream by itself, but it has to leave a member without a leader before etcd ends it, after 3 s.
 	// It is also for an ejected member, whose hold-down begins with its first pass, and for a disconnected one, which may
 	// have stopped.
 	slowInterval = 2 * time.Second
@@ -116,7 +116,7 @@ func (d Demand) awaitsVerdict() bool {
 //     [Demand.waitInterval].
 //   - A keepalive stream calls for quietInterval, because a partitioned leader still answers renewals. But the checks of any
 //     member show its loss. So beside a watch, it calls only for slowInterval, and for nothing if the application has chosen
-//     to save checks.
+//     a check interval. Package reopen then moves the stream when etcd ends it.
 //   - An ejected member is checked in every round if the client has calls, and otherwise at slowInterval.
 func (d Demand) ownInterval(m MemberUse) time.Duration {
 	switch {

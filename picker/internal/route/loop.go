@@ -65,7 +65,7 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	l.spreading = l.spreading.observe(now, all)
 	r, next := planRoutes(now, t.Snapshot, all, t.Nearest)
 	wake := &schedule.Schedule{Now: now, Next: next}
-	r.leadership = l.leadership
+	r.leadership, r.hasCheckInterval = l.leadership, t.HasCheckInterval
 	p := &picker{routes: r, shared: l.shared, gate: planGate(&r, wake), checker: l.checker, created: now, report: t.Report, child: t.Overall.Picker}
 	l.shared.latest.Store(&p.routes)
 	l.published = balancer.State{ConnectivityState: t.Overall.ConnectivityState, Picker: p}

@@ -23,7 +23,8 @@ type routes struct {
 	snapshot *prober.Snapshot
 	all      []candidate
 
-	leadership leadership
+	leadership       leadership
+	hasCheckInterval bool
 
 	calls   []candidate // get every call that the fields below do not cover
 	local   []candidate // get watches and serializable reads

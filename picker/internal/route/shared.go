@@ -57,6 +57,12 @@ func (s *shared) HasLaterTerm(header *pb.ResponseHeader, sender *inflight.Conn, 
 // SeesOutage implements [inflight.Policy].
 func (s *shared) SeesOutage() bool { return leaderMayBeLost(s.latest.Load().snapshot) }
 
+// SeesQuorumAtInterval implements [inflight.Policy].
+func (s *shared) SeesQuorumAtInterval() bool {
+	r := s.latest.Load()
+	return r.hasCheckInterval && r.snapshot.Lost.IsZero()
+}
+
 // RunningSince implements [inflight.Policy].
 func (s *shared) RunningSince() *time.Time { return runningSince(s.latest.Load().all) }
 

@@ -18,6 +18,8 @@ type Topology struct {
 	Snapshot  *prober.Snapshot
 	Report    Report
 	Incidents *incident.Log
+
+	HasCheckInterval bool // See [Demand.CheckInterval].
 }
 
 // ConnState is the state of one connection.

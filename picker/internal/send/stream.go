@@ -167,6 +167,12 @@ func (s *Stream) Refused(earlier inflight.Refusers) (all inflight.Refusers, tryA
 // SeesOutage reports whether the cluster has had a leader, and no member passes its checks now.
 func (s *Stream) SeesOutage() bool { return s.placement().SeesOutage() }
 
+// SeesQuorumAtInterval is [inflight.Policy.SeesQuorumAtInterval], and false for a stream that our policy has not placed.
+func (s *Stream) SeesQuorumAtInterval() bool {
+	policy := s.placement().Policy
+	return policy != nil && policy.SeesQuorumAtInterval()
+}
+
 // SpansElection reports whether a leader has been lost and replaced since the stream was opened.
 func (s *Stream) SpansElection() bool { return s.placement().SpansElection() }
 

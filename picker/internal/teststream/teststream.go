@@ -40,6 +40,9 @@ func (c *Cluster) HasUntried(_ rpc.Request, refusers inflight.Refusers) bool {
 // SeesOutage implements inflight.Policy.
 func (*Cluster) SeesOutage() bool { return false }
 
+// SeesQuorumAtInterval implements inflight.Policy.
+func (*Cluster) SeesQuorumAtInterval() bool { return false }
+
 // ElectedSince implements inflight.Policy.
 func (*Cluster) ElectedSince(time.Time) bool { return false }
 

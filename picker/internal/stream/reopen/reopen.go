@@ -86,6 +86,8 @@ type Member interface {
 	Refused(earlier inflight.Refusers) (all inflight.Refusers, tryAnother bool)
 	// SeesOutage reports whether no member passes its checks.
 	SeesOutage() bool
+	// SeesQuorumAtInterval reports whether the application has set a check interval, and the checks show a quorum.
+	SeesQuorumAtInterval() bool
 	// SpansElection reports whether a leader has been lost and replaced since the attempt began.
 	SpansElection() bool
 }
@@ -129,12 +131,18 @@ func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 
 // afterNoLeader lets a moving stream wait for an election. A new stream does not wait, but tries the other members, because
 // this refusal can be an idle client's first sign of a partition.
+//
+// So does an established stream if the application has set a check interval. The stream's member may then not be ejected
+// within the 3 s after which it gives this error.
 func (p *Planner) afterNoLeader(now time.Time, failed Plan, f Failure) (Step, Plan) {
 	switch {
 	case failed.move.awaitsLeader(now):
 		p.latestMove = failed.move.continued(now)
 		return RetryLater, Plan{}
 	case failed.isOpening && !f.Member.SeesOutage():
+		return tryOtherMember(failed, f)
+	case f.Member.SeesQuorumAtInterval():
+		p.latestMove = failed.move.continued(now) // The stream has had its wait for a leader.
 		return tryOtherMember(failed, f)
 	}
 	return GiveUp, Plan{}

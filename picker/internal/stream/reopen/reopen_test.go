@@ -15,13 +15,14 @@ import (
 )
 
 // fakeMember is one of three.
-type fakeMember struct{ inOutage bool }
+type fakeMember struct{ inOutage, hasCheckInterval bool }
 
 func (fakeMember) Refused(earlier inflight.Refusers) (inflight.Refusers, bool) {
 	return append(earlier, &inflight.Conn{}), len(earlier) < 2
 }
-func (m fakeMember) SeesOutage() bool  { return m.inOutage }
-func (fakeMember) SpansElection() bool { return false }
+func (m fakeMember) SeesOutage() bool           { return m.inOutage }
+func (m fakeMember) SeesQuorumAtInterval() bool { return m.hasCheckInterval && !m.inOutage }
+func (fakeMember) SpansElection() bool          { return false }
 
 type fakeCaller struct {
 	send.UnknownCaller
@@ -81,6 +82,8 @@ func TestWhatFollowsAFailure(t *testing.T) {
 		"no leader for a new stream":            {library, Failure{noLeader, Unanswered, healthy}, history{3, 0, 0, GiveUp}},
 		"no leader anywhere":                    {library, Failure{noLeader, Unanswered, outage}, history{1, 0, 0, GiveUp}},
 		"no leader in a move":                   {library, Failure{noLeader, Allowed, outage}, history{6, 0, 0, GiveUp}},
+		"no leader for long":                    {library, Failure{noLeader, Allowed, healthy}, history{6, 0, 0, GiveUp}},
+		"the same with a check interval":        {library, Failure{noLeader, Allowed, fakeMember{hasCheckInterval: true}}, history{8, 0, 0, GiveUp}},
 		"an old term":                           {gateway, Failure{ErrOldTerm, Unanswered, healthy}, history{3, 0, 0, GiveUp}},
 		"an unknown token":                      {gateway, Failure{unknown, Allowed, healthy}, history{3, 0, 0, AwaitLogin}},
 		"an unknown token after a login":        {afterLogin, Failure{unknown, Allowed, healthy}, history{6, 0, 3, AwaitLogin}},
