@@ -57,12 +57,17 @@ func (j *Judge) UpdateContacts(now time.Time, round finding.Round, roles []findi
 		outageGoesOn := c.inOutage && !j.quorum.holds && j.quorum.hasHeld
 		c.inOutage = !j.quorum.holds
 		c.conclude(now, round.Started, result.PingDeadline)
-		if (outageGoesOn || j.needsContact(now, mem.record)) && !c.inFlight && now.Sub(c.sent) >= timing.Ping {
+		if c.mayPing(now) && (outageGoesOn || j.needsContact(now, mem.record)) {
 			c.sent, c.inFlight, c.answered = now, true, time.Time{}
 			members = append(members, i)
 		}
 	}
 	return members
+}
+
+// mayPing allows one ping at a time, and one a second.
+func (c *contactState) mayPing(now time.Time) bool {
+	return !c.inFlight && now.Sub(c.sent) >= timing.Ping
 }
 
 func (j *Judge) needsContact(now time.Time, r record) bool {
