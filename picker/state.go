@@ -138,9 +138,8 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 	s.conns.Repair(snapshot, wake)
 	statuses := s.conns.Statuses(snapshot)
 	s.problems.Discovery = c.Discovery
-	s.problems.Observe(statuses, snapshot, c.logs.queued, wake)
-	mismatch := s.problems.ConfirmMismatch(s.conns.Warnings(), c.logs.queued, wake)
-	warnings := slices.Concat(mismatch, report.Clientv3Changed(c.broken), found.Warnings)
+	s.problems.Observe(statuses, snapshot, s.conns.Warnings(), c.logs.queued, wake)
+	warnings := slices.Concat(report.Clientv3Changed(c.broken), found.Warnings)
 
 	v := view{
 		topology: s.conns.Topology(snapshot), reported: s.problems.Apply(snapshot, warnings),
@@ -157,8 +156,9 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 			wake.WakeIfPending(wake.Now.Add(outageLogInterval))
 		}
 	}
+	v.reported.HasPendingWarning = found.HasPendingWarning
 	if c.isGateway && v.reported.Warnings == nil {
-		v.reported.Warnings = found.Warnings // It is empty, but tells the relay of a pending warning, see [discovery.Result].
+		v.reported.Warnings = found.Warnings // Released code tells a pending warning by a slice that is empty but not nil.
 	}
 	return v
 }

@@ -23,7 +23,7 @@ func (m *machine) advance(now time.Time) output {
 	m.updateWarnings(now)
 	out := m.pending
 	out.wakeAt, out.yields = m.evidence.Sleep(now, cluster)
-	out.wakeAt = m.findings.NextLook(out.wakeAt)
+	out.wakeAt = m.warnings.NextLook(out.wakeAt)
 	if m.stale {
 		m.emitSnapshot(now, &out)
 	}

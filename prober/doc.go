@@ -59,6 +59,7 @@ package prober
 // makes a Role for each member. Package timing has the durations from which the rules derive theirs.
 //
 // In this package, machine.go and advance.go pass those values on, and snapshot.go and warning.go present them to users.
+// Package warn decides when a finding becomes a warning.
 //
 // prober.go runs the machine. rpc.go, shim.go and memberconn.go do the I/O, and handle.go shares probers.
 // log.go logs the changes of state, and passes each snapshot to package incident.

@@ -7,6 +7,7 @@ import (
 	"github.com/quorumwise/quorumwise/prober/internal/evidence"
 	"github.com/quorumwise/quorumwise/prober/internal/identity"
 	"github.com/quorumwise/quorumwise/prober/internal/timing"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
 // serial identifies a member within a machine. An endpoint that is removed and added again gets a new one, so that
@@ -60,8 +61,8 @@ type output struct {
 	endpoints   map[serial]Endpoint // The members to be connected to. Nil if they have not changed.
 	requests    []request
 	transitions []transition
-	recovered   bool      // An outage that was reported has ended.
-	raised      []Warning // Warnings that the previous snapshot did not have.
+	recovered   bool // An outage that was reported has ended.
+	warnings    warn.Changes[Warning, Cause]
 	snapshot    *Snapshot // Nil if nothing has changed.
 	wakeAt      time.Time // When to call advance again, unless an event comes first.
 	yields      bool      // See [evidence.Collector.Sleep].

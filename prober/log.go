@@ -17,9 +17,7 @@ func (p *Prober) log(ctx context.Context, out output) {
 	for _, t := range out.transitions {
 		p.logger.Log(ctx, t.level(), t.message(), "endpoint", t.to.Endpoint, "member", t.to.ID, "reason", t.to.Reason)
 	}
-	for _, w := range out.raised {
-		p.logger.WarnContext(ctx, "quorumwise: "+w.Detail, "cause", w.Cause, "remedy", w.Remedy)
-	}
+	out.warnings.Log(p.logger, "quorumwise: ")
 }
 
 func (t transition) message() string {

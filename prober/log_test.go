@@ -34,6 +34,7 @@ func TestOutageHidesOnlyTheLogLinesThatItExplains(t *testing.T) {
 	const (
 		short, long = 2 * time.Second, 7 * time.Second // Only a long outage causes a warning.
 		outage      = "no etcd member has a quorum"
+		resolved    = "warning resolved"
 		recovery    = "etcd has a quorum again"
 	)
 	unknown := func(endpoint string) string { return `an etcd member is unknown" endpoint=` + endpoint }
@@ -58,14 +59,14 @@ func TestOutageHidesOnlyTheLogLinesThatItExplains(t *testing.T) {
 		},
 		"a member is excluded as the outage ends": {
 			{"all down", long, []string{outage}},
-			{"all not down; b learner", short, []string{recovery, is("b", Excluded)}},
+			{"all not down; b learner", short, []string{recovery, is("b", Excluded), resolved}},
 		},
 		"the members become unknown without an outage": {
 			{"endpoints a b; a,b balancing", short, []string{unknown("a"), unknown("b")}},
 		},
 		"the endpoints are removed during the outage": {
 			{"all cut", long, []string{outage}},
-			{"endpoints", short, nil},
+			{"endpoints", short, []string{resolved}},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorumwise/quorumwise/prober/internal/blame"
 	"github.com/quorumwise/quorumwise/prober/internal/evidence"
 	"github.com/quorumwise/quorumwise/prober/internal/finding"
 	"github.com/quorumwise/quorumwise/prober/internal/health"
 	"github.com/quorumwise/quorumwise/prober/internal/identity"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
 // machine makes all of the prober's decisions. Call setEndpoints, setIntervals, checkAll or handle, and then advance.
@@ -21,8 +21,7 @@ type machine struct {
 
 	members    []member // In the order of their endpoints. The parts know a member by its index here.
 	lastSerial serial
-	findings   blame.Ledger
-	warnings   []Warning // Those that findings confirms, sorted by cause. Never changed in place.
+	warnings   warn.Board[Warning, Cause]
 
 	pending output    // What has come up since the last call of advance.
 	stale   bool      // The snapshot may have changed.

@@ -109,7 +109,7 @@ func (r *transcript) addChanges(now time.Time, before *Snapshot, out output) {
 			r.add(now, member.Endpoint+" stays "+describeMember(member))
 		}
 	}
-	for _, w := range out.raised {
+	for _, w := range out.warnings.Raised {
 		r.add(now, fmt.Sprintf("warning %s: %s", w.Cause, w.Detail))
 	}
 	for _, w := range before.Warnings {

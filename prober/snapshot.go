@@ -23,6 +23,9 @@ type Snapshot struct {
 	Lost time.Time
 	// Warnings lists the current warnings, at most one for each [Cause].
 	Warnings []Warning
+	// HasPendingWarning is true if discovery has found a problem that a restart of members could still explain. Only the
+	// picker sets it.
+	HasPendingWarning bool
 	// Resting is true if the loss of the leader could have gone unnoticed, because the leader is checked less than
 	// twice a second and no shim reports on it. If no healthy leader is known, it is true if any healthy voting
 	// member is checked that rarely.
@@ -135,11 +138,6 @@ func (m *machine) emitSnapshot(now time.Time, out *output) {
 		m.members[i].emitted = shown
 		m.members[i].wasHealthy = m.members[i].wasHealthy || shown.State == Healthy
 	}
-	for _, w := range s.Warnings {
-		if !slices.Contains(m.emitted.Warnings, w) {
-			out.raised = append(out.raised, w)
-		}
-	}
 	m.emitted, out.snapshot = s, s
 }
 
@@ -147,7 +145,7 @@ func (m *machine) snapshot(now time.Time) *Snapshot {
 	cluster := m.cluster(now)
 	s := &Snapshot{
 		Leader: Leader(m.identity.Leader()), Lost: m.health.Lost(),
-		Warnings: m.warnings, Resting: m.evidence.IsResting(now, cluster),
+		Warnings: m.warnings.Raised(), Resting: m.evidence.IsResting(now, cluster),
 		CheckTime: steadied(m.emitted.CheckTime, m.evidence.CheckTime(cluster)),
 	}
 	for i, found := range cluster.Members {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorumwise/quorumwise/prober/internal/blame"
 	"github.com/quorumwise/quorumwise/prober/internal/timing"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
 // Warning describes a problem with the configuration or the cluster, and how to fix it. Most warnings mean that a
@@ -59,43 +59,38 @@ const warningDelay = 2 * time.Second
 // belongs to every step, because a cause can begin or become due between rounds, which can be 20 s apart.
 func (m *machine) updateWarnings(now time.Time) {
 	byCause := []*Warning{m.checksFail(now), m.proxied(now), m.leaderNotListed(), m.leaderUnknown(), m.mixedClusters(), m.sameMember(), m.unknownUser(now)}
-	byCause = slices.DeleteFunc(byCause, func(w *Warning) bool { return w == nil })
-	var findings []blame.Finding
+	var findings []warn.Finding[Warning]
 	for _, w := range byCause {
-		findings = append(findings, m.findingOf(w.Cause))
-	}
-	m.findings = m.findings.Update(now, findings)
-	var raised []Warning
-	for _, w := range byCause {
-		if m.findings.Confirms(string(w.Cause)) {
-			raised = append(raised, m.firstWording(*w))
+		if w != nil {
+			findings = append(findings, m.findingOf(m.firstWording(*w)))
 		}
 	}
-	m.warnings = raised
-	m.stale = m.stale || !slices.Equal(raised, m.emitted.Warnings)
+	m.pending.warnings = m.warnings.Update(now, findings...)
+	m.stale = m.stale || !slices.Equal(m.warnings.Raised(), m.emitted.Warnings)
 }
 
 // findingOf says how long a current cause has to last, which depends on whether a restart can explain it.
-func (m *machine) findingOf(cause Cause) blame.Finding {
-	f := blame.Finding{Kind: string(cause), Wait: blame.RestartTime}
+func (m *machine) findingOf(w Warning) warn.Finding[Warning] {
+	f := warn.Finding[Warning]{Warning: w, Wait: warn.RestartTime}
 	switch {
-	case cause == CauseLeaderNotListed: // A Service omits a leader that stops, and DNS one that has just started.
+	case w.Cause == CauseLeaderNotListed: // A Service omits a leader that stops, and DNS one that has just started.
 		f.Subject = m.identity.Leader().ID.String()
-	case cause == CauseSameMember: // Load balancers can be down to one ready member.
+	case w.Cause == CauseSameMember: // Load balancers can be down to one ready member.
 		f.Subject = m.identity.Describe(0).ID.String()
-	case cause == causeMixedClusters && !m.identity.Abstains():
+	case w.Cause == causeMixedClusters && !m.identity.Abstains():
 		// A stranger can have a member's old address, and a shim that has to log in again names the old leader. The
 		// wait risks nothing, because the minority is excluded and logged at once.
+		f.Subject = "a minority"
 	default:
 		f.Wait = warningDelay
 	}
 	return f
 }
 
-// firstWording returns a warning as it was raised, so that it is logged once.
+// firstWording returns a warning as it was raised, so that a detail such as a term causes no new snapshots.
 func (m *machine) firstWording(w Warning) Warning {
-	if i := slices.IndexFunc(m.warnings, func(raised Warning) bool { return raised.Cause == w.Cause }); i >= 0 {
-		return m.warnings[i]
+	if i := slices.IndexFunc(m.emitted.Warnings, func(raised Warning) bool { return raised.Cause == w.Cause }); i >= 0 {
+		return m.emitted.Warnings[i]
 	}
 	return w
 }

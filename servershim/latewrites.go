@@ -45,7 +45,6 @@ func (s *Shim) dropLateWrites(ctx context.Context, etcd *remote) {
 	silence := max(s.member.longestElection(), minPeerSilence)
 	refresh := newRetrySchedule(peerScanInterval, peerRefreshInterval)
 	var known peers
-	var suspected suspicion
 	var nextScan time.Time
 	every(ctx, peerScanInterval, func() {
 		began := time.Now()
@@ -72,12 +71,13 @@ func (s *Shim) dropLateWrites(ctx context.Context, etcd *remote) {
 		}
 		// The first list is followed by an early second pass, which reports on the first scan.
 		refresh.record(listErr == nil && scanErr == nil && len(known.accepted) > 0)
-		warning, certain := known.problem(listErr, scanErr)
-		switch confirmed := suspected.observe(time.Now(), warning != nil, refresh); {
+		switch warning, certain := known.problem(listErr, scanErr); {
 		case warning == nil:
 			s.warnings.clear(healthsvc.CauseLateWrites)
-		case certain || confirmed:
+		case certain:
 			s.warnings.set(*warning)
+		default:
+			s.warnings.suspect(*warning, s.state(), refresh)
 		}
 		if listErr == nil {
 			known = listed

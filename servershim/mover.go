@@ -39,7 +39,6 @@ type mover struct {
 	preparation  *retrySchedule
 	preparedTerm uint64             // the term of the latest preparation
 	roster       membership.Roster  // as of the latest preparation
-	noPeers      suspicion          // that no other shim can be reached
 	permitted    bool               // etcd has confirmed that the shim may transfer the leadership
 	verdict      slowleader.Verdict // the latest, so that only changes are logged
 }
@@ -107,14 +106,13 @@ func (m *mover) prepare(ctx context.Context) {
 	surveyErr := m.findPeers(ctx)
 	permissionErr := m.checkPermission(ctx)
 	m.preparation.record(surveyErr == nil && permissionErr == nil)
-	lacksPeers := m.noPeers.observe(time.Now(), surveyErr != nil, m.preparation)
 	switch {
 	case ctx.Err() != nil:
 	case membership.IsAuthError(permissionErr):
 		m.shim.warnings.set(transferWarning(fmt.Errorf("etcd refuses MoveLeader: %w", rpctypes.Error(permissionErr)), rootRemedy))
-	case lacksPeers:
-		m.shim.warnings.set(transferWarning(surveyErr, peersRemedy))
-	case surveyErr == nil && permissionErr == nil:
+	case surveyErr != nil:
+		m.shim.warnings.suspect(transferWarning(surveyErr, peersRemedy), state, m.preparation)
+	case permissionErr == nil:
 		m.shim.warnings.clear(healthsvc.CauseLeaderTransfer)
 	}
 }

@@ -1,8 +1,8 @@
 package servershim
 
 import (
-	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -10,85 +10,66 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
 // limitedSource is a [Source] with which the shim permanently lacks a protection, as in package inproc.
 type limitedSource interface{ Limitation() healthsvc.Warning }
 
-// warnings holds what the shim currently cannot do, at most one warning for each cause. It logs
-// when a cause appears or disappears, and when its remedy changes.
+const (
+	// restartTime is how long a restart can explain that peers are missing. They dial a member's new address up to 35 s late.
+	restartTime = warn.RestartTime + 5*time.Second
+	// suspicionInterval is the longest pause between two looks at a finding that waits for restartTime.
+	suspicionInterval = 5 * time.Second
+)
+
+// warnings holds what the shim currently cannot do. Each cause has its own observer, and so its own board.
 type warnings struct {
 	log   *slog.Logger
 	gauge *prometheus.GaugeVec
 
-	mu      sync.Mutex
-	current []healthsvc.Warning // replaced on each change, because published states share it
+	mu     sync.Mutex // Guards boards.
+	boards map[healthsvc.Cause]warn.Board[healthsvc.Warning, healthsvc.Cause]
 }
 
-func (w *warnings) list() []healthsvc.Warning {
+// list returns the warnings in the order of their causes.
+func (w *warnings) list() (all []healthsvc.Warning) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.current
+	for _, cause := range slices.Sorted(maps.Keys(w.boards)) {
+		all = append(all, w.boards[cause].Raised()...)
+	}
+	return all
 }
 
-func (w *warnings) set(warning healthsvc.Warning) {
-	if before, found := w.replace(warning.Cause, warning); !found || before.Remedy != warning.Remedy {
-		level := slog.LevelWarn
-		if warning.Cause == healthsvc.CauseLateWritesOff {
-			level = slog.LevelInfo // The operator has chosen it.
-		}
-		w.log.Log(context.Background(), level, warning.Detail, "cause", warning.Cause, "remedy", warning.Remedy)
+func (w *warnings) set(warning healthsvc.Warning) { w.update(warning.Cause, warn.Certain(warning)...) }
+
+func (w *warnings) clear(cause healthsvc.Cause) { w.update(cause) }
+
+// suspect is like set for a finding that a restart of members can explain. It keeps the next look near until the warning is
+// raised, so it has to follow [retrySchedule.record]. The shim does not look while its member is down, so the wait begins
+// anew with each state of the member.
+func (w *warnings) suspect(warning healthsvc.Warning, state healthsvc.State, looks *retrySchedule) {
+	if !w.update(warning.Cause, warn.Finding[healthsvc.Warning]{Warning: warning, Subject: state.Since.String(), Wait: restartTime}) {
+		looks.bringForward(time.Now().Add(suspicionInterval))
 	}
 }
 
-func (w *warnings) clear(cause healthsvc.Cause) {
-	if _, found := w.replace(cause); found {
-		w.log.Info("warning resolved", "cause", cause)
-	}
-}
-
-// replace puts zero or one warnings in the place of that for cause, and returns the one it replaced.
-func (w *warnings) replace(cause healthsvc.Cause, with ...healthsvc.Warning) (before healthsvc.Warning, found bool) {
+// update takes in zero or one findings of a cause.
+func (w *warnings) update(cause healthsvc.Cause, found ...warn.Finding[healthsvc.Warning]) (isRaised bool) {
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.gauge.WithLabelValues(string(cause)).Set(float64(len(with)))
-	i := slices.IndexFunc(w.current, func(c healthsvc.Warning) bool { return c.Cause == cause })
-	if i < 0 {
-		w.current = slices.Concat(w.current, with)
-		return before, false
+	if w.boards == nil {
+		w.boards = make(map[healthsvc.Cause]warn.Board[healthsvc.Warning, healthsvc.Cause])
 	}
-	before = w.current[i]
-	w.current = slices.Concat(w.current[:i], with, w.current[i+1:])
-	return before, true
+	board := w.boards[cause]
+	changes := board.Update(time.Now(), found...)
+	w.boards[cause] = board
+	w.gauge.WithLabelValues(string(cause)).Set(float64(len(board.Raised())))
+	w.mu.Unlock()
+	if cause == healthsvc.CauseLateWritesOff && len(changes.Raised) > 0 { // The operator has chosen it, so it is no alarm.
+		w.log.Info(changes.Raised[0].Detail, "cause", cause, "remedy", changes.Raised[0].Remedy)
+	} else {
+		changes.Log(w.log, "")
+	}
+	return board.Raised() != nil
 }
-
-const (
-	// restartTime is how long a restart can explain that peers are missing, by the rule of prober/internal/blame. Peers
-	// dial a member's new address up to 35 s late, because Kubernetes caches DNS answers for 30 s.
-	restartTime = 45 * time.Second
-	// suspicionInterval is the longest pause between two looks at a suspicion.
-	suspicionInterval = 5 * time.Second
-	// suspicionMemory is the pause after which a suspicion starts anew. The shim does not look while its member is down.
-	suspicionMemory = 3 * suspicionInterval
-)
-
-// suspicion is a finding that a restart of members can explain. The zero value is none.
-type suspicion struct{ first, latest time.Time }
-
-// observe takes in whether a look has made the finding, and reports whether that has outlasted a restart. Until then it
-// keeps the next look near, so it has to follow [retrySchedule.record].
-func (s *suspicion) observe(now time.Time, found bool, looks *retrySchedule) (confirmed bool) {
-	if !found {
-		*s = suspicion{}
-		return false
-	}
-	if !s.isConfirmed() && now.Sub(s.latest) > suspicionMemory {
-		s.first = now
-	}
-	if s.latest = now; !s.isConfirmed() {
-		looks.bringForward(now.Add(suspicionInterval))
-	}
-	return s.isConfirmed()
-}
-
-func (s *suspicion) isConfirmed() bool { return s.latest.Sub(s.first) >= restartTime }

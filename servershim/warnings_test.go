@@ -1,36 +1,42 @@
 package servershim
 
 import (
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/quorumwise/quorumwise/healthsvc"
 )
 
 func TestSuspicionHasToOutlastARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s suspicion
-		looks := newRetrySchedule(time.Second, prepareInterval)
-		confirmedWithin := func(d time.Duration, found bool) (confirmed bool) {
+		w := &New(nil, healthsvc.NewServer(), Options{Logger: slog.New(slog.DiscardHandler)}).warnings
+		finding, looks := healthsvc.Warning{Cause: healthsvc.CauseLateWrites}, newRetrySchedule(time.Second, prepareInterval)
+		state := healthsvc.State{Since: time.Now()}
+		isRaisedAfter := func(d time.Duration) bool {
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(peerScanInterval) {
 				if looks.due() {
-					looks.record(!found)
-					confirmed = s.observe(time.Now(), found, looks) || confirmed
+					looks.record(false)
+					w.suspect(finding, state, looks)
 				}
 			}
-			return confirmed
+			return len(w.list()) > 0
 		}
-		if confirmedWithin(40*time.Second, true) {
+		if isRaisedAfter(40 * time.Second) {
 			t.Error("a restart is blamed")
 		}
 		time.Sleep(time.Minute) // The member is down.
-		if confirmedWithin(40*time.Second, true) {
+		state.Since = time.Now()
+		if isRaisedAfter(40 * time.Second) {
 			t.Error("two restarts add up")
 		}
-		if !confirmedWithin(11*time.Second, true) {
-			t.Error("a lasting finding is not confirmed")
+		if !isRaisedAfter(11 * time.Second) {
+			t.Error("a lasting finding is not raised")
 		}
-		if s.observe(time.Now(), false, looks) || s.observe(time.Now(), true, looks) {
-			t.Error("the confirmation outlasts the finding")
+		w.clear(finding.Cause)
+		if w.suspect(finding, state, looks); len(w.list()) > 0 {
+			t.Error("the warning outlasts the finding")
 		}
 	})
 }

@@ -50,19 +50,19 @@ type grpcMode struct {
 	sockets      context.Context // When it ends, the sockets of all clients are closed.
 	closeSockets context.CancelFunc
 
-	warnings     lastingWarnings
-	balanced     balancedMembers // Only run uses it.
-	lastRequest  time.Time       // When run last had the members checked. Only run uses it.
-	wasConnected atomic.Bool     // The channel has reached a member at some time.
-	firstAnswer  sync.Once       // See hasGRPC.
-	needsRelay   atomic.Bool     // Some client has depended on the relay's failover.
+	lastRequest  time.Time   // When run last had the members checked. Only run uses it.
+	wasConnected atomic.Bool // The channel has reached a member at some time.
+	firstAnswer  sync.Once   // See hasGRPC.
+	needsRelay   atomic.Bool // Some client has depended on the relay's failover.
 	refusals     rate.Sometimes
+
+	sawTLS, sawPlainMemberList atomic.Bool // See [grpcMode.findings].
 }
 
 func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMode, error) {
 	m := &grpcMode{
 		config: c, parts: p, endpoints: manual.NewBuilderWithScheme("gateway"),
-		warnings: lastingWarnings{log: p.log}, refusals: rate.Sometimes{Interval: logInterval},
+		refusals: rate.Sometimes{Interval: logInterval},
 	}
 	if given != nil {
 		m.start(given)
@@ -75,7 +75,7 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 	maxRequestBytes := cmp.Or(c.GRPC.MaxRequestBytes, defaultMaxRequestBytes)
 	m.calls = forward.NewServer(forward.Config{
 		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Log: p.log,
-		AdvertiseURLs: c.GRPC.advertisedURLs(), OnPlainMemberList: func() { m.warnings.raise(plainMemberList) },
+		AdvertiseURLs: c.GRPC.advertisedURLs(), OnPlainMemberList: func() { m.sawPlainMemberList.Store(true) },
 		IsConnected: m.isConnected,
 	})
 	m.generations = &generations{calls: m.calls, address: address}
@@ -153,7 +153,7 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 		// The picker does not know of relayed connections, so their checks are requested here.
 		checksAreDue := isRelaying && time.Since(m.lastRequest)+relayViewInterval >= m.config.CheckInterval
 		if s := m.readSnapshot(ctx, isAwaited || checksAreDue); s != nil {
-			m.parts.views.publish(m.viewOf(s, given))
+			m.parts.views.publish(m.viewOf(s, given), m.findings(s.Members)...)
 		}
 		if refreshed != nil {
 			refreshed <- *m.parts.views.latest.Load()
@@ -197,17 +197,12 @@ func (m *grpcMode) prepareRelay(ctx context.Context) error {
 }
 
 func (m *grpcMode) viewOf(s *prober.Snapshot, given seeds.List) view {
-	v := view{members: s.Members, quorum: s.Lost.IsZero(), hasProblem: s.Warnings != nil, given: given, shared: given.Addresses(), incidents: s.Incidents()}
+	v := view{members: s.Members, quorum: s.Lost.IsZero(), hasProblem: s.HasPendingWarning, given: given, shared: given.Addresses(), incidents: s.Incidents()}
 	if len(s.Members) == 1 {
 		only := judgeOnlyMember(time.Now(), s, m.isConnected())
 		v.members, v.quorum = []prober.Member{only}, only.State == prober.Healthy
 	}
-	if m.balanced.observe(time.Now(), v.members, m.config.Cluster) && m.needsRelay.Load() {
-		m.warnings.raise(relayedToBalancer(m.config.Cluster))
-	} else {
-		m.warnings.withdraw(relayedToBalancer(m.config.Cluster))
-	}
-	return v.withWarnings(s.Warnings).withWarnings(m.warnings.all())
+	return v.withWarnings(s.Warnings)
 }
 
 func (m *grpcMode) isConnected() bool { return m.channel.GetState() == connectivity.Ready }
@@ -251,7 +246,7 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 		return
 	}
 	if spoken == mux.TLS {
-		m.warnings.raise(tlsRelayed)
+		m.sawTLS.Store(true)
 		m.needsRelay.Store(true)
 		if m.prepareRelay(ctx) != nil {
 			client.Close()

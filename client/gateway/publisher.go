@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
 // startupWait bounds how long the first relayed clients wait for the view to settle. That usually takes
@@ -35,7 +35,7 @@ type publisher struct {
 	refreshes  chan chan<- view                // It takes the requests for a current view, and where to send it without blocking.
 	refreshing atomic.Pointer[<-chan struct{}] // It is closed when the mode stops taking them. Nil if it takes none.
 
-	logged []prober.Warning // Those of the relay. Only publish uses it.
+	warnings warn.Board[prober.Warning, prober.Cause] // The gateway's own. Only publish uses it.
 }
 
 func newPublisher(r *relay.Relay, prefer Prefer, log *slog.Logger) *publisher {
@@ -51,16 +51,11 @@ func (p *publisher) startSettling() { time.AfterFunc(startupWait, p.settle) }
 // show passes a view to the metrics and /health, but not to the relay.
 func (p *publisher) show(v view) { export(*p.latest.Swap(&v), v) }
 
-// publish is called by one goroutine. It adds the warnings of the relay, and logs those that are new.
-func (p *publisher) publish(v view) {
+// publish is called by one goroutine. It adds the warnings for the findings of the mode and of the relay.
+func (p *publisher) publish(v view, findings ...warn.Finding[prober.Warning]) {
 	p.relay.SetView(v.forRelay())
-	certificates := p.relay.Warnings()
-	for _, w := range certificates {
-		if !slices.Contains(p.logged, w) {
-			p.log.Warn(w.Detail, "cause", w.Cause, "remedy", w.Remedy)
-		}
-	}
-	p.logged, v = certificates, v.withWarnings(certificates)
+	p.warnings.Update(time.Now(), append(findings, warn.Certain(p.relay.Warnings()...)...)...).Log(p.log, "")
+	v = v.withWarnings(p.warnings.Raised())
 	p.show(v)
 	if v.settled(p.prefer) {
 		p.settle()

@@ -89,7 +89,7 @@ func (m *relayMode) serve(ctx context.Context, client net.Conn) {
 
 // newView leaves out the warnings about the leader, unless the relay looks for it.
 func newView(snapshot *prober.Snapshot, found *discovery.Result, c Config) view {
-	v := view{members: snapshot.Members, quorum: snapshot.Lost.IsZero(), hasProblem: found.Warnings != nil, incidents: snapshot.Incidents()}
+	v := view{members: snapshot.Members, quorum: snapshot.Lost.IsZero(), hasProblem: found.HasPendingWarning, incidents: snapshot.Incidents()}
 	for _, e := range found.Fallback {
 		v.shared = append(v.shared, e.Address)
 	}

@@ -20,7 +20,7 @@ type view struct {
 	quorum    bool // Some member passes its checks.
 	given     seeds.List
 	incidents *incident.Log
-	// hasProblem is set if discovery has found one, even while the warning waits for a restart to end.
+	// hasProblem is set if discovery has found one whose warning waits for a restart to end.
 	hasProblem bool
 }
 

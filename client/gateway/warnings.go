@@ -1,13 +1,12 @@
 package gateway
 
 import (
-	"log/slog"
-	"slices"
-	"sync"
+	"fmt"
 	"time"
 
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
 const (
@@ -15,7 +14,8 @@ const (
 	causeMemberList prober.Cause = "member_list"
 )
 
-// These warnings of the gRPC mode are about what a client has done.
+// These warnings of the gRPC mode are about what a client has done. They never end, because the gateway cannot tell whether
+// that client is still unprotected: one that has followed the member list never comes back.
 var (
 	tlsRelayed = prober.Warning{
 		Cause:  causeTLSRelayed,
@@ -42,56 +42,27 @@ func relayedToBalancer(usesAdvertisedURLs bool) prober.Warning {
 	return w
 }
 
-// restartTime is how long a restarted member's advertised URL can stay unused. Discovery tries it again after RestartTime
-// in prober/internal/blame at the latest, and that survey takes some seconds.
-const restartTime = 50 * time.Second
+// advertisedURLWait is how long a restarted member's advertised URL can stay unused. Discovery tries it again after
+// [warn.RestartTime] at the latest, and that survey takes some seconds.
+const advertisedURLWait = warn.RestartTime + 10*time.Second
 
-// balancedMembers follows how many members have no address apart from that of a load balancer.
-type balancedMembers struct {
-	surplus  int // How many more members than addresses there are.
-	since    time.Time
-	isBlamed bool // No restart explains the surplus. That holds until the surplus is gone, even if its size changes.
-}
-
-// observe takes in the current members, and reports whether they share an address for a reason that no restart explains.
-func (b *balancedMembers) observe(now time.Time, members []prober.Member, usesAdvertisedURLs bool) bool {
-	if surplus := len(members) - len(byEndpoint(members)); surplus != b.surplus {
-		b.surplus, b.since = surplus, now
+// findings returns what the gRPC mode has to warn of, besides the picker's warnings.
+func (m *grpcMode) findings(members []prober.Member) (all []warn.Finding[prober.Warning]) {
+	if m.sawTLS.Load() {
+		all = append(all, warn.Certain(tlsRelayed)...)
 	}
-	b.isBlamed = b.surplus > 0 && (b.isBlamed || !usesAdvertisedURLs || now.Sub(b.since) >= restartTime)
-	return b.isBlamed
-}
-
-// lastingWarnings stay until they are withdrawn. Those about what a client has done never are, because the gateway cannot
-// tell whether that client is still unprotected: one that has followed the member list never comes back.
-type lastingWarnings struct {
-	log    *slog.Logger
-	mu     sync.Mutex
-	raised []prober.Warning
-}
-
-// raise logs a warning the first time.
-func (l *lastingWarnings) raise(w prober.Warning) {
-	l.mu.Lock()
-	isNew := !slices.Contains(l.raised, w)
-	if isNew {
-		l.raised = append(l.raised, w)
+	if m.sawPlainMemberList.Load() {
+		all = append(all, warn.Certain(plainMemberList)...)
 	}
-	l.mu.Unlock()
-	if isNew {
-		l.log.Warn(w.Detail, "cause", w.Cause, "remedy", w.Remedy)
+	surplus := len(members) - len(byEndpoint(members)) // So many have no address apart from that of a load balancer.
+	if surplus == 0 {
+		return all
 	}
-}
-
-// withdraw ends a warning. It is logged again if its cause returns.
-func (l *lastingWarnings) withdraw(w prober.Warning) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.raised = slices.DeleteFunc(l.raised, func(raised prober.Warning) bool { return raised == w })
-}
-
-func (l *lastingWarnings) all() []prober.Warning {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clone(l.raised)
+	balanced := warn.Finding[prober.Warning]{Warning: relayedToBalancer(m.config.Cluster), Subject: fmt.Sprint(surplus)}
+	if !m.needsRelay.Load() {
+		balanced.Wait = warn.Undecided
+	} else if m.config.Cluster {
+		balanced.Wait = advertisedURLWait
+	}
+	return append(all, balanced)
 }

@@ -9,31 +9,34 @@ import (
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
-	"github.com/quorumwise/quorumwise/prober/internal/blame"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
-// suspicions returns the warnings and notes of a survey as findings for a [blame.Ledger].
-func (f *findings) suspicions() (all []blame.Finding) {
+type (
+	finding = warn.Finding[prober.Warning]
+	board   = warn.Board[prober.Warning, prober.Cause]
+)
+
+// suspicions returns the warnings that a survey calls for if they last.
+func (f *findings) suspicions() (all []finding) {
 	for _, w := range f.warnings() {
-		all = append(all, blame.Finding{Kind: string(w.Cause), Subject: f.subjectOf(w.Cause), Wait: waitUnless(f.isCertain(w.Cause))})
+		all = append(all, finding{Warning: w, Subject: f.subjectOf(w.Cause), Wait: waitUnless(f.isCertain(w.Cause))})
 	}
-	for _, n := range f.notes() {
-		all = append(all, blame.Finding{Kind: n.text, Wait: waitUnless(n.certain)})
-	}
-	return all
+	return append(all, f.notes()...)
 }
 
-// confirmedBy returns the warnings and notes that are to be reported. The warnings are nil only if none is pending either.
-func (f *findings) confirmedBy(ledger blame.Ledger) ([]prober.Warning, []note) {
-	return filter(f.warnings(), func(w prober.Warning) bool { return ledger.Confirms(string(w.Cause)) }),
-		filter(f.notes(), func(n note) bool { return ledger.Confirms(n.text) })
+// note says why an address was left out. It waits like a warning, but has no cause and is only logged.
+func note(text string, certain bool) finding {
+	return finding{Warning: prober.Warning{Detail: text}, Key: text, Wait: waitUnless(certain)}
 }
+
+func isNote(w prober.Warning) bool { return w.Cause == "" }
 
 func waitUnless(certain bool) time.Duration {
 	if certain {
 		return 0
 	}
-	return blame.RestartTime
+	return warn.RestartTime
 }
 
 // subjectOf returns the members that a warning is about.

@@ -77,8 +77,10 @@ type Result struct {
 	// Cluster is the cluster ID of the discovered members, or zero if only the configured endpoints are used.
 	Cluster membership.ID
 	// Warnings explains why failover cannot work with these endpoints. It is empty if discovery has found no problem.
-	// While a restart of members could still explain the problem, it is empty but not nil.
 	Warnings []prober.Warning
+	// HasPendingWarning is true while a restart of members could still explain every problem. Warnings is then empty but
+	// not nil.
+	HasPendingWarning bool
 }
 
 func (c Config) usesTLS() bool { return share.UsesTLS(c.Credentials) }

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/incident"
-	"github.com/quorumwise/quorumwise/prober/internal/blame"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
 // loop repeats the survey for all handles with one configuration.
@@ -25,13 +25,13 @@ type loop struct {
 	refresh   chan struct{}
 	search    chan membership.ID          // a leader to which the plan has no route
 	published atomic.Pointer[publication] // written only by run
+	suspected board                       // used only by run
 }
 
 // publication is an immutable state of a loop.
 type publication struct {
 	plan     plan
 	result   *Result
-	notes    []note
 	outdated chan struct{}
 }
 
@@ -46,12 +46,12 @@ func startLoop(c Config, initial plan) *loop {
 
 func (l *loop) run(ctx context.Context, current plan) {
 	if !l.config.needsSurvey() {
-		l.publish(current, unsurveyedWarnings(l.config), nil)
+		l.publish(time.Now(), current, warn.Certain(unsurveyedWarnings(l.config)...))
 		return
 	}
 	pace, due := newPace(), time.NewTimer(l.config.firstDelay(current))
 	defer due.Stop()
-	var suspected blame.Ledger
+	var earlier []prober.Warning // Those that the previous survey has called for.
 	for {
 		select {
 		case <-ctx.Done():
@@ -71,19 +71,18 @@ func (l *loop) run(ctx context.Context, current plan) {
 				return
 			}
 			current = found.plan()
-			l.logFirstFailure(found, suspected)
-			suspected = suspected.Update(began, found.suspicions())
-			warnings, notes := found.confirmedBy(suspected)
-			l.publish(current, warnings, notes)
-			due.Reset(pace.shorten(time.Now(), pace.onSurvey(found), current, suspected))
+			l.logFirstFailure(found, earlier)
+			earlier = found.warnings()
+			l.publish(began, current, found.suspicions())
+			due.Reset(pace.shorten(time.Now(), pace.onSurvey(found), current, l.suspected))
 		}
 	}
 }
 
 // logFirstFailure says at once why an endpoint does not answer, and blames nothing. A short-lived client would not see the warning.
-func (l *loop) logFirstFailure(found *findings, earlier blame.Ledger) {
+func (l *loop) logFirstFailure(found *findings, earlier []prober.Warning) {
 	for _, w := range found.warnings() {
-		_, known := earlier[string(w.Cause)]
+		known := slices.ContainsFunc(earlier, func(e prober.Warning) bool { return e.Cause == w.Cause })
 		if w.Cause == CauseDiscoveryFailed && !known && !found.isCertain(w.Cause) {
 			address := l.config.Endpoints[0].Address
 			problem := found.sites[address].problem
@@ -97,11 +96,22 @@ func (l *loop) logFirstFailure(found *findings, earlier blame.Ledger) {
 }
 
 // publish logs what is new, and wakes the users if the result has changed.
-func (l *loop) publish(p plan, warnings []prober.Warning, notes []note) {
+func (l *loop) publish(now time.Time, p plan, findings []finding) {
 	old := l.published.Load()
-	next := &publication{plan: p, result: p.result(l.config.Endpoints), notes: notes, outdated: make(chan struct{})}
-	next.result.Warnings = warnings
-	l.logChanges(old, next)
+	next := &publication{plan: p, result: p.result(l.config.Endpoints), outdated: make(chan struct{})}
+	changes := l.suspected.Update(now, findings...)
+	if slices.ContainsFunc(findings, func(f finding) bool { return !isNote(f.Warning) }) {
+		next.result.Warnings = slices.DeleteFunc(append([]prober.Warning{}, l.suspected.Raised()...), isNote)
+		next.result.HasPendingWarning = len(next.result.Warnings) == 0
+	}
+	for _, note := range filter(changes.Raised, isNote) {
+		l.logger.Warn("quorumwise: discovery skipped an address", "detail", note.Detail)
+	}
+	if !slices.Equal(old.result.Endpoints, next.result.Endpoints) {
+		l.logger.Info("quorumwise: discovered etcd members", "endpoints", describe(l.config.Endpoints), "members", describe(next.result.Endpoints))
+	}
+	changes.Raised, changes.Ended = slices.DeleteFunc(changes.Raised, isNote), slices.DeleteFunc(changes.Ended, isNote)
+	changes.Log(l.logger, "quorumwise: ")
 	if next.result.equal(old.result) {
 		next.result, next.outdated = old.result, old.outdated
 	} else {
@@ -110,24 +120,8 @@ func (l *loop) publish(p plan, warnings []prober.Warning, notes []note) {
 	l.published.Store(next)
 }
 
-func (l *loop) logChanges(old, next *publication) {
-	for _, note := range next.notes {
-		if !slices.Contains(old.notes, note) {
-			l.logger.Warn("quorumwise: discovery skipped an address", "detail", note.text)
-		}
-	}
-	if !slices.Equal(old.result.Endpoints, next.result.Endpoints) {
-		l.logger.Info("quorumwise: discovered etcd members", "endpoints", describe(l.config.Endpoints), "members", describe(next.result.Endpoints))
-	}
-	for _, w := range next.result.Warnings {
-		if !slices.ContainsFunc(old.result.Warnings, func(known prober.Warning) bool { return known.Cause == w.Cause }) {
-			l.logger.Warn("quorumwise: "+w.Detail, "cause", w.Cause, "remedy", w.Remedy)
-		}
-	}
-}
-
 func (r *Result) equal(other *Result) bool {
-	sameWarnings := slices.Equal(r.Warnings, other.Warnings) && (r.Warnings == nil) == (other.Warnings == nil)
+	sameWarnings := slices.Equal(r.Warnings, other.Warnings) && r.HasPendingWarning == other.HasPendingWarning
 	return r.Cluster == other.Cluster && slices.Equal(r.Endpoints, other.Endpoints) &&
 		slices.Equal(r.Fallback, other.Fallback) && sameWarnings
 }

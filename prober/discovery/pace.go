@@ -9,7 +9,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
-	"github.com/quorumwise/quorumwise/prober/internal/blame"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
 const (
@@ -72,7 +72,7 @@ func (p *pace) onSurvey(f *findings) time.Duration {
 
 // shorten brings the next survey forward while the leader is searched for, and to when a suspicion is due. Only a full
 // survey may confirm that.
-func (p *pace) shorten(now time.Time, wait time.Duration, current plan, suspected blame.Ledger) time.Duration {
+func (p *pace) shorten(now time.Time, wait time.Duration, current plan, suspected board) time.Duration {
 	if now.Before(p.searchUntil) && current.lacks(p.missingLeader) {
 		wait = min(wait, searchDelay())
 	}
@@ -89,7 +89,7 @@ func (p *pace) onMissingLeader(now time.Time, leader membership.ID) (time.Durati
 	if leader == p.missingLeader && now.Before(p.searchUntil) {
 		return 0, false // Each client that shares the loop reports it.
 	}
-	p.missingLeader, p.searchUntil = leader, now.Add(blame.RestartTime)
+	p.missingLeader, p.searchUntil = leader, now.Add(warn.RestartTime)
 	return rand.N(minInterval), true
 }
 

@@ -37,7 +37,7 @@ const (
 
 const remedyListMembers = "list every member as an endpoint, or turn discovery on (client.WithDiscovery, or --cluster for the gateway)"
 
-func warn(cause prober.Cause, detail, remedy string) []prober.Warning {
+func newWarning(cause prober.Cause, detail, remedy string) []prober.Warning {
 	return []prober.Warning{{Cause: cause, Detail: detail, Remedy: remedy}}
 }
 
@@ -45,7 +45,7 @@ func unsurveyedWarnings(c Config) []prober.Warning {
 	if len(c.Endpoints) != 1 {
 		return nil
 	}
-	return warn(CauseSingleEndpoint, describe(c.Endpoints)+" is the only endpoint, so there is no member to fail over to", remedyListMembers)
+	return newWarning(CauseSingleEndpoint, describe(c.Endpoints)+" is the only endpoint, so there is no member to fail over to", remedyListMembers)
 }
 
 // warnings says why the plan gives no failover.
@@ -54,7 +54,7 @@ func (f *findings) warnings() []prober.Warning {
 	name, answers := describe(given), f.answersAt(given...)
 	switch {
 	case f.mixesClusters():
-		return warn(CauseMixedClusters,
+		return newWarning(CauseMixedClusters,
 			fmt.Sprintf("%s leads to the separate clusters %v, and failover never moves between clusters", name, clustersOf(answers)),
 			"use endpoints that lead to one cluster only")
 	case f.plan().inUse():
@@ -62,23 +62,23 @@ func (f *findings) warnings() []prober.Warning {
 	case len(given) > 1 && !f.wantsMembers():
 		return nil // The prober compares the endpoints of a list, and warns if it cannot.
 	case len(answers) == 0 || f.isUndecided(given[0]):
-		return warn(CauseDiscoveryFailed,
+		return newWarning(CauseDiscoveryFailed,
 			fmt.Sprintf("cannot find the members behind %s: %s", name, cmp.Or(f.sites[given[0].Address].problem.String(), membership.NoAnswer)),
 			"if etcd is running, check the endpoint and the TLS settings; discovery keeps trying")
 	case f.isProxy(given[0]):
-		return warn(CauseProxy, name+" is a gRPC proxy, which chooses the member for each call",
+		return newWarning(CauseProxy, name+" is a gRPC proxy, which chooses the member for each call",
 			"connect to the members or to a TCP load balancer, or put quorumshim gateway between the proxy and the members")
 	case len(members) == 1:
-		return warn(CauseSingleMember, "the cluster at "+name+" has one voting member, so there is none to fail over to", "run three or five members")
+		return newWarning(CauseSingleMember, "the cluster at "+name+" has one voting member, so there is none to fail over to", "run three or five members")
 	case !f.wantsMembers():
-		return warn(CauseSingleEndpoint,
+		return newWarning(CauseSingleEndpoint,
 			fmt.Sprintf("only member %v answers at %s: it is that member's address, or a load balancer with session affinity", answers[0].member, name),
 			remedyListMembers)
 	case len(members) == 0:
-		return warn(CauseDiscoveryFailed, "etcd at "+name+" lists its members only after a login",
+		return newWarning(CauseDiscoveryFailed, "etcd at "+name+" lists its members only after a login",
 			"give a valid user and password (clientv3.Config, or --user for the gateway), or list every member as an endpoint")
 	case f.config.Mode != Always:
-		return warn(CauseMembersUnreachable,
+		return newWarning(CauseMembersUnreachable,
 			fmt.Sprintf("the members cannot be reached individually through %s, %s", name, f.whyNotPinned()),
 			"if the members' advertised URLs lead to the same cluster from here, allow them (client.WithDiscovery, or --cluster for the gateway)")
 	}
@@ -88,9 +88,9 @@ func (f *findings) warnings() []prober.Warning {
 	}
 	var reasons []string
 	for _, skipped := range f.skippedURLs() {
-		reasons = append(reasons, skipped.text)
+		reasons = append(reasons, skipped.Warning.Detail)
 	}
-	return warn(CauseMembersUnreachable,
+	return newWarning(CauseMembersUnreachable,
 		fmt.Sprintf("the members behind %s cannot be reached individually: %s", name, strings.Join(reasons, "; ")), remedy)
 }
 
@@ -111,18 +111,12 @@ func (f *findings) mixesClusters() bool {
 	return slices.ContainsFunc(given, func(e prober.Endpoint) bool { return len(clustersOf(f.answersAt(e))) > 1 })
 }
 
-// note says why an address was left out.
-type note struct {
-	text    string
-	certain bool // No restart explains it.
-}
-
 // notes explains the addresses that were left out, where no warning does.
-func (f *findings) notes() []note {
-	var notes []note
+func (f *findings) notes() []finding {
+	var notes []finding
 	for _, e := range f.config.Endpoints {
 		if n := f.ignored[e.Address]; n > 0 {
-			notes = append(notes, note{fmt.Sprintf("%s has %d addresses, of which only %d are tried", e.Address, maxRecords+n, maxRecords), true})
+			notes = append(notes, note(fmt.Sprintf("%s has %d addresses, of which only %d are tried", e.Address, maxRecords+n, maxRecords), true))
 		}
 	}
 	if f.config.Mode == Always && f.plan().inUse() {
@@ -132,19 +126,19 @@ func (f *findings) notes() []note {
 }
 
 // skippedURLs says what is wrong with the client URLs of the members that have no direct route.
-func (f *findings) skippedURLs() []note {
+func (f *findings) skippedURLs() []finding {
 	members, routes := f.roster(), f.plan().routes
-	var reasons []note
+	var reasons []finding
 	for _, id := range f.membersWithoutAddress() {
 		if r, ok := routes[id]; ok && r.Member == 0 {
 			continue // The member is down, which the prober reports.
 		}
 		for _, text := range members[id] {
 			if url, err := endpoint.Parse(text); err != nil {
-				reasons = append(reasons, note{fmt.Sprintf("member %v advertises an invalid URL: %v", id, err), true})
+				reasons = append(reasons, note(fmt.Sprintf("member %v advertises an invalid URL: %v", id, err), true))
 			} else {
 				certain := f.admit(url, members) != nil || f.sites[url.Address()].mismatch
-				reasons = append(reasons, note{fmt.Sprintf("member %v advertises %v: %s", id, url, f.problemOf(url, members)), certain})
+				reasons = append(reasons, note(fmt.Sprintf("member %v advertises %v: %s", id, url, f.problemOf(url, members)), certain))
 			}
 		}
 	}

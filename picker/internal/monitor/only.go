@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/quorumwise/quorumwise/picker/internal/report"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/incident"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
 const onlyEndpointReason = "it is the only endpoint, so there is none to compare it with"
@@ -19,8 +21,8 @@ var discardLogger = slog.New(slog.DiscardHandler)
 // a client have nowhere else to go, so the checks serve only the health reports. They begin when the application first
 // requests one.
 type onlyEndpoint struct {
-	prober *prober.Handle   // It is nil until that request.
-	logged []prober.Warning // The warnings of the previous snapshot, which are not logged again.
+	prober *prober.Handle // It is nil until that request.
+	logged warn.Board[prober.Warning, prober.Cause]
 	// hasPassed is true once any quorum check of this endpoint has succeeded.
 	hasPassed bool
 }
@@ -74,21 +76,12 @@ func (o *onlyEndpoint) update(checked *prober.Snapshot, connected bool, logger *
 		// certificate has expired in between. That is no outage, since the client's own connection still works.
 		warnings = nil
 	}
-	o.logChanges(logger, warnings)
+	changes := o.logged.Update(time.Now(), warn.Certain(warnings...)...)
+	if slices.ContainsFunc(changes.Ended, isOutage) {
+		logger.Info("quorumwise: etcd has a quorum again")
+	}
+	changes.Log(logger, report.LogPrefix)
 	return &prober.Snapshot{Members: []prober.Member{member}, Leader: checked.Leader, Lost: checked.Lost, Warnings: warnings}
-}
-
-// logChanges logs the warnings that are new, and the end of an outage.
-func (o *onlyEndpoint) logChanges(logger *slog.Logger, warnings []prober.Warning) {
-	for _, w := range warnings {
-		if !slices.Contains(o.logged, w) {
-			report.Log(logger, w)
-		}
-	}
-	if slices.ContainsFunc(o.logged, isOutage) && !slices.ContainsFunc(warnings, isOutage) {
-		cmp.Or(logger, slog.Default()).Info("quorumwise: etcd has a quorum again")
-	}
-	o.logged = warnings
 }
 
 func isOutage(w prober.Warning) bool { return w.Cause == prober.CauseChecksFail }

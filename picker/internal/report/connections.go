@@ -3,12 +3,12 @@ package report
 import (
 	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/quorumwise/quorumwise/picker/internal/conns"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
 // ConnProblems tracks the problems of one client's data connections. The prober cannot see those, because its checks use
@@ -19,54 +19,35 @@ type ConnProblems struct {
 
 	unreachable []unreachableMember
 	shortage    streamShortage
-	mismatch    clusterMismatch
+	warnings    warn.Board[prober.Warning, prober.Cause]
 }
 
-// clusterMismatch is the finding that the client and discovery have reached different clusters.
-type clusterMismatch struct {
-	warnings []prober.Warning // They name both clusters.
-	since    time.Time
-	blamed   bool // It has lasted for restartTime, and has been logged.
-}
-
-// ConfirmMismatch takes in [conns.Set.Warnings], and logs and returns them once they have outlasted a restart unchanged.
-// After a restore, the client and discovery do not meet the new cluster ID at the same moment.
-func (p *ConnProblems) ConfirmMismatch(found []prober.Warning, logger *slog.Logger, wake *schedule.Schedule) []prober.Warning {
-	m := &p.mismatch
-	if !slices.Equal(found, m.warnings) {
-		*m = clusterMismatch{warnings: found, since: wake.Now}
+// Observe takes in the status of the client's connections, the prober's snapshot and [conns.Set.Warnings]. The latter have
+// to outlast a restart: after a restore, the client and discovery do not meet the new cluster ID at the same moment.
+func (p *ConnProblems) Observe(statuses []conns.Status, snapshot *prober.Snapshot, mismatch []prober.Warning, logger *slog.Logger, wake *schedule.Schedule) {
+	findings := warn.Certain(p.shortage.observe(statuses, wake)...)
+	for _, w := range mismatch {
+		findings = append(findings, warn.Finding[prober.Warning]{Warning: w, Subject: w.Detail, Wait: warn.RestartTime})
 	}
-	if len(found) == 0 || wake.WakeIfPending(m.since.Add(restartTime)) {
-		return nil
+	p.unreachable = observeReachability(p.unreachable, statuses, snapshot, wake)
+	for _, u := range p.unreachable {
+		findings = append(findings, u.finding(p.Discovery))
 	}
-	if !m.blamed {
-		m.blamed = true
-		Log(logger, found...)
-	}
-	return found
-}
-
-// Observe takes in the status of the client's connections and the prober's snapshot. It logs each problem when it begins.
-func (p *ConnProblems) Observe(statuses []conns.Status, snapshot *prober.Snapshot, logger *slog.Logger, wake *schedule.Schedule) {
-	p.unreachable = observeReachability(p.unreachable, statuses, snapshot, p.Discovery, logger, wake)
-	p.shortage.observe(statuses, logger, wake)
+	p.warnings.Update(wake.Now, findings...).Log(logger, LogPrefix)
+	wake.Next = p.warnings.NextLook(wake.Next)
 }
 
 // Apply returns a copy of the snapshot as it concerns this client. A member that the client cannot reach is unhealthy
-// there. The warnings are the given ones, the snapshot's and those about the connections, merged to one per cause.
+// there. The warnings are those about the connections, the given ones and the snapshot's, merged to one per cause.
 func (p *ConnProblems) Apply(snapshot *prober.Snapshot, warnings []prober.Warning) *prober.Snapshot {
 	view := *snapshot
 	view.Members = slices.Clone(view.Members)
-	warnings = slices.Concat(warnings, view.Warnings, p.shortage.warnings)
 	for _, u := range p.unreachable {
 		if i := conns.IndexOfMember(view.Members, u.endpoint); i >= 0 && u.shown {
-			warning, m := u.warning(p.Discovery), &view.Members[i]
-			m.State, m.Since, m.Reason = prober.Unhealthy, u.since, warning.Detail
-			if u.blamed {
-				warnings = append(warnings, warning)
-			}
+			m := &view.Members[i]
+			m.State, m.Since, m.Reason = prober.Unhealthy, u.since, u.warning(p.Discovery).Detail
 		}
 	}
-	view.Warnings = discovery.MergeWarnings(warnings)
+	view.Warnings = discovery.MergeWarnings(p.warnings.Raised(), warnings, view.Warnings)
 	return &view
 }

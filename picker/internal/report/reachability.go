@@ -3,7 +3,6 @@ package report
 import (
 	"cmp"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -14,68 +13,61 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
 // CauseCannotConnect means that a member passes its checks, but that the client has no connection to it. A typical reason
 // is an expired certificate, which the checks do not notice because their connections were made before.
 const CauseCannotConnect prober.Cause = "cannot_connect"
 
-const (
-	// unreachableAfter is how long a client may lack a connection to a healthy member before it shows the member as
-	// unhealthy. After a restart of the member, gRPC's backoff and the handshake can take almost as long.
-	unreachableAfter = 3 * time.Second
-	// restartTime is how long a restart can explain that, see RestartTime in prober/internal/blame. A load balancer omits a
-	// member that stops or is not ready, DNS can give its old address, and its latest check may predate its stop.
-	restartTime = 40 * time.Second
-)
+// unreachableAfter is how long a client may lack a connection to a healthy member before it shows the member as
+// unhealthy. After a restart of the member, gRPC's backoff and the handshake can take almost as long.
+const unreachableAfter = 3 * time.Second
 
 // unreachableMember is a member that has not been ejected, but to which the client has no working connection.
 type unreachableMember struct {
 	conn     *inflight.Conn // It identifies the slot of the member, see [conns.Status].
 	endpoint prober.Endpoint
-	began    time.Time // When that was first so.
-	since    time.Time // The same, but no earlier than the end of the latest outage. It is zero during one.
+	since    time.Time // When that was first so, but no earlier than the end of the latest outage. It is zero during one.
 	err      error     // Why the latest attempt to connect has failed, or nil if none has.
 	shown    bool      // It has been unreachable for unreachableAfter, and shows as unhealthy.
-	blamed   bool      // No restart explains it, and the warning has been logged.
+	suspect  bool      // It has missed its latest check, and so is not blamed on the client until it passes again.
 }
 
-// observeReachability returns the members that are unreachable now, given those that were in the previous step. It logs the
-// warning cannot_connect, or members_unreachable behind a load balancer, when no restart explains that any more.
-func observeReachability(previous []unreachableMember, statuses []conns.Status, snapshot *prober.Snapshot, mode discovery.Mode, logger *slog.Logger, wake *schedule.Schedule) (current []unreachableMember) {
+// observeReachability returns the members that are unreachable now, given those that were in the previous step. While the
+// cluster has no quorum, the checks prove nothing.
+func observeReachability(previous []unreachableMember, statuses []conns.Status, snapshot *prober.Snapshot, wake *schedule.Schedule) (current []unreachableMember) {
 	for _, s := range statuses {
 		passesChecks := s.Member == prober.Healthy || s.Member == prober.Suspect
 		if s.Working || !passesChecks {
 			continue
 		}
-		u := unreachableMember{conn: s.Conn, endpoint: s.Endpoint, began: wake.Now}
+		u := unreachableMember{conn: s.Conn, endpoint: s.Endpoint}
 		if i := slices.IndexFunc(previous, func(p unreachableMember) bool { return p.conn == s.Conn }); i >= 0 {
 			u = previous[i]
 		}
-		next := u.next(s, snapshot.Lost.IsZero(), wake)
-		if next.blamed && !u.blamed {
-			Log(logger, next.warning(mode))
+		u.err, u.suspect = cmp.Or(s.Err, u.err), s.Member == prober.Suspect
+		if snapshot.Lost.IsZero() {
+			u.since = cmp.Or(u.since, wake.Now)
+			u.shown = u.shown || !u.suspect && !wake.WakeIfPending(u.since.Add(unreachableAfter))
+		} else {
+			u.since, u.shown = time.Time{}, false
 		}
-		current = append(current, next)
+		current = append(current, u)
 	}
 	return current
 }
 
-// next returns the record after another step without a connection. While the cluster has no quorum, the checks prove
-// nothing. A suspect member has missed its latest check, and so is not reported until it passes again.
-func (u unreachableMember) next(s conns.Status, hasQuorum bool, wake *schedule.Schedule) unreachableMember {
-	if !hasQuorum {
-		return unreachableMember{conn: u.conn, endpoint: u.endpoint, began: u.began}
+// finding normally waits for a restart to end. A load balancer omits a member that stops or is not ready, DNS can give its old
+// address, and its latest check may predate its stop.
+func (u unreachableMember) finding(mode discovery.Mode) warn.Finding[prober.Warning] {
+	f := warn.Finding[prober.Warning]{Warning: u.warning(mode), Key: fmt.Sprint(u.endpoint), Wait: warn.RestartTime}
+	if !u.shown || u.suspect {
+		f.Wait = warn.Undecided
+	} else if isRefusedByTLS(u.err) {
+		f.Wait = 0
 	}
-	u.since = cmp.Or(u.since, wake.Now)
-	if s.Err != nil {
-		u.err = s.Err
-	}
-	if s.Member == prober.Healthy && !wake.WakeIfPending(u.since.Add(unreachableAfter)) {
-		u.shown = true
-		u.blamed = u.blamed || isRefusedByTLS(u.err) || !wake.WakeIfPending(u.began.Add(restartTime))
-	}
-	return u
+	return f
 }
 
 // isRefusedByTLS reports whether either side has rejected the handshake, which no restart explains. gRPC keeps only its text.

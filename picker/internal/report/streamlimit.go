@@ -2,7 +2,6 @@ package report
 
 import (
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/quorumwise/quorumwise/picker/internal/conns"
@@ -20,26 +19,21 @@ const streamLimitLinger = 10 * time.Second
 
 // streamShortage is the state of the warning [causeStreamLimit].
 type streamShortage struct {
-	warnings []prober.Warning // It holds the warning for the first connection that was found full, or is empty.
+	warnings []prober.Warning // It holds the warning for the latest connection that was found full, or is empty.
 	lastSeen time.Time        // When any connection was last found full.
 }
 
-// observe raises and logs the warning when a connection has no free stream, and withdraws it after streamLimitLinger.
-func (s *streamShortage) observe(statuses []conns.Status, logger *slog.Logger, wake *schedule.Schedule) {
+// observe returns the warning from when a connection has no free stream until streamLimitLinger afterwards.
+func (s *streamShortage) observe(statuses []conns.Status, wake *schedule.Schedule) []prober.Warning {
 	for _, status := range statuses {
-		limit, reached := status.Conn.Streams.Reached()
-		if !reached {
-			continue
-		}
-		s.lastSeen = wake.Now
-		if s.warnings == nil {
-			s.warnings = []prober.Warning{streamLimitWarning(status.Endpoint.Address, limit)}
-			Log(logger, s.warnings...)
+		if limit, reached := status.Conn.Streams.Reached(); reached {
+			s.warnings, s.lastSeen = []prober.Warning{streamLimitWarning(status.Endpoint.Address, limit)}, wake.Now
 		}
 	}
 	if !wake.WakeIfPending(s.lastSeen.Add(streamLimitLinger)) {
 		s.warnings = nil
 	}
+	return s.warnings
 }
 
 func streamLimitWarning(address string, limit int64) prober.Warning {

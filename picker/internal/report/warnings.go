@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -12,13 +11,15 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
-// Log writes warnings to the logger, or to the default logger if that is nil.
+// LogPrefix begins the library's lines in the log.
+const LogPrefix = "quorumwise: "
+
+// Log writes warnings that last as long as their client, and so need no [warn.Board].
 func Log(logger *slog.Logger, warnings ...prober.Warning) {
-	for _, w := range warnings {
-		cmp.Or(logger, slog.Default()).Warn("quorumwise: "+w.Detail, "cause", w.Cause, "remedy", w.Remedy)
-	}
+	warn.Changes[prober.Warning, prober.Cause]{Raised: warnings}.Log(logger, LogPrefix)
 }
 
 // causeClientv3Changed means that the program was built with a release of clientv3 whose internals differ from those that
