@@ -9,6 +9,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/membership"
 )
 
 // neverDone are refusals of etcd after which the write was not done and will not be.
@@ -63,17 +65,7 @@ func wasDroppedByRaft(err error) bool {
 
 // wasNeverSent reports whether the write failed because there was no connection to send it on.
 func wasNeverSent(err error) bool {
-	return errors.Is(err, clientv3.ErrNoAvailableEndpoints) || failedToConnect(err)
-}
-
-// failedToConnect recognizes gRPC's errors for a failed dial or TLS handshake. It looks at how the message begins,
-// because the error of a connection that broke later can quote such a failure.
-func failedToConnect(err error) bool {
-	message := strings.TrimPrefix(status.Convert(err).Message(), "last ")
-	isConnectionError := status.Code(err) == codes.Unavailable && strings.HasPrefix(message, "connection error: ")
-	dialFailed := strings.Contains(err.Error(), "transport: Error while dialing")
-	handshakeFailed := strings.Contains(err.Error(), "transport: authentication handshake failed")
-	return isConnectionError && (dialFailed || handshakeFailed)
+	return errors.Is(err, clientv3.ErrNoAvailableEndpoints) || membership.Diagnose(err).NeverConnected
 }
 
 // mayFollowApply reports whether etcd can return an error for a write that it has applied, or will apply.

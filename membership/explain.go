@@ -6,13 +6,15 @@ import (
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
-// causes are what stands in errors of gRPC and TLS, and what it means to an operator. gRPC passes
-// on the cause of a failed connection as text only.
+// causes are what stands in errors of gRPC and TLS, and what it means to an operator. gRPC passes on the cause of a failed
+// connection as text only, and no other file matches those texts.
 var causes = []struct{ text, means string }{
 	{"certificate has expired or is not yet valid", "the server's certificate has expired, or the clock is wrong"},
-	{"signed by unknown authority", "the server's certificate is signed by a CA that we do not trust"},
+	{"signed by unknown authority", unknownCA},
 	{"certificate is valid for", "the server's certificate is for another name: add the name to it, or dial one that it has"},
 	{"cannot validate certificate for", "the server's certificate is for another name: add the address to it, or dial a name that it has"},
 	{"not valid for any names", "the server's certificate is for another name: add the name to it, or dial one that it has"},
@@ -20,9 +22,10 @@ var causes = []struct{ text, means string }{
 	{"tls: unknown certificate authority", "the server refuses our client certificate: it does not know the CA"},
 	{"tls: certificate required", "the server wants a client certificate: give one"},
 	{"tls: bad certificate", "the server refuses our client certificate, or wants one"},
-	{"first record does not look like a TLS handshake", "the server speaks plain text, not TLS: start it with --cert-file and --key-file, or use http"},
+	{"first record does not look like a TLS handshake", speaksPlainText},
 	{"authentication handshake failed: EOF", closesTLS},
-	{"connection refused", "nothing listens there"},
+	{"connection refused", nothingListens},
+	{"actively refused", nothingListens}, // on Windows
 	{"no such host", "the host name does not resolve"},
 	{"missing selected ALPN property", notEtcd},
 	{"tls: no application protocol", notEtcd},
@@ -32,14 +35,21 @@ var causes = []struct{ text, means string }{
 	{"failed to unmarshal", notEtcd},
 }
 
+// These explanations also set a field of [Diagnosis].
+const (
+	nothingListens  = "nothing listens there"
+	unknownCA       = "the server's certificate is signed by a CA that we do not trust"
+	speaksPlainText = "the server speaks plain text, not TLS: start it with --cert-file and --key-file, or use http"
+	notEtcd         = "what answers there is not etcd: give the address of its client URL"
+)
+
 // [Explain] returns these texts for errors that do not show their cause.
 const (
 	// NoAnswer describes a call that timed out or was cancelled.
 	NoAnswer = "no answer in time"
 	// Broken describes a connection reset or a broken pipe. A rejected client certificate looks like this if the
 	// server's TLS alert is lost.
-	Broken  = "the connection breaks: if the server wants a client certificate, give one that it accepts"
-	notEtcd = "what answers there is not etcd: give the address of its client URL"
+	Broken = "the connection breaks: if the server wants a client certificate, give one that it accepts"
 )
 
 // These texts are added to the reason of a member whose quorum checks time out.
@@ -81,25 +91,52 @@ type Failure struct {
 	cause string // Of a namedFailure. For a broken connection, it replaces the usual text.
 }
 
-// FailureOf classifies an error, which may be nil.
-func FailureOf(err error) Failure {
-	if err == nil {
-		return Failure{}
-	}
-	text := err.Error()
-	occurs := func(part string) bool { return strings.Contains(text, part) }
-	switch cause := causeOf(err); {
-	case cause != "":
-		return Failure{kind: namedFailure, cause: cause}
-	case slices.ContainsFunc(unanswered, occurs):
-		return Failure{kind: timedOut}
-	case occurs("error reading server preface"):
-		return Failure{kind: namedFailure, cause: closesPlainText}
-	case slices.ContainsFunc(broken, occurs):
-		return Failure{kind: connectionBroke}
-	}
-	return Failure{kind: namedFailure, cause: rpctypes.ErrorDesc(err)}
+// Diagnosis says why a connection or call has failed, for code that acts on that. Several fields can be set.
+type Diagnosis struct {
+	// Failure is what to tell an operator.
+	Failure Failure
+	// NeverConnected means that dialing or the TLS handshake has failed, so that no request was sent.
+	NeverConnected bool
+	// HandshakeFailed means that the TLS handshake has failed, for whatever reason.
+	HandshakeFailed bool
+	// RejectedByTLS means that one side has rejected the other's certificate or TLS settings, which no restart explains.
+	RejectedByTLS bool
+	// These name one cause each: the port is closed, the server has a certificate of an unknown CA, has no TLS, or is not etcd.
+	NothingListens, UnknownCA, SpeaksPlainText, NotEtcd bool
 }
+
+// Diagnose classifies an error, which may be nil.
+func Diagnose(err error) Diagnosis {
+	if err == nil {
+		return Diagnosis{}
+	}
+	text, cause := err.Error(), causeOf(err)
+	occurs := func(part string) bool { return strings.Contains(text, part) }
+	d := Diagnosis{
+		HandshakeFailed: occurs("transport: authentication handshake failed"), RejectedByTLS: occurs("tls: ") || occurs("x509: "),
+		NothingListens: cause == nothingListens, UnknownCA: cause == unknownCA, SpeaksPlainText: cause == speaksPlainText, NotEtcd: cause == notEtcd,
+	}
+	// The beginning of the message counts, because the error of a connection that broke later can quote such a failure.
+	message := strings.TrimPrefix(status.Convert(err).Message(), "last ")
+	isConnectionError := status.Code(err) == codes.Unavailable && strings.HasPrefix(message, "connection error: ")
+	d.NeverConnected = isConnectionError && (d.HandshakeFailed || occurs("transport: Error while dialing"))
+	switch {
+	case cause != "":
+		d.Failure = Failure{kind: namedFailure, cause: cause}
+	case slices.ContainsFunc(unanswered, occurs):
+		d.Failure = Failure{kind: timedOut}
+	case occurs("error reading server preface"):
+		d.Failure = Failure{kind: namedFailure, cause: closesPlainText}
+	case slices.ContainsFunc(broken, occurs):
+		d.Failure = Failure{kind: connectionBroke}
+	default:
+		d.Failure = Failure{kind: namedFailure, cause: rpctypes.ErrorDesc(err)}
+	}
+	return d
+}
+
+// FailureOf returns [Diagnosis.Failure] for an error, which may be nil.
+func FailureOf(err error) Failure { return Diagnose(err).Failure }
 
 // TimedOut reports whether the call timed out or was cancelled before the member answered.
 func (f Failure) TimedOut() bool { return f.kind == timedOut }

@@ -1,10 +1,8 @@
 package discovery
 
 import (
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -85,11 +83,8 @@ func (f *findings) isMembersOwn(e prober.Endpoint) bool {
 	return isLocal(e.Address) || len(f.roster().advertisers(e.Address)) > 0
 }
 
-// notEtcd is the failure of a call to another kind of server.
-var notEtcd = membership.FailureOf(errors.New("code = Unimplemented"))
-
-// showsMismatch reports whether a server has answered that does not suit the client's settings. gRPC keeps only the text of
-// a failed handshake.
+// showsMismatch reports whether a server has answered that does not suit the client's settings.
 func showsMismatch(err error) bool {
-	return strings.Contains(err.Error(), "tls: ") || strings.Contains(err.Error(), "x509: ") || membership.FailureOf(err) == notEtcd
+	d := membership.Diagnose(err)
+	return d.RejectedByTLS || d.NotEtcd
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -64,15 +63,10 @@ func (u unreachableMember) finding(mode discovery.Mode) warn.Finding[prober.Warn
 	f := warn.Finding[prober.Warning]{Warning: u.warning(mode), Key: fmt.Sprint(u.endpoint), Wait: warn.RestartTime}
 	if !u.shown || u.suspect {
 		f.Wait = warn.Undecided
-	} else if isRefusedByTLS(u.err) {
+	} else if membership.Diagnose(u.err).RejectedByTLS {
 		f.Wait = 0
 	}
 	return f
-}
-
-// isRefusedByTLS reports whether either side has rejected the handshake, which no restart explains. gRPC keeps only its text.
-func isRefusedByTLS(err error) bool {
-	return err != nil && (strings.Contains(err.Error(), "tls: ") || strings.Contains(err.Error(), "x509: "))
 }
 
 func (u unreachableMember) warning(mode discovery.Mode) prober.Warning {

@@ -23,13 +23,12 @@ func (c *Client) CompareWithLocal(ctx context.Context, local endpoint.Endpoint) 
 		return err
 	}
 	report, err := c.identifyWithEitherScheme(ctx, local)
-	// The text is all that gRPC keeps of a failed connection.
-	switch {
+	switch d := membership.Diagnose(err); {
 	case err == nil && report.Cluster != c.roster.Cluster:
 		return DegradedError{fmt.Errorf("%s, but this host's %s belongs to cluster %v", c.describe(), local, report.Cluster)}
-	case err == nil, strings.Contains(err.Error(), "refused"):
+	case err == nil, d.NothingListens:
 		return nil
-	case strings.Contains(err.Error(), "signed by unknown authority"):
+	case d.UnknownCA:
 		return DegradedError{fmt.Errorf("%s, but this host's %s has a certificate of another CA", c.describe(), local)}
 	default:
 		return fmt.Errorf("%w of this host's %s: %s", ErrUnidentified, local, membership.Explain(err))

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
@@ -28,13 +27,13 @@ func (o observation) warnings() []healthsvc.Warning {
 	}
 }
 
-// missingShim classifies the error by its text, which is all that gRPC keeps of a failed handshake.
+// missingShim explains why a shim does not answer.
 func missingShim(shim Shim) healthsvc.Warning {
 	const tlsRemedy = "start the shim with --etcd-config, or with the same --cert-file, --key-file and --trusted-ca-file as etcd"
-	switch text := shim.Err.Error(); {
-	case strings.Contains(text, "does not look like a TLS handshake"):
+	switch d := membership.Diagnose(shim.Err); {
+	case d.SpeaksPlainText:
 		return healthsvc.Warning{Cause: healthsvc.CauseNoTLS, Detail: "etcd uses TLS and the shim does not, so clients cannot use the shim", Remedy: tlsRemedy}
-	case strings.Contains(text, "tls: "), strings.Contains(text, "handshake failed"):
+	case d.RejectedByTLS, d.HandshakeFailed:
 		return healthsvc.Warning{Cause: CauseNoShim, Detail: "TLS with the shim fails: " + membership.Explain(shim.Err), Remedy: tlsRemedy}
 	case shim.Address.IsSocket():
 		return healthsvc.Warning{Cause: CauseNoShim, Detail: "a shim cannot be found through a Unix socket", Remedy: "give a TCP endpoint, or --cluster"}
