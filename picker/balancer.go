@@ -45,12 +45,11 @@ func (builder) ParseConfig(js json.RawMessage) (serviceconfig.LoadBalancingConfi
 	if err := prober.ValidateCheckInterval(c.CheckInterval); err != nil {
 		return nil, fmt.Errorf("%s: check interval %w", Name, err)
 	}
-	b := bindings.Load(c.Binding)
-	if b != nil {
+	if b := bindings.Load(c.Binding); b != nil {
 		b.parsed.Store(true)
-		c.logs, c.credentials, c.isGateway = b.logs, b.credentials, b.isGateway
+		c.logs, c.credentials, c.options = b.logs, b.credentials, b.options
 	}
-	if b == nil || !b.isGateway {
+	if !c.options.ForGateway() {
 		c.broken = compat.Check()
 	}
 	if !c.broken.AllowsDiscovery() {

@@ -27,7 +27,7 @@ import (
 type binding struct {
 	logs        loggers
 	credentials login.Credentials
-	isGateway   bool // It was made by [Config.BindProxy].
+	options     send.Options // The policy and the interceptors both learn from it whether they serve the gateway.
 
 	// parsed is set when gRPC has parsed the service config. If a call finds it unset, a later dial option has replaced
 	// that service config, and the channel has another policy.
@@ -73,14 +73,16 @@ func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
 // its ID. They also keep the callers' auth tokens from expiring on any member while those are in use, and try another
 // member if one no longer knows a token. A gRPC health check for the empty service name returns SERVING if any member does.
 func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.DialOption {
-	options := c.bind(&binding{logs: newLoggers(logger), credentials: login.Credentials{User: user, Password: password}, isGateway: true})
-	forwarding := send.Options{
-		MonotonicReads: true, RetryUnavailable: true, Leases: &send.GeneratedLeases{}, FailWithoutMembers: true, TryOtherMembers: true,
-	}
+	forwarding := send.Options{Caller: send.UnknownCaller{}, Leases: &send.GeneratedLeases{}}
+	options := c.bind(&binding{logs: newLoggers(logger), credentials: login.Credentials{User: user, Password: password}, options: forwarding})
 	tokens := &tokenrefresh.Refresher{}
-	return append(options, grpc.WithDefaultCallOptions(forwarding, send.UnknownCaller{}),
+	return append(options, grpc.WithDefaultCallOptions(forwarding),
 		grpc.WithChainUnaryInterceptor(conns.CheckServing, tokens.Unary), grpc.WithChainStreamInterceptor(tokens.Stream))
 }
+
+// Caller is a call option for a channel of [Config.BindProxy]. It tells the interceptors about the logins of the client whose
+// call is forwarded, so that its streams can move after their token has expired. Calls without one work too.
+type Caller = send.Caller
 
 func (c *Config) bind(b *binding) []grpc.DialOption {
 	c.Binding = lastBinding.Add(1)
@@ -117,7 +119,7 @@ func (b *binding) unary(ctx context.Context, method string, req, reply any, cc *
 	if request, ok := req.(*pb.AuthenticateRequest); ok {
 		response, _ := reply.(*pb.AuthenticateResponse)
 		call := login.Call{
-			Channel: cc, Caller: send.CallerOf(opts), Request: request, Reply: response, Logger: b.logs.queued,
+			Channel: cc, Options: send.OptionsOf(opts), Request: request, Reply: response, Logger: b.logs.queued,
 			Send: func() error { return invoke(ctx, method, req, reply, cc, opts...) },
 		}
 		return login.Intercept(ctx, cc, request, response, func() error { return b.logins.Do(ctx, call) })

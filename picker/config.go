@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/picker/internal/login"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
 
@@ -46,7 +47,7 @@ type channelConfig struct {
 	// These come from the binding, and have their defaults if there is none.
 	logs        loggers
 	credentials login.Credentials
-	isGateway   bool
+	options     send.Options
 
 	// targeted is set for the extra channels that clientv3 opens for Dial, Status, Defragment and HashKV. Their calls are
 	// meant for one endpoint and must stay there. They are not reported as clients.

@@ -55,7 +55,7 @@ func (s *channelState) setEndpoints(resolved []resolver.Endpoint, config *channe
 	if config != nil {
 		s.config = config
 	}
-	options := conns.Options{RecheckDNS: s.config.Discovery == discovery.Auto, ReadStreamLimitInPlainText: s.config.isGateway}
+	options := conns.Options{RecheckDNS: s.config.Discovery == discovery.Auto, ReadStreamLimitInPlainText: s.config.options.ForGateway()}
 	endpoints := s.conns.SetEndpoints(resolved, options)
 	s.updateLogin(endpoints)
 	s.configureMonitor(endpoints)
@@ -77,8 +77,8 @@ func (s *channelState) updateLogin(endpoints []prober.Endpoint) {
 		}
 	})
 	c.login = c.login.WithEndpoints(endpoints)
-	if c.isGateway || c.login.Own != nil {
-		s.conns.DetectHeldTokens(c.login.Own)
+	if c.options.ForGateway() || c.login.Own != nil {
+		s.conns.DetectHeldTokens(c.login.Own, c.options)
 	}
 	if c.credentials.User != "" {
 		s.gatewayLogin.Store(c.login.Shared)
@@ -90,7 +90,7 @@ func (s *channelState) configureMonitor(endpoints []prober.Endpoint) {
 	s.monitor.Configure(monitor.Config{
 		Endpoints: endpoints, Dial: probeDialer(s.opts.Dialer), Credentials: s.opts.DialCreds, Path: c.path, Login: c.login,
 		Shims: c.Shims, Discovery: c.Discovery, StallTolerance: c.StallTolerance, CheckInterval: c.CheckInterval,
-		Logger: c.logs.given, QueuedLogger: c.logs.queued, Targeted: c.targeted, IsGateway: c.isGateway,
+		Logger: c.logs.given, QueuedLogger: c.logs.queued, Targeted: c.targeted, IsGateway: c.options.ForGateway(),
 	})
 }
 
@@ -157,7 +157,7 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 		}
 	}
 	v.reported.HasPendingWarning = found.HasPendingWarning
-	if c.isGateway && v.reported.Warnings == nil {
+	if c.options.ForGateway() && v.reported.Warnings == nil {
 		v.reported.Warnings = found.Warnings // Released code tells a pending warning by a slice that is empty but not nil.
 	}
 	return v

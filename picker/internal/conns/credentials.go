@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/heldtoken"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
@@ -47,8 +48,8 @@ func (h callHook) RequireTransportSecurity() bool {
 
 // DetectHeldTokens applies package heldtoken to the subchannels that are opened from now on. own is nil for the gateway.
 // Only the first call has an effect.
-func (set *Set) DetectHeldTokens(own *token.Own) {
+func (set *Set) DetectHeldTokens(own *token.Own, options send.Options) {
 	if creds := &set.connector.creds; creds.tokens == nil {
-		creds.tokens = heldtoken.NewDetector(forAnyPeer(context.Background()), own) // An identification can be held too.
+		creds.tokens = heldtoken.NewDetector(forAnyPeer(context.Background()), own, options) // An identification can be held too.
 	}
 }

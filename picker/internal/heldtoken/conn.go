@@ -213,7 +213,7 @@ func (c *Conn) noteHeld(t token.Simple) {
 func (c *Conn) end(w *inflight.Wait) {
 	if w.IsPending() {
 		w.Call.Incidents().Debug("a call is ended, because its member waits for the raft index in its token")
-		w.Call.End(causeFor(w.Call.Request, time.Since(w.Began), c.detector.own == nil))
+		w.Call.End(causeFor(w.Call.Request, time.Since(w.Began), c.detector.seesTokens))
 	}
 }
 

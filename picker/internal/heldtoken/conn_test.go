@@ -71,7 +71,7 @@ func (m *member) send(t *testing.T, kind rpc.Kind, value string) (_ *inflight.Ca
 
 func withDetector(t *testing.T, own *token.Own, test func(*testing.T, *Detector)) {
 	synctest.Test(t, func(t *testing.T) {
-		d := NewDetector(context.Background(), own)
+		d := NewDetector(context.Background(), own, map[bool]send.Options{true: {Caller: send.UnknownCaller{}}}[own == nil])
 		defer d.Close()
 		test(t, d)
 	})

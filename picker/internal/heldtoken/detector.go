@@ -23,6 +23,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
@@ -33,6 +34,8 @@ type Direct func(f func(grpc.ClientConnInterface))
 type Detector struct {
 	// own is the token that clientv3 adds to all calls. It is nil in the gateway, whose calls have theirs in the metadata.
 	own *token.Own
+	// seesTokens is set for the gateway. The library only infers which token clientv3 has sent.
+	seesTokens bool
 
 	mu      sync.Mutex // Guards conns, and keeps goroutines from starting after cancel.
 	conns   map[*Conn]struct{}
@@ -42,8 +45,8 @@ type Detector struct {
 }
 
 // NewDetector returns a detector that has to be closed. Its probes have the values of ctx. own is nil for the gateway.
-func NewDetector(ctx context.Context, own *token.Own) *Detector {
-	d := &Detector{own: own, conns: make(map[*Conn]struct{})}
+func NewDetector(ctx context.Context, own *token.Own, options send.Options) *Detector {
+	d := &Detector{own: own, seesTokens: options.ForGateway(), conns: make(map[*Conn]struct{})}
 	d.ctx, d.cancel = context.WithCancel(ctx)
 	return d
 }

@@ -210,7 +210,7 @@ func (c *call) noteResult(ctx context.Context, took time.Duration, err error) {
 	}
 	events.Call{
 		Context: ctx, Kind: incident.Lock, Method: c.method, Latest: c.latestAttempt.Load(), Took: took, Err: err,
-		ForGateway: send.CallerOf(c.options) != nil, HasLostItsLease: err == errSessionExpired || err == errNotLeader,
+		ForGateway: send.OptionsOf(c.options).ForGateway(), HasLostItsLease: err == errSessionExpired || err == errNotLeader,
 	}.Note()
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/chain"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/teststream"
 )
@@ -36,8 +37,9 @@ func (p *fakePolicy) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Co
 	return ctx
 }
 
-func (p *fakePolicy) Newest() *inflight.Newest               { return &p.newest }
-func (p *fakePolicy) ClosingWrites() *inflight.ClosingWrites { return &p.closingWrites }
+func (p *fakePolicy) Newest() *inflight.Newest                     { return &p.newest }
+func (p *fakePolicy) ClosingWrites() *inflight.ClosingWrites       { return &p.closingWrites }
+func (*fakePolicy) HasUntried(rpc.Request, inflight.Refusers) bool { return false }
 func (*fakePolicy) HasLaterTerm(*pb.ResponseHeader, *inflight.Conn, inflight.Refusers) bool {
 	return false
 }

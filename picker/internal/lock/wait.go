@@ -22,7 +22,7 @@ import (
 // The watch moves like other streams, and that is how a waiting call fails over. It may borrow a token for that, but it only
 // wakes the call. The read that can give the caller the lock has the caller's own token.
 func (c *call) awaitDeletion(ctx context.Context, read recipe.Read) {
-	client := reopen.NewClient(ctx, reopen.Lock, c.channel, send.CallerOf(c.options))
+	client := reopen.NewClient(ctx, reopen.Lock, c.channel, send.OptionsOf(c.options))
 	stream, err := follow.Open(rpc.AwaitLeader.Replace(ctx), client, deletionWatch{c, read}, 0)
 	for err == nil {
 		_, err = stream.Next()

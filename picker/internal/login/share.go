@@ -66,7 +66,7 @@ func (p *participant) outlasts(other *participant) bool {
 // Call is an Authenticate call. Send makes it, and fills Reply.
 type Call struct {
 	Channel *grpc.ClientConn
-	Caller  send.Caller // Nil in the library.
+	Options send.Options
 	Request *pb.AuthenticateRequest
 	Reply   *pb.AuthenticateResponse
 	Send    func() error
@@ -75,10 +75,10 @@ type Call struct {
 
 // isShareable reports whether we know which client the login is for. The application's own logins may be for others.
 func (c Call) isShareable() bool {
-	if c.Caller == nil {
+	if !c.Options.ForGateway() {
 		return compat.IsTokenRefresh()
 	}
-	return c.Caller != send.UnknownCaller{} && c.Reply != nil
+	return c.Options.Caller != send.UnknownCaller{} && c.Reply != nil
 }
 
 // Do sends a login, or gives it the result of an equal one.
@@ -86,7 +86,7 @@ func (s *Sharing) Do(ctx context.Context, c Call) error {
 	if !c.isShareable() {
 		return c.Send()
 	}
-	key := flightKey{c.Channel, c.Caller, c.Request.GetName(), c.Request.GetPassword(), rpc.LeaderModeOf(ctx)}
+	key := flightKey{c.Channel, c.Options.Caller, c.Request.GetName(), c.Request.GetPassword(), rpc.LeaderModeOf(ctx)}
 	p := &participant{began: time.Now(), next: make(chan *result, 1)}
 	p.deadline, _ = ctx.Deadline()
 	f := s.join(key, p)

@@ -49,9 +49,9 @@ func logInTogether(t *testing.T, logins []testLogin) string {
 			if l.noDeadline {
 				ctx = t.Context()
 			}
-			c := Call{Caller: l.caller, Request: &pb.AuthenticateRequest{Name: l.name, Password: l.password}, Reply: &pb.AuthenticateResponse{}}
-			if c.Caller == nil {
-				c.Caller = gatewayClient{}
+			c := Call{Options: send.Options{Caller: l.caller}, Request: &pb.AuthenticateRequest{Name: l.name, Password: l.password}, Reply: &pb.AuthenticateResponse{}}
+			if c.Options.Caller == nil {
+				c.Options.Caller = gatewayClient{}
 			}
 			c.Send = func() error {
 				if !send.Sleep(ctx, cmp.Or(l.takes, bcryptTime)) {

@@ -37,7 +37,7 @@ func (u *unaryCall) noteResult(ctx context.Context, c *inflight.Call, r result, 
 	}
 	call := events.Call{
 		Context: ctx, Kind: events.KindOf(r.Request), Method: u.method, Latest: c, Took: max(took, time.Nanosecond), Err: r.err,
-		ForGateway: c.Caller != nil,
+		ForGateway: u.options.ForGateway(),
 	}
 	id, identified := writeIDOf(u.req, u.reply)
 	switch {

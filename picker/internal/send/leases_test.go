@@ -29,7 +29,7 @@ func isRepeated(t *testing.T, o Options, method string, request, reply message) 
 
 func TestLeaseCallsAreRepeatedOnlyIfEtcdChoosesTheID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := Options{RetryUnavailable: true, Leases: &GeneratedLeases{}}
+		o := Options{Caller: UnknownCaller{}, Leases: &GeneratedLeases{}}
 		grant := func(requested, granted int64) bool {
 			return isRepeated(t, o, pb.Lease_LeaseGrant_FullMethodName, &pb.LeaseGrantRequest{ID: requested}, &pb.LeaseGrantResponse{ID: granted})
 		}

@@ -6,28 +6,39 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 )
 
-// Options is a call option for callers that need more than clientv3 does. The zero value is for clientv3.
+// Options is the call option that says whose calls a channel carries. The zero value is for the library.
 type Options struct {
 	grpc.EmptyCallOption
-	// MonotonicReads keeps a read that a member answers by itself from being older than an earlier response, and any read
-	// from showing an old raft term.
-	MonotonicReads bool
-	// RetryUnavailable repeats reads that fail as unavailable and calls that found no connection. clientv3 does that by itself.
-	RetryUnavailable bool
-	// Leases, unless it is nil, extends RetryUnavailable to the grants and revocations that are safe to repeat.
+	// Caller is the client of the gateway, or [UnknownCaller]. It is nil in the library, see [Options.ForGateway].
+	Caller Caller
+	// Leases lets the gateway repeat the grants and revocations for which that is safe. It may be nil.
 	Leases *GeneratedLeases
-	// FailWithoutMembers ends a stream that waits for a connection, once no member has had one for a while.
-	FailWithoutMembers bool
-	// TryOtherMembers offers a request whose token one member has not known to each of the others.
-	TryOtherMembers bool
+	// WaitsWithoutMembers exempts a stream of the gateway from failing while no member is connected.
+	WaitsWithoutMembers bool
 }
 
-// OptionsOf returns the [Options] among those of a call, or the zero value.
-func OptionsOf(opts []grpc.CallOption) Options { return lastOption[Options](opts) }
+// ForGateway is the one test for whether the picker serves the gateway. There is then no clientv3 above it, and each client
+// has to get what its own connection to a member would give it. So the picker does these things in addition:
+//
+//   - It repeats reads that fail as unavailable, and calls that have found no connection.
+//   - It keeps a read from being older than an earlier response, or from showing an old raft term.
+//   - It offers a token that one member does not know to the others.
+//   - It ends a stream that waits for a connection, once no member has had one for a while.
+func (o Options) ForGateway() bool { return o.Caller != nil }
+
+// OptionsOf returns the [Options] of a call's channel, with the call's own [Caller] if it has one.
+func OptionsOf(opts []grpc.CallOption) Options {
+	o := lastOption[Options](opts)
+	if caller := lastOption[Caller](opts); caller != nil {
+		o.Caller = caller
+	}
+	return o
+}
 
 // Caller is a call option with what the gateway knows about its client. The gateway keeps no
 // passwords, but it sees the logins on the client's connection. The values for one client are equal.
 type Caller interface {
+	grpc.CallOption
 	// UserOf returns the user whose login has returned the token, or "".
 	UserOf(token string) string
 	// NewestToken returns the token from the latest login of the user, or "".
@@ -43,9 +54,6 @@ type Caller interface {
 	// AtStop runs prepare when the gateway begins to shut down. The gateway keeps its connections open meanwhile.
 	AtStop(prepare func()) (cancel func() bool)
 }
-
-// CallerOf returns nil unless the call is made for a client of the gateway.
-func CallerOf(opts []grpc.CallOption) Caller { return lastOption[Caller](opts) }
 
 // UnknownCaller is a client about which the gateway tells nothing.
 type UnknownCaller struct{ grpc.EmptyCallOption }

@@ -15,7 +15,7 @@ import (
 // logsInByItself reports whether the gateway's client is a clientv3 that has a password. It is told of a refusal at once: it
 // logs in and repeats the call, and all members know its new token.
 func logsInByItself(ctx context.Context, caller Caller) bool {
-	return caller != nil && compat.IsForwardedClientv3(ctx) && caller.CanLogIn() && caller.UserOf(token.Of(ctx)) != ""
+	return compat.IsForwardedClientv3(ctx) && caller.CanLogIn() && caller.UserOf(token.Of(ctx)) != ""
 }
 
 // findOtherMember is for a call that [result.needsOtherMember]. It returns the members that have

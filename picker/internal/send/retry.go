@@ -58,7 +58,7 @@ func decide(r result, o Options) nextStep {
 		return repeatAtOtherMember
 	case r.mayBeAheadOfMember():
 		return repeatAtNewestMember
-	case r.isLeftOutByClientv3(), o.RetryUnavailable && r.isRetriedByClientv3():
+	case r.isLeftOutByClientv3(), o.ForGateway() && r.isRetriedByClientv3():
 		return repeatAfterPause
 	}
 	return returnResult
@@ -80,11 +80,11 @@ func (r result) needsOtherMember(o Options) bool {
 		return false // The outcome of this write is unknown, whichever error of its member the text quotes.
 	case r.err == nil:
 		suitsAnyMember := r.Kind == rpc.Read && !r.OfMember
-		return o.MonotonicReads && suitsAnyMember && r.oldTerm
+		return o.ForGateway() && suitsAnyMember && r.oldTerm
 	case rpc.IsNoLeader(r.err):
 		return r.hasNoEffect() && !r.outage
 	}
-	return o.TryOtherMembers && token.FaultOf(r.err.Error()) == token.Unknown && !r.callerLogsIn
+	return o.ForGateway() && token.FaultOf(r.err.Error()) == token.Unknown && !r.callerLogsIn
 }
 
 // mayBeAheadOfMember reports whether a serializable read was refused for a future revision. Its caller may have that

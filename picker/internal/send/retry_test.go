@@ -18,7 +18,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
-var ofGateway = Options{MonotonicReads: true, RetryUnavailable: true, TryOtherMembers: true}
+var ofGateway = Options{Caller: UnknownCaller{}}
 
 func TestWhatFollowsAFailure(t *testing.T) {
 	read, write := rpc.Request{Kind: rpc.Read}, rpc.Request{Kind: rpc.Write}

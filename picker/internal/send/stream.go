@@ -53,12 +53,13 @@ type Stream struct {
 func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 	r := rpc.OfMethod(config.Method)
 	r.Moves = config.Mover != nil
-	if config.Options.MonotonicReads {
+	if config.Options.ForGateway() {
 		r = r.Monotonic(config.Method)
 	}
 	c := inflight.NewCall(ctx, r)
 	c.Attempt, c.Refusers = config.Attempt, config.Refusers
-	c.Stream = &inflight.StreamInfo{Mover: config.Mover, Elsewhere: config.Elsewhere, FailWithoutMembers: config.Options.FailWithoutMembers}
+	fails := config.Options.ForGateway() && !config.Options.WaitsWithoutMembers
+	c.Stream = &inflight.StreamInfo{Mover: config.Mover, Elsewhere: config.Elsewhere, FailWithoutMembers: fails}
 	if config.Replaces != nil {
 		c.Stream.Replaces = config.Replaces.conn()
 	}
@@ -215,7 +216,7 @@ func (s *Stream) RunningSince() *time.Time {
 }
 
 // CanReopen reports whether another stream may succeed after err. It follows clientv3, which ends
-// the streams that require a leader when their member has none. [Options.FailWithoutMembers] is final too.
+// the streams that require a leader when their member has none. [inflight.ErrNoMember] is final too.
 func CanReopen(err error) bool {
 	code := status.Code(err)
 	isAnAnswer := rpc.IsNoLeader(err) || errors.Is(err, inflight.ErrNoMember)

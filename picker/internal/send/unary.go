@@ -43,7 +43,7 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 	}
 	u := unaryCall{method: method, req: req, reply: reply, cc: cc, invoke: invoke, opts: opts, options: OptionsOf(opts)}
 	r := rpc.Classify(method, req)
-	if u.options.MonotonicReads {
+	if u.options.ForGateway() {
 		r = r.Monotonic(method)
 	}
 	if deadline, ok := ctx.Deadline(); ok && r.Mutates() {
@@ -85,7 +85,7 @@ func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool,
 	for attempt := 0; ; attempt++ {
 		c := inflight.NewCall(ctx, r)
 		c.Attempt, c.Required, c.Refusers = attempt-len(refusers), RequiredConn(u.opts), refusers
-		c.Caller = CallerOf(u.opts)
+		c.Caller = u.options.Caller
 		err := u.invoke(c, u.method, u.req, u.reply, u.cc, u.opts...)
 		latest, repeats := u.release(ctx, c, err), true
 		step := decide(latest, u.options)
@@ -129,7 +129,7 @@ func (u *unaryCall) release(ctx context.Context, c *inflight.Call, err error) re
 	_, hasDeadline := ctx.Deadline()
 	r.timedOut = !hasDeadline && time.Since(placed.Started) >= rpc.RequestTimeout
 	r.outage = placed.SeesOutage()
-	r.callerLogsIn = logsInByItself(ctx, CallerOf(u.opts))
+	r.callerLogsIn = u.options.ForGateway() && logsInByItself(ctx, u.options.Caller)
 	r.generatedID = u.options.Leases.isSafeToRepeat(u.req)
 	return r
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
+	"github.com/quorumwise/quorumwise/picker"
 )
 
 // maxLogins is how many logins of a connection are remembered. A stream is usually opened with the latest.
@@ -146,7 +147,7 @@ type caller struct {
 	work *pending.Work
 }
 
-func (c *Config) callerOf(ctx context.Context) caller {
+func (c *Config) callerOf(ctx context.Context) picker.Caller {
 	return caller{logins: connectionOf(ctx).logins.Load(), work: c.work}
 }
 

@@ -88,7 +88,8 @@ func TestDownloadOfTheGatewayBeginsAtAMemberThatKnowsTheToken(t *testing.T) {
 			tried[conn], want = true, results[len(results)-1]
 			return &scriptedStream{results: results}, err
 		}
-		s, err := Open(t.Context(), send.StreamConfig{Method: tt.method, Open: open, Options: send.Options{TryOtherMembers: tt.ofGateway}})
+		options := map[bool]send.Options{true: {Caller: send.UnknownCaller{}}}[tt.ofGateway]
+		s, err := Open(t.Context(), send.StreamConfig{Method: tt.method, Open: open, Options: options})
 		if err == nil {
 			err = s.SendMsg(&pb.SnapshotRequest{})
 		}

@@ -40,7 +40,7 @@ func withMovingObserver(t *testing.T, first value, test func(*observer)) {
 	synctest.Test(t, func(t *testing.T) {
 		o := &observer{T: t, values: make(chan value, 1), end: make(chan error, 1)}
 		ctx, request := token.With(t.Context(), teststream.OwnToken), &v3electionpb.LeaderRequest{Name: []byte("election")}
-		client := reopen.NewClient(ctx, reopen.Observe, nil, teststream.CallerWithNewerToken{})
+		client := reopen.NewClient(ctx, reopen.Observe, nil, send.Options{Caller: teststream.CallerWithNewerToken{}})
 		s, err := Open(ctx, send.StreamConfig{Method: rpc.ObserveMethod, Open: o.cluster.Open}, client)
 		if err != nil || s.SendMsg(request) != nil {
 			t.Fatalf("cannot open the stream: %v", err)

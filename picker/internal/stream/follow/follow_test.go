@@ -72,7 +72,7 @@ func withNewStream(t *testing.T, kind reopen.Kind, caller send.Caller, test func
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(token.With(t.Context(), teststream.OwnToken))
 		f := &fixture{T: t, cancel: cancel, responses: make(chan Response[*reply], 10), end: make(chan error, 1)}
-		s, err := Open(ctx, reopen.NewClient(ctx, kind, &f.channel, caller), f, testProbation)
+		s, err := Open(ctx, reopen.NewClient(ctx, kind, &f.channel, send.Options{Caller: caller}), f, testProbation)
 		if err != nil {
 			t.Fatal(err)
 		}

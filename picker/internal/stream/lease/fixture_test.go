@@ -174,8 +174,8 @@ const (
 )
 
 func (f *fixture) open(ctx context.Context, by caller) (grpc.ClientStream, error) {
-	client := reopen.NewClient(ctx, reopen.Renewals, nil, map[caller]send.Caller{gateway: send.UnknownCaller{}}[by])
-	return Open(ctx, f.channel.open, send.Options{FailWithoutMembers: by == gateway}, client)
+	options := map[caller]send.Options{gateway: {Caller: send.UnknownCaller{}}}[by]
+	return Open(ctx, f.channel.open, options, reopen.NewClient(ctx, reopen.Renewals, nil, options))
 }
 
 // withStream runs a test in a bubble, which ends well only if the stream leaves no goroutine behind.

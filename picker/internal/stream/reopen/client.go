@@ -47,21 +47,21 @@ type Client struct {
 	kind    Kind
 	ctx     context.Context // It has the metadata of the stream.
 	channel grpc.ClientConnInterface
-	caller  send.Caller // It is nil for the library.
-	user    string      // The user whose token the stream carries, or empty if the gateway does not know that.
+	options send.Options
+	user    string // The user whose token the stream carries, or empty if the gateway does not know that.
 }
 
-// NewClient describes who opens a stream with ctx. The caller is nil for the library.
-func NewClient(ctx context.Context, kind Kind, channel grpc.ClientConnInterface, caller send.Caller) Client {
-	c := Client{kind: kind, ctx: ctx, channel: channel, caller: caller}
-	c.Events = events.NewStream(ctx, reportedKinds[kind], caller != nil)
-	if caller != nil {
-		c.user = caller.UserOf(token.Of(ctx))
+// NewClient describes who opens a stream with ctx.
+func NewClient(ctx context.Context, kind Kind, channel grpc.ClientConnInterface, options send.Options) Client {
+	c := Client{kind: kind, ctx: ctx, channel: channel, options: options}
+	c.Events = events.NewStream(ctx, reportedKinds[kind], options.ForGateway())
+	if options.ForGateway() {
+		c.user = options.Caller.UserOf(token.Of(ctx))
 	}
 	return c
 }
 
-func (c Client) isLibrary() bool { return c.caller == nil }
+func (c Client) isLibrary() bool { return !c.options.ForGateway() }
 
 // isLeftToClientv3 holds for the library's renewals. clientv3 logs in and opens the stream of KeepAlive again.
 func (c Client) isLeftToClientv3() bool { return c.isLibrary() && c.kind == Renewals }
@@ -93,7 +93,7 @@ func (c Client) WillLogIn() bool {
 	if c.isLibrary() || c.kind == Observe {
 		return false
 	}
-	return c.IsClientv3() && c.caller.CanLogIn()
+	return c.IsClientv3() && c.options.Caller.CanLogIn()
 }
 
 // StayForToken returns how long a stream stays on an ejected member when no other member accepts its token. The client may
@@ -136,7 +136,7 @@ func (c Client) LogIn(ctx context.Context) error {
 // one, or else the given plan when ctx ends.
 func (c Client) AwaitLogin(ctx context.Context, plan Plan) Plan {
 	for {
-		nextLogin := c.caller.NextLogin()
+		nextLogin := c.options.Caller.NextLogin()
 		if newer, exists := c.withNewerToken(plan); exists {
 			return newer
 		}
@@ -151,6 +151,6 @@ func (c Client) AwaitLogin(ctx context.Context, plan Plan) Plan {
 // withNewerToken gives the plan the newest token of the stream's user, and reports whether that is another one.
 func (c Client) withNewerToken(plan Plan) (_ Plan, exists bool) {
 	rejected := cmp.Or(plan.borrowed, token.Of(c.ctx))
-	plan.borrowed = c.caller.NewestToken(c.user)
+	plan.borrowed = c.options.Caller.NewestToken(c.user)
 	return plan, plan.borrowed != "" && plan.borrowed != rejected
 }

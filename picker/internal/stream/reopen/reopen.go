@@ -92,7 +92,8 @@ type Member interface {
 	SpansElection() bool
 }
 
-// Planner makes the plans of one stream. It does no I/O, and is not safe for concurrent use.
+// Planner makes the plans of one stream. Its own methods do no I/O, while those of its [Client] can log in. It is not safe for
+// concurrent use.
 type Planner struct {
 	Client
 	latestMove move // That of the newest attempt.

@@ -32,7 +32,7 @@ type fakeCaller struct {
 func (c fakeCaller) NewestToken(string) string { return c.newest }
 
 func plannerOf(kind Kind, caller send.Caller) *Planner {
-	return &Planner{Client: NewClient(token.With(context.Background(), "own"), kind, nil, caller)}
+	return &Planner{Client: NewClient(token.With(context.Background(), "own"), kind, nil, send.Options{Caller: caller})}
 }
 
 // history counts the attempts of a stream that meets the same failure again and again, 500 ms apart.

@@ -19,7 +19,7 @@ type clientv3 struct {
 
 // openForClientv3 opens a watch stream for clientv3. open makes its first gRPC stream, and openNext the replacements.
 func openForClientv3(ctx context.Context, conn grpc.ClientConnInterface, open, openNext send.Opener) (*stream, error) {
-	s := newStream(ctx, conn, openNext, nil)
+	s := newStream(ctx, conn, openNext, send.Options{})
 	s.client = &clientv3{stream: s}
 	if err := s.start(send.StreamConfig{Open: open}); err != nil {
 		return nil, err

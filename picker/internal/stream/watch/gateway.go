@@ -40,13 +40,13 @@ type gatewayClient struct {
 
 // openForGateway opens a watch stream for a client of the gateway. open makes its first gRPC stream, and openNext the
 // replacements.
-func (w *Interceptor) openForGateway(ctx context.Context, conn grpc.ClientConnInterface, open, openNext send.Opener, caller send.Caller) (*stream, error) {
-	s := newStream(ctx, conn, openNext, caller)
+func (w *Interceptor) openForGateway(ctx context.Context, conn grpc.ClientConnInterface, open, openNext send.Opener, options send.Options) (*stream, error) {
+	s, caller := newStream(ctx, conn, openNext, options), options.Caller
 	g := &gatewayClient{stream: s, caller: caller, stop: &w.stop}
 	s.client = g
 	s.session.SplitResponses(g.partSizes())
 	s.session.SetInterruptedAt(caller.InterruptedAt())
-	if err := s.start(send.StreamConfig{Open: open, Options: send.Options{FailWithoutMembers: true}}); err != nil {
+	if err := s.start(send.StreamConfig{Open: open, Options: options}); err != nil {
 		return nil, err
 	}
 	stop := caller.AtStop(g.endAtShutdown)
@@ -106,7 +106,7 @@ func (a *attempt) leaveOldTerm() {
 // clientv3 keeps waiting instead. It would not tell its application, but only resume its watches from older revisions than
 // ours.
 func (g *gatewayClient) prepareReplacement() send.Options {
-	return send.Options{FailWithoutMembers: !g.stream.planner.IsClientv3()}
+	return send.Options{Caller: g.caller, WaitsWithoutMembers: g.stream.planner.IsClientv3()}
 }
 
 // receive returns the next response. If the stream ends for the client to resume, it notes from where that will be, so that

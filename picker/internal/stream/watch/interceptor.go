@@ -62,9 +62,9 @@ func (w *Interceptor) Intercept(ctx context.Context, desc *grpc.StreamDesc, cc *
 	// On a replacement, etcd sends all events that a watch has missed in one message. The application's limit on the message
 	// size was not chosen for that, so it is lifted. Asking for fragments would not do, because they can have 2 MiB.
 	openNext := opener(append(slices.Clip(opts), grpc.MaxCallRecvMsgSize(math.MaxInt32))...)
-	switch caller := send.CallerOf(opts); {
-	case caller != nil:
-		return w.openForGateway(ctx, cc, opener(opts...), openNext, caller)
+	switch options := send.OptionsOf(opts); {
+	case options.ForGateway():
+		return w.openForGateway(ctx, cc, opener(opts...), openNext, options)
 	case !compat.Check().AllowsMovingWatches():
 		return download.Open(ctx, send.StreamConfig{Method: method, Open: opener(opts...), Mover: immobile{}})
 	case compat.IsWatcher(ctx):

@@ -72,10 +72,10 @@ type stream struct {
 }
 
 // newStream returns a stream that is not open yet. The caller has to set its client, and then call start.
-func newStream(ctx context.Context, conn grpc.ClientConnInterface, openNext send.Opener, caller send.Caller) *stream {
+func newStream(ctx context.Context, conn grpc.ClientConnInterface, openNext send.Opener, options send.Options) *stream {
 	s := &stream{
 		conn: conn, openNext: openNext, session: resume.NewSession(),
-		planner:       reopen.Planner{Client: reopen.NewClient(ctx, reopen.Watch, conn, caller)},
+		planner:       reopen.Planner{Client: reopen.NewClient(ctx, reopen.Watch, conn, options)},
 		reopenBackoff: backoff.NewExponentialBackOff(backoff.WithInitialInterval(minReopenPause), backoff.WithMaxInterval(maxReopenPause), backoff.WithMaxElapsedTime(0)),
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)

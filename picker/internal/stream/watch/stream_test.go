@@ -135,7 +135,7 @@ func withOneWatchOf(t *testing.T, caller send.Caller, md metadata.MD, test func(
 		if ctx := metadata.NewOutgoingContext(t.Context(), md); caller == nil {
 			f.stream, _ = openForClientv3(ctx, f.fakeChannel, f.open, f.open)
 		} else {
-			f.stream, _ = new(Interceptor).openForGateway(ctx, f.fakeChannel, f.open, f.open, caller)
+			f.stream, _ = new(Interceptor).openForGateway(ctx, f.fakeChannel, f.open, f.open, send.Options{Caller: caller})
 		}
 		_ = f.stream.SendMsg(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}})
 		f.first = <-f.opened
