@@ -53,8 +53,10 @@ package picker
 //	stream/lease     moves keepalive streams
 //	stream/election  moves Observe streams
 //	stream/download  repeats a stream that cannot move, such as Snapshot, until its first response
-//	stream/handover  is what the streams that move have in common; read it first
 //	lock             runs the Lock, Unlock, Campaign and Resign RPCs as transactions and a watch
+//	stream/follow    moves a stream that needs no history, for stream/election and lock
+//	stream/reopen    decides how a stream continues after a broken connection or a rejected token
+//	stream/handover  is what the streams that move have in common; read it first
 //	recipe           is the pure core of lock
 //	chain            hides the calls of lock from the application's interceptors
 //	tokenrefresh     keeps the tokens of the gateway's clients from expiring

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// handoverTime is how long clientv3 may go on sending its previous token after we have seen the response to a login.
-const handoverTime = 100 * time.Millisecond
+// switchTime is how long clientv3 may go on sending its previous token after we have seen the response to a login.
+const switchTime = 100 * time.Millisecond
 
 // Own follows the token that clientv3 adds to all calls of one client. No interceptor can see that header, so the token is
 // taken from the responses to the client's logins. It is safe for concurrent use.
@@ -52,7 +52,7 @@ func (o *Own) OfCall(ctx context.Context) (current, previous string) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if time.Since(o.changed) < handoverTime {
+	if time.Since(o.changed) < switchTime {
 		return o.current, o.previous
 	}
 	return o.current, ""

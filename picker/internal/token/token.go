@@ -7,17 +7,14 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
+
+	"github.com/quorumwise/quorumwise/membership"
 )
 
 // Of returns the token that etcd will find in the metadata of a call, or "".
 func Of(ctx context.Context) string {
 	md, _ := metadata.FromOutgoingContext(ctx)
-	for _, header := range []string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {
-		if values := md[header]; len(values) > 0 {
-			return strings.TrimPrefix(values[0], "Bearer ")
-		}
-	}
-	return ""
+	return membership.TokenOf(md)
 }
 
 // With replaces the token in the metadata of a call. etcd prefers this header to the other.

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/quorumwise/quorumwise/membership"
 )
 
 // localChannel makes calls on the server from within the process, without a transport. They take the same path as
@@ -85,7 +87,7 @@ func (l localChannel) newCall(ctx context.Context, opts []grpc.CallOption) *loca
 		md = metadata.Join(md, metadata.Pairs("user-agent", agent)) // gRPC replaces it on the way to a member.
 	}
 	ctx = peer.NewContext(metadata.NewIncomingContext(ctx, md), &peer.Peer{Addr: client.remote, LocalAddr: client})
-	if issuer := l.tokens.find(tokenOf(md)); issuer != nil {
+	if issuer := l.tokens.find(membership.TokenOf(md)); issuer != nil {
 		connectionOf(ctx).logins.Store(issuer)
 	}
 	call := &localCall{localChannel: l, requests: make(chan mem.BufferSlice, 1), responses: make(chan mem.BufferSlice, 1)}

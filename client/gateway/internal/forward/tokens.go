@@ -1,12 +1,6 @@
 package forward
 
-import (
-	"strings"
-	"sync"
-
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/metadata"
-)
+import "sync"
 
 // maxIndexedTokens is far more than the logins that etcd can verify while a client opens its next connection.
 const maxIndexedTokens = 4096
@@ -41,14 +35,4 @@ func (x *tokenIndex) find(token string) *logins {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.issuers[token]
-}
-
-// tokenOf returns the token that etcd will find in the metadata of a call, or "".
-func tokenOf(md metadata.MD) string {
-	for _, header := range []string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {
-		if values := md[header]; len(values) > 0 {
-			return strings.TrimPrefix(values[0], "Bearer ")
-		}
-	}
-	return ""
 }

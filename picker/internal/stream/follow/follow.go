@@ -224,15 +224,23 @@ func (s *Stream[T]) onEnd(a *attempt[T], err error) {
 	default:
 		s.continueAfter(a, reopen.ErrUnexplained)
 	}
-	switch {
-	case token.FaultOf(err.Error()) != token.NotAtFault:
+	if token.FaultOf(err.Error()) != token.NotAtFault {
 		s.tokenError = err
-	case s.err != reopen.ErrUnexplained:
-	case s.tokenError != nil:
-		s.err = s.tokenError
-	case a.plan.IsOpening():
-		s.err = io.EOF
 	}
+	if s.err == reopen.ErrUnexplained {
+		s.err = s.explainRefusal(a)
+	}
+}
+
+// explainRefusal returns the caller's error for a stream that the members have ended without giving a reason.
+func (s *Stream[T]) explainRefusal(last *attempt[T]) error {
+	if s.tokenError != nil {
+		return s.tokenError
+	}
+	if last.plan.IsOpening() {
+		return io.EOF // That is what the caller's own connection would have returned.
+	}
+	return reopen.ErrUnexplained
 }
 
 // continueAfter carries out what package reopen decides about a failure. While the current attempt is open, only "no

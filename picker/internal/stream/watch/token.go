@@ -46,10 +46,14 @@ func (a *attempt) onRejection(r *pb.WatchResponse) (sameCluster bool) {
 	if of == resume.New || a.isForNewWatch && a != s.Current {
 		standing = reopen.Answered
 	}
-	switch step, plan := a.after(reopen.Rejection(r.GetCancelReason()), standing); {
-	case step == reopen.GiveUp:
-	case a != s.newest():
-		return a.holdRejection(r, func() {})
+	step, plan := a.after(reopen.Rejection(r.GetCancelReason()), standing)
+	if step == reopen.GiveUp {
+		return a.state.OnResponse(r)
+	}
+	if a != s.newest() {
+		return a.holdRejection(r, func() {}) // A replacement is under way, and its answer decides.
+	}
+	switch {
 	case step == reopen.RetryNow:
 		return a.holdRejection(r, func() {
 			s.openReplacement(forToken, plan)
@@ -57,7 +61,7 @@ func (a *attempt) onRejection(r *pb.WatchResponse) (sameCluster bool) {
 		})
 	case step == reopen.LogIn:
 		a.logIn(plan)
-	case of == resume.Recreated:
+	case of == resume.Recreated: // Only the gateway's client can get another token, so the watch stays where it is for a while.
 		a.ejectedStayLimit = s.planner.StayForToken()
 		if step == reopen.AwaitLogin {
 			a.awaitLogin(plan)
