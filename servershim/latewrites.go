@@ -77,7 +77,7 @@ func (s *Shim) dropLateWrites(ctx context.Context, etcd *remote) {
 		case certain:
 			s.warnings.set(*warning)
 		default:
-			s.warnings.suspect(*warning, s.state(), refresh)
+			s.warnings.suspect(*warning, refresh)
 		}
 		if listErr == nil {
 			known = listed

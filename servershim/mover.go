@@ -111,7 +111,7 @@ func (m *mover) prepare(ctx context.Context) {
 	case membership.IsAuthError(permissionErr):
 		m.shim.warnings.set(transferWarning(fmt.Errorf("etcd refuses MoveLeader: %w", rpctypes.Error(permissionErr)), rootRemedy))
 	case surveyErr != nil:
-		m.shim.warnings.suspect(transferWarning(surveyErr, peersRemedy), state, m.preparation)
+		m.shim.warnings.suspect(transferWarning(surveyErr, peersRemedy), m.preparation)
 	case permissionErr == nil:
 		m.shim.warnings.clear(healthsvc.CauseLeaderTransfer)
 	}

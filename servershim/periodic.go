@@ -24,6 +24,7 @@ func every(ctx context.Context, interval time.Duration, step func()) {
 type retrySchedule struct {
 	retries *backoff.ExponentialBackOff
 	next    time.Time
+	resumed time.Time // When the attempts last continued after a pause, in which one was overdue by twice suspicionInterval.
 }
 
 func newRetrySchedule(firstRetry, period time.Duration) *retrySchedule {
@@ -34,6 +35,9 @@ func newRetrySchedule(firstRetry, period time.Duration) *retrySchedule {
 func (r *retrySchedule) due() bool { return !time.Now().Before(r.next) }
 
 func (r *retrySchedule) record(succeeded bool) {
+	if time.Since(r.next) > 2*suspicionInterval {
+		r.resumed = time.Now()
+	}
 	wait := r.retries.NextBackOff()
 	if succeeded {
 		r.retries.Reset()

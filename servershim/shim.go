@@ -72,7 +72,7 @@ func New(src Source, health *healthsvc.Server, opts Options) *Shim {
 	health.SetDrainPolicy(opts.AllowDrain, log)
 	return &Shim{
 		src: src, opts: opts, health: health, log: log, flushLog: flushLog, metrics: metrics,
-		warnings: warnings{log: log, gauge: metrics.unprotected},
+		warnings: warnings{log: log, gauge: metrics.unprotected, boards: boards{}},
 		member: member{
 			election: cmp.Or(opts.ElectionTimeout, defaultElectionTimeout), fixedInterval: opts.Interval, fixedFloor: opts.WindowFloor,
 		},

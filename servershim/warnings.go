@@ -23,13 +23,16 @@ const (
 	suspicionInterval = 5 * time.Second
 )
 
-// warnings holds what the shim currently cannot do. Each cause has its own observer, and so its own board.
+// boards has one board for each cause, because each has its own observer.
+type boards map[healthsvc.Cause]warn.Board[healthsvc.Warning, healthsvc.Cause]
+
+// warnings holds what the shim currently cannot do.
 type warnings struct {
 	log   *slog.Logger
 	gauge *prometheus.GaugeVec
 
 	mu     sync.Mutex // Guards boards.
-	boards map[healthsvc.Cause]warn.Board[healthsvc.Warning, healthsvc.Cause]
+	boards boards
 }
 
 // list returns the warnings in the order of their causes.
@@ -47,10 +50,9 @@ func (w *warnings) set(warning healthsvc.Warning) { w.update(warning.Cause, warn
 func (w *warnings) clear(cause healthsvc.Cause) { w.update(cause) }
 
 // suspect is like set for a finding that a restart of members can explain. It keeps the next look near until the warning is
-// raised, so it has to follow [retrySchedule.record]. The shim does not look while its member is down, so the wait begins
-// anew with each state of the member.
-func (w *warnings) suspect(warning healthsvc.Warning, state healthsvc.State, looks *retrySchedule) {
-	if !w.update(warning.Cause, warn.Finding[healthsvc.Warning]{Warning: warning, Subject: state.Since.String(), Wait: restartTime}) {
+// raised, so it has to follow [retrySchedule.record]. The shim does not look while its member is down, so a pause starts the wait again.
+func (w *warnings) suspect(warning healthsvc.Warning, looks *retrySchedule) {
+	if !w.update(warning.Cause, warn.Finding[healthsvc.Warning]{Warning: warning, Subject: looks.resumed.String(), Wait: restartTime}) {
 		looks.bringForward(time.Now().Add(suspicionInterval))
 	}
 }
@@ -58,11 +60,11 @@ func (w *warnings) suspect(warning healthsvc.Warning, state healthsvc.State, loo
 // update takes in zero or one findings of a cause.
 func (w *warnings) update(cause healthsvc.Cause, found ...warn.Finding[healthsvc.Warning]) (isRaised bool) {
 	w.mu.Lock()
-	if w.boards == nil {
-		w.boards = make(map[healthsvc.Cause]warn.Board[healthsvc.Warning, healthsvc.Cause])
-	}
 	board := w.boards[cause]
-	changes := board.Update(time.Now(), found...)
+	before, changes := board.Raised(), board.Update(time.Now(), found...)
+	if before != nil && found != nil && before[0].Remedy != found[0].Warning.Remedy {
+		changes.Raised = board.Raised() // The operator has mended one thing, and has to learn of the next.
+	}
 	w.boards[cause] = board
 	w.gauge.WithLabelValues(string(cause)).Set(float64(len(board.Raised())))
 	w.mu.Unlock()

@@ -54,7 +54,10 @@ func (p *publisher) show(v view) { export(*p.latest.Swap(&v), v) }
 // publish is called by one goroutine. It adds the warnings for the findings of the mode and of the relay.
 func (p *publisher) publish(v view, findings ...warn.Finding[prober.Warning]) {
 	p.relay.SetView(v.forRelay())
-	p.warnings.Update(time.Now(), append(findings, warn.Certain(p.relay.Warnings()...)...)...).Log(p.log, "")
+	for _, w := range p.relay.Warnings() {
+		findings = append(findings, warn.Finding[prober.Warning]{Warning: w, Key: w.Detail}) // Each certificate is logged.
+	}
+	p.warnings.Update(time.Now(), findings...).Log(p.log, "")
 	v = v.withWarnings(p.warnings.Raised())
 	p.show(v)
 	if v.settled(p.prefer) {

@@ -7,6 +7,7 @@
 package warn
 
 import (
+	"cmp"
 	"log/slog"
 	"math"
 	"slices"
@@ -17,7 +18,7 @@ const (
 	// RestartTime is how long a restarted member can be out of reach although it runs: 30 s for which Kubernetes caches DNS
 	// answers, and time to become ready and be dialed.
 	RestartTime = 40 * time.Second
-	// Undecided is the wait of a finding that must not be raised yet, although its time already counts.
+	// Undecided is the wait of a finding that is no warning at the moment, although its time goes on counting.
 	Undecided time.Duration = math.MaxInt64
 )
 
@@ -39,7 +40,7 @@ type Warning[C ~string] interface {
 type Finding[W any] struct {
 	// Warning is what to raise.
 	Warning W
-	// Key tells apart the findings of one cause that each have their own wait and log line. It is usually empty.
+	// Key identifies the finding from one look to the next. If it is empty, the cause does.
 	Key string
 	// Subject says which members the finding is about. In a rolling restart a cause can last for longer than one restart,
 	// but its subject changes, which starts the wait again.
@@ -63,39 +64,41 @@ type Board[W Warning[C], C ~string] struct{ entries []entry[W] }
 type entry[W any] struct {
 	Finding[W]
 	since    time.Time
-	isRaised bool // That holds for as long as the cause lasts, whatever its subject and wait.
+	isRaised bool // That holds until the finding ends or is undecided, even if its subject changes.
 }
 
-// Changes is what an update of a [Board] has to tell the operator.
-type Changes[W Warning[C], C ~string] struct {
-	Raised []W // These are new, or have a new remedy.
-	Ended  []W
-}
+// Changes has the warnings that an update of a [Board] has raised, and one for each cause that has ended.
+type Changes[W Warning[C], C ~string] struct{ Raised, Ended []W }
 
 // Update takes in a look that has made these findings and no others.
 func (b *Board[W, C]) Update(now time.Time, findings ...Finding[W]) (changes Changes[W, C]) {
-	gone := slices.Clone(b.entries)
+	old := *b
 	b.entries = nil
 	for _, f := range findings {
-		next, before := entry[W]{Finding: f, since: now}, entry[W]{}
-		isSame := func(e entry[W]) bool {
-			return e.Key == f.Key && fields[C](e.Warning).Cause == fields[C](f.Warning).Cause
+		f.Key = cmp.Or(f.Key, string(fields[C](f.Warning).Cause))
+		next, before := entry[W]{Finding: f, since: now}, entry[W]{since: now}
+		if i := slices.IndexFunc(old.entries, func(e entry[W]) bool { return e.Key == f.Key }); i >= 0 {
+			before = old.entries[i]
 		}
-		if i := slices.IndexFunc(gone, isSame); i >= 0 {
-			before, gone = gone[i], slices.Concat(gone[:i], gone[i+1:])
-			if before.Subject == f.Subject {
-				next.since = before.since
-			}
+		if before.Subject == f.Subject {
+			next.since = before.since
 		}
-		next.isRaised = before.isRaised || now.Sub(next.since) >= f.Wait
-		isKnown := before.isRaised && fields[C](before.Warning).Remedy == fields[C](f.Warning).Remedy
-		if next.isRaised && !isKnown {
+		next.isRaised = f.Wait != Undecided && (before.isRaised || now.Sub(next.since) >= f.Wait)
+		if isKnown := before.isRaised && hasCauseOf(f.Warning, before.Warning); next.isRaised && !isKnown {
 			changes.Raised = append(changes.Raised, f.Warning)
 		}
 		b.entries = append(b.entries, next)
 	}
-	changes.Ended = Board[W, C]{gone}.Raised()
+	for _, w := range old.Raised() {
+		if !hasCauseOf(w, append(b.Raised(), changes.Ended...)...) {
+			changes.Ended = append(changes.Ended, w)
+		}
+	}
 	return changes
+}
+
+func hasCauseOf[W Warning[C], C ~string](w W, others ...W) bool {
+	return slices.ContainsFunc(others, func(other W) bool { return fields[C](other).Cause == fields[C](w).Cause })
 }
 
 // Raised returns the current warnings in the order of their findings, or nil.

@@ -15,6 +15,9 @@ func TestLifeOfAWarning(t *testing.T) {
 		return findings{{Warning: warning{"missing", member + " is missing", "start it"}, Subject: member, Wait: RestartTime}}
 	}
 	certain := func(remedy string) findings { return findings{{Warning: warning{"missing", "it is gone", remedy}}} }
+	keyed := func(key, cause string, wait time.Duration) findings {
+		return findings{{Warning: warning{Cause: cause}, Key: key, Wait: wait}}
+	}
 	undecided := findings{{Warning: warning{Cause: "missing"}, Subject: "a", Wait: Undecided}}
 	type look struct {
 		second   int
@@ -25,12 +28,17 @@ func TestLifeOfAWarning(t *testing.T) {
 		"it outlasts a restart, and ends": {
 			{0, missing("a"), ""}, {39, missing("a"), ""}, {40, missing("a"), "a is missing"}, {41, missing("a"), ""}, {42, nil, "warning resolved"},
 		},
-		"it ends before it is due":     {{0, missing("a"), ""}, {39, nil, ""}, {40, missing("a"), ""}, {79, missing("a"), ""}},
-		"a new subject waits anew":     {{0, missing("a"), ""}, {30, missing("b"), ""}, {69, missing("b"), ""}, {70, missing("b"), "b is missing"}},
-		"a raised one stays":           {{0, certain("start it"), "it is gone"}, {1, missing("b"), ""}, {2, nil, "warning resolved"}},
-		"a new remedy is logged":       {{0, certain("start it"), "start it"}, {1, certain("replace it"), "replace it"}},
-		"undecided time counts":        {{0, undecided, ""}, {100, undecided, ""}, {101, missing("a"), "a is missing"}},
-		"each key is a warning itself": {{0, certain("start it"), "it is gone"}, {1, append(certain("start it"), Finding[warning]{Warning: warning{"missing", "so is b", ""}, Key: "b"}), "so is b"}},
+		"it ends before it is due": {{0, missing("a"), ""}, {39, nil, ""}, {40, missing("a"), ""}, {79, missing("a"), ""}},
+		"a new subject waits anew": {{0, missing("a"), ""}, {30, missing("b"), ""}, {69, missing("b"), ""}, {70, missing("b"), "b is missing"}},
+		"a raised one stays":       {{0, certain("start it"), "it is gone"}, {1, missing("b"), ""}, {2, nil, "warning resolved"}},
+		"a new text is not logged": {{0, certain("start it"), "start it"}, {1, certain("replace it"), ""}},
+		"undecided withdraws it":   {{0, missing("a"), ""}, {40, missing("a"), "a is missing"}, {41, undecided, "warning resolved"}, {42, missing("a"), "a is missing"}},
+		"a key keeps its time":     {{0, keyed("a", "slow", RestartTime), ""}, {40, keyed("a", "gone", RestartTime), "gone"}},
+		"a cause ends with its last key": {
+			{0, keyed("a", "gone", 0), "gone"}, {1, append(keyed("a", "gone", 0), keyed("b", "gone", 0)...), "gone"}, {2, keyed("b", "gone", 0), ""},
+			{3, append(keyed("a", "gone", 0), keyed("b", "gone", 0)...), "gone"}, {4, nil, "warning resolved"},
+		},
+		"undecided time counts": {{0, undecided, ""}, {100, undecided, ""}, {101, missing("a"), "a is missing"}},
 	} {
 		var b Board[warning, string]
 		for _, l := range looks {

@@ -25,7 +25,7 @@ type ConnProblems struct {
 // Observe takes in the status of the client's connections, the prober's snapshot and [conns.Set.Warnings]. The latter have
 // to outlast a restart: after a restore, the client and discovery do not meet the new cluster ID at the same moment.
 func (p *ConnProblems) Observe(statuses []conns.Status, snapshot *prober.Snapshot, mismatch []prober.Warning, logger *slog.Logger, wake *schedule.Schedule) {
-	findings := warn.Certain(p.shortage.observe(statuses, wake)...)
+	findings := p.shortage.observe(statuses, wake)
 	for _, w := range mismatch {
 		findings = append(findings, warn.Finding[prober.Warning]{Warning: w, Subject: w.Detail, Wait: warn.RestartTime})
 	}
@@ -38,7 +38,7 @@ func (p *ConnProblems) Observe(statuses []conns.Status, snapshot *prober.Snapsho
 }
 
 // Apply returns a copy of the snapshot as it concerns this client. A member that the client cannot reach is unhealthy
-// there. The warnings are those about the connections, the given ones and the snapshot's, merged to one per cause.
+// there. The warnings are the given ones, the snapshot's and those about the connections, merged to one per cause.
 func (p *ConnProblems) Apply(snapshot *prober.Snapshot, warnings []prober.Warning) *prober.Snapshot {
 	view := *snapshot
 	view.Members = slices.Clone(view.Members)
@@ -48,6 +48,6 @@ func (p *ConnProblems) Apply(snapshot *prober.Snapshot, warnings []prober.Warnin
 			m.State, m.Since, m.Reason = prober.Unhealthy, u.since, u.warning(p.Discovery).Detail
 		}
 	}
-	view.Warnings = discovery.MergeWarnings(p.warnings.Raised(), warnings, view.Warnings)
+	view.Warnings = discovery.MergeWarnings(warnings, view.Warnings, p.warnings.Raised())
 	return &view
 }

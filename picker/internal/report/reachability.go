@@ -30,11 +30,10 @@ type unreachableMember struct {
 	since    time.Time // When that was first so, but no earlier than the end of the latest outage. It is zero during one.
 	err      error     // Why the latest attempt to connect has failed, or nil if none has.
 	shown    bool      // It has been unreachable for unreachableAfter, and shows as unhealthy.
-	suspect  bool      // It has missed its latest check, and so is not blamed on the client until it passes again.
 }
 
 // observeReachability returns the members that are unreachable now, given those that were in the previous step. While the
-// cluster has no quorum, the checks prove nothing.
+// cluster has no quorum, the checks prove nothing. A suspect member has missed its latest check, and so is not shown yet.
 func observeReachability(previous []unreachableMember, statuses []conns.Status, snapshot *prober.Snapshot, wake *schedule.Schedule) (current []unreachableMember) {
 	for _, s := range statuses {
 		passesChecks := s.Member == prober.Healthy || s.Member == prober.Suspect
@@ -45,10 +44,10 @@ func observeReachability(previous []unreachableMember, statuses []conns.Status, 
 		if i := slices.IndexFunc(previous, func(p unreachableMember) bool { return p.conn == s.Conn }); i >= 0 {
 			u = previous[i]
 		}
-		u.err, u.suspect = cmp.Or(s.Err, u.err), s.Member == prober.Suspect
+		u.err = cmp.Or(s.Err, u.err)
 		if snapshot.Lost.IsZero() {
 			u.since = cmp.Or(u.since, wake.Now)
-			u.shown = u.shown || !u.suspect && !wake.WakeIfPending(u.since.Add(unreachableAfter))
+			u.shown = u.shown || s.Member == prober.Healthy && !wake.WakeIfPending(u.since.Add(unreachableAfter))
 		} else {
 			u.since, u.shown = time.Time{}, false
 		}
@@ -61,7 +60,7 @@ func observeReachability(previous []unreachableMember, statuses []conns.Status, 
 // address, and its latest check may predate its stop.
 func (u unreachableMember) finding(mode discovery.Mode) warn.Finding[prober.Warning] {
 	f := warn.Finding[prober.Warning]{Warning: u.warning(mode), Key: fmt.Sprint(u.endpoint), Wait: warn.RestartTime}
-	if !u.shown || u.suspect {
+	if !u.shown {
 		f.Wait = warn.Undecided
 	} else if membership.Diagnose(u.err).RejectedByTLS {
 		f.Wait = 0

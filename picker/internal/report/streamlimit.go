@@ -1,12 +1,14 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
 	"github.com/quorumwise/quorumwise/picker/internal/conns"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
 // causeStreamLimit means that a connection has as many HTTP/2 streams as its member allows. gRPC then lets further calls
@@ -19,21 +21,22 @@ const streamLimitLinger = 10 * time.Second
 
 // streamShortage is the state of the warning [causeStreamLimit].
 type streamShortage struct {
-	warnings []prober.Warning // It holds the warning for the latest connection that was found full, or is empty.
-	lastSeen time.Time        // When any connection was last found full.
+	warning  prober.Warning // It is for the first connection that was found full, or is empty.
+	lastSeen time.Time      // When any connection was last found full.
 }
 
 // observe returns the warning from when a connection has no free stream until streamLimitLinger afterwards.
-func (s *streamShortage) observe(statuses []conns.Status, wake *schedule.Schedule) []prober.Warning {
+func (s *streamShortage) observe(statuses []conns.Status, wake *schedule.Schedule) []warn.Finding[prober.Warning] {
 	for _, status := range statuses {
 		if limit, reached := status.Conn.Streams.Reached(); reached {
-			s.warnings, s.lastSeen = []prober.Warning{streamLimitWarning(status.Endpoint.Address, limit)}, wake.Now
+			s.lastSeen, s.warning = wake.Now, cmp.Or(s.warning, streamLimitWarning(status.Endpoint.Address, limit))
 		}
 	}
-	if !wake.WakeIfPending(s.lastSeen.Add(streamLimitLinger)) {
-		s.warnings = nil
+	if wake.WakeIfPending(s.lastSeen.Add(streamLimitLinger)) {
+		return warn.Certain(s.warning)
 	}
-	return s.warnings
+	s.warning = prober.Warning{}
+	return nil
 }
 
 func streamLimitWarning(address string, limit int64) prober.Warning {
