@@ -50,7 +50,7 @@ func Stream() grpc.StreamClientInterceptor {
 		case method == pb.Watch_Watch_FullMethodName:
 			return watches.Intercept(ctx, desc, cc, method, open, opts...)
 		case method == pb.Lease_LeaseKeepAlive_FullMethodName:
-			return lease.Open(ctx, opener, config.Options, reopen.NewClient(ctx, reopen.Renewals, cc, config.Options))
+			return lease.Open(ctx, opener, reopen.NewClient(ctx, reopen.Renewals, cc, config.Options))
 		case method == rpc.ObserveMethod:
 			return election.Open(ctx, config, reopen.NewClient(ctx, reopen.Observe, cc, config.Options))
 		}

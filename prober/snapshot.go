@@ -23,8 +23,7 @@ type Snapshot struct {
 	Lost time.Time
 	// Warnings lists the current warnings, at most one for each [Cause].
 	Warnings []Warning
-	// HasPendingWarning is true if discovery has found a problem that a restart of members could still explain. Only the
-	// picker sets it.
+	// HasPendingWarning is true if discovery has found a problem that a restart could still explain. The picker sets it.
 	HasPendingWarning bool
 	// Resting is true if the loss of the leader could have gone unnoticed, because the leader is checked less than
 	// twice a second and no shim reports on it. If no healthy leader is known, it is true if any healthy voting

@@ -57,8 +57,9 @@ func (a *asker) sample(ctx context.Context, target prober.Endpoint, ask question
 		case r := <-replies:
 			ended++
 			if r.err != nil {
-				found.problem = membership.FailureOf(r.err).After(found.problem)
-				found.mismatch = found.mismatch || showsMismatch(r.err)
+				why := membership.Diagnose(r.err)
+				found.problem = why.Failure.After(found.problem)
+				found.mismatch = found.mismatch || why.RejectedByTLS || why.NotEtcd
 			} else {
 				found.answers = append(found.answers, r.answer)
 			}

@@ -82,9 +82,3 @@ func (f *findings) balancesClusters(e prober.Endpoint) bool {
 func (f *findings) isMembersOwn(e prober.Endpoint) bool {
 	return isLocal(e.Address) || len(f.roster().advertisers(e.Address)) > 0
 }
-
-// showsMismatch reports whether a server has answered that does not suit the client's settings.
-func showsMismatch(err error) bool {
-	d := membership.Diagnose(err)
-	return d.RejectedByTLS || d.NotEtcd
-}

@@ -61,7 +61,7 @@ type site struct {
 	serverName  string // the name against which its certificate was verified
 	answers     []answer
 	problem     membership.Failure // why the connections without an answer failed
-	mismatch    bool               // one of them has failed in a way that [showsMismatch]
+	mismatch    bool               // a server has answered that does not suit the client's settings
 	proxyTested bool
 }
 

@@ -26,6 +26,7 @@ type loop struct {
 	search    chan membership.ID          // a leader to which the plan has no route
 	published atomic.Pointer[publication] // written only by run
 	suspected board                       // used only by run
+	isFailing bool                        // The latest survey has called for CauseDiscoveryFailed. Used only by run.
 }
 
 // publication is an immutable state of a loop.
@@ -51,7 +52,6 @@ func (l *loop) run(ctx context.Context, current plan) {
 	}
 	pace, due := newPace(), time.NewTimer(l.config.firstDelay(current))
 	defer due.Stop()
-	var earlier []prober.Warning // Those that the previous survey has called for.
 	for {
 		select {
 		case <-ctx.Done():
@@ -71,8 +71,7 @@ func (l *loop) run(ctx context.Context, current plan) {
 				return
 			}
 			current = found.plan()
-			l.logFirstFailure(found, earlier)
-			earlier = found.warnings()
+			l.logFirstFailure(found)
 			l.publish(began, current, found.suspicions())
 			due.Reset(pace.shorten(time.Now(), pace.onSurvey(found), current, l.suspected))
 		}
@@ -80,19 +79,18 @@ func (l *loop) run(ctx context.Context, current plan) {
 }
 
 // logFirstFailure says at once why an endpoint does not answer, and blames nothing. A short-lived client would not see the warning.
-func (l *loop) logFirstFailure(found *findings, earlier []prober.Warning) {
-	for _, w := range found.warnings() {
-		known := slices.ContainsFunc(earlier, func(e prober.Warning) bool { return e.Cause == w.Cause })
-		if w.Cause == CauseDiscoveryFailed && !known && !found.isCertain(w.Cause) {
-			address := l.config.Endpoints[0].Address
-			problem := found.sites[address].problem
-			if hasAnswered := l.published.Load().result.Cluster != 0; hasAnswered {
-				problem = problem.AfterSuccess()
-			}
-			reason := cmp.Or(problem.String(), w.Detail)
-			l.logger.Info("quorumwise: discovery keeps trying", "endpoint", address, "reason", reason)
-		}
+func (l *loop) logFirstFailure(found *findings) {
+	wasFailing, warnings := l.isFailing, found.warnings()
+	l.isFailing = len(warnings) > 0 && warnings[0].Cause == CauseDiscoveryFailed
+	if !l.isFailing || wasFailing || found.isCertain(CauseDiscoveryFailed) {
+		return
 	}
+	address := l.config.Endpoints[0].Address
+	problem := found.sites[address].problem
+	if hasAnswered := l.published.Load().result.Cluster != 0; hasAnswered {
+		problem = problem.AfterSuccess()
+	}
+	l.logger.Info("quorumwise: discovery keeps trying", "endpoint", address, "reason", cmp.Or(problem.String(), warnings[0].Detail))
 }
 
 // publish logs what is new, and wakes the users if the result has changed.

@@ -74,7 +74,7 @@ func (a *attempt) update(change func()) (inUse bool) {
 
 func (a *attempt) open(config send.StreamConfig) (*send.Stream, error) {
 	config.Method, config.Open, config.Mover = pb.Lease_LeaseKeepAlive_FullMethodName, a.owner.open, a
-	config.Options, config.Events = a.owner.options, a.owner.planner.Events
+	config.Options, config.Events = a.owner.planner.Options, a.owner.planner.Events
 	return send.OpenStream(a.ctx, config)
 }
 

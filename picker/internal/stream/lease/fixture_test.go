@@ -175,7 +175,7 @@ const (
 
 func (f *fixture) open(ctx context.Context, by caller) (grpc.ClientStream, error) {
 	options := map[caller]send.Options{gateway: {Caller: send.UnknownCaller{}}}[by]
-	return Open(ctx, f.channel.open, options, reopen.NewClient(ctx, reopen.Renewals, nil, options))
+	return Open(ctx, f.channel.open, reopen.NewClient(ctx, reopen.Renewals, nil, options))
 }
 
 // withStream runs a test in a bubble, which ends well only if the stream leaves no goroutine behind.

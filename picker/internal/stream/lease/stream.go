@@ -39,9 +39,8 @@ const (
 
 // stream is the grpc.ClientStream that the caller gets. It stays the same while the attempts behind it change.
 type stream struct {
-	ctx     context.Context
-	open    send.Opener
-	options send.Options
+	ctx  context.Context
+	open send.Opener
 
 	mu      sync.Mutex // Guards the following fields, and those of all attempts.
 	changed sync.Cond  // It is signaled after every change.
@@ -65,8 +64,8 @@ type stream struct {
 }
 
 // Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails.
-func Open(ctx context.Context, open send.Opener, options send.Options, client reopen.Client) (grpc.ClientStream, error) {
-	s := &stream{ctx: ctx, open: open, options: options, planner: reopen.Planner{Client: client}, hedgeDelay: minHedgeDelay}
+func Open(ctx context.Context, open send.Opener, client reopen.Client) (grpc.ClientStream, error) {
+	s := &stream{ctx: ctx, open: open, planner: reopen.Planner{Client: client}, hedgeDelay: minHedgeDelay}
 	s.changed.L = &s.mu
 	first := s.newAttempt(reopen.First(time.Now()))
 	opened, err := first.open(send.StreamConfig{})

@@ -47,13 +47,13 @@ type Client struct {
 	kind    Kind
 	ctx     context.Context // It has the metadata of the stream.
 	channel grpc.ClientConnInterface
-	options send.Options
+	Options send.Options
 	user    string // The user whose token the stream carries, or empty if the gateway does not know that.
 }
 
 // NewClient describes who opens a stream with ctx.
 func NewClient(ctx context.Context, kind Kind, channel grpc.ClientConnInterface, options send.Options) Client {
-	c := Client{kind: kind, ctx: ctx, channel: channel, options: options}
+	c := Client{kind: kind, ctx: ctx, channel: channel, Options: options}
 	c.Events = events.NewStream(ctx, reportedKinds[kind], options.ForGateway())
 	if options.ForGateway() {
 		c.user = options.Caller.UserOf(token.Of(ctx))
@@ -61,10 +61,8 @@ func NewClient(ctx context.Context, kind Kind, channel grpc.ClientConnInterface,
 	return c
 }
 
-func (c Client) isLibrary() bool { return !c.options.ForGateway() }
-
 // isLeftToClientv3 holds for the library's renewals. clientv3 logs in and opens the stream of KeepAlive again.
-func (c Client) isLeftToClientv3() bool { return c.isLibrary() && c.kind == Renewals }
+func (c Client) isLeftToClientv3() bool { return !c.Options.ForGateway() && c.kind == Renewals }
 
 // NoteEnd reports the error with which the stream ends for its caller. That of a waiting lock only wakes its call.
 func (c Client) NoteEnd(err error, watches int) {
@@ -90,10 +88,10 @@ func (c Client) IsJSON() bool {
 // WillLogIn reports whether the gateway's client is certain to recover if its stream ends. clientv3 logs in unless it was
 // configured with a fixed token. It then resumes its watches and repeats its calls, but reopens no Observe stream.
 func (c Client) WillLogIn() bool {
-	if c.isLibrary() || c.kind == Observe {
+	if !c.Options.ForGateway() || c.kind == Observe {
 		return false
 	}
-	return c.IsClientv3() && c.options.Caller.CanLogIn()
+	return c.IsClientv3() && c.Options.Caller.CanLogIn()
 }
 
 // StayForToken returns how long a stream stays on an ejected member when no other member accepts its token. The client may
@@ -136,7 +134,7 @@ func (c Client) LogIn(ctx context.Context) error {
 // one, or else the given plan when ctx ends.
 func (c Client) AwaitLogin(ctx context.Context, plan Plan) Plan {
 	for {
-		nextLogin := c.options.Caller.NextLogin()
+		nextLogin := c.Options.Caller.NextLogin()
 		if newer, exists := c.withNewerToken(plan); exists {
 			return newer
 		}
@@ -151,6 +149,6 @@ func (c Client) AwaitLogin(ctx context.Context, plan Plan) Plan {
 // withNewerToken gives the plan the newest token of the stream's user, and reports whether that is another one.
 func (c Client) withNewerToken(plan Plan) (_ Plan, exists bool) {
 	rejected := cmp.Or(plan.borrowed, token.Of(c.ctx))
-	plan.borrowed = c.options.Caller.NewestToken(c.user)
+	plan.borrowed = c.Options.Caller.NewestToken(c.user)
 	return plan, plan.borrowed != "" && plan.borrowed != rejected
 }

@@ -161,14 +161,14 @@ func afterOutage(failed Plan) (Step, Plan) {
 // afterRefusal looks for a token and a member that go together. The library logs in, after which all members know its
 // token. The gateway cannot, so it first tries each other member: one that has restarted has forgotten the simple tokens.
 func (p *Planner) afterRefusal(now time.Time, failed Plan, f Failure) (Step, Plan) {
-	if p.isLibrary() && failed.loginMayHelp(now, f) {
+	if !p.Options.ForGateway() && failed.loginMayHelp(now, f) {
 		return LogIn, failed.forLogin()
 	}
 	fault := faultOf(f.Err)
 	switch step, elsewhere := tryOtherMember(failed, f); {
 	case fault == token.Unknown && step == RetryNow:
 		return RetryNow, elsewhere
-	case fault == token.NotAtFault, p.isLibrary():
+	case fault == token.NotAtFault, !p.Options.ForGateway():
 		return GiveUp, Plan{}
 	case f.Standing != Allowed:
 		return TellClient, elsewhere
