@@ -95,6 +95,8 @@ var List = []Scenario{
 		Hits: HitsFollower, Act: both(cut(follower), 0, cut(lastFollower)), For: long, Shims: all, Members: 5},
 	{Name: "leader-and-follower-cut", About: "The leader and a follower in a cluster of five are partitioned.",
 		Hits: HitsLeader, Act: both(cut(leader), 0, cut(follower)), For: long, Shims: all, Members: 5},
+	{Name: "leader-and-follower-cut-no-shims", About: "The leader and a follower in a cluster of five are partitioned; no member has a shim.",
+		Hits: HitsLeader, Act: both(cut(leader), 0, cut(follower)), For: long, Members: 5},
 	{Name: "one-cut-one-frozen", About: "In a cluster of five, one follower is partitioned and another is frozen.",
 		Hits: HitsFollower, Act: both(cut(follower), 0, freeze(lastFollower)), For: long, Shims: all, Members: 5},
 	{Name: "second-cut-later", About: "In a cluster of five, one follower is partitioned, and another 3 s later.",
@@ -125,6 +127,8 @@ var List = []Scenario{
 		Hits: HitsFollower, Act: cut(follower), For: long, Gateway: follower, GRPC: true},
 	{Name: "gateway-grpc-leader-cut", About: "The leader is partitioned while a client uses the gateway with --grpc.",
 		Hits: HitsLeader, Act: cut(leader), For: long, Gateway: leader, GRPC: true},
+	{Name: "gateway-grpc-leader-and-follower-cut", About: "The leader and a follower of five are partitioned while a client uses the gateway with --grpc.",
+		Hits: HitsLeader, Act: both(cut(leader), 0, cut(follower)), For: long, Gateway: leader, GRPC: true, Members: 5, LockRPCs: true, After: pastHold},
 	{Name: "gateway-grpc-follower-frozen", About: "A follower is frozen while a client uses the gateway with --grpc.",
 		Hits: HitsFollower, Act: freeze(follower), For: long, Gateway: follower, GRPC: true},
 
