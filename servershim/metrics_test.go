@@ -49,12 +49,16 @@ func TestMetricsKeepTheirEarlierNames(t *testing.T) {
 func TestWarningIsLoggedOnceAndExportedWhileItLasts(t *testing.T) {
 	var log strings.Builder
 	registry := prometheus.NewRegistry()
-	w := &warnings{log: slog.New(slog.NewTextHandler(&log, nil)), gauge: New(nil, healthsvc.NewServer(), Options{Registerer: registry}).warnings.gauge}
+	w := &warnings{log: slog.New(slog.NewTextHandler(&log, nil)), gauge: New(nil, healthsvc.NewServer(), Options{Registerer: registry}).warnings.gauge, boards: boards{}}
 	for _, detail := range []string{"timeout", "reset"} {
 		w.set(healthsvc.Warning{Cause: healthsvc.CauseNoMetrics, Detail: detail, Remedy: "fix"})
 	}
 	if strings.Count(log.String(), "remedy=fix") != 1 || len(w.list()) != 1 || gathered(t, registry)["quorumshim_unprotected"] != 1 {
 		t.Errorf("warnings %v, log:\n%s", w.list(), &log)
+	}
+	w.set(healthsvc.Warning{Cause: healthsvc.CauseNoMetrics, Remedy: "replace"})
+	if !strings.Contains(log.String(), "remedy=replace") {
+		t.Errorf("a new remedy is not logged:\n%s", &log)
 	}
 	w.clear(healthsvc.CauseNoMetrics)
 	if len(w.list()) != 0 || gathered(t, registry)["quorumshim_unprotected"] != 0 {

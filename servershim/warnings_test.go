@@ -2,7 +2,6 @@ package servershim
 
 import (
 	"log/slog"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,15 +38,4 @@ func TestSuspicionHasToOutlastARestart(t *testing.T) {
 			t.Error("the warning outlasts the finding")
 		}
 	})
-}
-
-func TestNewRemedyIsLogged(t *testing.T) {
-	var log strings.Builder
-	w := warnings{log: slog.New(slog.NewTextHandler(&log, nil)), gauge: New(nil, healthsvc.NewServer(), Options{}).warnings.gauge, boards: boards{}}
-	for _, remedy := range []string{"first", "first", "second"} {
-		w.set(healthsvc.Warning{Cause: healthsvc.CauseLateWrites, Remedy: remedy})
-	}
-	if got := log.String(); strings.Count(got, "remedy=first") != 1 || strings.Count(got, "remedy=second") != 1 {
-		t.Errorf("want each remedy once, but the log has:\n%s", got)
-	}
 }

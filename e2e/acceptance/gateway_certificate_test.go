@@ -102,6 +102,29 @@ func TestGatewayAvoidsAMemberWithABadCertificate(t *testing.T) {
 	}
 }
 
+func TestRelayLogsEachBadCertificateAndTheirEnd(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{TLS: true})
+		reissue := []func(certificateDefect){reissuing(t, leaderOf(t, c)), reissuing(t, followersOf(t, c)[0])}
+		g := gatewayStart(t, c, c.Endpoints(), "--prefer=leader")
+		changeCertificate := func(member int, defect certificateDefect, wantRaised, wantResolved int) {
+			t.Helper()
+			reissue[member](defect)
+			g.reachedByNewClient()
+			time.Sleep(20 * time.Second)
+			log := g.Output()
+			raised, resolved := strings.Count(log, "cause=member_certificate remedy="), strings.Count(log, `"warning resolved" cause=member_certificate`)
+			if raised != wantRaised || resolved != wantResolved {
+				t.Errorf("the warning is raised %d times and resolved %d times, want %d and %d:\n%s", raised, resolved, wantRaised, wantResolved, log)
+			}
+		}
+		changeCertificate(0, hasExpired, 1, 0)
+		changeCertificate(1, hasExpired, 2, 0)
+		changeCertificate(0, noDefect, 3, 0)
+		changeCertificate(1, noDefect, 3, 1)
+	})
+}
+
 func TestRelayStillAvoidsABadCertificateWhileAnotherMemberIsDown(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := start(t, cluster.Config{TLS: true})
