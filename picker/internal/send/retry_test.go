@@ -72,8 +72,10 @@ func everyInput(r rpc.Request, method string, err error) iter.Seq2[result, Optio
 			for i, flag := range flags {
 				*flag = combination&(1<<i) != 0
 			}
-			if !yield(input, o) {
-				return
+			for _, o.Caller = range []Caller{nil, UnknownCaller{}} {
+				if !yield(input, o) {
+					return
+				}
 			}
 		}
 	}
