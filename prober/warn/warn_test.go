@@ -2,6 +2,7 @@ package warn
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -48,6 +49,16 @@ func TestLifeOfAWarning(t *testing.T) {
 				t.Errorf("%s: after %d s the log has %q, want %q", name, l.second, log.String(), l.wantLog)
 			}
 		}
+	}
+}
+
+func TestFindingWithANewCauseIsRaisedWithoutAGap(t *testing.T) {
+	var b Board[warning, string]
+	old, next := warning{Cause: "slow"}, warning{Cause: "gone"}
+	b.Update(time.Now(), Finding[warning]{Warning: old, Key: "a"})
+	got := b.Update(time.Now(), Finding[warning]{Warning: next, Key: "a", Wait: RestartTime})
+	if !slices.Equal(got.Ended, []warning{old}) || !slices.Equal(got.Raised, []warning{next}) {
+		t.Errorf("got %+v, want %v ended and %v raised", got, old, next)
 	}
 }
 
