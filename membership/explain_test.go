@@ -46,26 +46,32 @@ func TestFailedHandshakesKeepTheirTexts(t *testing.T) {
 	roots := x509.NewCertPool()
 	roots.AddCert(secure.Certificate())
 	afterExpiry := func() time.Time { return secure.Certificate().NotAfter.Add(time.Hour) }
+	rejected := Diagnosis{NeverConnected: true, HandshakeFailed: true, RejectedByTLS: true}
+	unknownCA, plainText := rejected, rejected
+	unknownCA.UnknownCA, plainText.SpeaksPlainText = true, true
 	for _, tt := range []struct {
 		server    net.Listener
 		config    *tls.Config // Nil for plain text.
-		text      string      // The prober and the picker look for this in the error.
+		want      Diagnosis   // Without its Failure.
 		explained string
 	}{
-		{secure.Listener, &tls.Config{RootCAs: x509.NewCertPool()}, "x509: ", "a CA that we do not trust"},
-		{secure.Listener, &tls.Config{RootCAs: roots, ServerName: "other.test"}, "x509: ", "is for another name"},
-		{secure.Listener, &tls.Config{RootCAs: roots, Time: afterExpiry}, "x509: ", "or the clock is wrong"},
-		{answerAndClose(t, "plain text"), &tls.Config{}, "tls: ", "speaks plain text, not TLS"},
-		{answerAndClose(t, ""), &tls.Config{}, "authentication handshake failed: EOF", "closes TLS connections"},
-		{answerAndClose(t, ""), nil, "error reading server preface", "closes plain-text connections"},
+		{secure.Listener, &tls.Config{RootCAs: x509.NewCertPool()}, unknownCA, "a CA that we do not trust"},
+		{secure.Listener, &tls.Config{RootCAs: roots, ServerName: "other.test"}, rejected, "is for another name"},
+		{secure.Listener, &tls.Config{RootCAs: roots, Time: afterExpiry}, rejected, "or the clock is wrong"},
+		{secure.Listener, &tls.Config{RootCAs: roots}, Diagnosis{NotEtcd: true}, "is not etcd"},
+		{answerAndClose(t, "plain text"), &tls.Config{}, plainText, "speaks plain text, not TLS"},
+		{answerAndClose(t, ""), &tls.Config{}, Diagnosis{NeverConnected: true, HandshakeFailed: true}, "closes TLS connections"},
+		{answerAndClose(t, ""), nil, Diagnosis{}, "closes plain-text connections"},
 	} {
 		creds := insecure.NewCredentials()
 		if tt.config != nil {
 			creds = credentials.NewTLS(tt.config)
 		}
 		err := connectionError(t, tt.server, creds, time.Minute)
-		if err == nil || !strings.Contains(err.Error(), tt.text) || !strings.Contains(Explain(err), tt.explained) {
-			t.Errorf("got %v, explained as %q; want %q and %q", err, Explain(err), tt.text, tt.explained)
+		got := Diagnose(err)
+		got.Failure = Failure{}
+		if got != tt.want || !strings.Contains(Explain(err), tt.explained) {
+			t.Errorf("%v is diagnosed as %+v and explained as %q; want %+v and %q", err, got, Explain(err), tt.want, tt.explained)
 		}
 	}
 }
