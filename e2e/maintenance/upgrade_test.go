@@ -63,7 +63,8 @@ func (s *site) installPreviousRelease() {
 
 func (h *host) restartAfterUpgrade() {
 	h.follow("sudo systemctl daemon-reload")
-	h.expect(`for pid in $(pidof quorumshim); do readlink /proc/$pid/exe; done | sort -u`, "/usr/bin/quorumshim")
+	// The linger unit runs quorumshim for a moment after the gateway's start, so a listed process can be gone.
+	h.expect(`for pid in $(pidof quorumshim); do readlink /proc/$pid/exe || true; done | sort -u`, "/usr/bin/quorumshim")
 }
 
 // checkReboots reboots each member while it leads, and then the host of the applications.
