@@ -65,6 +65,10 @@ func (s *side) createWatches(plans []watchPlan) (failure string) {
 		}
 		requests = append(requests, createRequest(r))
 	}
+	if f := s.shared; f != nil && f.hasEnded() && errors.Is(f.err, wire.ErrReceiveLimit) {
+		// The gateway's smaller messages can spare a stream this end. It has to be compared before the IDs on the next stream.
+		s.endStream(f)
+	}
 	f, began := s.shared, time.Now()
 	if f != nil && !f.hasEnded() {
 		s.awaitReader(f)
