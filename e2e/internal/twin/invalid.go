@@ -6,6 +6,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -26,6 +27,8 @@ func (c outageCall) mayBeInvalidWrite() bool {
 	case *pb.TxnRequest:
 		lacksKey := slices.ContainsFunc(r.GetCompare(), func(c *pb.Compare) bool { return len(c.GetKey()) == 0 })
 		return lacksKey || mayBeInvalidBranch(r.GetSuccess()) || mayBeInvalidBranch(r.GetFailure())
+	case *v3lockpb.UnlockRequest:
+		return len(r.GetKey()) == 0
 	case *v3electionpb.ResignRequest:
 		return len(r.GetLeader().GetKey()) == 0
 	case *pb.MemberAddRequest, *pb.MemberRemoveRequest:
