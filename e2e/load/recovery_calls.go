@@ -76,7 +76,7 @@ func (c caller) readAndWrite(ctx context.Context) error {
 			return fmt.Errorf("get: %w", err)
 		}
 		if len(resp.Kvs) == 0 || string(resp.Kvs[0].Value) != recovery.Value {
-			return fmt.Errorf("get: member %x of cluster %x lacks the latest write", resp.Header.MemberId, resp.Header.ClusterId)
+			return fmt.Errorf("get: member %x of cluster %x %s", resp.Header.MemberId, resp.Header.ClusterId, recovery.LacksValue)
 		}
 		if _, err := c.kv.Put(ctx, c.key(c.worker), ""); err != nil {
 			return fmt.Errorf("put: %w", err)

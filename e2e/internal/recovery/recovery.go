@@ -22,6 +22,9 @@ const (
 // Value is written to every watched key just before the check. A client that sees it has reached the right cluster.
 const Value = "recovered"
 
+// LacksValue ends the error of the check [Calls] if a member has answered without [Value], as one of another cluster does.
+const LacksValue = "lacks the latest write"
+
 const (
 	// Timeout is how long our application gets to pass. It outlasts the 30 s for which a watch can stay at an ejected
 	// member, because the check looks for clients that are stuck, and not for slow ones.

@@ -2,6 +2,8 @@ package verdict
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/recovery"
@@ -24,7 +26,7 @@ func groupOf(result load.Record) recoveryGroup {
 func checkRecovery(results map[string][]load.Record) (findings []string) {
 	ours, references := map[recoveryGroup]int{}, map[recoveryGroup]int{}
 	for _, r := range results[load.Official] {
-		if r.Err != "" || r.End.Sub(r.Begin) > recovery.ReferenceTimeout {
+		if r.Err != "" || r.End.Sub(r.Begin) > recovery.ReferenceTimeout || isAtAnotherCluster(r.Worker, results[load.Official]) {
 			references[groupOf(r)]++
 		}
 	}
@@ -44,4 +46,11 @@ func checkRecovery(results map[string][]load.Record) (findings []string) {
 		}
 	}
 	return findings
+}
+
+// isAtAnotherCluster reports whether a client reads from a stranger. A session or lock that it gets there is no recovery.
+func isAtAnotherCluster(worker string, results []load.Record) bool {
+	return slices.ContainsFunc(results, func(r load.Record) bool {
+		return r.Worker == worker && strings.HasSuffix(r.Err, recovery.LacksValue)
+	})
 }

@@ -20,6 +20,8 @@ func stuck(worker string, check recovery.Check) load.Record {
 
 func TestOurClientsMustRecoverWhereTheirReferencesDo(t *testing.T) {
 	calls, session := recovery.Calls, recovery.Session
+	astray := stuck("stub 0", calls)
+	astray.Err = "get: member 1 of cluster 2 " + recovery.LacksValue
 	for name, c := range map[string]struct {
 		ours, official records
 		findings       int
@@ -31,6 +33,8 @@ func TestOurClientsMustRecoverWhereTheirReferencesDo(t *testing.T) {
 		"another check is stuck":  {records{stuck("client", calls)}, records{recovered("client", calls, 0), stuck("client", session)}, 1},
 		"another kind is stuck":   {records{stuck("client", calls)}, records{recovered("client", calls, 0), stuck("stub 0", calls)}, 1},
 		"another of the kind":     {records{stuck("stub 0", calls)}, records{recovered("stub 0", calls, 0), stuck("stub 1", calls)}, 0},
+		"a session at a stranger": {records{stuck("stub 0", session)}, records{astray, recovered("stub 0", session, 0)}, 0},
+		"another at a stranger":   {records{stuck("stub 0", session)}, records{astray, recovered("stub 1", session, 0)}, 1},
 		"more of ours":            {records{stuck("stub 0", calls), stuck("stub 1", calls)}, records{stuck("stub 1", calls)}, 1},
 	} {
 		if got := checkRecovery(map[string]records{load.Ours: c.ours, load.Official: c.official}); len(got) != c.findings {
