@@ -421,7 +421,11 @@ func (t trial) stoppedDuringCompaction() bool {
 // waitedForAnyMember covers the unary calls of raw stubs. A direct connection fails them at once.
 func (t trial) waitedForAnyMember(l loss.Loss) bool {
 	isUnary := l.Is(loss.Time) && isOf(l, habit.StubGet, habit.StubPut, habit.StubRereader)
-	return isUnary && t.Plan.Members == 1 && t.during(l, ofKind(draw.Restart), 0)
+	return isUnary && t.duringRestartOfOnlyMember(l)
+}
+
+func (t trial) duringRestartOfOnlyMember(l loss.Loss) bool {
+	return t.Plan.Members == 1 && t.during(l, ofKind(draw.Restart), 0)
 }
 
 // waitedLikeClientv3 covers the watch of a stub that sends the header of clientv3, while the only member is down. Its
@@ -431,7 +435,7 @@ func (t trial) waitedLikeClientv3(l loss.Loss) bool {
 		return h.Name == rpctypes.MetadataClientAPIVersionKey
 	})
 	isWaitingWatch := l.Is(loss.Time) && isOf(l, habit.StubWatch)
-	return posesAsClientv3 && isWaitingWatch && t.Plan.Members == 1 && t.during(l, ofKind(draw.Restart), 0)
+	return posesAsClientv3 && isWaitingWatch && t.duringRestartOfOnlyMember(l)
 }
 
 // wouldHaveDialedAgain covers the stubs whose reference gets past a NAT with its next connection, while the gateway has
