@@ -13,6 +13,7 @@ func playInEachMode(t *testing.T, tell func(*story)) {
 	for mode, grpc := range map[string]*GRPCConfig{"relay": nil, "gRPC": {}} {
 		t.Run(mode, func(t *testing.T) {
 			play(t, Config{Endpoints: []string{three[1], three[0], three[2]}, GRPC: grpc, CheckInterval: testedInterval}, "", func(s *story) {
+				time.Sleep(time.Second) // Before b has passed its first check, gRPC mode can choose another member.
 				s.connectsWithoutGRPC()
 				s.after(10*time.Second, "at the start", "b")
 				tell(s)

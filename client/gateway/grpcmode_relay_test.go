@@ -39,6 +39,22 @@ func TestFirstRelayedClientOfGRPCModeWaitsForACurrentView(t *testing.T) {
 	})
 }
 
+// The picker admits the first majority that passes, so that no call waits for a host that is down. The relay shares its view.
+func TestRelayedClientOfGRPCModeGoesToThePreferredMemberOnceThatIsHealthy(t *testing.T) {
+	isDistant := func(s *story) { s.Members[0].Away = 200 * time.Millisecond }
+	playPrepared(t, Config{Endpoints: three, Prefer: First, GRPC: &GRPCConfig{}}, isDistant, func(s *story) {
+		time.Sleep(50 * time.Millisecond)
+		early := s.connectsWithoutGRPC()
+		time.Sleep(5 * time.Second)
+		if at := s.at(); at != "b" && at != "c" {
+			s.Errorf("before a has passed a check: connections at %q, want one at b or c", at)
+		}
+		early.Close()
+		s.connectsWithoutGRPC()
+		s.after(time.Second, "a is healthy", "a")
+	})
+}
+
 func TestFirstRelayedClientOfGRPCModeOutlivesTheOnlySeed(t *testing.T) {
 	play(t, Config{Endpoints: three[1:2], Cluster: true, Prefer: Leader, GRPC: &GRPCConfig{}}, "", func(s *story) {
 		time.Sleep(10 * time.Second)
