@@ -23,6 +23,10 @@ func (f *findings) suspicions() (all []finding) {
 	return append(all, f.notes()...)
 }
 
+func (f *findings) hasFailed() bool {
+	return slices.ContainsFunc(f.warnings(), func(w prober.Warning) bool { return w.Cause == CauseDiscoveryFailed })
+}
+
 // note says why an address was left out. It waits like a warning, but has no cause and is only logged.
 func note(text string, certain bool) finding {
 	return finding{Warning: prober.Warning{Detail: text}, Key: text, Wait: waitUnless(certain)}

@@ -51,7 +51,9 @@ func (h *Handle) Retarget(endpoints []prober.Endpoint, login *membership.Login) 
 	h.config.Endpoints, h.config.Login = endpoints, login
 	h.join(old.Value.published.Load().plan.inheritedBy(h.config, old.Value.config.Endpoints))
 	h.mu.Unlock()
-	release(old)
+	if release(old) {
+		old.Value.retire()
+	}
 }
 
 // Result returns the newest result, and a channel that is closed when there may be a newer one.
@@ -145,9 +147,10 @@ func (h *Handle) join(initial plan) {
 	h.shared = loops.Join(key, func() *loop { return startLoop(c, initial) })
 }
 
-func release(shared *share.Entry[shareKey, *loop]) {
-	if loops.Leave(shared) {
+func release(shared *share.Entry[shareKey, *loop]) (hasStopped bool) {
+	if hasStopped = loops.Leave(shared); hasStopped {
 		shared.Value.cancel()
 		shared.Value.running.Wait()
 	}
+	return hasStopped
 }

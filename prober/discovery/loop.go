@@ -25,8 +25,7 @@ type loop struct {
 	refresh   chan struct{}
 	search    chan membership.ID          // a leader to which the plan has no route
 	published atomic.Pointer[publication] // written only by run
-	suspected board                       // used only by run
-	isFailing bool                        // The latest survey has called for CauseDiscoveryFailed. Used only by run.
+	suspected board                       // used only by run, and by retire once that has returned
 }
 
 // publication is an immutable state of a loop.
@@ -71,7 +70,10 @@ func (l *loop) run(ctx context.Context, current plan) {
 				return
 			}
 			current = found.plan()
-			l.logFirstFailure(found)
+			if found.hasFailed() && !l.suspected.InOutage && !found.isCertain(CauseDiscoveryFailed) {
+				l.logFirstFailure(found)
+			}
+			l.suspected.InOutage = found.hasFailed()
 			l.publish(began, current, found.suspicions())
 			due.Reset(pace.shorten(time.Now(), pace.onSurvey(found), current, l.suspected))
 		}
@@ -80,17 +82,18 @@ func (l *loop) run(ctx context.Context, current plan) {
 
 // logFirstFailure says at once why an endpoint does not answer, and blames nothing. A short-lived client would not see the warning.
 func (l *loop) logFirstFailure(found *findings) {
-	wasFailing, warnings := l.isFailing, found.warnings()
-	l.isFailing = len(warnings) > 0 && warnings[0].Cause == CauseDiscoveryFailed
-	if !l.isFailing || wasFailing || found.isCertain(CauseDiscoveryFailed) {
-		return
-	}
 	address := l.config.Endpoints[0].Address
 	problem := found.sites[address].problem
 	if hasAnswered := l.published.Load().result.Cluster != 0; hasAnswered {
 		problem = problem.AfterSuccess()
 	}
-	l.logger.Info("quorumwise: discovery keeps trying", "endpoint", address, "reason", cmp.Or(problem.String(), warnings[0].Detail))
+	l.logger.Info("quorumwise: discovery keeps trying", "endpoint", address, "reason", cmp.Or(problem.String(), found.warnings()[0].Detail))
+}
+
+// retire ends the warnings of a stopped loop whose last user has other endpoints now.
+func (l *loop) retire() {
+	l.suspected.InOutage = false
+	l.publish(time.Now(), l.published.Load().plan, nil)
 }
 
 // publish logs what is new, and wakes the users if the result has changed.

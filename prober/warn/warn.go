@@ -23,18 +23,13 @@ const (
 )
 
 // fields is the shape that prober.Warning and healthsvc.Warning have in common.
-type fields[C ~string] struct {
+type fields[C ~string] = struct {
 	Cause          C
 	Detail, Remedy string
 }
 
 // Warning is satisfied by prober.Warning and healthsvc.Warning.
-type Warning[C ~string] interface {
-	~struct {
-		Cause          C
-		Detail, Remedy string
-	}
-}
+type Warning[C ~string] interface{ ~fields[C] }
 
 // Finding is something that deserves a warning if it lasts.
 type Finding[W any] struct {
@@ -59,7 +54,13 @@ func Certain[W any](warnings ...W) (findings []Finding[W]) {
 
 // Board holds the current findings of one observer. The zero value is empty. It has no clock and does no I/O, and a copy is
 // independent of the original. It is not safe for concurrent use.
-type Board[W Warning[C], C ~string] struct{ entries []entry[W] }
+type Board[W Warning[C], C ~string] struct {
+	// InOutage says that the observer cannot reach etcd or its quorum. That can hide any cause, so no warning is logged as resolved.
+	InOutage bool
+
+	entries    []entry[W]
+	unresolved []W // One warning for each cause that was logged and has not ended. It need not be raised at the moment.
+}
 
 type entry[W any] struct {
 	Finding[W]
@@ -70,10 +71,10 @@ type entry[W any] struct {
 // Changes has the warnings that an update of a [Board] has raised, and one for each cause that has ended.
 type Changes[W Warning[C], C ~string] struct{ Raised, Ended []W }
 
-// Update takes in a look that has made these findings and no others.
+// Update takes in a look that has made these findings and no others. A cause has ended when no finding has it.
 func (b *Board[W, C]) Update(now time.Time, findings ...Finding[W]) (changes Changes[W, C]) {
 	old := *b
-	b.entries = nil
+	b.entries, b.unresolved = nil, nil
 	for _, f := range findings {
 		f.Key = cmp.Or(f.Key, string(fields[C](f.Warning).Cause))
 		next, before := entry[W]{Finding: f, since: now}, entry[W]{since: now}
@@ -89,9 +90,12 @@ func (b *Board[W, C]) Update(now time.Time, findings ...Finding[W]) (changes Cha
 		}
 		b.entries = append(b.entries, next)
 	}
-	for _, w := range old.Raised() {
-		if !hasCauseOf(w, append(b.Raised(), changes.Ended...)...) {
+	for _, w := range slices.Concat(old.unresolved, changes.Raised) {
+		isFound := slices.ContainsFunc(findings, func(f Finding[W]) bool { return hasCauseOf(w, f.Warning) })
+		if !isFound && !b.InOutage {
 			changes.Ended = append(changes.Ended, w)
+		} else if !hasCauseOf(w, b.unresolved...) {
+			b.unresolved = append(b.unresolved, w)
 		}
 	}
 	return changes

@@ -33,7 +33,8 @@ func TestLifeOfAWarning(t *testing.T) {
 		"a new subject waits anew": {{0, missing("a"), ""}, {30, missing("b"), ""}, {69, missing("b"), ""}, {70, missing("b"), "b is missing"}},
 		"a raised one stays":       {{0, certain("start it"), "it is gone"}, {1, missing("b"), ""}, {2, nil, "warning resolved"}},
 		"a new text is not logged": {{0, certain("start it"), "start it"}, {1, certain("replace it"), ""}},
-		"undecided withdraws it":   {{0, missing("a"), ""}, {40, missing("a"), "a is missing"}, {41, undecided, "warning resolved"}, {42, missing("a"), "a is missing"}},
+		"undecided withdraws it":   {{0, missing("a"), ""}, {40, missing("a"), "a is missing"}, {41, undecided, ""}, {42, missing("a"), "a is missing"}},
+		"it ends while undecided":  {{0, certain("start it"), "it is gone"}, {1, undecided, ""}, {2, nil, "warning resolved"}, {3, nil, ""}},
 		"a key keeps its time":     {{0, keyed("a", "slow", RestartTime), ""}, {40, keyed("a", "gone", RestartTime), "gone"}},
 		"a cause ends with its last key": {
 			{0, keyed("a", "gone", 0), "gone"}, {1, append(keyed("a", "gone", 0), keyed("b", "gone", 0)...), "gone"}, {2, keyed("b", "gone", 0), ""},
