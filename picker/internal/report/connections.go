@@ -33,6 +33,7 @@ func (p *ConnProblems) Observe(statuses []conns.Status, snapshot *prober.Snapsho
 	for _, u := range p.unreachable {
 		findings = append(findings, u.finding(p.Discovery))
 	}
+	p.warnings.InOutage = !snapshot.Lost.IsZero()
 	p.warnings.Update(wake.Now, findings...).Log(logger, LogPrefix)
 	wake.Next = p.warnings.NextLook(wake.Next)
 }
