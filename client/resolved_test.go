@@ -77,6 +77,22 @@ func TestListingAllMembersResolvesTheWarningsOfDiscovery(t *testing.T) {
 	}
 }
 
+func TestAnotherSingleEndpointResolvesNoWarning(t *testing.T) {
+	for _, options := range [][]client.Option{nil, {client.WithoutDiscovery()}} {
+		inNetwork(t, func(t *testing.T, n *network) {
+			n.advertise("http://m#:2379")
+			cli := n.connect(t, clientv3.Config{Endpoints: []string{"m1:2379"}}, options...)
+			time.Sleep(time.Minute)
+			cli.SetEndpoints("m2:2379")
+			time.Sleep(time.Minute)
+			expectWarnings(t, cli, client.CauseSingleEndpoint)
+			if n.logged("warning resolved") > 0 {
+				t.Error("the warning was logged as resolved, but the client still has one endpoint")
+			}
+		})
+	}
+}
+
 func TestClosingAClientResolvesNoWarning(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		n.advertise("http://m#:2379")

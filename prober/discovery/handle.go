@@ -29,7 +29,7 @@ type Handle struct {
 func Open(c Config) *Handle {
 	c.Endpoints = sortedEndpoints(c.Endpoints)
 	h := &Handle{config: c, path: share.PathOf(c.Identity, c.Credentials)}
-	h.join(plan{})
+	h.join(plan{}, board{})
 	return h
 }
 
@@ -49,11 +49,10 @@ func (h *Handle) Retarget(endpoints []prober.Endpoint, login *membership.Login) 
 	}
 	old := h.shared
 	h.config.Endpoints, h.config.Login = endpoints, login
-	h.join(old.Value.published.Load().plan.inheritedBy(h.config, old.Value.config.Endpoints))
+	latest := old.Value.published.Load()
+	h.join(latest.plan.inheritedBy(h.config, old.Value.config.Endpoints), latest.suspected.Successor())
 	h.mu.Unlock()
-	if release(old) {
-		old.Value.retire()
-	}
+	release(old)
 }
 
 // Result returns the newest result, and a channel that is closed when there may be a newer one.
@@ -137,20 +136,19 @@ type settings struct {
 
 var loops share.Registry[shareKey, *loop]
 
-// join joins the loop for the handle's configuration, or starts one from an initial plan.
-func (h *Handle) join(initial plan) {
+// join joins the loop for the handle's configuration, or starts one from an initial plan and board.
+func (h *Handle) join(initial plan, suspected board) {
 	c := h.config
 	key := shareKey{
 		Path: h.path, Endpoints: fmt.Sprint(c.Endpoints), Login: c.Login, Logger: c.Logger,
 		Settings: settings{mode: c.Mode, noPinning: c.NoPinning, shims: fmt.Sprint(c.Shims)},
 	}
-	h.shared = loops.Join(key, func() *loop { return startLoop(c, initial) })
+	h.shared = loops.Join(key, func() *loop { return startLoop(c, initial, suspected) })
 }
 
-func release(shared *share.Entry[shareKey, *loop]) (hasStopped bool) {
-	if hasStopped = loops.Leave(shared); hasStopped {
+func release(shared *share.Entry[shareKey, *loop]) {
+	if loops.Leave(shared) {
 		shared.Value.cancel()
 		shared.Value.running.Wait()
 	}
-	return hasStopped
 }

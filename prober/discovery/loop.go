@@ -25,28 +25,28 @@ type loop struct {
 	refresh   chan struct{}
 	search    chan membership.ID          // a leader to which the plan has no route
 	published atomic.Pointer[publication] // written only by run
-	suspected board                       // used only by run, and by retire once that has returned
 }
 
 // publication is an immutable state of a loop.
 type publication struct {
-	plan     plan
-	result   *Result
-	outdated chan struct{}
+	plan      plan
+	result    *Result
+	suspected board
+	outdated  chan struct{}
 }
 
-func startLoop(c Config, initial plan) *loop {
+func startLoop(c Config, initial plan, suspected board) *loop {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &loop{config: c, cancel: cancel, refresh: make(chan struct{}, 1), search: make(chan membership.ID, 1)}
-	l.published.Store(&publication{plan: initial, result: initial.result(c.Endpoints), outdated: make(chan struct{})})
+	l.published.Store(&publication{plan: initial, result: initial.result(c.Endpoints), suspected: suspected, outdated: make(chan struct{})})
 	l.logger, l.flushLog = incident.NonBlocking(c.Logger)
-	l.running.Go(func() { l.run(ctx, initial) })
+	l.running.Go(func() { l.run(ctx, initial, suspected) })
 	return l
 }
 
-func (l *loop) run(ctx context.Context, current plan) {
+func (l *loop) run(ctx context.Context, current plan, suspected board) {
 	if !l.config.needsSurvey() {
-		l.publish(time.Now(), current, warn.Certain(unsurveyedWarnings(l.config)...))
+		l.publish(time.Now(), current, &suspected, warn.Certain(unsurveyedWarnings(l.config)...))
 		return
 	}
 	pace, due := newPace(), time.NewTimer(l.config.firstDelay(current))
@@ -70,12 +70,12 @@ func (l *loop) run(ctx context.Context, current plan) {
 				return
 			}
 			current = found.plan()
-			if found.hasFailed() && !l.suspected.InOutage && !found.isCertain(CauseDiscoveryFailed) {
+			if found.hasFailed() && !suspected.InOutage && !found.isCertain(CauseDiscoveryFailed) {
 				l.logFirstFailure(found)
 			}
-			l.suspected.InOutage = found.hasFailed()
-			l.publish(began, current, found.suspicions())
-			due.Reset(pace.shorten(time.Now(), pace.onSurvey(found), current, l.suspected))
+			suspected.InOutage = found.hasFailed()
+			l.publish(began, current, &suspected, found.suspicions())
+			due.Reset(pace.shorten(time.Now(), pace.onSurvey(found), current, suspected))
 		}
 	}
 }
@@ -90,19 +90,12 @@ func (l *loop) logFirstFailure(found *findings) {
 	l.logger.Info("quorumwise: discovery keeps trying", "endpoint", address, "reason", cmp.Or(problem.String(), found.warnings()[0].Detail))
 }
 
-// retire ends the warnings of a stopped loop whose last user has other endpoints now.
-func (l *loop) retire() {
-	l.suspected.InOutage = false
-	l.publish(time.Now(), l.published.Load().plan, nil)
-}
-
-// publish logs what is new, and wakes the users if the result has changed.
-func (l *loop) publish(now time.Time, p plan, findings []finding) {
-	old := l.published.Load()
-	next := &publication{plan: p, result: p.result(l.config.Endpoints), outdated: make(chan struct{})}
-	changes := l.suspected.Update(now, findings...)
+// publish puts the findings on the board, logs what is new, and wakes the users if the result has changed.
+func (l *loop) publish(now time.Time, p plan, suspected *board, findings []finding) {
+	old, changes := l.published.Load(), suspected.Update(now, findings...)
+	next := &publication{plan: p, result: p.result(l.config.Endpoints), suspected: *suspected, outdated: make(chan struct{})}
 	if slices.ContainsFunc(findings, func(f finding) bool { return !isNote(f.Warning) }) {
-		next.result.Warnings = slices.DeleteFunc(append([]prober.Warning{}, l.suspected.Raised()...), isNote)
+		next.result.Warnings = slices.DeleteFunc(append([]prober.Warning{}, suspected.Raised()...), isNote)
 		next.result.HasPendingWarning = len(next.result.Warnings) == 0
 	}
 	for _, note := range filter(changes.Raised, isNote) {

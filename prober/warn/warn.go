@@ -105,6 +105,9 @@ func hasCauseOf[W Warning[C], C ~string](w W, others ...W) bool {
 	return slices.ContainsFunc(others, func(other W) bool { return fields[C](other).Cause == fields[C](w).Cause })
 }
 
+// Successor returns the board for an observer that replaces this one. It has no findings, but logs the end of their causes.
+func (b Board[W, C]) Successor() Board[W, C] { return Board[W, C]{unresolved: b.unresolved} }
+
 // Raised returns the current warnings in the order of their findings, or nil.
 func (b Board[W, C]) Raised() (warnings []W) {
 	for _, e := range b.entries {
