@@ -190,6 +190,7 @@ func (p *pair) setFaultAtOthers(host string, f cluster.Fault) {
 
 // aim returns when the target has its role and both streams, and both instances work.
 func (p *pair) aim(leads bool) {
+	defer p.logStreamsIfFailed()
 	p.await("one member has both streams and its role", func() bool {
 		if !p.hasStreams(p.target, 2) && !p.reunite() {
 			return false
@@ -201,6 +202,21 @@ func (p *pair) aim(leads bool) {
 		p.awaitHealthyGateways()
 		return (p.leader() == p.target) == leads && p.hasStreams(p.target, 2)
 	})
+}
+
+// logStreamsIfFailed shows where the streams are, and whether an instance has lost its own.
+func (p *pair) logStreamsIfFailed() {
+	if !p.Failed() || p.program.stream == "" {
+		return
+	}
+	for _, m := range p.cluster.Members() {
+		p.Logf("%s has %d streams of %s", m.Name, p.streams(m, p.program.stream), p.program.stream)
+	}
+	for _, in := range []*instance{p.direct, p.behind} {
+		in.mu.Lock()
+		p.Logf("the failures of %s: %v", in.name, in.failures)
+		in.mu.Unlock()
+	}
 }
 
 // reunite finds a new target after a stream has moved, which a busy machine can cause. It lets the gateway reach
