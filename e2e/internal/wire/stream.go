@@ -65,7 +65,10 @@ func (s *stream) start() {
 		}
 		go func() {
 			defer close(s.responded)
-			if s.response, s.err = s.client.roundTrip(s.ctx, http.MethodPost, s.path, body, length); s.err == nil {
+			s.response, s.err = s.client.roundTrip(s.ctx, http.MethodPost, s.path, body, length)
+			// With HTTP/1, the end of the context closes the connection. Go 1.27 would answer a Close by draining the body,
+			// and wait for the mutex that a pending read holds, which stops virtual time.
+			if s.err == nil && s.response.ProtoMajor == 2 {
 				context.AfterFunc(s.ctx, func() { s.response.Body.Close() })
 			}
 		}()
