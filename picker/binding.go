@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/quorumwise/quorumwise/picker/internal/conns"
-	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/login"
 	"github.com/quorumwise/quorumwise/picker/internal/report"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
@@ -88,7 +87,7 @@ func (c *Config) bind(b *binding) []grpc.DialOption {
 	c.Binding = lastBinding.Add(1)
 	bindings.LoadOrStore(c.Binding, b)
 	return []grpc.DialOption{
-		grpc.WithDefaultCallOptions(bindingOption{binding: b}), grpc.WithStatsHandler(inflight.ResponseObserver{}),
+		grpc.WithDefaultCallOptions(bindingOption{binding: b}),
 		grpc.WithChainUnaryInterceptor(b.unary), grpc.WithChainStreamInterceptor(b.stream),
 	}
 }

@@ -19,6 +19,7 @@ const (
 // tcpState is what the kernel knows about a connection.
 type tcpState struct {
 	lastReceived   time.Time
+	received       uint64 // In bytes since the start.
 	acked, written uint64 // In bytes since the start.
 	backoffs       int    // Retransmissions or window probes since the peer last took a byte.
 }
@@ -39,6 +40,7 @@ type Socket struct {
 	abandoned    time.Time  // When a write was last abandoned.
 	abandonedEnd uint64     // The bytes up to here may contain such a write.
 	polling      bool
+	bulk         bulkMeter
 }
 
 // Observe returns a [Socket] that tells when conn last received bytes, and the connection for gRPC to use. The socket asks
@@ -55,11 +57,17 @@ func Observe(conn net.Conn) (*Socket, net.Conn) {
 
 // LastReceived returns when the last byte arrived.
 func (s *Socket) LastReceived() time.Time {
+	_, at := s.received()
+	return at
+}
+
+// received returns how many bytes have arrived, and when the last one did.
+func (s *Socket) received() (bytes uint64, at time.Time) {
 	if s.observed != nil {
-		return s.observed.lastReceived()
+		return s.observed.received.Load(), s.observed.lastReceived()
 	}
 	state, _ := readTCPState(s.conn)
-	return state.lastReceived
+	return state.received, state.lastReceived
 }
 
 // AbandonWrite says that the caller of a write has given up. TCP would go on retransmitting it for
@@ -129,7 +137,8 @@ func (s *Socket) Abort() {
 type observedConn struct {
 	net.Conn
 	opened   time.Time
-	lastRead atomic.Int64 // in nanoseconds since opened
+	lastRead atomic.Int64  // in nanoseconds since opened
+	received atomic.Uint64 // in bytes
 
 	lifetime    context.Context // It ends when gRPC has closed the connection.
 	endLifetime context.CancelFunc
@@ -140,6 +149,7 @@ func (c *observedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
 		c.lastRead.Store(int64(time.Since(c.opened)))
+		c.received.Add(uint64(n))
 	}
 	return n, err
 }

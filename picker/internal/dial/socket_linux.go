@@ -27,6 +27,7 @@ func readTCPState(conn net.Conn) (state tcpState, ok bool) {
 		if ok = queueErr == nil && err == nil && info.Rcv_mss > 0; ok {
 			state = tcpState{
 				lastReceived: time.Now().Add(-time.Duration(info.Last_data_recv) * time.Millisecond),
+				received:     info.Bytes_received,
 				acked:        info.Bytes_acked, written: info.Bytes_acked + uint64(queued), backoffs: int(max(info.Backoff, info.Retransmits, info.Probes)),
 			}
 		}

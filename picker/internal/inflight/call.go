@@ -3,10 +3,10 @@
 //
 //	call.go           one call, which is also its context; stream.go has what a stream adds, and the policy's advice to it
 //	wait.go           how long a call has waited for its first response
-//	response.go       whether that response has begun to arrive
 //	conn.go           the calls on one connection, and its socket
 //	quorum.go         what the responses show about the member's quorum
 //	latency.go        how long the leader's writes take
+//	readlatency.go    how long the reads of one key take
 //	lateness.go       when a connection's calls are late
 //	use.go            what a connection carries, which decides how often its member is checked
 //	changes.go        signs of an election or a restart
@@ -55,8 +55,8 @@ type Call struct {
 	spare     send
 	spareBusy atomic.Bool
 
-	wait     atomic.Pointer[Wait] // That of the latest send, until it has a response. It is nil without a simple token.
-	response atomic.Int32         // The Response to the latest send.
+	wait          atomic.Pointer[Wait] // That of the latest send, until it has a response. It is nil without a simple token.
+	isDownloading atomic.Bool          // See NoteDownloading.
 
 	mu      sync.Mutex // Guards the fields below, which describe the latest send and the next.
 	conn    *Conn
@@ -179,6 +179,9 @@ func (c *Call) Incidents() *incident.Log {
 	return policy.Incidents()
 }
 
+// NoteDownloading records that the response to a download has begun.
+func (c *Call) NoteDownloading() { c.isDownloading.Store(true) }
+
 // WasSent reports whether our policy has given the call to a member.
 func (c *Call) WasSent() bool {
 	m, _ := c.LatestSend()
@@ -286,18 +289,16 @@ type CallState struct {
 	Call *Call
 	rpc.Request
 	Placement
-	Attempt  int
-	Mover    Mover // See StreamInfo.
-	Response Response
+	Attempt int
+	Mover   Mover // See StreamInfo.
+	// IsDownloading is true for a download whose response has begun, so that it cannot be repeated.
+	IsDownloading bool
 }
-
-// IsDownloading reports whether the call is a download whose response has begun, so that it cannot be repeated.
-func (c CallState) IsDownloading() bool { return c.Kind == rpc.Download && c.Response == Begun }
 
 // state requires the lock of the connection.
 func (s *send) state() CallState {
 	c := s.call
-	state := CallState{Call: c, Request: c.Request, Placement: s.placed, Attempt: c.Attempt, Response: Response(c.response.Load())}
+	state := CallState{Call: c, Request: c.Request, Placement: s.placed, Attempt: c.Attempt, IsDownloading: c.isDownloading.Load()}
 	if c.Stream != nil {
 		state.Mover = c.Stream.Mover
 	}

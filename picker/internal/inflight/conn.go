@@ -33,6 +33,7 @@ type Conn struct {
 	mu       sync.Mutex // Guards the following.
 	usage    usage
 	lateness lateness
+	reads    readTimes
 	newest   *send // The head of the list of calls in flight.
 }
 
@@ -85,6 +86,9 @@ func (m *Conn) add(s *send) {
 	if c.isAwaited() {
 		m.awaitLocked(s)
 	}
+	if c.isLatencySample() {
+		m.reads.onStart(s.placed.Started)
+	}
 }
 
 func (m *Conn) remove(s *send, err error) {
@@ -92,6 +96,7 @@ func (m *Conn) remove(s *send, err error) {
 	if s.call.Stream != nil {
 		m.Streams.release()
 	}
+	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if s.older != nil {
@@ -103,7 +108,10 @@ func (m *Conn) remove(s *send, err error) {
 		m.newest = s.older
 	}
 	s.older, s.newer = nil, nil
-	m.noteEndLocked(s, err)
+	m.noteEndLocked(now, s, err)
+	if s.call.isLatencySample() {
+		m.reads.onEnd(now, s, err)
+	}
 }
 
 // calls lists the calls in flight that have not been ended.
@@ -142,19 +150,35 @@ func (m *Conn) IsOwedAnAnswer() bool {
 	return m.newest != nil || m.usage.lastCall.After(received)
 }
 
+// Pace says how a member has been answering.
+type Pace struct {
+	LastServed time.Time     // See [Quorum.LastServed].
+	UsualRead  time.Duration // The smoothed latency of its answered reads. One stall hardly raises it.
+}
+
+// Pace returns the current state.
+func (m *Conn) Pace() Pace {
+	served := m.Quorum.LastServed()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return Pace{LastServed: served, UsualRead: m.lateness.usual[rpc.Read]}
+}
+
 // Traffic is what is in flight on one connection.
 type Traffic struct {
 	Calls        []CallState
-	LastReceived time.Time     // When the connection last received a byte.
-	LastServed   time.Time     // See [Quorum.LastServed].
+	LastReceived time.Time // When the connection last received a byte.
+	LastBulk     time.Time // See [dial.Socket.SampleBulk].
+	Pace         Pace
 	WriteLatency time.Duration // See [WriteLatency.Last].
 }
 
-// Traffic returns a copy of what is in flight.
-func (m *Conn) Traffic() Traffic {
-	t := Traffic{Calls: m.calls(), WriteLatency: m.Writes.Last()}
-	if len(t.Calls) > 0 {
-		t.LastReceived, t.LastServed = m.LastReceived(), m.Quorum.LastServed()
+// SampleTraffic returns a copy of what is in flight. The policy calls it once in each step.
+func (m *Conn) SampleTraffic() Traffic {
+	t := Traffic{Calls: m.calls(), Pace: m.Pace(), WriteLatency: m.Writes.Last()}
+	if socket := m.Socket(); socket != nil && len(t.Calls) > 0 {
+		t.LastReceived = socket.LastReceived()
+		t.LastBulk = socket.SampleBulk()
 	}
 	return t
 }

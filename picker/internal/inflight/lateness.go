@@ -1,6 +1,7 @@
 package inflight
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -29,6 +30,8 @@ type lateness struct {
 	since   time.Time                // When the first of them began, or the latest answer arrived.
 	timer   *time.Timer              // Nil before the first call.
 	ticking bool
+	// unanswered is like since, but outlasts the calls that their callers give up. It is zero if no answer is missing.
+	unanswered time.Time
 }
 
 // patience returns how long the calls in flight may go without an answer, or zero if there is none.
@@ -48,6 +51,10 @@ func (l *lateness) patienceFor(kind rpc.Kind) time.Duration {
 // onAnswer limits each sample, so that one stall does not make the next failure harder to notice.
 func (l *lateness) onAnswer(now time.Time, kind rpc.Kind, took time.Duration) {
 	l.since = now
+	l.unanswered = now
+	if l.patience() == 0 {
+		l.unanswered = time.Time{}
+	}
 	l.usual[kind] += (min(took, 2*l.patienceFor(kind)) - l.usual[kind]) / 4
 }
 
@@ -57,6 +64,7 @@ func (m *Conn) awaitLocked(s *send) {
 	if l.patience() == 0 {
 		l.since = s.placed.Started
 	}
+	l.unanswered = cmp.Or(l.unanswered, s.placed.Started)
 	l.awaited[s.call.Kind]++
 	switch {
 	case l.ticking:
@@ -70,18 +78,25 @@ func (m *Conn) awaitLocked(s *send) {
 
 // noteEndLocked takes in the end of a call. One that has failed for lack of a leader, a connection or time says as much as
 // a late one.
-func (m *Conn) noteEndLocked(s *send, err error) {
+func (m *Conn) noteEndLocked(now time.Time, s *send, err error) {
 	if !s.call.isAwaited() {
 		return
 	}
 	m.lateness.awaited[s.call.Kind]--
-	switch now := time.Now(); status.Code(err) {
+	switch status.Code(err) {
 	case codes.Unavailable, codes.DeadlineExceeded:
 		m.noteLateLocked(now)
 	case codes.Canceled:
 	default:
 		m.lateness.onAnswer(now, s.call.Kind, now.Sub(s.placed.Started))
 	}
+}
+
+// UnansweredSince returns since when no unary call has been answered. It reports false unless one is in flight.
+func (m *Conn) UnansweredSince() (_ time.Time, isWaiting bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.lateness.unanswered, m.lateness.patience() > 0
 }
 
 func (m *Conn) checkLateness() {

@@ -26,7 +26,6 @@ const txn, read, watch = pb.KV_Txn_FullMethodName, pb.KV_Range_FullMethodName, p
 // fakePolicy places every call. It is a stats handler, because the requests of a lock bypass all interceptors.
 type fakePolicy struct {
 	teststream.Cluster
-	inflight.ResponseObserver
 	newest        inflight.Newest
 	closingWrites inflight.ClosingWrites
 }
@@ -36,6 +35,10 @@ func (p *fakePolicy) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Co
 	c.Track(&inflight.Conn{}, inflight.Placement{Started: time.Now(), Policy: p})(balancer.DoneInfo{})
 	return ctx
 }
+
+func (*fakePolicy) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
+func (*fakePolicy) HandleRPC(context.Context, stats.RPCStats)                         {}
+func (*fakePolicy) HandleConn(context.Context, stats.ConnStats)                       {}
 
 func (p *fakePolicy) Newest() *inflight.Newest                     { return &p.newest }
 func (p *fakePolicy) ClosingWrites() *inflight.ClosingWrites       { return &p.closingWrites }

@@ -28,6 +28,7 @@ type link struct {
 	picker       balancer.Picker // nil while there is no connection
 	downSince    time.Time       // zero while there is one
 	upSince      time.Time       // when the newest connection was made
+	stalled      bool            // see ConnState
 	unresponsive bool            // see ConnState
 	silent       time.Time       // when it last became unresponsive
 	answered     time.Time       // see ConnState
@@ -38,12 +39,14 @@ type link struct {
 
 func (l link) connected() bool { return l.picker != nil }
 
+func (l link) isSilent() bool { return l.stalled || l.unresponsive }
+
 func (c candidate) is(other candidate) bool { return c.conn == other.conn }
 
 // hasQuorum reports whether the member is connected and known to work.
 func (c candidate) hasQuorum() bool {
 	passesChecks := c.health.State == prober.Healthy || c.health.Draining
-	return passesChecks && c.connected() && !c.unresponsive
+	return passesChecks && c.connected() && !c.isSilent()
 }
 
 // mayHaveQuorum reports whether a check of the member can be answered, and would count.
@@ -62,7 +65,7 @@ const (
 )
 
 func (c candidate) rank() rank {
-	if c.unresponsive {
+	if c.isSilent() {
 		return max(c.memberRank(), rankSilent)
 	}
 	return c.memberRank()

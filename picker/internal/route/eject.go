@@ -39,6 +39,7 @@ type verdict int
 const (
 	keep      verdict = iota
 	moveReads         // the member is suspect: reads are repeated elsewhere, and watch streams may open a replacement
+	bypass            // its connection has stalled: what can move unnoticed does so at once, and the rest stays
 	vacate            // it should be left, but may still answer: what can move does, and the rest finishes
 	abandon           // it is vacated, and has been out of reach for etcd's request timeout
 	retire            // it is no longer an endpoint, so it is vacated and its state is unknown
@@ -72,8 +73,11 @@ func judge(c candidate, all []candidate, wake *schedule.Schedule) verdict {
 // quorum, a write that has no deadline ends after etcd's request timeout of 7 s.
 func judgeConnection(c candidate, all []candidate, wake *schedule.Schedule) verdict {
 	i := slices.IndexFunc(all, func(o candidate) bool { return !o.answered.IsZero() && o.rank() < c.rank() })
+	isLost := c.unresponsive && i >= 0
 	switch {
-	case !c.unresponsive || i < 0:
+	case !isLost && c.stalled:
+		return bypass
+	case !isLost:
 		return keep
 	case all[i].hasQuorum() || wake.WakeIfPending(schedule.Later(all[i].answered, c.silent).Add(rpc.RequestTimeout)):
 		return vacate
@@ -83,7 +87,7 @@ func judgeConnection(c candidate, all []candidate, wake *schedule.Schedule) verd
 
 // advice is what the verdict means for the streams that move themselves.
 func (v verdict) advice() inflight.Advice {
-	return [...]inflight.Advice{keep: inflight.Stay, moveReads: inflight.Hedge, vacate: inflight.Leave, abandon: inflight.Leave, retire: inflight.Ejected, eject: inflight.Ejected}[v]
+	return [...]inflight.Advice{keep: inflight.Stay, moveReads: inflight.Hedge, bypass: inflight.Leave, vacate: inflight.Leave, abandon: inflight.Leave, retire: inflight.Ejected, eject: inflight.Ejected}[v]
 }
 
 // ejection is what to do about one member's traffic.
@@ -122,7 +126,8 @@ type situation struct {
 	health       prober.Member
 	leadership   leadership
 	lastReceived time.Time
-	lastServed   time.Time
+	lastBulk     time.Time
+	pace         inflight.Pace
 	writeLatency time.Duration // zero if unknown
 	ranges       int           // how many reads of ranges are in flight
 	downloading  bool          // a download accounts for the bytes that arrive
@@ -131,11 +136,11 @@ type situation struct {
 
 func newSituation(v verdict, health prober.Member, t inflight.Traffic, l leadership) situation {
 	s := situation{
-		verdict: v, health: health, leadership: l, lastReceived: t.LastReceived, lastServed: t.LastServed,
+		verdict: v, health: health, leadership: l, lastReceived: t.LastReceived, lastBulk: t.LastBulk, pace: t.Pace,
 		writeLatency: t.WriteLatency, allowance: slowLeaderAllowance(t, l),
 	}
 	for _, c := range t.Calls {
-		s.downloading = s.downloading || c.IsDownloading()
+		s.downloading = s.downloading || c.IsDownloading
 		if c.Ranged {
 			s.ranges++
 		}
@@ -147,7 +152,8 @@ func newSituation(v verdict, health prober.Member, t inflight.Traffic, l leaders
 // stuckAt returns when to end a call because of the verdict on its member:
 //
 //   - A watch stream that cannot move by itself ends as soon as the member is ejected or drains. Its caller resumes it.
-//   - A read, a login and a download without a response are repeated elsewhere, see [situation.repeatAt].
+//   - A read, a login and a download without a response are repeated elsewhere, see [situation.repeatAt]. A member
+//     that is only busy keeps its reads, see [busyUntil].
 //   - A write at an ejected member ends after a grace, see [situation.abandonWriteAt]. At a removed endpoint it ends
 //     abandonAfter after its start, and at a draining member it may finish.
 //   - A download that is under way and a job such as Defragment never end, because they cannot be resumed.
@@ -161,15 +167,19 @@ func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 		return time.Time{}, false
 	case c.Reopenable(): // A stream without a Mover, such as a raw watch stream. Its caller opens another.
 		return time.Time{}, s.verdict >= vacate
-	case c.Repeatable(), c.Kind == rpc.Download && !c.IsDownloading():
-		return s.repeatAt(c)
+	case c.Repeatable(), c.Kind == rpc.Download && !c.IsDownloading:
+		at, applies := s.repeatAt(c)
+		if missesChecks(s.health) {
+			at = schedule.Later(at, busyUntil(s.pace, c.Request))
+		}
+		return at, applies
 	case s.verdict == abandon && c.Mutates():
 		return time.Time{}, c.Timeout == 0
 	case s.verdict == retire && c.Kind == rpc.Write:
 		return c.Started.Add(abandonAfter + s.allowance), true
 	case s.verdict != eject, leaderIsOnlySlow(s.health):
 		return time.Time{}, false
-	case c.Kind == rpc.Job, c.IsDownloading():
+	case c.Kind == rpc.Job, c.IsDownloading:
 		// They cannot be resumed, and most need no quorum. They end with the connection to a dead member.
 		return time.Time{}, false
 	case c.Kind == rpc.Write:
@@ -183,18 +193,18 @@ func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 //
 //   - On a draining member, a removed endpoint or a connection that [judgeConnection] vacates, any such call moves after
 //     abandonAfter, even if it has been repeated before.
-//   - On an ejected member, a call moves after firstSilence. One that has been repeated before needs repeatSilence for each
-//     repetition instead.
+//   - On an ejected member or a stalled connection, a call moves after firstSilence. One that has been repeated before needs
+//     repeatSilence for each repetition instead.
 //   - On a suspect member, only the first attempt of a cheap read moves, after firstSilence. See
 //     [situation.isCostlyToRepeat].
 func (s situation) repeatAt(c inflight.CallState) (time.Time, bool) {
-	progress := s.lastProgress(c)
+	progress := s.lastProgress()
 	stalledSince := schedule.Later(c.Started, progress)
 	switch {
 	case s.verdict >= vacate && s.verdict != eject:
 		return stalledSince.Add(abandonAfter), true
 	case c.Attempt > 0:
-		return stalledSince.Add(time.Duration(c.Attempt) * repeatSilence), s.verdict == eject
+		return stalledSince.Add(time.Duration(c.Attempt) * repeatSilence), s.verdict != moveReads
 	case s.verdict == moveReads && s.isCostlyToRepeat(c):
 		// A burst of costly requests makes members suspect. Repeating it would overload the others.
 		return time.Time{}, false
@@ -202,17 +212,16 @@ func (s situation) repeatAt(c inflight.CallState) (time.Time, bool) {
 	return progress.Add(firstSilence), true
 }
 
-// lastProgress returns the time of the latest sign that the member will complete a call.
+// lastProgress returns the time of the latest sign that the member will complete its calls.
 //
-// Once the call's own response has begun, that is any byte, because a large response would have to start again elsewhere.
-// Until then, bytes prove nothing: a partitioned member goes on sending whatever needs no quorum. Only a completed call that
-// has needed one shows a member which is merely working through a backlog.
-func (s situation) lastProgress(c inflight.CallState) time.Time {
-	mayHaveBegun := c.Response == inflight.Unobserved && !s.downloading
-	if c.Response == inflight.Begun || mayHaveBegun {
-		return s.lastReceived
+// One sign is a completed call that has needed a quorum, which shows a member that is merely working through a backlog. The
+// other is a large response that is arriving, and would have to start again elsewhere. A trickle of bytes or a download
+// proves nothing, because a partitioned member goes on sending whatever needs no quorum.
+func (s situation) lastProgress() time.Time {
+	if s.downloading {
+		return s.pace.LastServed
 	}
-	return s.lastServed
+	return schedule.Later(s.pace.LastServed, s.lastBulk)
 }
 
 // isCostlyToRepeat is false for a read of one key, and for a range read that is alone at its member.

@@ -51,7 +51,7 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 	resumable.Mover = &scriptCall{}
 	list := flying(rpc.Read)
 	list.Ranged = true
-	third.Attempt, large.Size, snapshot.Response = 2, 1_000_000, inflight.Begun
+	third.Attempt, large.Size, snapshot.IsDownloading = 2, 1_000_000, true
 	for _, tt := range []struct {
 		name    string
 		call    inflight.CallState
@@ -94,40 +94,40 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 		{"Snapshot without a response", flying(rpc.Download), eject, follower, time.Hour, 0},
 		{"Snapshot under way", snapshot, eject, follower, time.Hour, notEnded},
 	} {
-		if got := endedAfter(tt.verdict, tt.health, inflight.Traffic{Calls: []inflight.CallState{tt.call}, LastReceived: ago(tt.silence)}, time.Time{}); got != tt.want {
+		if got := endedAfter(tt.verdict, tt.health, inflight.Traffic{Calls: []inflight.CallState{tt.call}, LastReceived: ago(tt.silence), LastBulk: ago(tt.silence)}, time.Time{}); got != tt.want {
 			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
 		}
 	}
-	if got := endedAfter(moveReads, follower, inflight.Traffic{Calls: []inflight.CallState{flying(rpc.Read), snapshot, flying(rpc.Watch)}, LastReceived: stepTime}, time.Time{}); got != 0 {
+	if got := endedAfter(moveReads, follower, inflight.Traffic{Calls: []inflight.CallState{flying(rpc.Read), snapshot, flying(rpc.Watch)}, LastBulk: stepTime}, time.Time{}); got != 0 {
 		t.Errorf("the bytes of a Snapshot hold a read back for %v", got)
 	}
 }
 
 func TestOnlyProgressKeepsACallAtItsMember(t *testing.T) {
 	for _, tt := range []struct {
-		name     string
-		kind     rpc.Kind
-		attempt  int
-		response inflight.Response
-		verdict  verdict
-		served   time.Duration // How long ago the member completed a call that needs a quorum.
-		want     time.Duration
+		name    string
+		kind    rpc.Kind
+		attempt int
+		bulk    time.Duration // How long ago a part of a large response arrived.
+		verdict verdict
+		served  time.Duration // How long ago the member completed a call that needs a quorum.
+		want    time.Duration
 	}{
-		{"read, suspect member", rpc.Read, 0, inflight.Awaited, moveReads, time.Hour, 0},
-		{"read, failed member", rpc.Read, 0, inflight.Awaited, eject, time.Hour, 0},
-		{"read, draining member", rpc.Read, 0, inflight.Awaited, vacate, time.Hour, 1600 * ms},
-		{"read, removed endpoint", rpc.Read, 0, inflight.Awaited, retire, time.Hour, 1600 * ms},
-		{"repeated read", rpc.Read, 1, inflight.Awaited, eject, time.Hour, 600 * ms},
-		{"login", rpc.Login, 0, inflight.Awaited, eject, time.Hour, 0},
-		{"download", rpc.Download, 0, inflight.Awaited, eject, time.Hour, 0},
-		{"write", rpc.Write, 0, inflight.Awaited, eject, time.Hour, 600 * ms},
-		{"read whose response is arriving", rpc.Read, 0, inflight.Begun, eject, time.Hour, 100 * ms},
-		{"read in a backlog", rpc.Read, 0, inflight.Awaited, moveReads, 10 * ms, 90 * ms},
-		{"login in a backlog", rpc.Login, 0, inflight.Awaited, eject, 60 * ms, 40 * ms},
+		{"read, suspect member", rpc.Read, 0, time.Hour, moveReads, time.Hour, 0},
+		{"read, failed member", rpc.Read, 0, time.Hour, eject, time.Hour, 0},
+		{"read, draining member", rpc.Read, 0, time.Hour, vacate, time.Hour, 1600 * ms},
+		{"read, removed endpoint", rpc.Read, 0, time.Hour, retire, time.Hour, 1600 * ms},
+		{"repeated read", rpc.Read, 1, time.Hour, eject, time.Hour, 600 * ms},
+		{"login", rpc.Login, 0, time.Hour, eject, time.Hour, 0},
+		{"download", rpc.Download, 0, time.Hour, eject, time.Hour, 0},
+		{"write", rpc.Write, 0, time.Hour, eject, time.Hour, 600 * ms},
+		{"read whose response is arriving", rpc.Read, 0, 0, eject, time.Hour, 100 * ms},
+		{"read in a backlog", rpc.Read, 0, time.Hour, moveReads, 10 * ms, 90 * ms},
+		{"login in a backlog", rpc.Login, 0, time.Hour, eject, 60 * ms, 40 * ms},
 	} {
 		c := flying(tt.kind)
-		c.Attempt, c.Response = tt.attempt, tt.response
-		receiving := inflight.Traffic{Calls: []inflight.CallState{c}, LastReceived: stepTime, LastServed: ago(tt.served)}
+		c.Attempt = tt.attempt
+		receiving := inflight.Traffic{Calls: []inflight.CallState{c}, LastReceived: stepTime, LastBulk: ago(tt.bulk), Pace: inflight.Pace{LastServed: ago(tt.served)}}
 		if got := endedAfter(tt.verdict, prober.Member{}, receiving, time.Time{}); got != tt.want {
 			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
 		}

@@ -10,14 +10,15 @@ import (
 
 func (v verdict) String() string {
 	return [...]string{
-		keep: "keep all calls", moveReads: "move reads and watches", vacate: "move reads and streams, and let writes finish",
+		keep: "keep all calls", moveReads: "move reads and watches", bypass: "move reads and resumable streams",
+		vacate:  "move reads and streams, and let writes finish",
 		abandon: "move reads and streams, and end writes without a deadline", retire: "move or end all calls", eject: "move or end all calls",
 	}[v]
 }
 
 func logVerdict(c candidate, v verdict, calls int) {
 	c.conn.Debug("the plan for the calls on a connection has changed", slog.String("plan", v.String()), slog.Int("calls", calls),
-		slog.String("state", string(c.health.State)), slog.Bool("answers_pings", !c.unresponsive), slog.String("reason", c.health.Reason))
+		slog.String("state", string(c.health.State)), slog.Bool("answers_pings", !c.isSilent()), slog.String("reason", c.health.Reason))
 }
 
 func logLinkChange(conn *inflight.Conn, before, after link) {

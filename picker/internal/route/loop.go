@@ -71,7 +71,7 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	l.published = balancer.State{ConnectivityState: t.Overall.ConnectivityState, Picker: p}
 	l.publish(l.published)
 	for _, c := range all {
-		l.applyVerdict(c, judge(c, all, wake), c.conn.Traffic(), len(r.local), wake)
+		l.applyVerdict(c, judge(c, all, wake), c.conn.SampleTraffic(), len(r.local), wake)
 	}
 	for _, c := range retired {
 		l.retire(c.conn, all, wake)
@@ -113,6 +113,7 @@ func (l *Loop) updateLinks(now time.Time, t Topology) []candidate {
 			record.silent = now
 		}
 		record.health, record.unresponsive, record.answered = c.Health, c.Unresponsive, c.Answered
+		record.stalled = c.Stalled
 		all[i] = record.candidate(c.Conn)
 	}
 	return all
@@ -159,7 +160,7 @@ func (l *Loop) apply(c candidate, v verdict, t inflight.Traffic, why error, choi
 // gRPC would leave it its streams.
 func (l *Loop) retire(conn *inflight.Conn, all []candidate, wake *schedule.Schedule) {
 	record := l.conns[conn]
-	t := conn.Traffic()
+	t := conn.SampleTraffic()
 	endChecks(t.Calls)
 	v := record.judgeRemoved(all, len(t.Calls) > 0, wake)
 	if v < vacate || len(t.Calls) > 0 && !record.isDead(t.LastReceived, wake) {

@@ -29,6 +29,7 @@ type routes struct {
 	calls   []candidate // get every call that the fields below do not cover
 	local   []candidate // get watches and serializable reads
 	leaders []candidate // the connected endpoints of the leader, in whatever state
+	failing []candidate // miss their checks and are not in calls, but may be only busy
 	leader  int         // the index in calls, or -1
 
 	starting bool // streams and logins wait
@@ -43,6 +44,9 @@ func planRoutes(now time.Time, s *prober.Snapshot, all []candidate, nearestOnly 
 	expiry := schedule.New(now)
 	r := routes{snapshot: s, all: all, calls: bestRanked(all), leaders: bestRanked(filter(all, leads))}
 	r.leader = slices.IndexFunc(r.calls, leads)
+	r.failing = filter(all, func(c candidate) bool {
+		return c.connected() && c.rank() == rankFailing && !slices.ContainsFunc(r.calls, c.is)
+	})
 	r.local = r.calls
 	if nearestOnly {
 		r.local = nearest(r.calls)

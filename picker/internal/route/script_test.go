@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -79,6 +80,7 @@ var scriptRequests = map[string]rpc.Request{
 	"timed-write": {Kind: rpc.Write, Timeout: time.Minute}, "hurried-write": {Kind: rpc.Write, Timeout: time.Second},
 	"strict-write": {Kind: rpc.Write, Timeout: time.Minute}, "tight-write": {Kind: rpc.Write, Timeout: 100 * ms},
 	"get": rpc.Classify(pb.KV_Range_FullMethodName, &pb.RangeRequest{}), "members": rpc.OfMethod(pb.Cluster_MemberList_FullMethodName),
+	"prefix": {Kind: rpc.Read, OfKeys: true, Ranged: true}, "hurried-get": {Kind: rpc.Read, OfKeys: true, Timeout: 600 * ms},
 	"serializable-get": rpc.Classify(pb.KV_Range_FullMethodName, &pb.RangeRequest{Serializable: true}),
 	"compaction":       {Kind: rpc.Blocking},
 	"defragment":       {Kind: rpc.Job}, "watch": {Kind: rpc.Watch}, "raw-watch": {Kind: rpc.Watch}, "keepalive": {Kind: rpc.Keepalive}, "observe": {Kind: rpc.Other},
@@ -141,7 +143,10 @@ func newSimulation(t *testing.T) *simulation {
 	s.loop = NewLoop(func(state balancer.State) { s.picker = state.Picker.(*picker) }, answerCheck)
 	t.Cleanup(s.loop.checker.close)
 	s.loop.spreading.jitter = 0
-	s.loop.shared.turns.writes.Store(0)
+	turns := &s.loop.shared.turns
+	for _, turn := range []*atomic.Uint32{&turns.writes, &turns.pointReads, &turns.ranged, &turns.rest} {
+		turn.Store(0)
+	}
 	for i, name := range []string{"a", "b", "c"} {
 		s.quorums[name] = newScriptQuorum()
 		conn := &inflight.Conn{Address: name}
@@ -219,6 +224,10 @@ func (s *simulation) changeMember(name, what, value string) {
 		m.Health.Unreachable, m.Unresponsive = true, true
 	case "unresponsive", "responsive":
 		m.Unresponsive = what == "unresponsive"
+	case "missed-ping":
+		m.Stalled = true
+	case "has-read-in":
+		answerReads(m.Conn, s.duration(value))
 	case "answers":
 		m.Answered = time.Now()
 	case "connected":
@@ -236,6 +245,15 @@ func (s *simulation) changeMember(name, what, value string) {
 		s.topology.Conns = slices.DeleteFunc(s.topology.Conns, func(c ConnState) bool { return c.Conn.Address == name })
 	default:
 		s.t.Fatalf("unknown change %q", what)
+	}
+}
+
+// answerReads gives a connection a history of Gets with one latency, the last of which has just been answered.
+func answerReads(conn *inflight.Conn, latency time.Duration) {
+	for range 100 {
+		c := inflight.NewCall(context.Background(), scriptRequests["get"])
+		c.Track(conn, inflight.Placement{Started: time.Now().Add(-latency)})(balancer.DoneInfo{})
+		c.Succeeded()
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 // turns holds a policy's round-robin positions. Costly requests have their own, so that no
 // pattern of cheap calls in between can keep them on one member.
 type turns struct {
-	ranged, logins, writes, rest atomic.Uint32
+	pointReads, ranged, logins, writes, rest atomic.Uint32
 }
 
 // shared is what outlasts the routes of a policy. It implements [inflight.Policy].
@@ -34,7 +34,7 @@ type shared struct {
 func newShared() *shared {
 	s := &shared{}
 	t := &s.turns
-	for _, turn := range []*atomic.Uint32{&t.ranged, &t.logins, &t.writes, &t.rest} {
+	for _, turn := range []*atomic.Uint32{&t.pointReads, &t.ranged, &t.logins, &t.writes, &t.rest} {
 		turn.Store(rand.Uint32())
 	}
 	return s

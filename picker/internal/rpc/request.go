@@ -37,7 +37,7 @@ type Request struct {
 	OfKeys       bool          // a read of keys, as opposed to one of members or leases
 	Moves        bool          // a stream that follows the policy's advice by itself
 	Size         int           // how many bytes of values a write carries
-	Timeout      time.Duration // of a write, when it began; zero without a deadline
+	Timeout      time.Duration // of a unary call, when it began; zero without a deadline
 }
 
 // Classify describes a unary RPC by its method and message.

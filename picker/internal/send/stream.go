@@ -110,9 +110,9 @@ func (s *Stream) SendMsg(m any) error {
 // RecvMsg implements grpc.ClientStream.
 func (s *Stream) RecvMsg(m any) error {
 	if s.call.Kind == rpc.Download {
-		// A download must not be ended once it has begun, even on a channel without an inflight.ResponseObserver.
+		// A download must not be ended once it has begun, which the headers show long before a large message is complete.
 		_, _ = s.Header() // RecvMsg reports any error.
-		s.call.NoteHeaders()
+		s.call.NoteDownloading()
 	}
 	s.progress.onRead()
 	if err := s.ClientStream.RecvMsg(m); err != nil {

@@ -46,7 +46,7 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 	if u.options.ForGateway() {
 		r = r.Monotonic(method)
 	}
-	if deadline, ok := ctx.Deadline(); ok && r.Mutates() {
+	if deadline, ok := ctx.Deadline(); ok {
 		r.Timeout = time.Until(deadline)
 	}
 	id, identified := writeIDOf(req, reply)

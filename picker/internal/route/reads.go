@@ -1,0 +1,79 @@
+package route
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+)
+
+// This file places the linearizable reads of one key, and the small reads of members, leases and users.
+//
+// An idle leader answers them soonest, because a follower has to ask it first. But each member has its own CPU and its own
+// link, so a loaded cluster needs all of them, and so does a client whose path to the leader is bad. Both show as latency.
+// testdata/reads.txt has examples.
+
+const (
+	// latencyNoise is what a scheduler or a burst of small reads adds to a latency on an idle cluster.
+	latencyNoise = 3 * time.Millisecond
+	// loadedFactor is how many times its idle latency the leader may take, and still get all reads.
+	loadedFactor = 2
+	// followerFactor is how many times the leader's latency a follower may take, and still relieve it.
+	followerFactor = 3
+	// leaderWeight is how many times a call at the leader counts, because it also works for the calls at the followers.
+	leaderWeight = 2
+)
+
+// chooseForPointRead returns the leader while that is fast. Otherwise it returns the member with the fewest calls in flight,
+// among those that are not much slower than the leader.
+func (p *picker) chooseForPointRead(now time.Time, among []*candidate) *candidate {
+	if i := slices.IndexFunc(among, func(c *candidate) bool { return leads(*c) }); i >= 0 {
+		leader := among[i]
+		latency := leader.conn.ReadLatency(now)
+		if isFast(latency, p.snapshot.CheckTime) {
+			return leader
+		}
+		among = slices.DeleteFunc(among, func(c *candidate) bool { return c != leader && !p.enlist(now, c, latency) })
+	}
+	turn := p.turns.pointReads.Add(1)
+	var best *candidate
+	least := int32(math.MaxInt32)
+	for i := range uint32(len(among)) {
+		c := among[(turn+i)%uint32(len(among))]
+		if load := weightedCalls(c); load < least {
+			best, least = c, load
+		}
+	}
+	return best
+}
+
+// isFast reports whether the leader's reads take about as long as a small one does without load. The prober's checks count
+// for that too, because all of the client's own reads may have been large ones on a narrow link.
+func isFast(leader inflight.ReadLatency, checkTime time.Duration) bool {
+	idle := min(cmp.Or(leader.Lowest, checkTime), cmp.Or(checkTime, leader.Lowest))
+	return idle == 0 || leader.Current <= loadedFactor*idle+latencyNoise
+}
+
+// enlist reports whether a follower is fast enough to take a read from the leader. One that is left out gets no read that
+// could show a change, so it is sent a check from time to time. No caller thus waits to find out that a member is far away.
+func (p *picker) enlist(now time.Time, follower *candidate, leader inflight.ReadLatency) bool {
+	latency := follower.conn.ReadLatency(now)
+	if latency.IsKnown && latency.Current <= followerFactor*leader.Current {
+		return true
+	}
+	if latency.IsOutdated {
+		p.checker.request(now, follower, rpc.AwaitLeader, p.leaderChanged)
+	}
+	return false
+}
+
+func weightedCalls(c *candidate) int32 {
+	calls := c.conn.Count(rpc.Read, rpc.Write)
+	if leads(*c) {
+		return leaderWeight * calls
+	}
+	return calls
+}
