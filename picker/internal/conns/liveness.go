@@ -23,6 +23,10 @@ import (
 //
 // For example, a connection with a watch receives its last byte at 0 s. It is pinged at 8 s and counts as dead at 9 s. A
 // new connection is then opened, and replaces it 250 ms after it is ready.
+//
+// Unary calls cannot wait that long. If one is sent at 0 s and nothing arrives, the connection is pinged at 0.5 s, and the
+// others at 1.5 s. As soon as one of those responds, the first counts as stalled and is avoided. It is replaced no sooner,
+// because it may only be busy with a large upload.
 
 const (
 	// pingAfter is how long a connection may be silent before it is pinged, if it owes a response: a call is in flight, or
@@ -30,6 +34,8 @@ const (
 	// the 15 s in docs/limits.md. HTTP/2 keepalive (keepAliveTime in package client) pings after 10 s, but then waits
 	// for two minutes.
 	pingAfter = 8 * time.Second
+	// pingForCallAfter is how long unary calls may wait without a byte, beyond the time of a check, before a ping.
+	pingForCallAfter = 500 * time.Millisecond
 	// pingTimeout is how long a connection may stay silent after a ping.
 	pingTimeout = time.Second
 	// pingInOutageAfter is how long no member may have a quorum before all connections are pinged. An ordinary election is shorter.
@@ -55,7 +61,10 @@ type liveness struct {
 	// dead is true if the ping has timed out, and the connection has also been silent for long or its member was ejected.
 	// A dead connection is replaced.
 	dead bool
-	// unresponsive tells package route to avoid the connection. It is true if the connection is dead, or if the cluster
+	// stalled tells package route to avoid the connection. It is true if the ping has timed out, while the connection to a
+	// working member has responded.
+	stalled bool
+	// unresponsive tells package route to vacate the connection. It is true if the connection is dead, or if the cluster
 	// has no quorum and the ping has timed out while another connection responds.
 	unresponsive bool
 
@@ -73,13 +82,17 @@ type pingReasons struct {
 	ejected bool
 	// outage means that no member has a quorum. The checks then cannot tell a reachable member from an unreachable one.
 	outage bool
-	// someDead means that one of the client's connections is dead. The cause, such as a NAT, has often killed all of them.
-	someDead bool
+	// callsWait means that unary calls have waited for pingForCallAfter, as when large packets are lost and the checks pass.
+	callsWait bool
+	// someTimedOut means that the ping of one of the client's connections has timed out. The cause, such as a NAT, has often
+	// hit all of them.
+	someTimedOut bool
 }
 
 // hasNew reports whether any reason holds that did not hold earlier.
 func (r pingReasons) hasNew(earlier pingReasons) bool {
-	return r.ejected && !earlier.ejected || r.outage && !earlier.outage || r.someDead && !earlier.someDead
+	return r.ejected && !earlier.ejected || r.outage && !earlier.outage ||
+		r.callsWait && !earlier.callsWait || r.someTimedOut && !earlier.someTimedOut
 }
 
 func (l *liveness) isPingInFlight() bool { return l.ping != nil && l.ping.Err() == nil }
@@ -97,11 +110,21 @@ func (l *liveness) silentSince(conn *inflight.Conn) time.Time {
 	return schedule.Later(l.pingSent, conn.LastReceived())
 }
 
+// haveCallsWaited reports whether [pingReasons.callsWait] holds. While no member passes its checks, calls are bound to wait.
+func (l *liveness) haveCallsWaited(conn *inflight.Conn, snapshot *prober.Snapshot, wake *schedule.Schedule) bool {
+	since, isWaiting := conn.UnansweredSince()
+	if !isWaiting || !snapshot.Lost.IsZero() {
+		return false
+	}
+	since = schedule.Later(since, l.silentSince(conn))
+	return !wake.WakeIfPending(since.Add(pingForCallAfter + snapshot.CheckTime))
+}
+
 // observe takes in the response to the latest ping, or its timeout.
 func (l *liveness) observe(now time.Time, conn *inflight.Conn, wake *schedule.Schedule) {
 	l.timedOut = l.isPingInFlight() && !wake.WakeIfPending(l.silentSince(conn).Add(pingTimeout))
 	l.dead = l.timedOut && (l.wasEjected || !wake.WakeIfPending(conn.LastReceived().Add(pingAfter+pingTimeout)))
-	switch allWerePinged := l.reasons.outage || l.reasons.someDead; {
+	switch allWerePinged := l.reasons.outage || l.reasons.someTimedOut; {
 	case l.timedOut || !allWerePinged:
 		l.respondedAt, l.reachableSince = time.Time{}, time.Time{}
 	case l.isPingInFlight():
@@ -138,16 +161,21 @@ func (l *liveness) advance(now time.Time, conn *inflight.Conn, reasons pingReaso
 // failing member is not replaced, because a new one would not help.
 func (set *Set) checkLiveness(now time.Time, snapshot *prober.Snapshot, wake *schedule.Schedule) {
 	outage := !snapshot.Lost.IsZero() && !wake.WakeIfPending(snapshot.Lost.Add(pingInOutageAfter))
-	var someDead, someReachable bool
+	var someTimedOut, someResponded, someReachable bool
 	for _, s := range set.slots {
 		s.liveness.observe(now, s.conn, wake)
-		someDead, someReachable = someDead || s.liveness.dead, someReachable || !s.liveness.reachableSince.IsZero()
+		someTimedOut = someTimedOut || s.liveness.timedOut
+		someResponded = someResponded || !s.liveness.respondedAt.IsZero() && s.isHealthy
+		someReachable = someReachable || !s.liveness.reachableSince.IsZero()
 	}
 	for i, s := range set.slots {
 		l, failing := &s.liveness, isFailing(s.healthOfPeer(set.slots, snapshot))
 		isOutOfReach := l.timedOut && outage && someReachable
 		l.unresponsive = l.dead || isOutOfReach
-		if s.isReady() && l.advance(now, s.conn, pingReasons{ejected: failing, outage: outage, someDead: someDead}, wake) {
+		l.stalled = l.timedOut && !outage && someResponded
+		reasons := pingReasons{ejected: failing, outage: outage, someTimedOut: someTimedOut}
+		reasons.callsWait = len(set.slots) > 1 && l.haveCallsWaited(s.conn, snapshot, wake)
+		if s.isReady() && l.advance(now, s.conn, reasons, wake) {
 			set.startPing(s)
 		}
 		if l.dead && !failing || s.needsNewAddress(snapshot, wake) {
@@ -202,7 +230,7 @@ func (s *slot) noteReplaced() {
 		s.conn.Incidents.Load().Note(incident.Event{
 			Weight: incident.Serious, Reason: events.ConnectionReplaced,
 			Detail: "the connection to " + s.conn.Address + " had stopped answering while a new one works, and was replaced",
-			Remedy: "unless the network has just been down, look for a NAT or firewall on the way that drops idle connections",
+			Remedy: "unless the network has just been down, look for a NAT or firewall on the way that drops idle connections, or for an MTU mismatch that drops large packets",
 		})
 	}
 }

@@ -9,9 +9,12 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 )
@@ -48,7 +51,7 @@ func (l *livenessTest) stepAfter(wait time.Duration, d pingReasons) bool {
 func (l *livenessTest) answerPing() { l.cancelPing() }
 
 func TestEachNewReasonCausesOnePing(t *testing.T) {
-	for _, d := range []pingReasons{{ejected: true}, {outage: true}, {someDead: true}} {
+	for _, d := range []pingReasons{{ejected: true}, {outage: true}, {callsWait: true}, {someTimedOut: true}} {
 		withLiveness(t, func(l *livenessTest) {
 			if l.stepAfter(time.Second, pingReasons{}) || !l.stepAfter(time.Second, d) {
 				l.Fatalf("%+v: want no ping before it, and one with it", d)
@@ -85,7 +88,7 @@ func TestSilentConnectionIsDeadThoughItsEjectedMemberHasReturned(t *testing.T) {
 }
 
 func TestAnswerSpeaksAgainstTheOthersOnlyIfTheyHaveHadAPingAndTheTime(t *testing.T) {
-	for d, allArePinged := range map[pingReasons]bool{{outage: true}: true, {someDead: true}: true, {ejected: true}: false} {
+	for d, allArePinged := range map[pingReasons]bool{{outage: true}: true, {someTimedOut: true}: true, {ejected: true}: false} {
 		withLiveness(t, func(l *livenessTest) {
 			l.stepAfter(0, d)
 			l.answerPing()
@@ -184,4 +187,54 @@ func TestDeadConnectionStaysWhileTheNewOneDoesNotWork(t *testing.T) {
 			t.Error("it is not replaced by a connection that is ready")
 		}
 	})
+}
+
+// silentConn answers no call.
+type silentConn struct{ answeringConn }
+
+func (c *silentConn) GetOrBuildProducer(balancer.ProducerBuilder) (balancer.Producer, func()) {
+	return c, func() {}
+}
+
+func (*silentConn) Invoke(ctx context.Context, _ string, _, _ any, _ ...grpc.CallOption) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestConnectionStallsOnlyIfItMissesAPingThatAnotherAnswers(t *testing.T) {
+	silentState := balancer.State{ConnectivityState: connectivity.Ready, Picker: &readyPicker{&subConn{sub: &silentConn{}}}}
+	for _, tt := range []struct {
+		name           string
+		own, other     balancer.State
+		otherIsHealthy bool
+		stalls         bool
+	}{
+		{"lost packets", silentState, readyState, true, true},
+		{"a slow list", readyState, readyState, true, false},
+		{"a stall of the whole network", silentState, silentState, true, false},
+		{"only a partitioned member answers", silentState, readyState, false, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			own := &slot{conn: &inflight.Conn{}, state: tt.own, isHealthy: true}
+			other := &slot{conn: &inflight.Conn{}, state: tt.other, isHealthy: tt.otherIsHealthy}
+			set := &Set{slots: []*slot{own, other}, onChange: func() {}}
+			for _, s := range set.slots {
+				s.conn.Dialed(talkativeSocket{})
+				defer s.liveness.reset()
+			}
+			// No single call waits for long, because each is given up after 100 ms.
+			for range 19 {
+				done := inflight.NewCall(t.Context(), rpc.Request{Kind: rpc.Read}).Track(own.conn, inflight.Placement{Started: time.Now()})
+				time.Sleep(100 * time.Millisecond)
+				set.checkLiveness(time.Now(), &prober.Snapshot{}, new(schedule.New(time.Now())))
+				done(balancer.DoneInfo{Err: status.Error(codes.DeadlineExceeded, "too late")})
+			}
+			if l := own.liveness; l.stalled != tt.stalls || l.dead {
+				t.Errorf("%s: stalled is %t and dead %t, want %t and false", tt.name, l.stalled, l.dead, tt.stalls)
+			}
+			if tt.own == readyState && other.liveness.ping != nil {
+				t.Errorf("%s: the other connection is pinged too", tt.name)
+			}
+		})
+	}
 }

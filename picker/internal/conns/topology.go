@@ -20,7 +20,7 @@ func (set *Set) Topology(snapshot *prober.Snapshot) route.Topology {
 	for _, s := range set.slots {
 		c := route.ConnState{
 			Conn: s.conn, State: s.state, Health: s.healthOfPeer(set.slots, snapshot),
-			Unresponsive: s.liveness.unresponsive, Answered: s.liveness.reachableSince,
+			Stalled: s.liveness.stalled, Unresponsive: s.liveness.unresponsive, Answered: s.liveness.reachableSince,
 		}
 		if s.isReady() && !s.isVerified(set.adoption.cluster) {
 			c.State = connectingState
