@@ -1,5 +1,5 @@
 // Package cgroup gives a test cgroups of its own, for a program such as systemd or a kubelet, which takes over the
-// cgroups in which it starts.
+// cgroups in which it starts. It also gives the processes of a benchmark CPU quotas.
 package cgroup
 
 import (
@@ -13,6 +13,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+)
+
+const (
+	mountRoot  = "/sys/fs/cgroup"
+	ownCgroups = "/proc/self/cgroup"
+	namePrefix = "quorumwise-"
 )
 
 // removalTimeout is how long killed processes may take to leave their cgroup.
@@ -29,35 +35,51 @@ const (
 	cpuset  Hierarchy = "cpuset"
 )
 
-func (h Hierarchy) mountPoint() string {
-	const top = "/sys/fs/cgroup"
+func (h Hierarchy) mountPoint(top string) string {
 	if _, err := os.Stat(top + "/cgroup.controllers"); err == nil && h == Unified {
 		return top
 	}
 	return filepath.Join(top, cmp.Or(strings.TrimPrefix(string(h), "name="), "unified"))
 }
 
+// membership is the cgroup of a process in one hierarchy.
+type membership struct {
+	hierarchy Hierarchy
+	path      string
+}
+
+func readMemberships(file string) (all []membership, err error) {
+	text, err := os.ReadFile(file)
+	for line := range strings.Lines(string(text)) {
+		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
+		all = append(all, membership{Hierarchy(fields[1]), fields[2]})
+	}
+	return all, err
+}
+
 // New creates a cgroup below the test's own in each of the given hierarchies, or in all if none is given, and returns their
 // directories. They are removed when the test ends.
 func New(t *testing.T, only ...Hierarchy) (dirs []string) {
-	own, err := os.ReadFile("/proc/self/cgroup")
+	own, err := readMemberships(ownCgroups)
 	if err != nil {
 		t.Fatal(err)
 	}
-	name := "quorumwise-" + rand.Text()
-	for line := range strings.Lines(string(own)) {
-		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		hierarchy := Hierarchy(fields[1])
-		isWanted := len(only) == 0 || slices.Contains(only, hierarchy)
-		if _, err := os.Stat(hierarchy.mountPoint()); err != nil || !isWanted {
+	name := namePrefix + rand.Text()
+	for _, m := range own {
+		isWanted := len(only) == 0 || slices.Contains(only, m.hierarchy)
+		if _, err := os.Stat(m.hierarchy.mountPoint(mountRoot)); err != nil || !isWanted {
 			continue
 		}
-		dir := filepath.Join(hierarchy.mountPoint(), fields[2], name)
+		dir := filepath.Join(m.hierarchy.mountPoint(mountRoot), m.path, name)
 		if err := os.Mkdir(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { awaitRemoval(t, dir) })
-		if hierarchy == cpuset { // A new cpuset is empty, and so admits no process.
+		t.Cleanup(func() {
+			if err := awaitRemoval(dir); err != nil {
+				t.Fatal(err)
+			}
+		})
+		if m.hierarchy == cpuset { // A new cpuset is empty, and so admits no process.
 			inherit(t, dir, "cpuset.cpus")
 			inherit(t, dir, "cpuset.mems")
 		}
@@ -76,14 +98,15 @@ func inherit(t *testing.T, dir, setting string) {
 	}
 }
 
-func awaitRemoval(t *testing.T, dir string) {
+func awaitRemoval(dir string) error {
 	deadline := time.Now().Add(removalTimeout)
 	for err := removeCgroup(dir); err != nil; err = removeCgroup(dir) {
 		if time.Now().After(deadline) {
-			t.Fatal(err)
+			return err
 		}
 		time.Sleep(200 * time.Millisecond)
 	}
+	return nil
 }
 
 // removeCgroup removes a cgroup with its children. It fails while a process is still exiting there.
