@@ -52,7 +52,7 @@ func compareSpeed(ctx context.Context, c Config, subject string) error {
 		return err
 	}
 	defer b.close()
-	fmt.Fprintf(c.Out, "Ratios of %s to %s in %d pairs of turns: median call rate (lowest-highest), median p99 latency.\n\n", subject, load.Official, c.Runs)
+	fmt.Fprintf(c.Out, "Ratios of %s to %s in %d pairs of turns: median call rate (lowest-highest), median p99 latency, median CPU time of the caller's process per call.\n\n", subject, load.Official, c.Runs)
 	printHeader(c.Out, 2, "RTT", "Call", "1 concurrent", "64 concurrent", "1,000 concurrent")
 	for len(rows) > 0 {
 		// The rows of one RTT share a process and its clients.

@@ -104,7 +104,7 @@ func (a speedApp) compare(concurrent int, subject, reference caller) (cell strin
 			return "", err
 		}
 	}
-	var rate, p99 []float64
+	var rate, p99, cpu []float64
 	for i := range a.Runs {
 		var got [2]pace
 		for _, turn := range []int{i % 2, 1 - i%2} {
@@ -114,10 +114,12 @@ func (a speedApp) compare(concurrent int, subject, reference caller) (cell strin
 		}
 		rate = append(rate, got[0].rate/got[1].rate)
 		p99 = append(p99, float64(got[0].p99)/float64(got[1].p99))
+		cpu = append(cpu, float64(got[0].cpu)/float64(got[1].cpu))
 	}
 	slices.Sort(rate)
 	slices.Sort(p99)
-	return fmt.Sprintf("%.2f (%.2f-%.2f), %.2f", rate[a.Runs/2], rate[0], rate[a.Runs-1], p99[a.Runs/2]), nil
+	slices.Sort(cpu)
+	return fmt.Sprintf("%.2f (%.2f-%.2f), %.2f, CPU %.2f", rate[a.Runs/2], rate[0], rate[a.Runs-1], p99[a.Runs/2], cpu[a.Runs/2]), nil
 }
 
 // compareFanOut measures how soon many watchers of each client have seen a Put.

@@ -56,6 +56,7 @@ func (k callKind) through(cli *clientv3.Client) caller {
 type pace struct {
 	rate float64 // calls a second
 	p99  time.Duration
+	cpu  time.Duration // of this process, for each call
 }
 
 func measureTurn(length time.Duration, concurrent int, call caller) (pace, error) {
@@ -63,6 +64,7 @@ func measureTurn(length time.Duration, concurrent int, call caller) (pace, error
 	defer cancel()
 	took := make([][]time.Duration, concurrent)
 	errs := make([]error, concurrent)
+	cpuBefore := ownCPU()
 	began := time.Now()
 	var callers sync.WaitGroup
 	for i := range concurrent {
@@ -76,7 +78,12 @@ func measureTurn(length time.Duration, concurrent int, call caller) (pace, error
 		})
 	}
 	callers.Wait()
+	cpu := ownCPU() - cpuBefore
 	all := slices.Concat(took...)
 	slices.Sort(all)
-	return pace{float64(len(all)) / time.Since(began).Seconds(), all[len(all)*99/100]}, cmp.Or(errs...)
+	return pace{
+		rate: float64(len(all)) / time.Since(began).Seconds(),
+		p99:  all[len(all)*99/100],
+		cpu:  cpu / time.Duration(len(all)),
+	}, cmp.Or(errs...)
 }
