@@ -42,7 +42,8 @@ var figures = []figure{
 	{"fleet", "load on the members, and failover time, with hundreds of client processes", bench.Fleet},
 	{"service", "load and failover time with typical services, which each hold a session, watch, read and check readiness", bench.Service},
 	{"watchers", "load on the members from idle clients that each have a watch", bench.Watchers},
-	{"calls", "throughput and latency of the library on a healthy cluster", bench.Speed},
+	{"calls", "throughput, latency and CPU use of the library on a healthy cluster", bench.Speed},
+	{"capacity", "throughput and overload of members that each have a CPU quota; needs root and cgroups", bench.Capacity},
 	{"noise", "like calls, but compares two official clients to show the measurement error", bench.Noise},
 	{"lone-write", "latency of one Put after a pause", bench.LoneWrite},
 	{"gateway-cost", "throughput and latency through the gateway", bench.GatewayCost},
@@ -56,6 +57,7 @@ func main() {
 	flag.IntVar(&c.Parallel, "parallel", 1, "number of failover runs at the same time; they share the CPUs")
 	flag.IntVar(&c.StartRate, "start-rate", 200, "number of clients started per second in fleet, service and watchers")
 	flag.IntVar(&c.Clients, "clients", 1000, "number of clients in watchers; if given, it also replaces the 100 clients with which service measures CPU use")
+	flag.IntVar(&c.Quota, "quota", 0, "CPU quota of each member in capacity, in `percent` of a core; the default is 10 to 20, which suits two cores")
 	flag.Func("only", "measure only the rows that match this `regexp`, such as leader-cut or '^0 ms'", func(text string) (err error) {
 		c.Only, err = regexp.Compile(text)
 		return err

@@ -26,6 +26,7 @@ type Config struct {
 	Clients   int            // the number of idle clients with a watch
 	Services  int            // the number of services whose cost in CPU is measured
 	StartRate int            // clients of a fleet that start in a second
+	Quota     int            // each member's percentage of a core in capacity; zero selects the defaults
 	Only      *regexp.Regexp // selects rows by name; nil selects all
 	Dir       string         // for data and logs
 	Out       io.Writer

@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/client"
 )
@@ -86,6 +87,8 @@ func (f fleet) startClient(delivered func()) error {
 func (f fleet) open() (*clientv3.Client, error) {
 	cfg := clientv3.Config{Endpoints: f.Endpoints, Logger: zap.NewNop()}
 	if f.Official {
+		// A proxy from the environment could not reach members in network namespaces.
+		cfg.DialOptions = []grpc.DialOption{grpc.WithNoProxy()}
 		return clientv3.New(cfg)
 	}
 	// Clients with dialers of their own share no prober, like separate processes.

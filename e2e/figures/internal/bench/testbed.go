@@ -10,7 +10,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
-// shimCount is the number of members that have a shim: none or all three.
+// shimCount is the number of members that have a shim: none or all.
 type shimCount int
 
 func (n shimCount) String() string {
@@ -20,7 +20,7 @@ func (n shimCount) String() string {
 	return "with shims"
 }
 
-// testbed is a cluster on loopback that clients reach directly, unless [testbed.relayClients] is called.
+// testbed is a cluster that clients reach directly, unless [testbed.relayClients] is called.
 type testbed struct {
 	*cluster.Cluster
 	network   cluster.Network
@@ -29,12 +29,19 @@ type testbed struct {
 	shims     map[string]string // by endpoint
 }
 
+// startTestbed starts a testbed on loopback.
 func startTestbed(ctx context.Context, parent string, cfg cluster.Config) (*testbed, error) {
+	return startTestbedOn(ctx, cluster.NewRelays(), parent, cfg)
+}
+
+// startTestbedOn takes ownership of the network, also if it fails.
+func startTestbedOn(ctx context.Context, network cluster.Network, parent string, cfg cluster.Config) (*testbed, error) {
 	dir, err := os.MkdirTemp(parent, "cluster-")
 	if err != nil {
+		network.Close()
 		return nil, err
 	}
-	b := &testbed{network: cluster.NewRelays(), dir: dir, shims: map[string]string{}}
+	b := &testbed{network: network, dir: dir, shims: map[string]string{}}
 	cfg.Network, cfg.Dir = b.network, dir
 	if b.Cluster, err = cluster.Start(ctx, cfg); err != nil {
 		b.network.Close()
