@@ -13,8 +13,11 @@ import (
 
 // Of returns the token that etcd will find in the metadata of a call, or "".
 func Of(ctx context.Context) string {
-	md, _ := metadata.FromOutgoingContext(ctx)
-	return membership.TokenOf(md)
+	// The gateway asks twice for each call, so the other headers are not copied.
+	return membership.TokenOf(metadata.MD{
+		rpctypes.TokenFieldNameGRPC:    metadata.ValueFromOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC),
+		rpctypes.TokenFieldNameSwagger: metadata.ValueFromOutgoingContext(ctx, rpctypes.TokenFieldNameSwagger),
+	})
 }
 
 // With replaces the token in the metadata of a call. etcd prefers this header to the other.
