@@ -82,6 +82,25 @@ func TestReadsLeaveAPartitionedLeaderWhateverElseItSends(t *testing.T) {
 	})
 }
 
+// A download cannot move once its headers have arrived, so etcd must not send those before it has a quorum.
+func TestDownloadsLeaveAPartitionedMember(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		conn := newClient(t, c.ClientConfig()).ActiveConnection()
+		readSteadily(t.Context(), conn, time.Second).expectNone(t, "reads before the partition")
+		injectFault(t, fault.Cut, c, followersOf(t, c)[0])
+		for range c.Members() {
+			must(t, within(t.Context(), 5*time.Second, func(ctx context.Context) error {
+				stream, err := pb.NewKVClient(conn).RangeStream(ctx, &pb.RangeRequest{Key: []byte("key")})
+				if err != nil {
+					return err
+				}
+				return errorOf(stream.Recv())
+			}))
+		}
+	})
+}
+
 // tricklingEndpoint returns an endpoint of the member whose connections are never silent.
 func tricklingEndpoint(t *testing.T, c *cluster.Cluster, m *cluster.Member, port cluster.Port) string {
 	return relayedEndpoint(t, c, m, port, func(near, far net.Conn) {

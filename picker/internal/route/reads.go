@@ -30,7 +30,7 @@ const (
 // chooseForPointRead returns the leader while that is fast. Otherwise it returns the member with the fewest calls in flight,
 // among those that are not much slower than the leader.
 func (p *picker) chooseForPointRead(now time.Time, among []*candidate) *candidate {
-	if i := slices.IndexFunc(among, func(c *candidate) bool { return leads(*c) }); i >= 0 {
+	if i := slices.IndexFunc(among, func(c *candidate) bool { return c.health.Leads }); i >= 0 {
 		leader := among[i]
 		latency := leader.conn.ReadLatency(now)
 		if isFast(latency, p.snapshot.CheckTime) {
@@ -72,7 +72,7 @@ func (p *picker) enlist(now time.Time, follower *candidate, leader inflight.Read
 
 func weightedCalls(c *candidate) int32 {
 	calls := c.conn.Count(rpc.Read, rpc.Write)
-	if leads(*c) {
+	if c.health.Leads {
 		return leaderWeight * calls
 	}
 	return calls
