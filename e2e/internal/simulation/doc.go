@@ -27,6 +27,8 @@
 //     is skipped.
 //   - There is no kernel. Send buffers have no limit and no TCP timeout fires, so the client cannot see stuck bytes,
 //     and shims reset no connection. Both late-writes-dropped scenarios are skipped.
+//   - Connections take turns on a narrow link and lose no packet there, so checks stay fast beside a transfer. With
+//     [Network.UseFIFO] they wait behind it.
 //   - Only the built-in etcd runs, so older releases need real processes.
 //   - A slow disk delays only etcd's write-ahead log, and not its backend.
 //

@@ -89,6 +89,9 @@ func (n *Network) Set(from, to string, f cluster.Fault) error {
 	return nil
 }
 
+// UseFIFO makes all connections from one host to another wait in one queue for a limited bandwidth, instead of taking turns.
+func (n *Network) UseFIFO(from, to string) { n.wires.UseFIFO(from, to) }
+
 // RefuseClients makes all members refuse new connections from clients. Open connections stay.
 func (n *Network) RefuseClients() error {
 	n.mu.Lock()

@@ -111,6 +111,35 @@ func TestDelayAndBandwidthAddUp(t *testing.T) {
 	})
 }
 
+func TestALostLargePacketStallsOnlyItsOwnConnection(t *testing.T) {
+	withPair(t, func(p *pair) {
+		p.Set("server", "client", cluster.Fault{DropLarge: true})
+		for range 2 {
+			near, far := p.connect()
+			for _, text := range []string{"before", strings.Repeat("x", largePacket+1), "after"} {
+				p.send(far, text)
+			}
+			p.expect(near, "before", silence)
+		}
+	})
+}
+
+func TestAFIFOLinkQueuesAMessageBehindOtherConnections(t *testing.T) {
+	withPair(t, func(p *pair) {
+		near, far := p.connect()
+		p.UseFIFO("client", "server")
+		p.Set("client", "server", cluster.Fault{BitsPerSecond: 8 * 5000})
+		began := time.Now()
+		p.send(p.near, strings.Repeat("x", 10_000))
+		p.send(near, "x")
+		_, err := far.Read(make([]byte, 1))
+		p.check(err)
+		if took := time.Since(began).Round(10 * time.Millisecond); took != 2*time.Second {
+			p.Errorf("it took %v, want 2 s", took)
+		}
+	})
+}
+
 func TestAResetDiscardsWhatIsStuck(t *testing.T) {
 	withPair(t, func(p *pair) {
 		p.Set("client", "server", cluster.Fault{Drop: true})

@@ -44,6 +44,7 @@ type link struct {
 	latency   time.Duration
 	fault     cluster.Fault
 	busyUntil time.Time // With limited bandwidth, when the link is free again.
+	isFIFO    bool      // See [Network.UseFIFO].
 }
 
 // New returns a network without faults.
@@ -95,6 +96,15 @@ func (n *Network) Set(from, to string, f cluster.Fault) (changed bool) {
 	}
 	n.announceChange()
 	return true
+}
+
+// UseFIFO gives one direction a single queue without a limit, in which a small message waits behind all that other
+// connections have written before it. By default, connections share a limited bandwidth evenly. What is in this queue keeps
+// its time of arrival when the bandwidth changes.
+func (n *Network) UseFIFO(from, to string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.link(from, to).isFIFO = true
 }
 
 // Refuse makes an address refuse new connections, except those from [virtual.Outside].

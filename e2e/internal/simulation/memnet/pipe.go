@@ -28,7 +28,7 @@ type pipe struct {
 	timer        *time.Timer   // So does this.
 }
 
-// packet is one write.
+// packet is one write or, on a FIFO link, one segment of it.
 type packet struct {
 	data []byte
 	sent time.Time
@@ -60,8 +60,21 @@ func (p *pipe) send(next packet) {
 	if p.forgotten || !p.readerClosed.IsZero() {
 		return
 	}
-	if p.packets = append(p.packets, next); len(p.packets) == 1 {
+	wasEmpty := len(p.packets) == 0
+	p.enqueue(next)
+	if wasEmpty {
 		p.timer.Reset(earlier(next.sent.Add(p.link.delay()), p.readDeadline).Sub(next.sent))
+	}
+}
+
+// enqueue reserves a FIFO link for the whole write at once. Each segment counts as sent when it leaves the queue.
+func (p *pipe) enqueue(next packet) {
+	if !p.link.isFIFO || next.end != nil {
+		p.packets = append(p.packets, next)
+		return
+	}
+	for data := range slices.Chunk(next.data, segmentSize) {
+		p.packets = append(p.packets, packet{data: data, sent: p.link.reserve(len(data), next.sent).arrives})
 	}
 }
 
@@ -106,7 +119,8 @@ func (p *pipe) receive(b []byte, now time.Time) (n int, next time.Time, end erro
 func (p *pipe) nextArrival(now time.Time) (size int, arrives time.Time) {
 	first, f := p.packets[0], p.link.fault
 	arrives = first.sent.Add(p.link.delay())
-	if f.BitsPerSecond == 0 && f.Loss == 0 || first.end != nil || arrives.After(now) {
+	takesTurns := (f.BitsPerSecond > 0 || f.Loss > 0) && !p.link.isFIFO
+	if !takesTurns || first.end != nil || arrives.After(now) {
 		return len(first.data), arrives
 	}
 	if p.segment.size == 0 {
