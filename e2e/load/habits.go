@@ -23,6 +23,9 @@ func (a *app) startHabits(workers *sync.WaitGroup) {
 	if h.ReadBack {
 		workers.Go(a.readAtOwnRevision)
 	}
+	if h.LargeReadSize > 0 {
+		workers.Go(a.readLargeValue)
+	}
 	if h.ReadPause > 0 {
 		a.startSlowReader()
 	}

@@ -70,8 +70,22 @@ func (r *run) eventActs(kind draw.Kind) []Act {
 		return []Act{forgetConnections}
 	case draw.GatewayRestart:
 		return []Act{r.stopGateway}
+	case draw.NarrowLink:
+		return []Act{r.impairPath(cluster.Fault{BitsPerSecond: draw.NarrowBandwidth})}
+	case draw.LargePacketsLost:
+		return []Act{r.impairPath(large)}
 	}
 	panic("no act for the fault: " + kind)
+}
+
+// impairPath applies a fault between the applications and the target, and keeps the seed's RTT.
+func (r *run) impairPath(f cluster.Fault) Act {
+	rtt := r.scenario.plan.RTT
+	f.Delay = rtt / 2
+	return func(ctx context.Context, s *Stage) (func() error, error) {
+		_, err := clients(failing(r.aimed), f)(ctx, s)
+		return func() error { return s.setRTT(ctx, rtt) }, err
+	}
 }
 
 // replaceTarget puts the new member as far from the applications as the others. Otherwise a client that happens to

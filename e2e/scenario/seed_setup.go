@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -23,6 +24,11 @@ func (r *run) startDrawnApps(ctx context.Context) error {
 		return err
 	}
 	r.observer.keepBusy(members[len(members)-1], plan.ValueSize, plan.Deletes)
+	if size := plan.Habits.LargeReadSize; size > 0 {
+		if _, err := r.observer.client.Put(ctx, habit.LargeKey, strings.Repeat(" ", size)); err != nil {
+			return fmt.Errorf("write the value for the large reads: %w", err)
+		}
+	}
 	if err := r.issueDrawnCerts(); err != nil {
 		return err
 	}

@@ -131,6 +131,7 @@ func describeHabits(h habit.Set) string {
 		when(h.LockRPCs, "Lock and Campaign"+when(h.LockDeadline > 0, fmt.Sprintf(" that are repeated every %g s", h.LockDeadline.Seconds()))+
 			when(h.Haste.NoPause, " without a pause")+when(h.Haste.Overlap > 0, fmt.Sprint(" less an overlap of ", h.Haste.Overlap))),
 		when(h.Haste.UnlockDeadline > 0, fmt.Sprint("Unlock and Resign that are repeated after ", h.Haste.UnlockDeadline)),
+		when(h.LargeReadSize > 0, fmt.Sprintf("Gets of %d kB at a fixed rate", h.LargeReadSize/1000)),
 		when(h.ReadPause > 0, fmt.Sprintf("a reader that pauses for %g s", h.ReadPause.Seconds())),
 		when(h.Rare.Every > 0, fmt.Sprintf("a client with one %s of %g s every %g s", rareCall, h.Rare.Deadline.Seconds(), h.Rare.Every.Seconds())),
 		when(h.Health.Every > 0, fmt.Sprintf("Health%s every %g s", when(h.Health.Idle, " of an idle client"), h.Health.Every.Seconds())),

@@ -66,6 +66,7 @@ func Simulated(seed uint) Plan {
 	p.drawEvents(seed)
 	p.drawRests(seed, rests)
 	p.drawHabits(seed)
+	p.drawPathFault(seed)
 	p.App.TTL = p.leaseTTL()
 	p.drawTimers(seed)
 	p.Habits.Sparse = chance(seed, "sparse calls", 0.85)

@@ -1,6 +1,7 @@
 package draw
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
@@ -43,4 +44,6 @@ func (p Plan) scaledLength(unscaled time.Duration) time.Duration {
 }
 
 // scalesWithTimers is false for the events whose length is chosen for the time in which clients reconnect.
-func (k Kind) scalesWithTimers() bool { return k != GatewayRestart && k != NATForgets }
+func (k Kind) scalesWithTimers() bool {
+	return !slices.Contains([]Kind{GatewayRestart, NATForgets, NarrowLink, LargePacketsLost}, k)
+}

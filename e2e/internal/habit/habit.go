@@ -20,6 +20,8 @@ type Set struct {
 	Contended bool
 	// Jobs adds a worker that does not repeat a failed Unlock or Resign, if the application takes locks at all.
 	Jobs bool
+	// LargeReadSize, if positive, is the size in bytes of the value of [LargeKey], which a worker reads at a fixed rate.
+	LargeReadSize int
 
 	STM          bool          // transfer between two keys by concurrency.NewSTM
 	Ordering     bool          // read serializably through clientv3/ordering
@@ -33,6 +35,9 @@ type Set struct {
 	Health Questions
 	Stubs  Stubs
 }
+
+// LargeKey is written once, before the applications start.
+const LargeKey = "/large-read"
 
 // MaxReadPause is the longest [Set.ReadPause] that the judge allows for.
 const MaxReadPause = 15 * time.Second

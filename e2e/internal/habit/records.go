@@ -53,14 +53,15 @@ const (
 
 // The kinds of worker that habits add.
 const (
-	STM        Kind = "stm"
-	Ordered    Kind = "ordered"
-	Rereader   Kind = "rereader"
-	SlowReader Kind = "slow-reader"
-	Rare       Kind = "rare"
-	Asker      Kind = "asker"
-	LockRPC    Kind = "lockrpc"
-	Campaign   Kind = "campaign"
+	STM         Kind = "stm"
+	Ordered     Kind = "ordered"
+	Rereader    Kind = "rereader"
+	SlowReader  Kind = "slow-reader"
+	LargeReader Kind = "large-reader"
+	Rare        Kind = "rare"
+	Asker       Kind = "asker"
+	LockRPC     Kind = "lockrpc"
+	Campaign    Kind = "campaign"
 
 	StubGet      Kind = "stub-get"
 	StubPut      Kind = "stub-put"
@@ -72,7 +73,7 @@ const (
 )
 
 var kinds = []Kind{
-	STM, Ordered, Rereader, SlowReader, Rare, Asker, LockRPC, Campaign,
+	STM, Ordered, Rereader, SlowReader, LargeReader, Rare, Asker, LockRPC, Campaign,
 	StubGet, StubPut, StubWatch, StubLease, StubRereader, StubHasty, StubAbandon,
 }
 

@@ -58,7 +58,8 @@
 // A simulated seed has further workers, which [judge.Habits] judges. Their losses never excuse those of the standard
 // workload, and [FailoverRule] applies to their lock RPCs. Two of those calls with one lease can overlap. If the
 // clean-up of one deletes their key, the error of the other is no loss for either client (markDisplaced). Also, reads
-// and watches must leave a connection that a NAT has forgotten within 15 s (checkDeadConnections).
+// and watches must leave a connection that a NAT has forgotten within 15 s (checkDeadConnections). On a narrow link
+// to one member, or a path that loses large packets, none of the large reads may fail (checkLargeReads).
 //
 // # Recovery
 //

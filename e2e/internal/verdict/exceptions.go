@@ -41,6 +41,7 @@ var exceptions = []exception{
 	{name: "the leader stalls beyond a lease's TTL", manual: "The leader freezes or defragments", applies: trial.wasRevokedByStalledLeader, evenIfRepeated: true},
 	{name: "the TCP relay reconnects", manual: "The gateway's TCP relay", applies: trial.followsRelayReconnect},
 	{name: "a connection is reset for an abandoned write", manual: "A write is abandoned during a network outage", applies: trial.followsReset},
+	{name: "a write is sent before a stall shows", manual: "A connection has died silently", applies: trial.wasSentIntoStall},
 	{name: "the RTT has jumped", manual: "The RTT or the cluster's latency has just jumped", applies: trial.metRTTJump},
 	{name: "a distant member restarts", manual: "A member crashes", applies: trial.waitedForDistantRestart},
 	{name: "only a slow leader is left", manual: "The leader's disk is slow", applies: trial.waitedAtLoneSlowLeader},

@@ -114,6 +114,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	loneLeader := situationOf(Facts{}, loss.Time, of(habit.Mutex, load.Record{Begin: at(0), End: at(6)}))
 	loneLeader.FollowersDrain, loneLeader.play = true, with(played(0, 0), nil, records{officialTurn(-1), officialTurn(4), officialTurn(7)})
 	lockRPCs := []change{byRPC(habit.LockRPC, load.Locked), byRPC(habit.Campaign, load.Locked), byRPC(habit.LockRPC, load.Unlocked), byRPC(habit.Campaign, load.Unlocked)}
+	stalled := situationOf(seed(library, draw.LargePacketsLost, atLeader), loss.Writes, givenUp)
+	stalled.play = played(0, 0)
 	tested := map[Name]bool{}
 	for _, c := range []struct {
 		want      Name
@@ -234,6 +236,9 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			given(seed(gateway, draw.Partition, jwt, alsoResetsPassword))}},
 		{"clientv3 hides an error from a slow reader", situationOf(seed(gateway, draw.Stall), loss.Watches, of(habit.SlowReader, call(errors.New(habit.ClosedSilently)))), []change{
 			saying(io.EOF), given(seed(library, draw.Stall))}},
+		{"a write is sent before a stall shows", stalled, append([]change{
+			being(loss.Reads), being(loss.Leases), being(loss.Time), between(2.1, 4), between(-1, -0.5), saying(rpctypes.ErrInvalidAuthToken),
+			given(seed(library, draw.LargePacketsLost)), given(seed(library, draw.NarrowLink, atLeader))}, lockRPCs...)},
 		{"the scenario declares it", declared, []change{being(loss.Reads), being(loss.Time)}},
 	} {
 		tested[c.want] = true

@@ -82,6 +82,7 @@ func Judge(p load.Play, want Expectation, facts Facts) Verdict {
 	if facts.Plan.Virtual {
 		v.Findings = append(v.Findings, judge.Habits(whole.play, whole.truth())...)
 		v.add(FailoverRule, whole.checkLockRPCsOfHabits()...)
+		v.add(FailoverRule, whole.checkLargeReads()...)
 	}
 	switch unequal := standard.unequalExposure(); {
 	case unequal != "" && !v.Broke(judge.SafetyRule):

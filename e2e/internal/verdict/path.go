@@ -1,0 +1,28 @@
+package verdict
+
+import (
+	"slices"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+)
+
+// checkLargeReads requires that they avoid a bad path to one member. The official client is no measure, because a third
+// of its calls stay on that path.
+func (t trial) checkLargeReads() []string {
+	failed := slices.DeleteFunc(loss.Unexcepted(t.ours(), t.play), func(l loss.Loss) bool { return !isOf(l, habit.LargeReader) })
+	if len(failed) == 0 {
+		return nil
+	}
+	return []string{t.describeFailures(failed)}
+}
+
+// wasSentIntoStall covers a write that went to the leader before its connection was known to have stalled. It may have
+// been applied, so it cannot be sent again.
+func (t trial) wasSentIntoStall(l loss.Loss) bool {
+	return l.Is(loss.Writes, loss.Locks) && !isRefusedToken(l) && slices.ContainsFunc(t.Incidents, func(i Incident) bool {
+		unnoticed := habit.Period{From: i.From, To: i.From.Add(Patience)}
+		return i.Kind == draw.LargePacketsLost && i.HitLeader && unnoticed.Overlaps(l.Begin, l.End)
+	})
+}
