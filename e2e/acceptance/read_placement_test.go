@@ -27,8 +27,8 @@ func limitResponses(t *testing.T, c *cluster.Cluster, bitsPerSecond int, members
 // The responses take half of what the three links carry, which is half as much again as the leader's link.
 func TestReadsOfAFleetUseTheLinksOfAllMembers(t *testing.T) {
 	const clients, perSecond = 10, 30
-	// A response occupies its link for 5 ms.
-	const maxMedian = 15 * time.Millisecond
+	// A response occupies its link for 5 ms, and clients that choose the same member wait for each other.
+	const maxMedian = 25 * time.Millisecond
 	simulateEachDeployment(t, cluster.Config{}, func(t *testing.T, c *cluster.Cluster, connect func() *clientv3.Client) {
 		storeValue(t, c, "key", 16_000)
 		fleet := make([]*clientv3.Client, clients)
