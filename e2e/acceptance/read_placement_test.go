@@ -130,7 +130,7 @@ func TestReadsLeaveABusyMemberThatIsPartitioned(t *testing.T) {
 	}
 }
 
-// saturateLinks keeps 0.5 s of another application's responses queued at each member, ahead of our responses and checks.
+// saturateLinks keeps 0.8 s of another application's responses queued at each member, ahead of our responses and checks.
 // Its reads are serializable, so they go on in a partition.
 func saturateLinks(t *testing.T, c *cluster.Cluster) {
 	if bubble == nil {
@@ -143,7 +143,7 @@ func saturateLinks(t *testing.T, c *cluster.Cluster) {
 	for _, m := range c.Members() {
 		bubble.network.UseFIFO(m.Name, cluster.ClientHost)
 		kv := pb.NewKVClient(rawDial(t, strings.TrimPrefix(m.Endpoint(), "http://"), nil, grpc.WithContextDialer(dialTCP)))
-		for range 3 {
+		for range 5 {
 			reading.Go(func() {
 				var err error
 				for err == nil {
