@@ -37,7 +37,6 @@ func loseLargePacketsOfLeader(t *testing.T, c *cluster.Cluster) {
 // shown may fail.
 func readAndWriteInStall(cli *clientv3.Client, read clientv3.Op, length time.Duration) (summary string, passed bool) {
 	awaitReads := startAtRate(cli, 10, length, read)
-	time.Sleep(50 * time.Millisecond)
 	writes := callAtRate(cli, 10, length, putOfSize("small", 1))
 	reads := awaitReads()
 	passed = len(reads.failed()) == 0 && len(writes.startedFrom(maxStall).failed()) == 0
