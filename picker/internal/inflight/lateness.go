@@ -11,8 +11,7 @@ import (
 )
 
 const (
-	// A call is late after twice the usual latency of its kind, within these bounds. The upper one is the time between
-	// two rounds of checks.
+	// These bound the time after which a call is late. The upper one is the time between two rounds of checks.
 	minPatience, maxPatience = 20 * time.Millisecond, 250 * time.Millisecond
 	// lateFor is how long a connection counts as late afterwards. That has the members checked once.
 	lateFor = 200 * time.Millisecond
@@ -21,12 +20,13 @@ const (
 // lateness finds out when a connection has unary calls in flight and answers none. While it answers some, its member
 // works, however long the others take. It has one timer, so that a call needs none.
 //
-// The calls are late after twice their usual latency, within minPatience and maxPatience. The connection then counts as
-// late for lateFor, as it does when a call fails as unavailable or times out. Package route has all members checked
-// meanwhile.
+// The calls are late after twice their usual latency plus its variation, within minPatience and maxPatience. The connection
+// then counts as late for lateFor, as it does when a call fails as unavailable or times out. Package route has all members
+// checked meanwhile.
 type lateness struct {
 	awaited [rpc.Kinds]int           // How many calls are in flight.
 	usual   [rpc.Kinds]time.Duration // Their smoothed latency.
+	spread  [rpc.Kinds]time.Duration // Its mean deviation.
 	since   time.Time                // When the first of them began, or the latest answer arrived.
 	timer   *time.Timer              // Nil before the first call.
 	ticking bool
@@ -44,8 +44,9 @@ func (l *lateness) patience() (longest time.Duration) {
 	return longest
 }
 
+// patienceFor allows four deviations, as TCP does. Latencies vary widely under load, when needless checks hurt most.
 func (l *lateness) patienceFor(kind rpc.Kind) time.Duration {
-	return min(max(2*l.usual[kind], minPatience), maxPatience)
+	return min(max(2*l.usual[kind]+4*l.spread[kind], minPatience), maxPatience)
 }
 
 // onAnswer limits each sample, so that one stall does not make the next failure harder to notice.
@@ -55,7 +56,9 @@ func (l *lateness) onAnswer(now time.Time, kind rpc.Kind, took time.Duration) {
 	if l.patience() == 0 {
 		l.unanswered = time.Time{}
 	}
-	l.usual[kind] += (min(took, 2*l.patienceFor(kind)) - l.usual[kind]) / 4
+	surprise := min(took, 2*l.patienceFor(kind)) - l.usual[kind]
+	l.usual[kind] += surprise / 4
+	l.spread[kind] += (surprise.Abs() - l.spread[kind]) / 8
 }
 
 // awaitLocked takes in that a call has begun.
