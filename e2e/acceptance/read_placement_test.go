@@ -109,14 +109,15 @@ func expectFastBursts(t *testing.T, c *cluster.Cluster, cli *clientv3.Client) {
 // All members are busy, so that the client has no reason to leave one before its partition.
 func TestReadsLeaveABusyMemberThatIsPartitioned(t *testing.T) {
 	t.Parallel()
-	for _, role := range []fault.Role{fault.Leader, fault.Follower} {
+	// An election takes up to 2 s of the deadline, which leaves less for the round trips.
+	for role, latency := range map[fault.Role]time.Duration{fault.Leader: 500 * time.Millisecond, fault.Follower: 800 * time.Millisecond} {
 		t.Run(string(role), func(t *testing.T) {
 			simulateEachDeployment(t, cluster.Config{}, func(t *testing.T, c *cluster.Cluster, connect func() *clientv3.Client) {
 				target, err := role.Member(t.Context(), c)
 				must(t, err)
 				cli, get := connect(), clientv3.OpGet("key")
 				warmUp(t, get, cli)
-				saturateLinks(t, c)
+				saturateLinks(t, c, latency)
 				awaitReads := startAtRate(cli, 20, 10*time.Second, get, txnThatReads("key"))
 				time.Sleep(5 * time.Second)
 				injectFault(t, fault.Cut, c, target)
@@ -130,9 +131,10 @@ func TestReadsLeaveABusyMemberThatIsPartitioned(t *testing.T) {
 	}
 }
 
-// saturateLinks keeps 0.8 s of another application's responses queued at each member, ahead of our responses and checks.
+// saturateLinks keeps another application's responses queued at each member, ahead of our responses and checks.
 // Its reads are serializable, so they go on in a partition.
-func saturateLinks(t *testing.T, c *cluster.Cluster) {
+func saturateLinks(t *testing.T, c *cluster.Cluster, latency time.Duration) {
+	const timePerResponse = 160 * time.Millisecond
 	if bubble == nil {
 		t.Skip("only the simulated network has so long a queue")
 	}
@@ -143,7 +145,7 @@ func saturateLinks(t *testing.T, c *cluster.Cluster) {
 	for _, m := range c.Members() {
 		bubble.network.UseFIFO(m.Name, cluster.ClientHost)
 		kv := pb.NewKVClient(rawDial(t, strings.TrimPrefix(m.Endpoint(), "http://"), nil, grpc.WithContextDialer(dialTCP)))
-		for range 5 {
+		for range latency / timePerResponse {
 			reading.Go(func() {
 				var err error
 				for err == nil {
