@@ -24,6 +24,8 @@ import (
 const (
 	// maxStall is how soon a stalled connection must be left.
 	maxStall = 2 * time.Second
+	// replacedAfter is how long a connection is silent before a new one takes over.
+	replacedAfter = 9 * time.Second
 	// stallingSize is that of a value that needs large packets.
 	stallingSize = 4000
 )
@@ -33,13 +35,14 @@ func loseLargePacketsOfLeader(t *testing.T, c *cluster.Cluster) {
 	must(t, c.SetClientFault(leaderOf(t, c), cluster.Fault{DropLarge: true}))
 }
 
-// readAndWriteInStall starts ten reads and ten small Puts a second. Only the Puts that start before the stall has
-// shown may fail.
+// readAndWriteInStall starts ten reads and ten small Puts a second. The Put that is sent together with the read that
+// stalls a connection may fail. Later ones wait for a check, and then go to another member.
 func readAndWriteInStall(cli *clientv3.Client, read clientv3.Op, length time.Duration) (summary string, passed bool) {
 	awaitReads := startAtRate(cli, 10, length, read)
 	writes := callAtRate(cli, 10, length, putOfSize("small", 1))
 	reads := awaitReads()
-	passed = len(reads.failed()) == 0 && len(writes.startedFrom(maxStall).failed()) == 0
+	connections := 1 + int(length/replacedAfter)
+	passed = len(reads.failed()) == 0 && len(writes.failed()) <= connections
 	return fmt.Sprintf("reads: %v\nwrites: %v", reads, writes), passed
 }
 
@@ -48,7 +51,7 @@ func expectReadsAndWritesInStall(t *testing.T, cli *clientv3.Client, read client
 	summary, passed := readAndWriteInStall(cli, read, length)
 	t.Log(summary)
 	if !passed {
-		t.Errorf("want no failed read, and no failed write after the first %v", maxStall)
+		t.Error("want no failed read, and at most one failed write for each connection that stalls")
 	}
 }
 
