@@ -13,6 +13,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 
@@ -79,6 +80,33 @@ func TestReadsLeaveAPartitionedLeaderWhateverElseItSends(t *testing.T) {
 		readSteadily(t.Context(), conn, 2*time.Second).expectNone(t, "reads before the partition")
 		injectFault(t, fault.Cut, c, leaderOf(t, c))
 		readSteadily(t.Context(), conn, 5*time.Second).expectNone(t, "reads")
+	})
+}
+
+func TestReadsLeaveAPartitionedMemberThatStillSendsAList(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		storeValue(t, c, "large", 1_000_000)
+		cli, small := newClient(t, c.ClientConfig()), clientv3.OpGet("small", clientv3.WithPrefix())
+		warmUp(t, small, cli)
+		limitResponses(t, c, 1_000_000, c.Members()...)
+		lists := make(failures, len(c.Members()))
+		var listing sync.WaitGroup
+		for i := range lists {
+			listing.Go(func() {
+				// A list takes 8 s, so it has no time to start again beside another.
+				lists[i] = within(t.Context(), 12*time.Second, func(ctx context.Context) error {
+					return errorOf(cli.Get(ctx, "large", clientv3.WithPrefix()))
+				})
+			})
+		}
+		time.Sleep(10 * time.Millisecond) // Each member has one list now.
+		awaitReads := startAtRate(cli, 20, 5*time.Second, small)
+		time.Sleep(time.Second)
+		injectFault(t, fault.Cut, c, followersOf(t, c)[0])
+		awaitReads().expectSuccessWithin(t, fixedRateDeadline, "small reads")
+		listing.Wait()
+		lists.expectNone(t, "lists")
 	})
 }
 

@@ -17,6 +17,9 @@ const (
 	// repeatSilence is added for each repetition, so that a read which itself stalls its member
 	// completes in the end.
 	repeatSilence = time.Second
+	// maxDiscardedTransfer is the age up to which a read is repeated although the bytes that arrive may be its own. It is
+	// enough for an election and an ejection.
+	maxDiscardedTransfer = 3 * time.Second
 	// writeGrace is how long a failed member may take to answer a write. It delays no failover
 	// from a lost leader, because an election takes as long.
 	writeGrace = time.Second
@@ -70,7 +73,8 @@ func judge(c candidate, all []candidate, wake *schedule.Schedule) verdict {
 // others together with one member.
 //
 // The silent connection may only be slower to recover from a stall, so it keeps its writes until their deadline. Without a
-// quorum, a write that has no deadline ends after etcd's request timeout of 7 s.
+// quorum, a write that has no deadline ends after etcd's request timeout of 7 s. A connection that has only just
+// stalled also keeps the streams that cannot move by themselves.
 func judgeConnection(c candidate, all []candidate, wake *schedule.Schedule) verdict {
 	i := slices.IndexFunc(all, func(o candidate) bool { return !o.answered.IsZero() && o.rank() < c.rank() })
 	isLost := c.unresponsive && i >= 0
@@ -102,7 +106,7 @@ func planEjection(now time.Time, v verdict, health prober.Member, t inflight.Tra
 	var e ejection
 	wake := schedule.New(now)
 	due := func(deadline time.Time, applies bool) bool { return applies && !wake.WakeIfPending(deadline) }
-	s := newSituation(v, health, t, l)
+	s := newSituation(now, v, health, t, l)
 	for _, c := range t.Calls {
 		switch {
 		case c.Mover != nil: // This stream moves itself on the advice that Loop.apply gives it, and is never ended.
@@ -122,25 +126,31 @@ func planEjection(now time.Time, v verdict, health prober.Member, t inflight.Tra
 // situation is what all calls on a member have in common. Its rules return when to end a call,
 // or false for never. The zero time means at once.
 type situation struct {
+	now          time.Time
 	verdict      verdict
 	health       prober.Member
 	leadership   leadership
 	lastReceived time.Time
 	lastBulk     time.Time
 	pace         inflight.Pace
+	oldestRead   time.Time     // when it began
 	writeLatency time.Duration // zero if unknown
 	ranges       int           // how many reads of ranges are in flight
 	downloading  bool          // a download accounts for the bytes that arrive
 	allowance    time.Duration // extra time for writes that are large or have been slow
 }
 
-func newSituation(v verdict, health prober.Member, t inflight.Traffic, l leadership) situation {
+func newSituation(now time.Time, v verdict, health prober.Member, t inflight.Traffic, l leadership) situation {
 	s := situation{
+		now: now, oldestRead: now,
 		verdict: v, health: health, leadership: l, lastReceived: t.LastReceived, lastBulk: t.LastBulk, pace: t.Pace,
 		writeLatency: t.WriteLatency, allowance: slowLeaderAllowance(t, l),
 	}
 	for _, c := range t.Calls {
 		s.downloading = s.downloading || c.IsDownloading
+		if c.Kind == rpc.Read {
+			s.oldestRead = schedule.Earlier(s.oldestRead, c.Started)
+		}
 		if c.Ranged {
 			s.ranges++
 		}
@@ -198,7 +208,7 @@ func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 //   - On a suspect member, only the first attempt of a cheap read moves, after firstSilence. See
 //     [situation.isCostlyToRepeat].
 func (s situation) repeatAt(c inflight.CallState) (time.Time, bool) {
-	progress := s.lastProgress()
+	progress := s.lastProgress(c)
 	stalledSince := schedule.Later(c.Started, progress)
 	switch {
 	case s.verdict >= vacate && s.verdict != eject:
@@ -212,16 +222,25 @@ func (s situation) repeatAt(c inflight.CallState) (time.Time, bool) {
 	return progress.Add(firstSilence), true
 }
 
-// lastProgress returns the time of the latest sign that the member will complete its calls.
+// lastProgress returns the time of the latest sign that the member will complete a call.
 //
 // One sign is a completed call that has needed a quorum, which shows a member that is merely working through a backlog. The
 // other is a large response that is arriving, and would have to start again elsewhere. A trickle of bytes or a download
 // proves nothing, because a partitioned member goes on sending whatever needs no quorum.
-func (s situation) lastProgress() time.Time {
-	if s.downloading {
+func (s situation) lastProgress(c inflight.CallState) time.Time {
+	if s.downloading || s.mayWaitBehindOlderRead(c) {
 		return s.pace.LastServed
 	}
 	return schedule.Later(s.pace.LastServed, s.lastBulk)
+}
+
+// mayWaitBehindOlderRead reports whether the bytes that arrive are no reason for a call to stay. The socket does not show
+// whose they are, and a partitioned member still finishes the responses that it has begun. If this guess is wrong, the call
+// loses a short part of its transfer, and only once.
+func (s situation) mayWaitBehindOlderRead(c inflight.CallState) bool {
+	cameLater := c.Started.Sub(s.oldestRead) > firstSilence
+	losesLittle := c.Attempt == 0 && s.now.Sub(c.Started) < maxDiscardedTransfer
+	return cameLater && losesLittle && missesChecks(s.health)
 }
 
 // isCostlyToRepeat is false for a read of one key, and for a range read that is alone at its member.

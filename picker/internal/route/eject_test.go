@@ -134,6 +134,28 @@ func TestOnlyProgressKeepsACallAtItsMember(t *testing.T) {
 	}
 }
 
+func TestLargeResponseKeepsNoYoungReadThatCameLater(t *testing.T) {
+	for _, tt := range []struct {
+		name        string
+		age, oldest time.Duration
+		attempt     int
+		want        time.Duration
+	}{
+		{"a later read", time.Second, 2 * time.Second, 0, 0},
+		{"a read of the same burst", time.Second, 1010 * ms, 0, firstSilence},
+		{"a read that may be far along", 5 * time.Second, 9 * time.Second, 0, firstSilence},
+		{"a repeated read", time.Second, 2 * time.Second, 1, repeatSilence},
+	} {
+		read, oldest := flying(rpc.Read), flying(rpc.Read)
+		read.Started, oldest.Started = ago(tt.age), ago(tt.oldest)
+		read.Attempt = tt.attempt
+		receiving := inflight.Traffic{Calls: []inflight.CallState{read, oldest}, LastBulk: stepTime}
+		if got := endedAfter(eject, prober.Member{State: prober.Unhealthy}, receiving, time.Time{}); got != tt.want {
+			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
+
 func TestCallsAfterALeaderChange(t *testing.T) {
 	fresh := flying(rpc.Write)
 	fresh.Routed = stepTime
@@ -185,7 +207,7 @@ func TestSlowLeaderKeepsItsAllowanceJustAfterTheChange(t *testing.T) {
 	c := flying(rpc.Write)
 	for since, want := range map[time.Duration]time.Duration{-time.Second: 0, time.Second: 3 * time.Second, time.Minute: 0} {
 		l := leadership{changed: c.Started.Add(-since)}
-		if got := newSituation(eject, prober.Member{}, inflight.Traffic{Calls: []inflight.CallState{c}, WriteLatency: time.Second}, l).allowance; got != want {
+		if got := newSituation(stepTime, eject, prober.Member{}, inflight.Traffic{Calls: []inflight.CallState{c}, WriteLatency: time.Second}, l).allowance; got != want {
 			t.Errorf("a write sent %v after the change gets %v, want %v", since, got, want)
 		}
 	}
