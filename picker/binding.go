@@ -60,7 +60,11 @@ var (
 // A nil logger means [slog.Default]. The token is a fixed etcd auth token, as in clientv3.Config. If it is empty, the
 // policy uses the credentials with which clientv3.New authenticates, if there are any.
 func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
-	return c.bind(&binding{logs: newLoggers(logger), credentials: login.Credentials{Token: token}})
+	options := c.bind(&binding{logs: newLoggers(logger), credentials: login.Credentials{Token: token}})
+	if token != "" {
+		options = append(options, grpc.WithDefaultCallOptions(send.Options{HasFixedToken: true}))
+	}
+	return options
 }
 
 // BindProxy is like [Config.Bind], but for a channel that forwards the calls of other clients, as the gateway does. The

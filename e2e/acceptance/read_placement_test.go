@@ -155,3 +155,39 @@ func saturateLinks(t *testing.T, c *cluster.Cluster, latency time.Duration) {
 		}
 	}
 }
+
+// The token expires at the followers while the leader gets all reads. Large values then make the leader slow.
+func TestReadsAvoidFollowersThatHaveForgottenAFixedToken(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := startWithTokenTTL(t, 3, 5)
+		storeValue(t, c, "large", 200_000)
+		limitResponses(t, c, 200_000_000, c.Members()...)
+		cfg, connect := c.ClientConfig(), func(cfg clientv3.Config) *clientv3.Client { return newClient(t, cfg) }
+		if via == viaGateway {
+			cfg = grpcGatewayStart(t, c).plainConfig()
+			connect = func(cfg clientv3.Config) *clientv3.Client { return newOfficialClient(t, cfg) }
+		}
+		login, err := leaderOf(t, c).Client().Authenticate(t.Context(), cluster.RootUser, cluster.RootPassword)
+		must(t, err)
+		cfg.Username, cfg.Password, cfg.Token = "", "", login.Token
+		cli := connect(cfg)
+		awaitSmall := startAtRate(cli, 10, 10*time.Second, clientv3.OpGet("small"))
+		time.Sleep(time.Second)
+		restartAFollower(t, c)
+		awaitSmall()
+		before := refusedTokens(t, c)
+		callAtRate(cli, 20, 5*time.Second, clientv3.OpGet("large")).expectSuccessWithin(t, time.Second, "reads")
+		if refused := refusedTokens(t, c) - before; refused == 0 || refused > 25 {
+			t.Errorf("the members have refused %v tokens during 100 reads, want a few", refused)
+		}
+	})
+}
+
+func refusedTokens(t *testing.T, c *cluster.Cluster) (sum float64) {
+	for _, m := range c.Members() {
+		refused, err := m.Metric(t.Context(), "grpc_server_handled_total", `grpc_code="Unauthenticated"`)
+		must(t, err)
+		sum += refused
+	}
+	return sum
+}

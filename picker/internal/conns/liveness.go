@@ -25,8 +25,8 @@ import (
 // new connection is then opened, and replaces it 250 ms after it is ready.
 //
 // Unary calls cannot wait that long. If one is sent at 0 s and nothing arrives, the connection is pinged at 0.5 s, and the
-// others at 1.5 s. As soon as one of those responds, the first counts as stalled and is avoided. It is replaced no sooner,
-// because it may only be busy with a large upload.
+// others at 1.5 s. As soon as one of those responds, the first counts as stalled and is avoided. It still counts as dead
+// only after 9 s of silence, because it may just be busy with a large upload.
 
 const (
 	// pingAfter is how long a connection may be silent before it is pinged, if it owes a response: a call is in flight, or

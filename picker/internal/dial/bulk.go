@@ -13,8 +13,8 @@ type bulkMeter struct {
 	lastBulk time.Time // When the last byte arrived of the latest sample that had minBulk.
 }
 
-// SampleBulk returns when the socket last received a part of a large response. It compares with its previous call, so it
-// has to be called several times a second while the result matters. After a longer pause a trickle can count, but only once.
+// SampleBulk returns when the socket last received a part of a large response. It compares with its previous call, so a
+// trickle can count after a long pause. The policy calls it several times a second while a unary call is late.
 func (s *Socket) SampleBulk() time.Time {
 	received, at := s.received()
 	s.mu.Lock()

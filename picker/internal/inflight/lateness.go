@@ -24,12 +24,12 @@ const (
 // then counts as late for lateFor, as it does when a call fails as unavailable or times out. Package route has all members
 // checked meanwhile.
 type lateness struct {
-	awaited [rpc.Kinds]int           // How many calls are in flight.
-	usual   [rpc.Kinds]time.Duration // Their smoothed latency.
-	spread  [rpc.Kinds]time.Duration // Its mean deviation.
-	since   time.Time                // When the first of them began, or the latest answer arrived.
-	timer   *time.Timer              // Nil before the first call.
-	ticking bool
+	awaited   [rpc.Kinds]int           // How many calls are in flight.
+	usual     [rpc.Kinds]time.Duration // Their smoothed latency.
+	deviation [rpc.Kinds]time.Duration // Its mean deviation.
+	since     time.Time                // When the first of them began, or the latest answer arrived.
+	timer     *time.Timer              // Nil before the first call.
+	ticking   bool
 	// unanswered is like since, but outlasts the calls that their callers give up. It is zero if no answer is missing.
 	unanswered time.Time
 }
@@ -44,9 +44,9 @@ func (l *lateness) patience() (longest time.Duration) {
 	return longest
 }
 
-// patienceFor allows four deviations, as TCP does. Latencies vary widely under load, when needless checks hurt most.
+// patienceFor adds four deviations, because latencies vary widely under load, when needless checks hurt most.
 func (l *lateness) patienceFor(kind rpc.Kind) time.Duration {
-	return min(max(2*l.usual[kind]+4*l.spread[kind], minPatience), maxPatience)
+	return min(max(2*l.usual[kind]+4*l.deviation[kind], minPatience), maxPatience)
 }
 
 // onAnswer limits each sample, so that one stall does not make the next failure harder to notice.
@@ -58,7 +58,7 @@ func (l *lateness) onAnswer(now time.Time, kind rpc.Kind, took time.Duration) {
 	}
 	surprise := min(took, 2*l.patienceFor(kind)) - l.usual[kind]
 	l.usual[kind] += surprise / 4
-	l.spread[kind] += (surprise.Abs() - l.spread[kind]) / 8
+	l.deviation[kind] += (surprise.Abs() - l.deviation[kind]) / 8
 }
 
 // awaitLocked takes in that a call has begun.

@@ -4,11 +4,22 @@ import (
 	"cmp"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
-// readLatencyLasts is how long a latency says something about a member's load. After that, the next sample replaces it.
-const readLatencyLasts = time.Second
+const (
+	// readLatencyLasts is how long a latency says something about a member's load. After that, the next sample replaces it.
+	readLatencyLasts = time.Second
+	// A latency is due to be measured again after remeasureFactor times its length, but within maxRemeasureWait. The worse a
+	// member has been, the more rarely it thus costs a check or a slow read.
+	remeasureFactor  = 30
+	maxRemeasureWait = 10 * time.Second
+	// refusalLatency is what counts for a follower that has refused a token, or its quick refusals would attract the reads.
+	refusalLatency = time.Second
+)
 
 // ReadLatency describes the point reads ([rpc.Request.IsPointRead]) and the checks on one connection. A client has few
 // calls in flight, so only their latency shows it the load from other clients.
@@ -19,7 +30,7 @@ type ReadLatency struct {
 	Lowest time.Duration
 	// IsKnown is false until the first read or check has ended.
 	IsKnown bool
-	// IsOutdated is true if none is in flight, and none has ended lately.
+	// IsOutdated is true if none is in flight, and the latency is due to be measured again.
 	IsOutdated bool
 }
 
@@ -45,6 +56,9 @@ func (r *readTimes) onStart(now time.Time) {
 // onEnd counts a failed read too, or else a path on which all reads time out would go on looking fast.
 func (r *readTimes) onEnd(now time.Time, s *send, err error) {
 	took := now.Sub(s.placed.Started)
+	if !s.placed.AtLeader && status.Code(err) == codes.Unauthenticated {
+		took = refusalLatency
+	}
 	if now.Sub(r.lastEnd) >= readLatencyLasts {
 		r.smoothed = took
 	}
@@ -66,7 +80,7 @@ func (m *Conn) ReadLatency(now time.Time) ReadLatency {
 	if r.inFlight > 0 {
 		l.Current = max(l.Current, now.Sub(r.waitingSince))
 	} else {
-		l.IsOutdated = now.Sub(r.lastEnd) >= readLatencyLasts
+		l.IsOutdated = now.Sub(r.lastEnd) >= min(max(remeasureFactor*r.smoothed, readLatencyLasts), maxRemeasureWait)
 	}
 	return l
 }

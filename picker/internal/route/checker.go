@@ -19,7 +19,7 @@ const checkTimeout = 2*rpc.RequestTimeout + time.Second
 // Check makes a [rpc.QuorumRead] on one connection, past all interceptors. It returns nil if that has passed.
 type Check func(ctx context.Context, ready balancer.Picker) error
 
-// checker owns the goroutines that make the checks for the gate of one policy.
+// checker owns the goroutines that make the checks of one policy, for the gate and for [picker.enlist].
 type checker struct {
 	check Check
 	ended chan struct{} // The writes that wait have to be picked again.

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
-// This file places the linearizable reads of one key, and the small reads of members, leases and users.
+// This file places the linearizable reads of one key, and other small reads such as TimeToLive.
 //
 // An idle leader answers them soonest, because a follower has to ask it first. But each member has its own CPU and its own
 // link, so a loaded cluster needs all of them, and so does a client whose path to the leader is bad. Both show as latency.
@@ -36,7 +36,7 @@ func (p *picker) chooseForPointRead(now time.Time, among []*candidate) *candidat
 		if isFast(latency, p.snapshot.CheckTime) {
 			return leader
 		}
-		among = slices.DeleteFunc(among, func(c *candidate) bool { return c != leader && !p.enlist(now, c, latency) })
+		among = p.enlist(now, among, latency)
 	}
 	turn := p.turns.pointReads.Add(1)
 	var best *candidate
@@ -57,17 +57,20 @@ func isFast(leader inflight.ReadLatency, checkTime time.Duration) bool {
 	return idle == 0 || leader.Current <= loadedFactor*idle+latencyNoise
 }
 
-// enlist reports whether a follower is fast enough to take a read from the leader. One that is left out gets no read that
-// could show a change, so it is sent a check from time to time. No caller thus waits to find out that a member is far away.
-func (p *picker) enlist(now time.Time, follower *candidate, leader inflight.ReadLatency) bool {
-	latency := follower.conn.ReadLatency(now)
-	if latency.IsKnown && latency.Current <= followerFactor*leader.Current {
-		return true
+// enlist removes the followers that are too slow to take a read from the leader, or have never been measured. Those get no
+// read that could show a change, so it sends them a check from time to time. No caller thus waits to find out that a member
+// is far away.
+func (p *picker) enlist(now time.Time, among []*candidate, leader inflight.ReadLatency) []*candidate {
+	enlisted := among[:0]
+	for _, c := range among {
+		switch latency := c.conn.ReadLatency(now); {
+		case c.health.Leads, latency.IsKnown && latency.Current <= followerFactor*leader.Current:
+			enlisted = append(enlisted, c)
+		case latency.IsOutdated:
+			p.checker.request(now, c, rpc.AwaitLeader, p.leaderChanged)
+		}
 	}
-	if latency.IsOutdated {
-		p.checker.request(now, follower, rpc.AwaitLeader, p.leaderChanged)
-	}
-	return false
+	return enlisted
 }
 
 func weightedCalls(c *candidate) int32 {

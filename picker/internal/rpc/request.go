@@ -34,6 +34,7 @@ type Request struct {
 	AtNewest     bool          // it must not be older than an earlier response
 	Ranged       bool          // a read that can return many keys
 	OfMember     bool          // it concerns the member that gets it, such as Status
+	MayLag       bool          // a list of leases or members, which a follower gives without catching up first
 	OfKeys       bool          // a read of keys, as opposed to one of members or leases
 	Moves        bool          // a stream that follows the policy's advice by itself
 	Size         int           // how many bytes of values a write carries
@@ -64,7 +65,11 @@ func Classify(method string, message any) Request {
 // OfMethod describes an RPC by its method alone.
 func OfMethod(method string) Request {
 	k := kinds[method]
-	return Request{Kind: k, OfMember: k == Job || method == pb.Maintenance_Status_FullMethodName || method == pb.Maintenance_Snapshot_FullMethodName}
+	return Request{
+		Kind:     k,
+		OfMember: k == Job || method == pb.Maintenance_Status_FullMethodName || method == pb.Maintenance_Snapshot_FullMethodName,
+		MayLag:   method == pb.Lease_LeaseLeases_FullMethodName || method == pb.Cluster_MemberList_FullMethodName,
+	}
 }
 
 // Monotonic keeps time from going back for a client that was written for one member. That concerns the reads which a

@@ -13,6 +13,8 @@ type Options struct {
 	Caller Caller
 	// Leases lets the gateway repeat the grants and revocations for which that is safe. It may be nil.
 	Leases *GeneratedLeases
+	// HasFixedToken is set if the library was given a token, and so cannot log in when a member refuses that.
+	HasFixedToken bool
 }
 
 // ForGateway is the one test for whether the picker serves the gateway. There is then no clientv3 above it, and each client

@@ -72,6 +72,8 @@ func (r result) hasNoEffect() bool { return r.Repeatable() || r.Kind == rpc.Down
 //   - The member has no leader, while the others may have one. An idle client checks them so rarely that this can be its
 //     first sign of a partition. The gate in package route does the same for writes.
 //   - The member does not know the token of the gateway's client. It checks that first, so even a write has had no effect.
+//     The same holds for the library's reads with a fixed token, which can expire at the followers while only the leader
+//     gets calls.
 func (r result) needsOtherMember(o Options) bool {
 	switch {
 	case r.needsItsConn:
@@ -84,7 +86,8 @@ func (r result) needsOtherMember(o Options) bool {
 	case rpc.IsNoLeader(r.err):
 		return r.hasNoEffect() && !r.outage
 	}
-	return o.ForGateway() && token.FaultOf(r.err.Error()) == token.Unknown && !r.callerLogsIn
+	keepsItsToken := o.ForGateway() && !r.callerLogsIn || o.HasFixedToken && r.Kind == rpc.Read
+	return keepsItsToken && token.FaultOf(r.err.Error()) == token.Unknown
 }
 
 // mayBeAheadOfMember reports whether a serializable read was refused for a future revision. Its caller may have that
