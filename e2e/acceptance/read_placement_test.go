@@ -85,6 +85,21 @@ func TestBurstsOfReadsAvoidAFollowerWithASlowDisk(t *testing.T) {
 	})
 }
 
+// The follower's checks are fast, so only a caller could find out about its link.
+func TestLargeReadsStayAtAnIdleLeader(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := start(t, cluster.Config{})
+		storeValue(t, c, "large", 200_000)
+		limitResponses(t, c, 200_000_000, c.Members()...)
+		limitResponses(t, c, 1_500_000, followersOf(t, c)[0])
+		cli := via.separateClients(t, c)()
+		warmUp(t, clientv3.OpGet("small"), cli)
+		for name, read := range readsOfOneKey("large") {
+			callAtRate(cli, 10, 3*time.Second, read).expectSuccessWithin(t, 25*time.Millisecond, name)
+		}
+	})
+}
+
 // expectFastBursts requires the leader's latency of bursts of eight Gets, first of small values and then of mixed sizes.
 func expectFastBursts(t *testing.T, c *cluster.Cluster, cli *clientv3.Client) {
 	t.Helper()
@@ -161,7 +176,7 @@ func TestReadsAvoidFollowersThatHaveForgottenAFixedToken(t *testing.T) {
 	simulateWithEachEntry(t, func(t *testing.T, via entry) {
 		c := startWithTokenTTL(t, 3, 5)
 		storeValue(t, c, "large", 200_000)
-		limitResponses(t, c, 200_000_000, c.Members()...)
+		limitResponses(t, c, 50_000_000, c.Members()...)
 		cfg, connect := c.ClientConfig(), func(cfg clientv3.Config) *clientv3.Client { return newClient(t, cfg) }
 		if via == viaGateway {
 			cfg = grpcGatewayStart(t, c).plainConfig()

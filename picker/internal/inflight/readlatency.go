@@ -11,6 +11,8 @@ import (
 )
 
 const (
+	// smoothedReads is about how many of the latest reads make up a latency.
+	smoothedReads = 8
 	// readLatencyLasts is how long a latency says something about a member's load. After that, the next sample replaces it.
 	readLatencyLasts = time.Second
 	// A latency is due to be measured again after remeasureFactor times its length, but within maxRemeasureWait. The worse a
@@ -28,6 +30,8 @@ type ReadLatency struct {
 	Current time.Duration
 	// Lowest is that of the fastest read that has needed a quorum, or zero.
 	Lowest time.Duration
+	// Size is that of the largest recent response, in bytes. It fades as that response's share in Current does.
+	Size int
 	// IsKnown is false until the first read or check has ended.
 	IsKnown bool
 	// IsOutdated is true if none is in flight, and the latency is due to be measured again.
@@ -37,6 +41,7 @@ type ReadLatency struct {
 // readTimes is the state behind a [ReadLatency].
 type readTimes struct {
 	smoothed, lowest time.Duration
+	size             int
 	inFlight         int
 	waitingSince     time.Time // When the first of those in flight began, or the latest one ended.
 	lastEnd          time.Time
@@ -62,7 +67,7 @@ func (r *readTimes) onEnd(now time.Time, s *send, err error) {
 	if now.Sub(r.lastEnd) >= readLatencyLasts {
 		r.smoothed = took
 	}
-	r.smoothed += (took - r.smoothed) / 8
+	r.smoothed += (took - r.smoothed) / smoothedReads
 	if err == nil && !s.call.NeedsNoQuorum() {
 		r.lowest = min(took, cmp.Or(r.lowest, took))
 	}
@@ -71,12 +76,19 @@ func (r *readTimes) onEnd(now time.Time, s *send, err error) {
 	r.lastEnd = now
 }
 
+// NoteReadSize takes in the size of the response to a read of one key.
+func (m *Conn) NoteReadSize(bytes int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.reads.size = max(bytes, m.reads.size-m.reads.size/smoothedReads)
+}
+
 // ReadLatency returns the current state.
 func (m *Conn) ReadLatency(now time.Time) ReadLatency {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := &m.reads
-	l := ReadLatency{Current: r.smoothed, Lowest: r.lowest, IsKnown: !r.lastEnd.IsZero()}
+	l := ReadLatency{Current: r.smoothed, Lowest: r.lowest, Size: r.size, IsKnown: !r.lastEnd.IsZero()}
 	if r.inFlight > 0 {
 		l.Current = max(l.Current, now.Sub(r.waitingSince))
 	} else {

@@ -19,6 +19,8 @@ import (
 const (
 	// latencyNoise is what a scheduler or a burst of small reads adds to a latency on an idle cluster.
 	latencyNoise = 3 * time.Millisecond
+	// downloadPerByte is what a large value may add without counting as load, which is 100 Mbit/s.
+	downloadPerByte = 80 * time.Nanosecond
 	// loadedFactor is how many times its idle latency the leader may take, and still get all reads.
 	loadedFactor = 2
 	// followerFactor is how many times the leader's latency a follower may take, and still relieve it.
@@ -50,11 +52,11 @@ func (p *picker) chooseForPointRead(now time.Time, among []*candidate) *candidat
 	return best
 }
 
-// isFast reports whether the leader's reads take about as long as a small one does without load. The prober's checks count
+// isFast reports whether the leader's reads take about as long as they would without load. The prober's checks count
 // for that too, because all of the client's own reads may have been large ones on a narrow link.
 func isFast(leader inflight.ReadLatency, checkTime time.Duration) bool {
 	idle := min(cmp.Or(leader.Lowest, checkTime), cmp.Or(checkTime, leader.Lowest))
-	return idle == 0 || leader.Current <= loadedFactor*idle+latencyNoise
+	return idle == 0 || leader.Current <= loadedFactor*idle+latencyNoise+time.Duration(leader.Size)*downloadPerByte
 }
 
 // enlist removes the followers that are too slow to take a read from the leader, or have never been measured. Those get no

@@ -119,6 +119,9 @@ func (u *unaryCall) release(ctx context.Context, c *inflight.Call, err error) re
 		header := headerOf(u.reply)
 		c.Observe(header)
 		c.Succeeded()
+		if conn != nil && c.ShowsQuorum() {
+			conn.NoteReadSize(rpc.ResponseSize(u.reply))
+		}
 		r.oldTerm = c.IsFromOldTerm(header)
 		return r
 	}

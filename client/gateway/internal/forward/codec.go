@@ -29,6 +29,9 @@ func (r *rawResponse) GetHeader() *pb.ResponseHeader {
 	return onlyHeader.GetHeader()
 }
 
+// EncodedSize lets the picker tell a read that is large from one that is slow.
+func (r *rawResponse) EncodedSize() int { return r.data.Len() }
+
 // codec passes raw messages through, and leaves the others to protobuf.
 type codec struct{ encoding.CodecV2 }
 

@@ -1,0 +1,23 @@
+package rpc
+
+import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+// encodedResponse is a response that the gateway passes on without decoding it.
+type encodedResponse interface{ EncodedSize() int }
+
+// ResponseSize returns about how many bytes of values the response to a read has. gRPC gives it no narrower type.
+func ResponseSize(message any) (bytes int) {
+	switch m := message.(type) {
+	case encodedResponse:
+		return m.EncodedSize()
+	case *pb.RangeResponse:
+		for _, kv := range m.GetKvs() {
+			bytes += len(kv.GetValue())
+		}
+	case *pb.TxnResponse:
+		for _, op := range m.GetResponses() {
+			bytes += ResponseSize(op.GetResponseRange())
+		}
+	}
+	return bytes
+}
