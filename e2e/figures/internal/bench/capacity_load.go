@@ -18,7 +18,7 @@ const (
 	capacityClients   = 10
 	inFlightPerClient = 4
 	// capacityWarmUp precedes each window, so that the clients have adapted to the load.
-	capacityWarmUp   = 500 * time.Millisecond
+	capacityWarmUp   = 2 * time.Second
 	closedLoopWindow = 2 * time.Second
 	// openLoopWindow exceeds callTimeout, so that a growing queue ends in failed calls.
 	openLoopWindow = 8 * time.Second
