@@ -19,8 +19,8 @@ import (
 const (
 	// latencyNoise is what a scheduler or a burst of small reads adds to a latency on an idle cluster.
 	latencyNoise = 3 * time.Millisecond
-	// downloadPerByte is what a large value may add without counting as load, which is 100 Mbit/s.
-	downloadPerByte = 80 * time.Nanosecond
+	// downloadPerByte is what a large value may add instead without counting as load, which is 160 Mbit/s.
+	downloadPerByte = 50 * time.Nanosecond
 	// loadedFactor is how many times its idle latency the leader may take, and still get all reads.
 	loadedFactor = 2
 	// followerFactor is how many times the leader's latency a follower may take, and still relieve it.
@@ -56,7 +56,8 @@ func (p *picker) chooseForPointRead(now time.Time, among []*candidate) *candidat
 // for that too, because all of the client's own reads may have been large ones on a narrow link.
 func isFast(leader inflight.ReadLatency, checkTime time.Duration) bool {
 	idle := min(cmp.Or(leader.Lowest, checkTime), cmp.Or(checkTime, leader.Lowest))
-	return idle == 0 || leader.Current <= loadedFactor*idle+latencyNoise+time.Duration(leader.Size)*downloadPerByte
+	allowance := max(latencyNoise, time.Duration(leader.Size)*downloadPerByte)
+	return idle == 0 || leader.Current <= loadedFactor*idle+allowance
 }
 
 // enlist removes the followers that are too slow to take a read from the leader, or have never been measured. Those get no
