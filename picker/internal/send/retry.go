@@ -86,8 +86,15 @@ func (r result) needsOtherMember(o Options) bool {
 	case rpc.IsNoLeader(r.err):
 		return r.hasNoEffect() && !r.outage
 	}
-	keepsItsToken := o.ForGateway() && !r.callerLogsIn || o.HasFixedToken && r.Kind == rpc.Read
-	return keepsItsToken && token.FaultOf(r.err.Error()) == token.Unknown
+	return r.keepsItsToken(o) && token.FaultOf(r.err.Error()) == token.Unknown
+}
+
+// keepsItsToken reports whether the caller would not log in after a refusal, so that only another member can help.
+func (r result) keepsItsToken(o Options) bool {
+	if o.ForGateway() {
+		return !r.callerLogsIn
+	}
+	return o.HasFixedToken && r.Kind == rpc.Read
 }
 
 // mayBeAheadOfMember reports whether a serializable read was refused for a future revision. Its caller may have that
