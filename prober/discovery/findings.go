@@ -13,7 +13,8 @@ import (
 type answer struct {
 	cluster, member membership.ID
 	members         roster // nil if etcd refused to list them
-	proxy           bool   // a gRPC proxy answered instead of a member
+	proxy           bool   // a gRPC proxy answered instead of a member, or another server that is to be treated like one
+	anonymous       bool   // that is known only from a response without a member ID, which kine gives too
 	forming         bool   // a voting member has yet to start, and so is not among the members
 }
 
@@ -22,7 +23,7 @@ type roster map[membership.ID][]string
 
 func answerFrom(r membership.Roster) answer {
 	if r.Responder == 0 {
-		return answer{proxy: true}
+		return answer{proxy: true, anonymous: true}
 	}
 	a := answer{cluster: r.Cluster, member: r.Responder}
 	if len(r.Members) > 0 {

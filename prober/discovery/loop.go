@@ -87,7 +87,8 @@ func (l *loop) logFirstFailure(found *findings) {
 	if hasAnswered := l.published.Load().result.Cluster != 0; hasAnswered {
 		problem = problem.AfterSuccess()
 	}
-	l.logger.Info("quorumwise: discovery keeps trying", "endpoint", address, "reason", cmp.Or(problem.String(), found.warnings()[0].Detail))
+	l.logger.Info("quorumwise: discovery keeps trying", "endpoint", address, "reason", cmp.Or(problem.String(), found.warnings()[0].Detail),
+		"event", "discovery_retries")
 }
 
 // publish puts the findings on the board, logs what is new, and wakes the users if the result has changed.
@@ -99,10 +100,11 @@ func (l *loop) publish(now time.Time, p plan, suspected *board, findings []findi
 		next.result.HasPendingWarning = len(next.result.Warnings) == 0
 	}
 	for _, note := range filter(changes.Raised, isNote) {
-		l.logger.Warn("quorumwise: discovery skipped an address", "detail", note.Detail)
+		l.logger.Warn("quorumwise: discovery skipped an address", "detail", note.Detail, "event", "address_skipped")
 	}
 	if !slices.Equal(old.result.Endpoints, next.result.Endpoints) {
-		l.logger.Info("quorumwise: discovered etcd members", "endpoints", describe(l.config.Endpoints), "members", describe(next.result.Endpoints))
+		l.logger.Info("quorumwise: discovered etcd members", "endpoints", describe(l.config.Endpoints), "members", describe(next.result.Endpoints),
+			"event", "members_discovered")
 	}
 	changes.Raised, changes.Ended = slices.DeleteFunc(changes.Raised, isNote), slices.DeleteFunc(changes.Ended, isNote)
 	changes.Log(l.logger, "quorumwise: ")

@@ -29,6 +29,7 @@ const (
 	CauseMixedClusters prober.Cause = "mixed_clusters"
 	// CauseProxy means that an endpoint is a gRPC proxy, such as etcd's grpc-proxy. The proxy chooses the member for
 	// each call, and may choose a partitioned one. Connect to the members directly or through a TCP load balancer.
+	// Any other server that answers without a member ID, such as kine, has this cause too.
 	CauseProxy prober.Cause = "grpc_proxy"
 	// CauseDiscoveryFailed means that the members could not be found, because the endpoint does not answer or denies
 	// the MemberList call. Discovery keeps retrying. Check the address, the TLS settings and the credentials.
@@ -65,6 +66,9 @@ func (f *findings) warnings() []prober.Warning {
 		return newWarning(CauseDiscoveryFailed,
 			fmt.Sprintf("cannot find the members behind %s: %s", name, cmp.Or(f.sites[given[0].Address].problem.String(), membership.NoAnswer)),
 			"if etcd is running, check the endpoint and the TLS settings; discovery keeps trying")
+	case answers[0].anonymous:
+		return newWarning(CauseProxy, name+" answers without a member ID, so no member can be found to fail over to",
+			"if it forwards calls to etcd, connect to the members, or put quorumshim gateway between it and them; a server that only imitates etcd has no failover")
 	case f.isProxy(given[0]):
 		return newWarning(CauseProxy, name+" is a gRPC proxy, which chooses the member for each call",
 			"connect to the members or to a TCP load balancer, or put quorumshim gateway between the proxy and the members")
@@ -153,6 +157,8 @@ func (f *findings) problemOf(url endpoint.Endpoint, members roster) string {
 	switch {
 	case len(s.answers) == 0:
 		return s.problem.String()
+	case s.answers[0].anonymous:
+		return "a server without a member ID answers there"
 	case s.answers[0].proxy:
 		return "a gRPC proxy answers there"
 	case s.answers[0].cluster != f.cluster():
