@@ -25,6 +25,8 @@ func Verdict(members []Member) error {
 		return DegradedError{errors.New(strings.Join(problems, ", "))}
 	case slices.ContainsFunc(members, func(m Member) bool { return m.Reachable }):
 		return OutageError{errors.New("no member has quorum")}
+	case slices.ContainsFunc(members, func(m Member) bool { return m.AnswersPings }):
+		return OutageError{errors.New("members answer pings, but none has passed a check: if they are only slow or distant, raise --command-timeout")}
 	default:
 		return OutageError{errors.New("no member could be reached: if the cluster is up, check --endpoints, --cacert, --cert and --key")}
 	}

@@ -156,7 +156,7 @@ func (d *Drain) AwaitRecovery(ctx context.Context) error {
 	retries := backoff.NewExponentialBackOff(backoff.WithInitialInterval(100*time.Millisecond),
 		backoff.WithMaxInterval(500*time.Millisecond), backoff.WithMaxElapsedTime(recoveryTimeout))
 	err := backoff.Retry(func() error {
-		state, _ = d.client.check(context.WithoutCancel(ctx), d.Member.Endpoint)
+		state, _, _ = d.client.check(context.WithoutCancel(ctx), d.Member.Endpoint)
 		if state.Quorum || state.Learner {
 			return nil
 		}

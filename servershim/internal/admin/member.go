@@ -50,11 +50,12 @@ type Member struct {
 	Leader     membership.ID
 	Term       uint64
 
-	State     State
-	Reason    string
-	Reachable bool // It answered a serializable read.
-	Serving   bool
-	Quorum    bool // It passed our own quorum check.
+	State        State
+	Reason       string
+	Reachable    bool // It answered a serializable read.
+	AnswersPings bool
+	Serving      bool
+	Quorum       bool // It passed our own quorum check.
 
 	Observed    time.Time // When its answers were complete. Other members may have taken longer.
 	Since       time.Time // When it entered State. Only a shim knows.
@@ -96,6 +97,8 @@ type observation struct {
 	reported healthsvc.State // The shim's report, or without a shim the same as direct.
 	shim     Shim
 	roster   membership.Roster
+
+	answersPings bool
 }
 
 // assess combines the answers. Where they differ our own check wins, because the shim may not have
@@ -113,7 +116,9 @@ func assess(m Member, o observation) Member {
 	m.Leader, m.Term = cmp.Or(direct.Leader, reported.Leader), cmp.Or(direct.Term, reported.Term)
 	m.Version, m.Learner = direct.Version, reported.Learner
 	m.State, m.Reason = o.state(), cmp.Or(reported.Why(), direct.Reason)
-	m.Reachable, m.Quorum, m.Serving = direct.Read, direct.Quorum, o.isServing()
+	m.Reachable = direct.Read
+	m.AnswersPings = o.answersPings
+	m.Quorum, m.Serving = direct.Quorum, o.isServing()
 	m.Since, m.Checked = reported.Since, reported.Checked
 	m.RoundTrip, m.DiskLatency = reported.RoundTrip, reported.DiskLatency
 	m.Shim, m.Warnings, m.roster = o.shim, o.warnings(), o.roster

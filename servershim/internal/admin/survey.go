@@ -45,7 +45,7 @@ func (c *Client) SurveyCluster(ctx context.Context) ([]Member, error) {
 	var calls sync.WaitGroup
 	for i, e := range c.config.Endpoints {
 		calls.Go(func() {
-			s, roster := c.check(ctx, e)
+			s, roster, _ := c.check(ctx, e)
 			given[i] = Member{Endpoint: e, Cluster: s.Cluster, ID: s.Member, Leader: s.Leader, Quorum: s.Quorum, roster: roster}
 		})
 	}
@@ -125,7 +125,7 @@ func (c *Client) observe(ctx context.Context, m Member) observation {
 	var calls sync.WaitGroup
 	calls.Go(func() { sidecar, sidecarErr = call(ctx, c.config, sidecarAddress, healthsvc.Ask) })
 	calls.Go(func() { inProcess, inProcessErr = call(ctx, c.config, m.Endpoint, healthsvc.Ask) })
-	calls.Go(func() { o.direct, o.roster = c.check(ctx, m.Endpoint) })
+	calls.Go(func() { o.direct, o.roster, o.answersPings = c.check(ctx, m.Endpoint) })
 	calls.Wait()
 	o.at = time.Now()
 
@@ -159,13 +159,12 @@ func (c *Client) ownsShim(e endpoint.Endpoint, id, shimFor membership.ID) bool {
 
 // check asks the member itself, without a shim. The member list is empty unless the member has
 // quorum and lets the user read it.
-func (c *Client) check(ctx context.Context, e endpoint.Endpoint) (state healthsvc.State, roster membership.Roster) {
-	var answers bool
+func (c *Client) check(ctx context.Context, e endpoint.Endpoint) (state healthsvc.State, roster membership.Roster, answersPings bool) {
 	state, err := call(ctx, c.config, e, func(ctx context.Context, conn grpc.ClientConnInterface) (healthsvc.State, error) {
 		// Any read can hang at a member that runs: a partitioned one holds a call whose token is from a login that it has missed.
 		var pinging sync.WaitGroup
 		defer pinging.Wait()
-		pinging.Go(func() { answers = membership.Ping(ctx, conn) })
+		pinging.Go(func() { answersPings = membership.Ping(ctx, conn) })
 		login := c.loginFor(e)
 		state, err := checkMember(ctx, conn, login)
 		if state.Quorum {
@@ -173,8 +172,8 @@ func (c *Client) check(ctx context.Context, e endpoint.Endpoint) (state healthsv
 		}
 		return state, err
 	})
-	state.Reason = explainFailure(membership.FailureOf(err), answers)
-	return state, roster
+	state.Reason = explainFailure(membership.FailureOf(err), answersPings)
+	return state, roster, answersPings
 }
 
 // explainFailure tells a member that answers without a quorum from one that does not answer.

@@ -12,6 +12,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
@@ -55,8 +56,28 @@ func TestDialTimeoutEndsTheWaitForAFrozenMember(t *testing.T) {
 	_, frozen := listen(t)
 	c := newClient(frozen.Port, frozen)
 	c.config.Dialer.Timeout = 10 * time.Millisecond
-	if state, _ := c.check(t.Context(), frozen); state.Reason != membership.NoAnswer+"; "+membership.IgnoresPings {
+	if state, _, _ := c.check(t.Context(), frozen); state.Reason != membership.NoAnswer+"; "+membership.IgnoresPings {
 		t.Errorf("got %q", state.Reason)
+	}
+}
+
+func TestVerdictAgreesWithAMemberThatAnswersOnlyPings(t *testing.T) {
+	lis, e := listen(t)
+	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		<-stream.Context().Done()
+		return stream.Context().Err()
+	}))
+	healthpb.RegisterHealthServer(server, health.NewServer())
+	go server.Serve(lis)
+	defer server.Stop()
+	c := newClient(closedPort(t).Port, e)
+	c.config.Timeout = time.Second
+	members, err := c.SurveyEndpoints(t.Context())
+	if err != nil || !strings.Contains(members[0].Reason, membership.AnswersPings) {
+		t.Fatalf("got %#v, %v; want a member that answers pings", members, err)
+	}
+	if verdict := fmt.Sprint(Verdict(members)); !strings.Contains(verdict, "answer pings") || strings.Contains(verdict, "--cert") {
+		t.Errorf("the verdict contradicts the member's row: %s", verdict)
 	}
 }
 
