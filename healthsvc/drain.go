@@ -60,16 +60,16 @@ func (s *Server) beginDrain(c caller) (end func(), err error) {
 
 	log = log.With("client", c.address, "cn", c.commonName)
 	if err != nil {
-		s.refusalLog.Do(func() { log.Warn("drain refused", "reason", status.Convert(err).Message()) })
+		s.refusalLog.Do(func() { log.Warn("drain refused", "reason", status.Convert(err).Message(), "event", "drain_refused") })
 		return nil, err
 	}
-	log.Warn("drain started")
+	log.Warn("drain started", "event", "drain_started")
 	began := time.Now()
 	return func() {
 		s.mu.Lock()
 		delete(s.drains, watch)
 		s.mu.Unlock()
-		log.Info("drain ended", "after", time.Since(began).Round(time.Millisecond))
+		log.Info("drain ended", "after", time.Since(began).Round(time.Millisecond), "event", "drain_ended")
 	}, nil
 }
 

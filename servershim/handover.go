@@ -57,9 +57,10 @@ func (s *Shim) handOver(timeout time.Duration) {
 	successor, err := s.transferToSuccessor(ctx, self)
 	switch {
 	case err == nil:
-		s.log.Info("handed over the leadership", "from", self.Member, "to", successor, "took", time.Since(began).Round(time.Millisecond))
+		s.log.Info("handed over the leadership", "from", self.Member, "to", successor, "took", time.Since(began).Round(time.Millisecond),
+			"event", "leadership_moved")
 	case !errors.Is(err, errOnlyVoter):
-		s.log.Warn("the leadership is not handed over", "reason", err)
+		s.log.Warn("the leadership is not handed over", "reason", err, "event", "leadership_not_moved")
 	}
 }
 

@@ -59,7 +59,8 @@ func (s *Shim) dropLateWrites(ctx context.Context, etcd *remote) {
 			nextScan = began.Add(timeUntilLost(accepted, silence))
 		}
 		if count > 0 {
-			s.log.Info("peers are cut off: their connections are reset, so that buffered writes cannot arrive late", "connections", count)
+			s.log.Info("peers are cut off: their connections are reset, so that buffered writes cannot arrive late", "connections", count,
+				"event", "peers_reset")
 		}
 		// Without a quorum missing peers are no surprise, and a learner refuses to list members.
 		if !refresh.due() || !s.state().Quorum {

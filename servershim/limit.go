@@ -26,7 +26,8 @@ func limitConnections(limits connlimit.Limits, log *slog.Logger, registerer prom
 		refused.Inc()
 		logLine.Do(func() {
 			log.Warn("connection limit reached: further clients get no heartbeats and check the member themselves",
-				"limit", limits.Connections, "remedy", "raise --max-connections or the file descriptor limit, or put clients behind gateways")
+				"limit", limits.Connections, "remedy", "raise --max-connections or the file descriptor limit, or put clients behind gateways",
+				"event", "connection_limit")
 		})
 	})
 	factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "quorumshim_connections", Help: "Open client connections."},

@@ -169,7 +169,7 @@ func (m *mover) consider(ctx context.Context, samples []slowleader.Sample) {
 	case slowleader.NotLeader, slowleader.NotSlow, m.verdict:
 	default:
 		m.shim.log.Warn("the disk is slow, but the leadership stays", "reason", verdict,
-			"disk_latency", facts.Self.DiskLatency, "peers", describePeers(facts.Peers))
+			"disk_latency", facts.Self.DiskLatency, "peers", describePeers(facts.Peers), "event", "leadership_not_moved")
 	}
 	m.verdict = verdict
 }
@@ -195,9 +195,9 @@ func (m *mover) transfer(ctx context.Context, self, target healthsvc.State) {
 	if err := m.etcd.TransferTo(ctx, target.Member); err != nil {
 		m.permitted = !membership.IsAuthError(err)
 		m.shim.metrics.failedTransfers.Inc()
-		log.Error("could not move the leadership away from a slow disk", "error", err)
+		log.Error("could not move the leadership away from a slow disk", "error", err, "event", "leadership_not_moved")
 		return
 	}
 	m.shim.metrics.transfers.Inc()
-	log.Warn("moved the leadership away from a slow disk", "took", time.Since(began).Round(time.Millisecond))
+	log.Warn("moved the leadership away from a slow disk", "took", time.Since(began).Round(time.Millisecond), "event", "leadership_moved")
 }

@@ -17,7 +17,12 @@ type sampler struct {
 	mover   *mover // nil unless a slow leader is to be replaced
 	history slowleader.History
 	failed  bool // the previous reading failed while the member was up
+
+	slowDiskLogged time.Time
 }
+
+// slowDiskInterval is the time between two lines about a slow disk.
+const slowDiskInterval = 10 * time.Minute
 
 // sampleMetrics runs a sampler until ctx ends, if the source has metrics.
 func (s *Shim) sampleMetrics(ctx context.Context) {
@@ -41,7 +46,14 @@ func (p *sampler) step(ctx context.Context) {
 	} else {
 		p.history = slowleader.History{} // Stale samples could make a slow member look fast.
 	}
-	p.shim.update(func(m *member) { m.sampled(reading, p.history.Latency()) })
+	var delaysFollowers bool
+	p.shim.update(func(m *member) {
+		m.sampled(reading, p.history.Latency())
+		delaysFollowers = m.slowLeaderAllowance() > m.windowFloor()
+	})
+	if delaysFollowers {
+		p.logSlowDisk(now, state)
+	}
 	if p.mover == nil {
 		return
 	}
@@ -52,6 +64,18 @@ func (p *sampler) step(ctx context.Context) {
 		p.mover.consider(ctx, p.history.Samples())
 	}
 	p.mover.prepare(ctx)
+}
+
+// logSlowDisk names the cause when the followers' checks wait for this leader's disk. Its own allowance hides that, so
+// otherwise only the sound members would appear in a log.
+func (p *sampler) logSlowDisk(now time.Time, state healthsvc.State) {
+	if now.Sub(p.slowDiskLogged) < slowDiskInterval {
+		return
+	}
+	p.slowDiskLogged = now
+	p.shim.log.Warn("the member leads, and its disk is so slow that the other members can miss their quorum checks",
+		"member", state.Member, "disk_latency", p.history.Latency().Round(time.Millisecond),
+		"remedy", "check the disk, and move the leadership to a member with a faster one", "event", "leader_disk_slow")
 }
 
 func (p *sampler) read(ctx context.Context) (etcdmetrics.Reading, error) {

@@ -84,7 +84,7 @@ func Serve(ctx context.Context, cfg Config) error {
 		if isHandoverDue() {
 			shim.handOver(handoverTimeout(cfg.DrainTime))
 		}
-		log.Info("draining", "for", cfg.DrainTime)
+		log.Info("draining", "for", cfg.DrainTime, "event", "drain_started")
 		shim.drainFor(time.Until(end))
 		health.Stop()
 		defer time.AfterFunc(time.Second, all.stop).Stop() // for clients that do not leave

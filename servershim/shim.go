@@ -56,6 +56,7 @@ type Shim struct {
 	metrics  *metrics
 	warnings warnings
 	told     healthsvc.State // newest; owned by Run
+	states   *stateLog       // owned by Run
 	handover sync.Once       // Only the first Drain attempts a handover.
 
 	statusPassed atomic.Pointer[time.Time] // when a Status call last succeeded; nil if none has
@@ -71,7 +72,7 @@ func New(src Source, health *healthsvc.Server, opts Options) *Shim {
 	metrics := newMetrics(opts.Registerer, health)
 	health.SetDrainPolicy(opts.AllowDrain, log)
 	return &Shim{
-		src: src, opts: opts, health: health, log: log, flushLog: flushLog, metrics: metrics,
+		src: src, opts: opts, health: health, log: log, flushLog: flushLog, metrics: metrics, states: newStateLog(log),
 		warnings: warnings{log: log, gauge: metrics.unprotected, boards: boards{}},
 		member: member{
 			election: cmp.Or(opts.ElectionTimeout, defaultElectionTimeout), fixedInterval: opts.Interval, fixedFloor: opts.WindowFloor,
@@ -236,13 +237,5 @@ func (s *Shim) publish(now healthsvc.State) {
 	s.told = now
 	s.health.Publish(now)
 	s.metrics.publish(now)
-	if now.Since.Equal(before.Since) && now.Leader == before.Leader {
-		return
-	}
-	level := slog.LevelInfo
-	if now.Why() != "" && !now.Learner {
-		level = slog.LevelWarn
-	}
-	s.log.Log(context.Background(), level, "state of the member", "member", now.Member, "serving", now.Serving,
-		"quorum", now.Quorum, "why", now.Why(), "leader", now.Leader, "term", now.Term)
+	s.states.observe(time.Now(), now, !now.Since.Equal(before.Since) || now.Leader != before.Leader)
 }

@@ -69,7 +69,7 @@ func (w *warnings) update(cause healthsvc.Cause, found ...warn.Finding[healthsvc
 	w.gauge.WithLabelValues(string(cause)).Set(float64(len(board.Raised())))
 	w.mu.Unlock()
 	if cause == healthsvc.CauseLateWritesOff && len(changes.Raised) > 0 { // The operator has chosen it, so it is no alarm.
-		w.log.Info(changes.Raised[0].Detail, "cause", cause, "remedy", changes.Raised[0].Remedy)
+		w.log.Info(changes.Raised[0].Detail, "cause", cause, "remedy", changes.Raised[0].Remedy, "event", "warning")
 	} else {
 		changes.Log(w.log, "")
 	}

@@ -38,6 +38,6 @@ func (g *gateway) noteRefusal() {
 	refused.Inc()
 	g.overLimit.Do(func() {
 		g.log.Warn("connection limit reached, refusing new clients", "max_connections", g.MaxConnections,
-			"remedy", "raise --max-connections and the limit of open files, or run more gateways")
+			"remedy", "raise --max-connections and the limit of open files, or run more gateways", "event", "connection_limit")
 	})
 }
