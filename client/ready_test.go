@@ -226,7 +226,7 @@ func TestOutageIsLoggedOnceAndSoIsItsEnd(t *testing.T) {
 			want []string
 		}{
 			{true, []string{"no etcd member has a quorum", `summary" status=ongoing`}},
-			{false, []string{"etcd has a quorum again", `warning resolved" cause=checks_fail`, "no etcd member passed a quorum check", `summary" status=over`}},
+			{false, []string{"no etcd member passed a quorum check", "etcd has a quorum again", `warning resolved" cause=checks_fail`, `summary" status=over`}},
 		} {
 			setAllLost(c, step.lost)
 			time.Sleep(time.Minute)

@@ -10,14 +10,15 @@ import (
 
 // This file logs the changes of state. Package incident sums up what they have cost.
 
-func (p *Prober) log(ctx context.Context, out output) {
+func (out output) log(ctx context.Context, logger *slog.Logger) {
 	if out.recovered {
-		p.logger.InfoContext(ctx, "quorumwise: etcd has a quorum again")
+		logger.InfoContext(ctx, "quorumwise: etcd has a quorum again", "event", "quorum_regained")
 	}
 	for _, t := range out.transitions {
-		p.logger.Log(ctx, t.level(), t.message(), "endpoint", t.to.Endpoint, "member", t.to.ID, "reason", t.to.Reason)
+		logger.Log(ctx, t.level(), t.message(), "endpoint", t.to.Endpoint, "member", t.to.ID, "reason", t.to.Reason,
+			"event", "member_"+string(t.to.State))
 	}
-	out.warnings.Log(p.logger, "quorumwise: ")
+	out.warnings.Log(logger, "quorumwise: ")
 }
 
 func (t transition) message() string {
@@ -39,12 +40,25 @@ func (t transition) level() slog.Level {
 
 // viewOf returns what package incident needs of a snapshot. stall is how late the loop has woken.
 func viewOf(s *Snapshot, stall time.Duration) incident.View {
-	v := incident.View{Leader: s.Leader.ID, Term: s.Leader.Term, Lost: s.Lost, Stall: stall, Members: make([]incident.Member, len(s.Members))}
+	v := incident.View{Leader: s.Leader.ID, Term: s.Leader.Term, Lost: s.Lost, Stall: stall, CheckTime: s.CheckTime}
+	v.Members = make([]incident.Member, len(s.Members))
 	for i, m := range s.Members {
 		v.Members[i] = incident.Member{
 			Endpoint: m.Endpoint, ID: m.ID, AnswersPings: m.AnswersPings, IgnoresPings: m.IgnoresPings,
 			Healthy: m.State == Healthy, Suspect: m.State == Suspect, Ejected: m.State == Unhealthy, Excluded: m.State == Excluded,
+			ExpectedBack: m.State == Excluded && !m.NotInCluster,
 		}
 	}
 	return v
+}
+
+// successOf describes a check that a voting member has passed, in time or not. It returns the zero value for other events.
+// While other members pass, the late answer of a follower shows only its own fault.
+func (m *machine) successOf(now time.Time, from serial, e event) incident.Success {
+	check, isCheck := e.(checkResult)
+	i := m.indexOf(from)
+	if !isCheck || check.err != nil || i < 0 || !m.found(i).Votes {
+		return incident.Success{}
+	}
+	return incident.Success{Took: now.Sub(check.sent), NeededQuorum: true, ShowsLatency: m.found(i).Leads || !m.health.HasQuorum()}
 }

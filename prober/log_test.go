@@ -23,9 +23,9 @@ func (s *simulation) logAfter(changes string, d time.Duration) (lines []string) 
 		}
 		return slog.Attr{}
 	}
-	p := &Prober{logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{ReplaceAttr: brief}))}
+	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{ReplaceAttr: brief}))
 	for _, out := range record.outputs {
-		p.log(s.t.Context(), out)
+		out.log(s.t.Context(), logger)
 	}
 	return slices.Collect(strings.Lines(log.String()))
 }

@@ -22,6 +22,7 @@ type machine struct {
 	members    []member // In the order of their endpoints. The parts know a member by its index here.
 	lastSerial serial
 	warnings   warn.Board[Warning, Cause]
+	latePass   time.Time // When a voting member last passed a check while none passed the rounds.
 
 	pending output    // What has come up since the last call of advance.
 	stale   bool      // The snapshot may have changed.
@@ -91,9 +92,14 @@ func (m *machine) setIntervals(now time.Time, followed bool, wanted func(Endpoin
 // checkAll has every member checked once.
 func (m *machine) checkAll() { m.evidence.CheckAll() }
 
+// indexOf returns -1 for a member that has been removed.
+func (m *machine) indexOf(s serial) int {
+	return slices.IndexFunc(m.members, func(mem member) bool { return mem.serial == s })
+}
+
 // handle takes in an event.
 func (m *machine) handle(now time.Time, from serial, e event) {
-	i := slices.IndexFunc(m.members, func(mem member) bool { return mem.serial == from })
+	i := m.indexOf(from)
 	if i < 0 {
 		return
 	}
@@ -130,6 +136,9 @@ func (m *machine) onCheck(now time.Time, i int, result checkResult) {
 		HasShim: m.evidence.HasShim(now, i), ShimVouches: m.evidence.ShimVouches(now, i),
 	})
 	if result.err == nil {
+		if m.identity.Role(i).Votes && !m.health.HasQuorum() {
+			m.latePass = now
+		}
 		m.health.OnAnswer(now, i)
 		m.stale = m.stale || m.isAwaited(i)
 	}

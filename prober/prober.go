@@ -2,7 +2,6 @@ package prober
 
 import (
 	"context"
-	"log/slog"
 	"runtime"
 	"sync"
 	"time"
@@ -15,8 +14,7 @@ import (
 // [Handle].
 type Prober struct {
 	config Config // Without Endpoints, which the machine holds.
-	// logger and incidents share one queue, so a blocked handler delays no check.
-	logger    *slog.Logger
+	// All lines pass the queue of incidents, so a blocked handler delays no check.
 	flushLog  func()
 	incidents *incident.Log
 
@@ -36,8 +34,9 @@ func start(c Config, m *machine) *Prober {
 	ctx, stop := context.WithCancel(context.Background())
 	p := &Prober{config: c, wake: make(chan struct{}, 1), stop: stop, machine: m, changed: make(chan struct{})}
 	p.config.Endpoints = nil
-	p.logger, p.flushLog = incident.NonBlocking(c.Logger)
-	p.incidents = incident.NewLog(p.logger)
+	logger, flushLog := incident.NonBlocking(c.Logger)
+	p.incidents = incident.NewLog(logger)
+	p.flushLog = flushLog
 	p.setEndpoints(c.Endpoints)
 	p.running.Go(func() { p.run(ctx) })
 	return p
@@ -97,7 +96,11 @@ func (p *Prober) forkMachine() *machine {
 func (p *Prober) deliver(from serial, e event) {
 	p.mu.Lock()
 	p.machine.handle(time.Now(), from, e)
+	success := p.machine.successOf(time.Now(), from, e)
 	p.mu.Unlock()
+	if success.NeededQuorum {
+		p.incidents.NoteSuccess(success)
+	}
 	p.wakeLoop()
 }
 
@@ -129,9 +132,9 @@ func (p *Prober) run(ctx context.Context) {
 				p.running.Go(func() { p.deliver(req.member, peer.call(req)) })
 			}
 		}
-		p.log(ctx, out)
 		latest, _ := p.Snapshot()
 		p.incidents.Observe(viewOf(latest, stall))
+		out.log(ctx, p.incidents.Logger()) // After the view, so that an ejection has the ID of the incident that it begins.
 		wait := time.Until(out.wakeAt)
 		due := time.Now().Add(max(wait, 0))
 		timer.Reset(wait)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumwise/quorumwise/prober/internal/health"
 	"github.com/quorumwise/quorumwise/prober/internal/timing"
 	"github.com/quorumwise/quorumwise/prober/warn"
 )
@@ -95,14 +96,22 @@ func (m *machine) firstWording(w Warning) Warning {
 	return w
 }
 
+// checksFail is not raised while checks pass late. The members are then only slow, which package incident reports. Once it
+// has been raised, it stays until a round has been passed.
 func (m *machine) checksFail(now time.Time) *Warning {
-	if len(m.members) == 0 || m.health.Outage(now) < timing.Memory-warningDelay {
+	const minOutage = timing.Memory - warningDelay
+	areOnlySlow := now.Sub(m.latePass) < minOutage && !m.emitted.reportsOutage()
+	if len(m.members) == 0 || m.health.Outage(now) < minOutage || areOnlySlow {
 		return nil
+	}
+	remedy := "if the cluster has a quorum, check the endpoints, the network and the TLS settings"
+	if !m.anyMember(func(i int) bool { return m.health.Contact(i) != health.Answers }) {
+		remedy = "the members answer pings, so check their disks, their load and the network between them"
 	}
 	return &Warning{
 		Cause:  CauseChecksFail,
 		Detail: fmt.Sprintf("no etcd member has a quorum, or none can be reached, so there is none to fail over to (%s: %s)", m.members[0].endpoint.Address, m.failureReason(now, 0)),
-		Remedy: "if the cluster has a quorum, check the endpoints, the network and the TLS settings",
+		Remedy: remedy,
 	}
 }
 

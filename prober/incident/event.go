@@ -2,18 +2,21 @@
 // nothing about a call or a member. Programs that use package client or the gateway do not need it.
 //
 // An incident begins when a member is ejected or excluded, when no member passes its quorum checks for a while, or when a
-// call or stream is lost. It ends when all members are back and nothing has gone wrong for a few seconds. A [Log] gathers
-// its cost meanwhile, and writes one summary. So the number of lines does not grow with the number of calls, watches or
-// clients. docs/troubleshooting.md explains the lines to operators.
+// call, stream or lease is lost. It ends when all members are back, calls succeed, and nothing has gone wrong for a few
+// seconds. A [Log] gathers its cost meanwhile, and writes one summary. So the number of lines does not grow with the number
+// of calls, watches or clients. docs/troubleshooting.md explains the lines to operators.
 package incident
 
 // The files are:
 //
 //	event.go    what the picker and the gateway report about a call, stream or connection
 //	view.go     what the prober reports about the cluster
-//	tracker.go    when an incident begins and ends, and which lines are due; it has no goroutine, lock, clock or I/O
-//	faults.go   follows outages, ejections and the leader through the views
+//	tracker.go  when an incident begins and ends, and which lines are due; it has no goroutine, lock, clock or I/O
+//	faults.go   follows ejections, exclusions and the leader through the views
+//	quorum.go   tells an outage (gap.go) from members that are only slow (slowness.go)
+//	recovery.go keeps an incident open until calls succeed again
 //	tally.go    what an incident has consisted of, and its summary
+//	line.go     the attributes that all lines have
 //	log.go      runs the tracker, and writes the debug lines
 //	metrics.go  the counters
 //	queue.go    keeps a slow log handler from delaying anything
@@ -37,11 +40,32 @@ type Event struct {
 	Took time.Duration
 	// OutcomeUnknown is set for a write that has failed, but may have been applied.
 	OutcomeUnknown bool
+	// UnderAlarm is set for a call that etcd has refused because of an alarm. The incident lasts until a write adds data.
+	UnderAlarm bool
+	// Endpoint is where a call has waited or failed. It is empty if no member was chosen for it.
+	Endpoint string
+	// Stall is set for a lease that was lost because this process did not run for so long.
+	Stall time.Duration
+	// Corrects is the reason with which the same loss was reported before. The event then only replaces that reason.
+	Corrects Reason
 
 	// Detail and Remedy, if both are set, give the event a line in the default log. An incident has only a few such lines.
 	Detail, Remedy string
 	// Client is the address of the gateway's client, and UserAgent is what that client calls itself. Both may be empty.
 	Client, UserAgent string
+}
+
+// Success is a call or quorum check that has succeeded.
+type Success struct {
+	// Kind is empty for a quorum check.
+	Kind Kind
+	Took time.Duration
+	// NeededQuorum is false for what a member answers by itself, such as a serializable read.
+	NeededQuorum bool
+	// ShowsLatency is false if the size of the call, or a fault of one follower, could explain Took.
+	ShowsLatency bool
+	// AddedData is set for a write that a full database would have refused.
+	AddedData bool
 }
 
 // Action says what has happened. An event without one is not counted.

@@ -2,7 +2,9 @@ package incident
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +20,13 @@ const prefix = "quorumwise: "
 type Log struct {
 	logger *slog.Logger
 	closed atomic.Bool
+	id     atomic.Pointer[string] // That of the current incident, or nil.
+
+	// These keep the lock out of the path of a healthy client's calls. quorumShown is the time from created until the
+	// beginning of the latest success that has needed a quorum.
+	needsSuccesses atomic.Bool
+	created        time.Time
+	quorumShown    atomic.Int64
 
 	mu       sync.Mutex // Guards the following fields.
 	tracker  *tracker
@@ -29,9 +38,19 @@ type Log struct {
 // NewLog returns a log that has to be closed. A nil logger means [slog.Default]. To wait for the last lines, give it a
 // logger from [NonBlocking], and flush that.
 func NewLog(logger *slog.Logger) *Log {
-	l := &Log{tracker: newTracker()}
-	l.logger, _ = NonBlocking(logger)
+	l := &Log{tracker: newTracker(), created: time.Now()}
+	queued, _ := NonBlocking(logger)
+	l.logger = slog.New(taggingHandler{queued.Handler(), &l.id})
 	return l
+}
+
+// Logger returns a logger for further lines about the cluster. It never blocks, and adds the attribute "incident" while
+// there is one. It is nil for a nil Log.
+func (l *Log) Logger() *slog.Logger {
+	if l == nil {
+		return nil
+	}
+	return l.logger
 }
 
 // FollowCalls declares that the log is told of every call and stream that fails. Without that, a summary does not claim to
@@ -45,13 +64,32 @@ func (l *Log) FollowCalls() {
 
 // Observe takes in the state of the cluster. Call it after each round of checks.
 func (l *Log) Observe(v View) {
-	l.update(func(now time.Time) []line { return l.tracker.observe(now, v) })
+	l.update(func(now time.Time) []line {
+		if shown := time.Duration(l.quorumShown.Load()); shown > 0 {
+			l.tracker.faults.quorum.noteShown(l.created.Add(shown))
+		}
+		return l.tracker.observe(now, v)
+	})
+}
+
+// NoteSuccess takes in a call or check that has just succeeded. That tells slow members from an outage, and shows when
+// losses have ended. It takes no lock while all is well.
+func (l *Log) NoteSuccess(s Success) {
+	if l == nil {
+		return
+	}
+	if s.NeededQuorum {
+		l.quorumShown.Store(int64(time.Since(l.created) - s.Took))
+	}
+	if l.needsSuccesses.Load() || s.ShowsLatency && s.Took >= minSlowAnswer {
+		l.update(func(now time.Time) []line { return l.tracker.noteSuccess(now, s) })
+	}
 }
 
 // Note counts an event, and adds it to the current incident. It also logs the event at the debug level, with the given
 // attributes before its own.
 func (l *Log) Note(e Event, attrs ...slog.Attr) {
-	count(e)
+	Count(e)
 	if e.Action != "" && l.LogsDebug() {
 		l.Debug(string(e.Kind)+" "+string(e.Action), append(attrs, e.attrs()...)...)
 	}
@@ -66,7 +104,7 @@ func (l *Log) LogsDebug() bool {
 // Debug logs a decision that is not counted.
 func (l *Log) Debug(message string, attrs ...slog.Attr) {
 	if l.LogsDebug() {
-		l.write(line{slog.LevelDebug, message, attrs})
+		l.logger.LogAttrs(context.Background(), slog.LevelDebug, prefix+message, attrs...)
 	}
 }
 
@@ -90,14 +128,27 @@ func (l *Log) update(change func(now time.Time) []line) {
 		return
 	}
 	now := time.Now()
-	l.write(change(now)...)
-	l.countOutage(now)
+	lines := change(now)
+	l.updateID()
 	var due time.Time
 	if !l.closed.Load() {
-		l.write(l.tracker.advance(now)...)
+		lines = append(lines, l.tracker.advance(now)...)
 		due, _ = l.tracker.nextSummary(now)
 	}
+	l.write(lines)
+	l.updateID()
+	l.countOutages(now)
+	l.needsSuccesses.Store(l.tracker.needsSuccesses(now))
 	l.wake(due)
+}
+
+// updateID gives a new incident its ID. That is random, because the logs of many processes end up in one place.
+func (l *Log) updateID() {
+	if !l.tracker.window.isIncident {
+		l.id.Store(nil)
+	} else if l.id.Load() == nil {
+		l.id.Store(new(fmt.Sprintf("%012x", rand.Uint64N(1<<48))))
+	}
 }
 
 // wake has the tracker advanced at the given time, or never if that is zero.
@@ -105,7 +156,8 @@ func (l *Log) wake(at time.Time) {
 	if at.Equal(l.wakeAt) {
 		return
 	}
-	if l.wakeAt = at; l.timer != nil {
+	l.wakeAt = at
+	if l.timer != nil {
 		l.timer.Stop()
 	}
 	if !at.IsZero() {
@@ -113,20 +165,26 @@ func (l *Log) wake(at time.Time) {
 	}
 }
 
-func (l *Log) countOutage(now time.Time) {
-	switch inOutage := !l.closed.Load() && l.tracker.faults.isInLongOutage(); {
-	case inOutage && !l.inOutage:
-		outages.begin(l.tracker.faults.outage.lost)
-	case !inOutage && l.inOutage:
-		outages.end(now)
-	default:
-		return
+// countOutages keeps the metric running during an outage, and adds those that were recognized only after their end.
+func (l *Log) countOutages(now time.Time) {
+	for _, ended := range l.tracker.uncounted {
+		outages.begin(ended.began)
+		outages.end(ended.ended)
 	}
-	l.inOutage = !l.inOutage
+	l.tracker.uncounted = nil
+	quorum := &l.tracker.faults.quorum
+	inOutage := !l.closed.Load() && quorum.isInOutage()
+	if inOutage && !l.inOutage {
+		outages.begin(quorum.lapse.gap.began)
+	} else if !inOutage && l.inOutage {
+		outages.end(now)
+	}
+	l.inOutage = inOutage
 }
 
-func (l *Log) write(lines ...line) {
+func (l *Log) write(lines []line) {
 	for _, each := range lines {
-		l.logger.LogAttrs(context.Background(), each.level, prefix+each.message, each.attrs...)
+		attrs := append(each.attrs, slog.String("event", string(each.event)))
+		l.logger.LogAttrs(context.Background(), each.level, prefix+each.message, attrs...)
 	}
 }

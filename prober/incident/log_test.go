@@ -27,6 +27,7 @@ type fixture struct {
 
 func withLog(t *testing.T, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
+		outages = outageClock{} // The virtual time begins again.
 		f := &fixture{T: t, view: View{Leader: 0xa, Term: 2}}
 		for i, name := range []string{"a", "b", "c"} {
 			f.view.Members = append(f.view.Members, Member{Endpoint: name, ID: membership.ID(0xa + i), Healthy: true})
@@ -97,7 +98,7 @@ var (
 
 func TestHealthyClusterCausesNoLine(t *testing.T) {
 	for name, happen := range map[string]func(*fixture){
-		"a call times out or is slow": func(f *fixture) {
+		"a call is slow, or is given up by its caller": func(f *fixture) {
 			f.log.Note(timedOut)
 			f.log.Note(Event{Action: Waited, Kind: Read, Took: time.Second})
 		},
@@ -142,7 +143,9 @@ func TestSummaryIncludesWhatMovedBeforeTheEjection(t *testing.T) {
 		f.run(8 * time.Second)
 		f.expect()
 		f.set(1, healthy)
-		f.run(round)
+		f.run(settleTime - round)
+		f.expect() // A member that flaps is ejected again at once.
+		f.run(2 * round)
 		f.expect(`level=INFO msg="quorumwise: incident summary" status=over lasted=13.3s ejected="b for 8s" watches_moved=5 renewals_moved=0 locks_moved=1 ` +
 			`reads_repeated=0 calls_waited=0 calls_failed=0 writes_unknown=0 streams_failed=0 ended_by_quorumwise=0 lost="nothing observed"`)
 	})

@@ -118,7 +118,7 @@ func (q *queue) take() (_ entry, exists bool) {
 	q.entries[0], q.entries = entry{}, q.entries[1:]
 	if len(q.entries) == 0 && q.dropped > 0 {
 		notice := slog.NewRecord(time.Now(), slog.LevelWarn, prefix+"log lines were dropped, because the log was not written fast enough", 0)
-		notice.AddAttrs(slog.Int("dropped", q.dropped))
+		notice.AddAttrs(slog.Int("dropped", q.dropped), slog.String("event", "lines_dropped"))
 		q.entries, q.dropped = append(q.entries, entry{next.handler, notice}), 0
 	}
 	return next, true

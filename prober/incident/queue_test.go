@@ -40,7 +40,7 @@ func TestBlockedHandlerLosesOnlyDebugLinesAndDelaysOnlyOneFlush(t *testing.T) {
 		synctest.Wait()
 		lines := strings.Split(strings.TrimSpace(w.text.String()), "\n")
 		first, last, notice := lines[0], lines[len(lines)-2], lines[len(lines)-1]
-		if !strings.HasSuffix(first, "msg=first a=1") || !strings.HasSuffix(last, "msg=last") || !strings.HasSuffix(notice, "dropped=7") {
+		if !strings.HasSuffix(first, "msg=first a=1") || !strings.HasSuffix(last, "msg=last") || !strings.HasSuffix(notice, "dropped=7 event=lines_dropped") {
 			t.Errorf("the log begins with %q, and ends with %q and %q", first, last, notice)
 		}
 	})

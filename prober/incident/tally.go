@@ -18,12 +18,19 @@ type tally struct {
 	noQuorum, stalled   time.Duration
 	leaderChanges       int
 
+	slow time.Duration
+	// briefGaps is the sum of the gaps that were too short to tell an outage from slowness.
+	briefGaps time.Duration
+	// leaseStall is the longest stall that has cost a lease. It overlaps with stalled, unless the client makes no checks.
+	leaseStall time.Duration
+
 	moved         map[Kind]int // For watch streams, it counts their watches.
 	repeated      int
 	waited        int
 	longestWait   time.Duration
 	lost          map[loss]int
 	writesUnknown int
+	failedAt      map[string]int // The failed calls, by their endpoint.
 }
 
 // loss is a class of calls, streams or leases that were lost.
@@ -49,7 +56,9 @@ func (t *tally) addEjection(name string, length time.Duration) {
 
 func (t *tally) add(e Event) {
 	if t.lost == nil {
-		t.moved, t.lost = make(map[Kind]int), make(map[loss]int)
+		t.moved = make(map[Kind]int)
+		t.lost = make(map[loss]int)
+		t.failedAt = make(map[string]int)
 	}
 	switch e.Action {
 	case Moved:
@@ -61,12 +70,35 @@ func (t *tally) add(e Event) {
 	case Repeated:
 		t.repeated++
 	case Waited:
-		t.waited, t.longestWait = t.waited+1, max(t.longestWait, e.Took)
+		t.waited++
+		t.longestWait = max(t.longestWait, e.Took)
 	case Failed, Ended:
-		t.lost[loss{e.Kind, e.Reason, e.Action}]++
-		if e.OutcomeUnknown {
-			t.writesUnknown++
-		}
+		t.addLoss(e)
+	}
+}
+
+func (t *tally) addLoss(e Event) {
+	class := loss{e.Kind, e.Reason, e.Action}
+	t.lost[class]++
+	t.leaseStall = max(t.leaseStall, e.Stall)
+	if e.OutcomeUnknown {
+		t.writesUnknown++
+	}
+	if class.isCall() {
+		t.failedAt[cmp.Or(e.Endpoint, "no member")]++
+	}
+}
+
+// correct gives an earlier loss the reason of e, unless that loss belongs to an earlier incident.
+func (t *tally) correct(e Event) {
+	before := loss{e.Kind, e.Corrects, e.Action}
+	if t.lost[before] == 0 {
+		return
+	}
+	t.lost[loss{e.Kind, e.Reason, e.Action}]++
+	t.lost[before]--
+	if t.lost[before] == 0 {
+		delete(t.lost, before)
 	}
 }
 
@@ -107,14 +139,20 @@ func (t *tally) faultAttrs() (attrs []slog.Attr) {
 	addList("ejected", ejections)
 	addList("excluded", t.excluded)
 	addList("suspected", onlySuspected)
-	if t.noQuorum > 0 {
-		attrs = append(attrs, duration("no_quorum_for", t.noQuorum))
+	noQuorum := t.noQuorum
+	if t.slow > 0 {
+		attrs = append(attrs, duration("slow_for", t.slow))
+	} else {
+		noQuorum += t.briefGaps
+	}
+	if noQuorum > 0 {
+		attrs = append(attrs, duration("no_quorum_for", noQuorum))
 	}
 	if t.leaderChanges > 0 {
 		attrs = append(attrs, slog.Int("leader_changes", t.leaderChanges))
 	}
-	if t.stalled > 0 {
-		attrs = append(attrs, duration("this_process_stalled_for", t.stalled))
+	if stalled := max(t.stalled, t.leaseStall); stalled > 0 {
+		attrs = append(attrs, duration("this_process_stalled_for", stalled))
 	}
 	return attrs
 }
@@ -131,11 +169,16 @@ func (t *tally) callAttrs() []slog.Attr {
 	if t.waited > 0 {
 		attrs = append(attrs, duration("longest_wait", t.longestWait))
 	}
-	return append(attrs,
+	attrs = append(attrs,
 		slog.Int("calls_failed", t.countLost(loss.isCall)), slog.Int("writes_unknown", t.writesUnknown),
 		slog.Int("streams_failed", t.countLost(loss.isStream)),
 		slog.Int("ended_by_quorumwise", t.countLost(func(l loss) bool { return l.action == Ended })),
-		slog.String("lost", t.describeLosses()))
+		slog.String("lost", t.describeLosses()),
+		slog.Int("leases_lost", t.countLost(func(l loss) bool { return l.kind == Lease })))
+	if len(t.failedAt) > 0 {
+		attrs = append(attrs, slog.String("calls_failed_at", listCounts(t.failedAt, " at ")))
+	}
+	return attrs
 }
 
 // relayAttrs is for a gateway that sees only connections, and so must not claim that no call has failed.
@@ -152,11 +195,16 @@ func (t *tally) describeLosses() string {
 	for l, count := range t.lost {
 		counts[fmt.Sprintf("%s (%s)", l.kind, l.reason)] += count
 	}
+	return cmp.Or(listCounts(counts, " "), "nothing observed")
+}
+
+// listCounts writes each count before its name, with the separator between them.
+func listCounts(counts map[string]int, separator string) string {
 	var items []string
-	for _, class := range slices.Sorted(maps.Keys(counts)) {
-		items = append(items, fmt.Sprint(counts[class], " ", class))
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		items = append(items, fmt.Sprint(counts[name], separator, name))
 	}
-	return cmp.Or(strings.Join(items, ", "), "nothing observed")
+	return strings.Join(items, ", ")
 }
 
 // rounded drops the digits that the checks, which are 250 ms apart, cannot support.

@@ -17,7 +17,7 @@ const (
 	leadIn = time.Second
 	// maxLeadIn applies while trouble goes on without an incident, as when members are often suspect under load.
 	maxLeadIn = time.Minute
-	// leaseAftermath is how long after trouble the end of a lease is put down to that, and not to its owner.
+	// leaseAftermath is how long after trouble the incidental end of a lease is put down to that, and not to its owner.
 	leaseAftermath = 10 * time.Second
 	// minDelay is how long a call must have lasted for a missed check to explain its failure. It is a check's deadline.
 	minDelay = 100 * time.Millisecond
@@ -31,13 +31,6 @@ const (
 	// These are the most lines about outages and leaders, and about single events, between two summaries.
 	maxFaultLines, maxEventLines = 4, 3
 )
-
-// line is one message for the log.
-type line struct {
-	level   slog.Level
-	message string
-	attrs   []slog.Attr
-}
 
 // status says why a summary is written.
 type status string
@@ -56,6 +49,8 @@ type tracker struct {
 
 	troubled time.Time // When there was last trouble, see [changes].
 	window   window
+	// uncounted has the outages that have ended, until the [Log] has added them to the metric.
+	uncounted []gap
 }
 
 // window is an incident, or else the recent past, which becomes part of one that begins now.
@@ -64,11 +59,12 @@ type window struct {
 	opened     time.Time // When that was first reported.
 	isIncident bool
 	tally      tally
+	recovery   recovery
 
 	slowCallFailed bool          // A call has failed that trouble could explain, if some shows.
 	leaderChange   *leaderChange // It has not been logged yet.
 	lastLoss       time.Time     // That of a serious event counts too.
-	lastFault      time.Time     // When an ejection or an outage was last seen to last.
+	lastFault      time.Time     // When an ejection, an exclusion or a lapse was last seen to last.
 
 	reportAt   time.Time // When an ongoing incident is due for a summary, or zero if it has nothing new.
 	reported   time.Time // When it last had one.
@@ -93,17 +89,39 @@ func (s *tracker) observe(now time.Time, v View) (lines []line) {
 		c.lastFault = now
 	}
 	found := s.faults.observe(now, v, &c.tally)
-	if found.trouble {
-		s.troubled = now
-	}
-	if found.leader != nil {
-		c.leaderChange = found.leader
-	}
 	if found.trouble || found.leader != nil {
 		c.include(now.Add(-v.Stall))
 	}
-	if s.faults.lacksQuorum() {
-		c.include(s.faults.outage.lost)
+	if s.faults.quorum.isLapsing() {
+		c.include(s.faults.quorum.lapse.began)
+	}
+	return s.apply(now, found)
+}
+
+// needsSuccesses reports whether [tracker.noteSuccess] also needs the successes that are fast.
+func (s *tracker) needsSuccesses(now time.Time) bool {
+	return s.faults.quorum.lapse != nil || s.window.recovery.awaitsSuccess(now)
+}
+
+// noteSuccess takes in a call or check that has succeeded.
+func (s *tracker) noteSuccess(now time.Time, success Success) []line {
+	s.window.recovery.onSuccess(now, success)
+	var found changes
+	if success.NeededQuorum {
+		s.faults.quorum.onSuccess(now, success, &found)
+	}
+	return s.apply(now, found)
+}
+
+// apply adds what was found to the window.
+func (s *tracker) apply(now time.Time, found changes) (lines []line) {
+	c := &s.window
+	if found.trouble {
+		s.troubled = now
+		c.include(now)
+	}
+	if found.leader != nil {
+		c.leaderChange = found.leader
 	}
 	if found.serious || found.trouble && c.slowCallFailed {
 		c.isIncident = true
@@ -111,39 +129,59 @@ func (s *tracker) observe(now time.Time, v View) (lines []line) {
 	if found.serious {
 		c.reportBy(now.Add(ongoingAfter))
 	}
-	if found.endedOutage {
-		lines = append(lines, c.limitFaultLine(s.faults.outageLine()))
+	c.tally.slow += found.slow
+	c.tally.briefGaps += found.briefGaps
+	s.uncounted = append(s.uncounted, found.outages...)
+	for _, outage := range found.outages {
+		c.tally.noQuorum += outage.length(now)
+		lines = append(lines, c.limitFaultLine(outage.outageLine(now)))
+	}
+	if !found.slowSince.IsZero() {
+		c.include(found.slowSince)
+		lines = append(lines, c.limitFaultLine(slownessLine(s.faults.leader.description)))
 	}
 	return append(lines, s.takeLeaderLine()...)
 }
 
 // note takes in an event.
 func (s *tracker) note(now time.Time, e Event) (lines []line) {
-	began := now.Add(-e.Took)
+	if e.Corrects != "" {
+		s.window.tally.correct(e)
+		return nil
+	}
+	began := now.Add(-max(e.Took, e.Stall))
 	metTrouble := s.faults.areMissingChecks || !began.After(s.troubled)
-	isRevoked := e.Kind == Lease && !metTrouble && now.Sub(s.troubled) > leaseAftermath
-	if e.Weight == Routine || isRevoked || !metTrouble && isOrdinaryCall(e) {
+	if e.Weight == Routine || !metTrouble && s.isOrdinary(now, e) {
 		return nil
 	}
 	c := s.currentWindow(now)
 	c.include(began)
 	c.tally.add(e)
 	if e.isLoss() {
-		c.lastLoss, c.slowCallFailed = now, c.slowCallFailed || e.Took >= minDelay
+		c.lastLoss = now
+		c.slowCallFailed = c.slowCallFailed || e.Took >= minDelay
 		c.reportBy(now.Add(ongoingAfterLoss))
 	}
 	if e.Weight == Serious {
 		c.lastLoss = now
+		c.recovery.onLoss(now, e, metTrouble)
 	}
 	c.isIncident = c.isIncident || e.Weight == Serious || metTrouble && c.slowCallFailed
 	return append(s.takeLeaderLine(), c.takeEventLine(e)...)
 }
 
-// isOrdinaryCall reports whether a call is what a healthy cluster has all the time: one that is slow because it is large,
-// or one that its caller cancels at once.
-func isOrdinaryCall(e Event) bool {
-	isBrief := e.Action == Failed && e.Weight == Incidental && e.Took > 0 && e.Took < minDelay
-	return e.Action == Waited || isBrief
+// isOrdinary reports whether an event is what a healthy cluster has all the time: a call that is slow because it is large,
+// one that its caller cancels at once, or the renewal of a lease that may never have existed.
+func (s *tracker) isOrdinary(now time.Time, e Event) bool {
+	switch {
+	case e.Action == Waited:
+		return true
+	case e.Weight == Serious:
+		return false
+	case e.Kind == Lease:
+		return now.Sub(s.troubled) > leaseAftermath
+	}
+	return e.Action == Failed && e.Took > 0 && e.Took < minDelay
 }
 
 // currentWindow first forgets a recent past that no incident has followed.
@@ -181,7 +219,7 @@ func (c *window) reportBy(t time.Time) {
 func (s *tracker) takeLeaderLine() []line {
 	c := &s.window
 	change := c.leaderChange
-	if change == nil || !c.isIncident || s.faults.outage.isOngoing() {
+	if change == nil || !c.isIncident || s.faults.quorum.lapse != nil {
 		return nil
 	}
 	c.leaderChange = nil
@@ -190,7 +228,8 @@ func (s *tracker) takeLeaderLine() []line {
 
 // limitFaultLine lowers a line to the debug level if the incident has had enough of them. The summary still has its figures.
 func (c *window) limitFaultLine(l line) line {
-	if c.faultLines++; c.faultLines > maxFaultLines {
+	c.faultLines++
+	if c.faultLines > maxFaultLines {
 		l.level = slog.LevelDebug
 	}
 	return l
@@ -205,7 +244,11 @@ func (c *window) takeEventLine(e Event) []line {
 		return nil
 	}
 	c.eventLines = append(c.eventLines, class)
-	return []line{{slog.LevelWarn, e.Detail, append(e.attrs(), slog.String("remedy", e.Remedy))}}
+	attrs := append(e.attrs(), slog.String("remedy", e.Remedy))
+	if e.Endpoint != "" {
+		attrs = append(attrs, slog.String("endpoint", e.Endpoint))
+	}
+	return []line{{slog.LevelWarn, lossExplained, e.Detail, attrs}}
 }
 
 // nextSummary returns when a summary is due and with which status, or the zero time.
@@ -214,7 +257,7 @@ func (s *tracker) nextSummary(now time.Time) (time.Time, status) {
 	if !c.isIncident {
 		return time.Time{}, ""
 	}
-	due, kind := later(s.troubled, c.lastLoss).Add(settleTime), over
+	due, kind := s.settledAt(), over
 	if s.faults.areOngoing() || !c.reportAt.IsZero() && later(c.reportAt, now).Before(due) {
 		due, kind = c.reportAt, ongoing
 	}
@@ -224,8 +267,30 @@ func (s *tracker) nextSummary(now time.Time) (time.Time, status) {
 	return due, kind
 }
 
-// advance returns the summary if one is due.
+// lastSign returns when something last went wrong.
+func (s *tracker) lastSign() time.Time {
+	return later(s.troubled, later(s.window.lastFault, s.window.lastLoss))
+}
+
+// settledAt returns when the incident ends, unless a fault is ongoing or something else happens.
+func (s *tracker) settledAt() time.Time {
+	q := &s.faults.quorum
+	times := []time.Time{s.lastSign().Add(settleTime), s.window.recovery.completeAt(), q.slowness.endsAt(), q.decisionAt()}
+	return slices.MaxFunc(times, time.Time.Compare)
+}
+
+// advance returns the lines that have become due.
 func (s *tracker) advance(now time.Time) []line {
+	var found changes
+	if !now.Before(s.faults.quorum.decisionAt()) {
+		s.faults.quorum.decide(&found)
+	}
+	lines := s.apply(now, found)
+	return append(lines, s.takeSummary(now)...)
+}
+
+// takeSummary returns the summary if one is due.
+func (s *tracker) takeSummary(now time.Time) []line {
 	due, kind := s.nextSummary(now)
 	if due.IsZero() || now.Before(due) {
 		return nil
@@ -242,22 +307,25 @@ func (s *tracker) advance(now time.Time) []line {
 
 // finish returns the summary of an incident that has not had its last one.
 func (s *tracker) finish(now time.Time) []line {
-	switch {
-	case !s.window.isIncident:
+	if !s.window.isIncident {
 		return nil
-	case s.faults.areOngoing():
-		return []line{s.summary(now, interrupted)}
 	}
-	return []line{s.summary(now, over)}
+	var found changes
+	s.faults.quorum.decide(&found)
+	lines := s.apply(now, found)
+	if s.faults.areOngoing() || s.window.recovery.awaitsSuccess(now) || s.faults.quorum.slowness.lasts(now) {
+		return append(lines, s.summary(now, interrupted))
+	}
+	return append(lines, s.summary(now, over))
 }
 
 func (s *tracker) summary(now time.Time, kind status) line {
 	c := &s.window
 	t, end := s.faults.addOngoing(now, c.tally), now
 	if kind == over {
-		end = later(c.lastFault, later(s.troubled, c.lastLoss))
+		end = s.lastSign()
 	}
-	l := line{slog.LevelInfo, "incident summary", []slog.Attr{slog.String("status", string(kind)), duration("lasted", end.Sub(c.began))}}
+	l := line{slog.LevelInfo, incidentSummary, "incident summary", []slog.Attr{slog.String("status", string(kind)), duration("lasted", end.Sub(c.began))}}
 	if len(t.lost) > 0 {
 		l.level = slog.LevelWarn
 	}

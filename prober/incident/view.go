@@ -15,6 +15,8 @@ type View struct {
 	Term   uint64
 	// Lost is when a member last passed a check, or when the checks began. It is zero while some member passes.
 	Lost time.Time
+	// CheckTime is the latency of a quorum check, or zero if that is not known.
+	CheckTime time.Duration
 	// Stall is how much too late this process has run the checks.
 	Stall time.Duration
 }
@@ -26,6 +28,8 @@ type Member struct {
 
 	Healthy, Suspect, Ejected, Excluded bool
 	AnswersPings, IgnoresPings          bool
+	// ExpectedBack is set for an excluded member that still belongs to the cluster. The incident lasts until it returns.
+	ExpectedBack bool
 }
 
 // nameOf returns what the log calls a member. That is its endpoint, unless it shares that with others.

@@ -131,9 +131,9 @@ func (b Board[W, C]) NextLook(planned time.Time) time.Time {
 // Log writes one line for each change. The library's lines have a prefix, because they mix with the application's.
 func (c Changes[W, C]) Log(logger *slog.Logger, prefix string) {
 	for _, w := range c.Ended {
-		logger.Info(prefix+"warning resolved", "cause", fields[C](w).Cause)
+		logger.Info(prefix+"warning resolved", "cause", fields[C](w).Cause, "event", "warning_resolved")
 	}
 	for _, w := range c.Raised {
-		logger.Warn(prefix+fields[C](w).Detail, "cause", fields[C](w).Cause, "remedy", fields[C](w).Remedy)
+		logger.Warn(prefix+fields[C](w).Detail, "cause", fields[C](w).Cause, "remedy", fields[C](w).Remedy, "event", "warning")
 	}
 }

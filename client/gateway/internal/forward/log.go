@@ -20,6 +20,6 @@ func init() {
 // noteEnd counts a call or stream that a limit has ended. That is the client's doing and no incident of the cluster, so it
 // needs no incident log. A client that nears [MaxCalls] has a warning of its own.
 func (c *Config) noteEnd(ctx context.Context, kind incident.Kind, reason incident.Reason) {
-	(*incident.Log)(nil).Note(incident.Event{Action: incident.Ended, Kind: kind, Reason: reason})
+	incident.Count(incident.Event{Action: incident.Ended, Kind: kind, Reason: reason})
 	c.Log.Debug("a call or stream is ended at a limit", "kind", kind, "reason", reason, "client", connectionOf(ctx).remote.String())
 }
