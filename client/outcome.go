@@ -1,23 +1,6 @@
 package client
 
-import (
-	"errors"
-	"slices"
-	"strings"
-
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	"github.com/quorumwise/quorumwise/membership"
-)
-
-// neverDone are refusals of etcd after which the write was not done and will not be.
-var neverDone = []codes.Code{
-	codes.InvalidArgument, codes.OutOfRange, codes.ResourceExhausted, codes.NotFound,
-	codes.FailedPrecondition, codes.PermissionDenied, codes.Unauthenticated,
-}
+import "github.com/quorumwise/quorumwise/picker"
 
 // OutcomeUnknown reports whether a Put, Delete or Txn that failed with err may have been applied, or may still be.
 // It is true for a timeout, a cancelled context, a broken connection, a lost leader, and any error that it does not
@@ -47,32 +30,7 @@ var neverDone = []codes.Code{
 //
 // The result describes one attempt only. clientv3 itself retries Grant and Revoke, so their errors "lease already
 // exists" and "requested lease not found" can mean that an earlier attempt has succeeded.
-func OutcomeUnknown(err error) bool {
-	if err == nil {
-		return false
-	}
-	var refusal rpctypes.EtcdError
-	if errors.As(err, &refusal) || errors.As(rpctypes.Error(err), &refusal) {
-		return mayFollowApply(refusal)
-	}
-	return !wasDroppedByRaft(err) && !wasNeverSent(err)
-}
-
-// wasDroppedByRaft reports whether raft has refused to propose the write, as it does during a leadership transfer.
-func wasDroppedByRaft(err error) bool {
-	return status.Code(err) == codes.Unknown && strings.HasSuffix(err.Error(), "raft proposal dropped")
-}
-
-// wasNeverSent reports whether the write failed because there was no connection to send it on.
-func wasNeverSent(err error) bool {
-	return errors.Is(err, clientv3.ErrNoAvailableEndpoints) || membership.Diagnose(err).NeverConnected
-}
-
-// mayFollowApply reports whether etcd can return an error for a write that it has applied, or will apply.
-// NOSPACE has the code of a refusal, but etcd applies a Put, Txn or LeaseGrant that crosses the quota before it says so.
-func mayFollowApply(err rpctypes.EtcdError) bool {
-	return errors.Is(err, rpctypes.ErrNoSpace) || !slices.Contains(neverDone, err.Code())
-}
+func OutcomeUnknown(err error) bool { return picker.OutcomeUnknown(err) }
 
 // IsOutcomeUnknown is the former name of [OutcomeUnknown].
 //

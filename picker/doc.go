@@ -67,6 +67,7 @@ package picker
 //
 //	route     places each call, and ends it or advises it to move; its rules are pure functions
 //	events    describes what has happened to a call or stream, for the log and the counters of package incident
+//	leaselog  finds the leases that a client has lost, for the same log
 //	inflight  records the calls on each connection
 //	rpc       says what kind of request a call is
 //	token     finds the token of a call, and recognizes errors about it

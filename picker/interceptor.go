@@ -58,6 +58,10 @@ func Stream() grpc.StreamClientInterceptor {
 	}
 }
 
+// OutcomeUnknown reports whether a write for which [Unary] has returned err may have been applied, or may still be.
+// client.OutcomeUnknown gives the same result, and explains how to retry such a write.
+func OutcomeUnknown(err error) bool { return rpc.OutcomeUnknown(err) }
+
 // interceptedOption marks a call that one of our interceptors on a channel has taken on.
 type interceptedOption struct {
 	grpc.EmptyCallOption

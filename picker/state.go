@@ -1,6 +1,7 @@
 package picker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -138,7 +139,7 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 	s.conns.Repair(snapshot, wake)
 	statuses := s.conns.Statuses(snapshot)
 	s.problems.Discovery = c.Discovery
-	s.problems.Observe(statuses, snapshot, s.conns.Warnings(), c.logs.queued, wake)
+	s.problems.Observe(statuses, snapshot, s.conns.Warnings(), cmp.Or(snapshot.Incidents().Logger(), c.logs.queued), wake)
 	warnings := slices.Concat(report.Clientv3Changed(c.broken), found.Warnings)
 
 	v := view{

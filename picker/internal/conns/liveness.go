@@ -228,9 +228,9 @@ func (s *slot) noteReplaced() {
 	s.conn.Debug("a connection is replaced")
 	if s.liveness.dead && !s.liveness.wasEjected {
 		s.conn.Incidents.Load().Note(incident.Event{
-			Weight: incident.Serious, Reason: events.ConnectionReplaced,
+			Weight: incident.Serious, Reason: events.ConnectionReplaced, Endpoint: s.conn.Address,
 			Detail: "the connection to " + s.conn.Address + " had stopped answering while a new one works, and was replaced",
-			Remedy: "unless the network has just been down, look for a NAT or firewall on the way that drops idle connections, or for an MTU mismatch that drops large packets",
+			Remedy: "unless the network has just been down, look for a NAT, firewall or proxy on the way that has dropped the connection, or for an MTU mismatch that drops large packets",
 		})
 	}
 }

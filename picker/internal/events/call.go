@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/leaselog"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/prober/incident"
 )
@@ -24,6 +25,9 @@ const (
 	// deadlineSlack is how long before its deadline the end of a call is put down to that. A client of the gateway cancels
 	// its call at its own deadline, which is earlier than ours by the way between us.
 	deadlineSlack = 50 * time.Millisecond
+	// minTimeout is the shortest wait after which a timeout is put down to the cluster or the network. It is that of a
+	// deadline of 100 ms at a client of the gateway. With less, the caller has given up at once.
+	minTimeout = 80 * time.Millisecond
 )
 
 // Call is a unary call that has returned.
@@ -55,7 +59,7 @@ func KindOf(r rpc.Request) incident.Kind {
 	return incident.OtherCall
 }
 
-// Note reports the call if it has waited, or has failed for another reason than a refusal by etcd.
+// Note reports the call if it has waited, or has failed for another reason than its own request.
 func (c Call) Note() { c.Prepare()() }
 
 // Prepare is like [Call.Note], but leaves the report to the returned function. The caller's context may have ended by then.
@@ -64,7 +68,10 @@ func (c Call) Prepare() (note func()) {
 	if e.Action == "" {
 		return func() {}
 	}
-	if e.Kind, e.Took = c.Kind, c.Took; c.IsRetriedByClientv3 {
+	e.Kind = c.Kind
+	e.Took = c.Took
+	e.Endpoint = c.Latest.Endpoint()
+	if c.IsRetriedByClientv3 {
 		e.Weight = incident.Routine
 	}
 	if c.ForGateway {
@@ -80,29 +87,26 @@ func (c Call) event() incident.Event {
 	case c.Err == nil, isClientClosed(c.Err):
 		return incident.Event{}
 	case c.HasLostItsLease:
-		return incident.Event{Action: incident.Failed, Reason: Expired}
+		return incident.Event{Action: incident.Failed, Reason: leaselog.Expired}
 	}
-	wasSent := c.Latest != nil && c.Latest.WasSent()
-	e := c.failure(wasSent)
-	e.OutcomeUnknown = e.Action != "" && c.mayHaveBeenApplied(wasSent)
+	e := c.failure()
+	e.OutcomeUnknown = c.Kind == incident.Write && rpc.OutcomeUnknown(c.Err)
 	return e
 }
 
-// mayHaveBeenApplied reports whether the failed call is a write that etcd may have applied nevertheless.
-func (c Call) mayHaveBeenApplied(wasSent bool) bool {
-	isRejected := rpc.IsNoLeader(c.Err) || c.Err == inflight.ErrTokenRejected
-	return c.Kind == incident.Write && wasSent && !isRejected
-}
-
-func (c Call) failure(wasSent bool) incident.Event {
+func (c Call) failure() incident.Event {
 	if own, isOurs := endedByUs(c.Latest, c.Err); isOurs && c.Context.Err() == nil {
 		return own
 	}
+	if refusal, isForState := refusedForState(c.Err); isForState {
+		return refusal
+	}
+	wasSent := c.Latest != nil && c.Latest.WasSent()
 	switch reason := reasonOf(c.Err); {
 	case isRefusal(c.Err):
 		return incident.Event{}
 	case isAtDeadline(c.Context):
-		return incident.Event{Action: incident.Failed, Reason: Deadline}
+		return incident.Event{Action: incident.Failed, Reason: Deadline, Weight: c.weightOfTimeout()}
 	case c.Context.Err() != nil:
 		return incident.Event{Action: incident.Failed, Reason: Canceled}
 	case !wasSent && (reason == NoLeader || reason == Timeout): // The gate for writes gives these in place of a member.
@@ -110,9 +114,17 @@ func (c Call) failure(wasSent bool) incident.Event {
 	case status.Code(c.Err) == codes.Unavailable:
 		return incident.Event{Action: incident.Failed, Reason: reason, Weight: incident.Serious}
 	case rpc.EndsLikeAContext(c.Err):
-		return incident.Event{Action: incident.Failed, Reason: reason}
+		return incident.Event{Action: incident.Failed, Reason: reason, Weight: c.weightOfTimeout()}
 	}
 	return incident.Event{}
+}
+
+// weightOfTimeout leaves out the calls that can take any time in a healthy cluster, such as a defragmentation.
+func (c Call) weightOfTimeout() incident.Weight {
+	if c.Kind == incident.OtherCall || c.Took < minTimeout {
+		return incident.Incidental
+	}
+	return incident.Serious
 }
 
 // isRefusal reports whether etcd has answered the call. It gives some of its timeouts the code Unknown.
@@ -146,18 +158,9 @@ func Repetition(attempt *inflight.Call, method string, err error, how string, is
 // methodAttr is bounded, because a client of the gateway can send any name.
 func methodAttr(method string) slog.Attr { return slog.String("method", fmt.Sprintf("%.100s", method)) }
 
-// endpointAttr is empty for an attempt that no member has got.
+// endpointAttr is empty if no member was chosen for the attempt.
 func endpointAttr(attempt *inflight.Call) slog.Attr {
-	return slog.String("endpoint", endpointOf(attempt))
-}
-
-func endpointOf(attempt *inflight.Call) string {
-	if attempt != nil {
-		if conn, _ := attempt.LatestSend(); conn != nil {
-			return conn.Address
-		}
-	}
-	return ""
+	return slog.String("endpoint", attempt.Endpoint())
 }
 
 // clientOf identifies the gateway's client by the context of its call, which derives from that of a gRPC handler.

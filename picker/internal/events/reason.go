@@ -4,7 +4,7 @@
 //	reason.go  the reasons, and which one an error has
 //	call.go    the result of a unary call
 //	stream.go  the life of a stream, through its moves
-//	leases.go  the leases that a keepalive stream has lost
+//	state.go   the refusals that are about the cluster, and not about the request
 //
 // An error's own text is never passed on, because an interceptor of the application may have put a key into it.
 package events
@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/leaselog"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 	"github.com/quorumwise/quorumwise/prober/incident"
@@ -52,11 +53,12 @@ const (
 	GatewayStop        incident.Reason = "gateway_stop"
 
 	// For the failures that we have not caused:
-	Deadline    incident.Reason = "deadline"
-	Canceled    incident.Reason = "canceled"
-	Unavailable incident.Reason = "unavailable"
-	Expired     incident.Reason = "expired"
-	Overdue     incident.Reason = "overdue"
+	Deadline        incident.Reason = "deadline"
+	Canceled        incident.Reason = "canceled"
+	Unavailable     incident.Reason = "unavailable"
+	NoSpace         incident.Reason = "no_space"
+	Corrupt         incident.Reason = "corrupt"
+	TooManyRequests incident.Reason = "too_many_requests"
 )
 
 func init() {
@@ -71,6 +73,10 @@ func init() {
 	incident.Declare(incident.Ended, incident.Watch, Token, Refused, Compacted)
 	incident.Declare(incident.Ended, incident.KeepAliveStream, NoMember)
 	incident.Declare(incident.Ended, incident.ObserveStream, NoMember, Refused)
+	for _, kind := range []incident.Kind{incident.Read, incident.Write, incident.Lock} {
+		incident.Declare(incident.Failed, kind, Deadline, Timeout, NoLeader, Unavailable, NoSpace, Corrupt, TooManyRequests)
+	}
+	incident.Declare(incident.Failed, incident.Lease, leaselog.Expired, leaselog.Overdue)
 }
 
 // Cause is an error with which quorumwise itself ends a call or stream.
@@ -139,7 +145,8 @@ func endedByUs(attempt *inflight.Call, err error) (e incident.Event, isOurs bool
 	if e.Reason == HeldToken {
 		e = explainHeldToken
 	}
-	if e.Action = incident.Ended; e.Weight != incident.Routine {
+	e.Action = incident.Ended
+	if e.Weight != incident.Routine {
 		e.Weight = incident.Serious
 	}
 	return e, true

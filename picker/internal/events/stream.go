@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/leaselog"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/prober/incident"
 )
@@ -102,20 +103,33 @@ func (s *Stream) Arrive(attempt *inflight.Call, watches int) {
 	if reason == Rebalance {
 		e.Weight = incident.Routine
 	}
-	s.Note(e, slog.String("from", endpointOf(previous)), slog.String("to", endpointOf(attempt)))
+	s.Note(e, slog.String("from", previous.Endpoint()), slog.String("to", attempt.Endpoint()))
+}
+
+// HasServed reports whether any attempt has worked.
+func (s *Stream) HasServed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.serving != nil
+}
+
+// WasCanceled reports whether the caller has ended the stream before any deadline.
+func (s *Stream) WasCanceled() bool { return s.ctx.Err() != nil && !isAtDeadline(s.ctx) }
+
+// Owner identifies the caller for the monitor of leases.
+func (s *Stream) Owner() (owner leaselog.Owner) {
+	owner.Address, owner.UserAgent = s.client()
+	return owner
 }
 
 // EndForClientv3 takes in the end of a stream that clientv3 opens again by itself. The application sees no error then, so a
 // lost connection counts as a move.
 func (s *Stream) EndForClientv3(err error) {
-	s.mu.Lock()
-	hasServed := s.serving != nil
-	s.mu.Unlock()
 	if !s.markEnded() || s.noteDeadline(err) {
 		return
 	}
 	s.Debug("a stream has ended, and clientv3 can open another", slog.String("reason", describe(s.latest.Load(), err)))
-	if hasServed && s.ctx.Err() == nil && reasonOf(err) == Unavailable {
+	if s.HasServed() && s.ctx.Err() == nil && reasonOf(err) == Unavailable {
 		s.Note(incident.Event{Action: incident.Moved, Reason: ConnectionLost})
 	}
 }
@@ -141,10 +155,15 @@ func (s *Stream) End(err error, watches int) {
 // deadline is the ordinary end of a watch.
 func (s *Stream) noteDeadline(err error) (hasTimedOut bool) {
 	isOneCall := s.kind == incident.KeepAliveStream || s.kind == incident.OtherStream
-	if hasTimedOut = isOneCall && err != io.EOF && isAtDeadline(s.ctx); hasTimedOut {
-		s.Note(incident.Event{Action: incident.Failed, Reason: Deadline, Took: min(time.Since(s.began), rpc.RequestTimeout)})
+	if !isOneCall || err == io.EOF || !isAtDeadline(s.ctx) {
+		return false
 	}
-	return hasTimedOut
+	e := incident.Event{Action: incident.Failed, Reason: Deadline, Took: min(time.Since(s.began), rpc.RequestTimeout)}
+	if s.kind == incident.KeepAliveStream && !s.HasServed() && e.Took >= minTimeout {
+		e.Weight = incident.Serious
+	}
+	s.Note(e)
+	return true
 }
 
 // streamFailure describes an error of a member. A refusal is ordinary, unless it coincides with a failover.
@@ -166,7 +185,7 @@ func (s *Stream) markEnded() (isFirst bool) {
 	return isFirst
 }
 
-// Note reports an event about the stream, or about one of its watches or leases if the event has that kind.
+// Note reports an event about the stream, or about one of its watches if the event has that kind.
 func (s *Stream) Note(e incident.Event, attrs ...slog.Attr) {
 	if e.Kind == "" {
 		e.Kind = s.kind

@@ -28,6 +28,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/quorumwise/quorumwise/picker/internal/leaselog"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/prober/incident"
 )
@@ -63,6 +64,7 @@ type Call struct {
 	placed  Placement
 	arrival Arrival
 	heldBy  Policy // The policy that has kept the call waiting, or nil.
+	heldFor *Conn  // The connection for whose check a write has waited, or nil.
 }
 
 // CallerKey is equal for the calls of one client of the gateway, and nil for those of the library. It is only compared.
@@ -111,6 +113,8 @@ type Policy interface {
 	ElectedSince(time.Time) bool
 	// Incidents returns the log for what happens to its calls.
 	Incidents() *incident.Log
+	// Leases returns what finds the lost leases for that log.
+	Leases() *leaselog.Monitor
 }
 
 // Refusers are the members that have refused a request which another member may accept. It can try each once.
@@ -165,18 +169,49 @@ func (c *Call) NoteHeld(by Policy) (isFirst bool) {
 	return isFirst
 }
 
+// NoteAwaitedCheck records that a write waits for a check on the connection.
+func (c *Call) NoteAwaitedCheck(conn *Conn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.heldFor = conn
+}
+
+// Endpoint returns where the call was sent or has waited for a check, or "". The receiver may be nil.
+func (c *Call) Endpoint() string {
+	if c == nil {
+		return ""
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if conn := cmp.Or(c.conn, c.heldFor); conn != nil {
+		return conn.Address
+	}
+	return ""
+}
+
 // Incidents returns the log of the policy that has seen the call, or nil. The receiver may be nil.
 func (c *Call) Incidents() *incident.Log {
+	if policy := c.policy(); policy != nil {
+		return policy.Incidents()
+	}
+	return nil
+}
+
+// Leases is like [Call.Incidents] for the monitor of leases.
+func (c *Call) Leases() *leaselog.Monitor {
+	if policy := c.policy(); policy != nil {
+		return policy.Leases()
+	}
+	return nil
+}
+
+func (c *Call) policy() Policy {
 	if c == nil {
 		return nil
 	}
 	c.mu.Lock()
-	policy := cmp.Or(c.placed.Policy, c.heldBy)
-	c.mu.Unlock()
-	if policy == nil {
-		return nil
-	}
-	return policy.Incidents()
+	defer c.mu.Unlock()
+	return cmp.Or(c.placed.Policy, c.heldBy)
 }
 
 // NoteDownloading records that the response to a download has begun.

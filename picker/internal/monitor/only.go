@@ -42,13 +42,13 @@ func (m *Monitor) CheckOnlyEndpoint(healthRequested, connected bool) (*prober.Sn
 	}
 	m.only.prober.SetIntervals(m.demand(Usage{HealthRequested: healthRequested}, uncheckedSnapshot(m.members)).Intervals())
 	checked, outdated := m.only.prober.Snapshot()
-	reported := m.only.update(checked, connected, m.config.QueuedLogger)
+	m.only.hasPassed = m.only.hasPassed || checked.Lost.IsZero()
 	if m.only.hasPassed || !connected { // Checks that have never passed say nothing about a connection that works.
 		found := checked.Members[0]
 		member := incident.Member{Endpoint: found.Endpoint, ID: found.ID, AnswersPings: found.AnswersPings, IgnoresPings: found.IgnoresPings}
 		m.ownLog.Observe(incident.View{Members: []incident.Member{member}, Lost: checked.Lost})
 	}
-	return reported, outdated
+	return m.only.update(checked, connected, cmp.Or(m.ownLog.Logger(), m.config.QueuedLogger)), outdated
 }
 
 func (o *onlyEndpoint) close() {
@@ -71,14 +71,14 @@ func (o *onlyEndpoint) update(checked *prober.Snapshot, connected bool, logger *
 		member.Reason = cmp.Or(found.Reason, member.Reason)
 	}
 	warnings := slices.DeleteFunc(slices.Clone(checked.Warnings), concernsRouting)
-	if o.hasPassed = o.hasPassed || checked.Lost.IsZero(); connected && !o.hasPassed {
+	if connected && !o.hasPassed {
 		// The checks connect later than the client did, and may fail for that reason alone, for example because a
 		// certificate has expired in between. That is no outage, since the client's own connection still works.
 		warnings = nil
 	}
 	changes := o.logged.Update(time.Now(), warn.Certain(warnings...)...)
 	if slices.ContainsFunc(changes.Ended, isOutage) {
-		logger.Info("quorumwise: etcd has a quorum again")
+		logger.Info("quorumwise: etcd has a quorum again", "event", "quorum_regained")
 	}
 	changes.Log(logger, report.LogPrefix)
 	return &prober.Snapshot{Members: []prober.Member{member}, Leader: checked.Leader, Lost: checked.Lost, Warnings: warnings}

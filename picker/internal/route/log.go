@@ -4,6 +4,8 @@ import (
 	"log/slog"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/leaselog"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
 // This file has the debug lines about connections, and about the calls that have to wait for one.
@@ -50,4 +52,14 @@ func (p *picker) noteHeld(c *inflight.Call) {
 		return
 	}
 	p.Incidents().Debug("a call or stream is not sent yet", slog.String("reason", reason))
+}
+
+// noteLeaseCall reports what the monitor of leases has to know before a call is sent, and even if it never is.
+func (p *picker) noteLeaseCall(c *inflight.Call) {
+	switch {
+	case c.Revokes != 0:
+		p.leases.OnRevocation(leaselog.ID(c.Revokes))
+	case c.Kind == rpc.Keepalive && len(p.calls) == 0:
+		p.leases.OnBlocked()
+	}
 }

@@ -189,6 +189,7 @@ func (l *Loop) TakeClosingWrites() (ready balancer.Picker, _ []*inflight.Closing
 
 // Close ends the checks. It gives the connections a moment to end in order, and then resets them.
 func (l *Loop) Close() {
+	l.shared.leases.Close()
 	l.checker.close()
 	for conn := range l.conns {
 		if conn.Count(rpc.Write) > 0 {

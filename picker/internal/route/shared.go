@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/leaselog"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/prober/incident"
 )
@@ -26,6 +27,7 @@ type shared struct {
 	newest    inflight.Newest
 	latest    atomic.Pointer[routes]
 	incidents atomic.Pointer[incident.Log]
+	leases    *leaselog.Monitor
 
 	closingWrites inflight.ClosingWrites
 }
@@ -33,6 +35,7 @@ type shared struct {
 // newShared starts the turns at random, so that the first calls of many clients spread too.
 func newShared() *shared {
 	s := &shared{}
+	s.leases = leaselog.NewMonitor(s.Incidents)
 	t := &s.turns
 	for _, turn := range []*atomic.Uint32{&t.pointReads, &t.ranged, &t.logins, &t.writes, &t.rest} {
 		turn.Store(rand.Uint32())
@@ -74,3 +77,6 @@ func (s *shared) ElectedSince(t time.Time) bool { return s.latest.Load().leaders
 
 // Incidents implements [inflight.Policy].
 func (s *shared) Incidents() *incident.Log { return s.incidents.Load() }
+
+// Leases implements [inflight.Policy].
+func (s *shared) Leases() *leaselog.Monitor { return s.leases }

@@ -38,6 +38,7 @@ type Request struct {
 	OfKeys       bool          // a read of keys, as opposed to one of members or leases
 	Moves        bool          // a stream that follows the policy's advice by itself
 	Size         int           // how many bytes of values a write carries
+	Revokes      int64         // the ID of the lease that it revokes, or zero
 	Timeout      time.Duration // of a unary call, when it began; zero without a deadline
 }
 
@@ -50,6 +51,8 @@ func Classify(method string, message any) Request {
 		return Request{Kind: Write, Size: len(m.GetValue())}
 	case *pb.TxnRequest:
 		return classifyTxn(m)
+	case *pb.LeaseRevokeRequest:
+		return Request{Kind: Write, Revokes: m.GetID()}
 	case *pb.CompactionRequest:
 		if m.GetPhysical() {
 			return Request{Kind: Blocking}

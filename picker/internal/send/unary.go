@@ -50,7 +50,10 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 		r.Timeout = time.Until(deadline)
 	}
 	id, identified := writeIDOf(req, reply)
-	u.isRetry = identified && retryable.onCall(id)
+	u.began = time.Now()
+	if identified {
+		u.began, u.isRetry = retryable.onCall(id, u.began)
+	}
 	guarded := identified && r.Mutates()
 	if guarded && !unsettledWrites.begin(id) {
 		return refuseResend(incident.Write)
@@ -74,14 +77,14 @@ type unaryCall struct {
 	invoke     grpc.UnaryInvoker
 	opts       []grpc.CallOption
 	options    Options
-	isRetry    bool // clientv3 has sent this call before, see [retryableCalls].
+	isRetry    bool      // clientv3 has sent this call before, see [retryableCalls].
+	began      time.Time // When the application made the call, before any such retry.
 }
 
 // sendAttempts makes a call, and reports whether its last attempt was sent to a member.
 func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool, _ error) {
 	var paced Pauses
 	var refusers inflight.Refusers
-	began := time.Now()
 	for attempt := 0; ; attempt++ {
 		c := inflight.NewCall(ctx, r)
 		c.Attempt, c.Required, c.Refusers = attempt-len(refusers), RequiredConn(u.opts), refusers
@@ -102,9 +105,7 @@ func (u *unaryCall) sendAttempts(ctx context.Context, r rpc.Request) (sent bool,
 			refusers, repeats = findOtherMember(ctx, c, u.quorumRead)
 		}
 		if !repeats {
-			if took := time.Since(began); latest.err != nil || took >= events.MinWait {
-				u.noteResult(ctx, c, latest, took)
-			}
+			u.noteResult(ctx, c, latest)
 			return latest.sent, latest.err
 		}
 		events.Repetition(c, u.method, latest.err, step.String(), attempt == 0 && !u.isRetry)

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/leaselog"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
@@ -48,6 +49,9 @@ func (*Cluster) ElectedSince(time.Time) bool { return false }
 
 // Incidents implements inflight.Policy.
 func (*Cluster) Incidents() *incident.Log { return nil }
+
+// Leases implements inflight.Policy.
+func (*Cluster) Leases() *leaselog.Monitor { return nil }
 
 // Open is a send.Opener. It places the stream on the first member that has not refused it.
 func (c *Cluster) Open(ctx context.Context) (grpc.ClientStream, error) {

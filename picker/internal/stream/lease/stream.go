@@ -17,11 +17,14 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/leaselog"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
@@ -41,6 +44,9 @@ const (
 type stream struct {
 	ctx  context.Context
 	open send.Opener
+	// These are for the log.
+	leases *leaselog.Monitor
+	owner  leaselog.Owner
 
 	mu      sync.Mutex // Guards the following fields, and those of all attempts.
 	changed sync.Cond  // It is signaled after every change.
@@ -58,9 +64,8 @@ type stream struct {
 	// them.
 	firstPending int
 	responses    []*pb.LeaseKeepAliveResponse // The responses that the caller has not read yet.
-	leases       events.Leases
-	halfClosed   bool  // The caller has called CloseSend.
-	err          error // Why the stream has ended, or nil.
+	halfClosed   bool                         // The caller has called CloseSend.
+	err          error                        // Why the stream has ended, or nil.
 }
 
 // Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails.
@@ -74,6 +79,9 @@ func Open(ctx context.Context, open send.Opener, client reopen.Client) (grpc.Cli
 		client.NoteEnd(err, 0)
 		return nil, err
 	}
+	s.leases = opened.Attempt().Leases()
+	s.owner = client.Events.Owner()
+	s.leases.OnStream()
 	s.update(func() {
 		s.hedge = time.AfterFunc(maxHedgeDelay, func() { s.update(s.onHedgeTimer) })
 		s.hedge.Stop()
@@ -136,15 +144,21 @@ func (s *stream) moveReason() incident.Reason {
 	return events.Silent
 }
 
-// noteResponse reports that the attempt works, and a lease that is lost.
+// noteResponse reports that the attempt works, and whether the lease lives.
 func (s *stream) noteResponse(r *pb.LeaseKeepAliveResponse) {
-	now := time.Now()
 	s.planner.Events.Arrive(s.Current.stream.Attempt(), 0)
-	if loss, isLost := s.leases.OnResponse(now, r.GetID(), r.GetTTL()); isLost {
-		s.planner.Events.Note(loss)
-	}
-	if len(s.pending) <= 1 {
-		s.leases.Prune(now)
+	s.leases.OnResponse(leaselog.ID(r.GetID()), r.GetTTL(), s.owner)
+}
+
+// noteEnd reports the end of the stream, and what that means for its leases.
+func (s *stream) noteEnd(err error) {
+	s.planner.NoteEnd(err, 0)
+	if s.planner.Events.WasCanceled() {
+		for _, renewal := range s.pending {
+			s.leases.OnCancel(leaselog.ID(renewal.GetID()))
+		}
+	} else if status.Code(err) == codes.Unavailable {
+		s.leases.OnBlocked()
 	}
 }
 
@@ -225,7 +239,7 @@ func (s *stream) standing() reopen.Standing {
 // fail ends the stream. The caller gets err after the responses that it has not read yet.
 func (s *stream) fail(err error) {
 	s.err = err
-	s.planner.NoteEnd(err, 0)
+	s.noteEnd(err)
 	s.hedge.Stop()
 	s.Current.cancel()
 	s.DropReplacement()
@@ -238,6 +252,9 @@ func (s *stream) SendMsg(m any) (err error) {
 		return fmt.Errorf("quorumwise: cannot send a %T on a keepalive stream", m)
 	}
 	s.update(func() {
+		if s.ctx.Err() == nil {
+			s.leases.OnRenewal(leaselog.ID(request.GetID()), s.owner)
+		}
 		for s.err == nil && len(s.pending)+len(s.responses) >= maxBacklog {
 			s.changed.Wait()
 		}

@@ -69,11 +69,19 @@ func (c Client) NoteEnd(err error, watches int) {
 	switch {
 	case c.kind == Lock:
 		c.Events.Debug("the watch of a waiting lock has ended, so the call reads its queue")
-	case c.isLeftToClientv3() && !rpc.IsNoLeader(err):
+	case c.isLeftToClientv3() && !rpc.IsNoLeader(err), c.isRetryOfKeepAlive() && rpc.IsNoLeader(err):
 		c.Events.EndForClientv3(err)
 	default:
 		c.Events.End(err, watches)
 	}
+}
+
+// isRetryOfKeepAlive recognizes the streams that clientv3 opens twice a second while there is no leader. They lose nothing
+// by themselves. That of KeepAliveOnce differs only by its deadline.
+func (c Client) isRetryOfKeepAlive() bool {
+	_, hasDeadline := c.ctx.Deadline()
+	isClientv3 := !c.Options.ForGateway() || c.IsClientv3()
+	return c.kind == Renewals && isClientv3 && !hasDeadline && !c.Events.HasServed()
 }
 
 // IsClientv3 reports whether the gateway's client is the official one.
