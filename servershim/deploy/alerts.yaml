@@ -33,6 +33,14 @@ groups:
     annotations:
       summary: "{{ $labels.endpoint }}: an etcd member is partitioned or unreachable, as seen by {{ $value }} of its clients; quorumshim status tells why"
       runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdmemberunhealthy
+  - alert: EtcdRefusesWrites
+    # The quorum checks are reads, and pass under an alarm. This counts the clients' own writes, so it needs no shim.
+    expr: sum by (reason) (increase(quorumwise_client_failed_total{reason=~"no_space|corrupt"}[5m])) > 0
+    labels:
+      severity: critical
+    annotations:
+      summary: "etcd refuses writes because of an alarm ({{ $labels.reason }}); etcdctl alarm list names the member"
+      runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdrefuseswrites
   - alert: EtcdMemberSlow
     expr: histogram_quantile(0.9, rate(quorumshim_check_seconds_bucket[5m])) > 0.25
     for: 10m

@@ -314,3 +314,18 @@ tests:
       exp_annotations:
         summary: "bad: the gateway refuses connections; raise --max-connections or the file descriptor limit"
         runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdgatewayconnectionlimit
+- name: EtcdRefusesWrites
+  interval: 1m
+  input_series:
+  - {series: 'quorumwise_client_failed_total{instance="a",kind="write",reason="no_space"}', values: 0x17 1 1 1}
+  - {series: 'quorumwise_client_failed_total{instance="b",kind="lock",reason="no_space"}', values: 0x17 5 9 9}
+  - {series: 'quorumwise_client_failed_total{instance="long-ago",kind="write",reason="corrupt"}', values: 0 1x19}
+  - {series: 'quorumwise_client_failed_total{instance="a",kind="write",reason="deadline"}', values: 0+1x20}
+  alert_rule_test:
+  - alertname: EtcdRefusesWrites
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {reason: no_space, severity: critical}
+      exp_annotations:
+        summary: "etcd refuses writes because of an alarm (no_space); etcdctl alarm list names the member"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdrefuseswrites
