@@ -6,14 +6,18 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"go.uber.org/zap"
@@ -49,6 +53,31 @@ type incidentApp struct {
 	since   time.Time   // When the set-up was complete.
 
 	failedCalls, failedWrites, endedWatches, lostLeases atomic.Int64
+}
+
+// simulateEachLog runs a test for the library and the gateway, with and without shims, and prints its log.
+func simulateEachLog(t *testing.T, cfg cluster.Config, test func(*testing.T, *incidentApp)) {
+	t.Parallel()
+	for _, entry := range []incidentEntry{throughLibrary, throughGateway} {
+		for _, shims := range slices.Compact([]int{cfg.Shims, 3}) {
+			isExtra := cfg.Shims == 0 && (entry == throughGateway) == (shims > 0)
+			if isExtra && testing.Short() {
+				continue
+			}
+			t.Run(fmt.Sprintf("%s,%d shims", entry, shims), func(t *testing.T) {
+				simulate(t, func(t *testing.T) {
+					cfg := cfg
+					cfg.Shims = shims
+					a := startIncidentApp(t, start(t, cfg), entry, slog.LevelInfo)
+					defer func() { t.Logf("the log is:\n%s", a.output()) }()
+					a.watch(t.Context(), 1)
+					callAtRate(a.cli, 5, 3*time.Second, clientv3.OpGet(secretKey), clientv3.OpPut(secretKey, secretValue))
+					a.since = time.Now()
+					test(t, a)
+				})
+			})
+		}
+	}
 }
 
 func startIncidentApp(t *testing.T, c *cluster.Cluster, entry incidentEntry, level slog.Level) *incidentApp {
@@ -168,6 +197,36 @@ func (a *incidentApp) log() (log logged.Log) {
 		}
 	}
 	return log
+}
+
+// lastSummary waits for the end of the only incident.
+func (a *incidentApp) lastSummary() logged.Line {
+	a.t.Helper()
+	eventually(a.t, 30*time.Second, "the incident is over", func() bool { return strings.Contains(a.output(), "status=over") })
+	expectOneIncident(a.t, a.log())
+	return onlyLine(a.t, a.log(), logged.Summary)
+}
+
+// expectMetric takes a whole line. With real processes, the tests of the library share its counters, so it skips those.
+func (a *incidentApp) expectMetric(line string) {
+	a.t.Helper()
+	var page string
+	switch {
+	case a.gateway != nil:
+		var err error
+		page, err = getPage("http://" + a.gateway.metrics + "/metrics")
+		must(a.t, err)
+	case bubble == nil:
+		return
+	default:
+		registry, response := prometheus.NewRegistry(), httptest.NewRecorder()
+		registry.MustRegister(client.Metrics()...)
+		promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(response, httptest.NewRequest("GET", "/", nil))
+		page = response.Body.String()
+	}
+	if !strings.Contains(page, "\n"+line+"\n") {
+		a.t.Errorf("the metrics lack %s", line)
+	}
 }
 
 // reasons returns what Health or /health says about the members.

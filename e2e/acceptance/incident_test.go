@@ -83,12 +83,23 @@ func (i incident) play(t *testing.T, entry incidentEntry, shims int) {
 
 	log := a.log()
 	t.Logf("%s, and the log is:\n%s", a.describeLosses(), a.output())
-	if len(log) > maxLinesPerIncident {
-		t.Errorf("the incident takes %d lines, want at most %d", len(log), maxLinesPerIncident)
-	}
+	expectOneIncident(t, log)
 	if check(log); entry != throughRelay && !i.isForCalls {
 		expectCount(t, "failed calls", log.Total("calls_failed"), int(a.failedCalls.Load()))
 		expectCount(t, "failed streams", log.Total("streams_failed"), 0)
+	}
+}
+
+// expectOneIncident checks the number of lines, and the attributes that queries rely on.
+func expectOneIncident(t *testing.T, log logged.Log) {
+	t.Helper()
+	if len(log) > maxLinesPerIncident {
+		t.Errorf("the incident takes %d lines, want at most %d", len(log), maxLinesPerIncident)
+	}
+	for _, l := range log {
+		if id := l.Attrs["incident"]; l.Attrs["event"] == "" || id == "" || id != log[0].Attrs["incident"] {
+			t.Errorf("want an event, and the incident of the first line: %s", l.Text)
+		}
 	}
 }
 

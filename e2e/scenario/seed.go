@@ -23,6 +23,9 @@ func fromPlan(seed uint, plan draw.Plan) Scenario {
 	if plan.Shims {
 		sc.Shims = all
 	}
+	if plan.Has(draw.SlowDisks) {
+		sc.Needs = SlowDisks
+	}
 	if plan.TargetLeads {
 		sc.Hits, sc.WritesWait = HitsLeader, plan.Faults[0].Kind == draw.Stall
 	}

@@ -11,12 +11,14 @@ import (
 	"strconv"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -74,8 +76,25 @@ func (r *run) eventActs(kind draw.Kind) []Act {
 		return []Act{r.impairPath(cluster.Fault{BitsPerSecond: draw.NarrowBandwidth})}
 	case draw.LargePacketsLost:
 		return []Act{r.impairPath(large)}
+	case draw.FullDatabase:
+		return []Act{alarm(pb.AlarmType_NOSPACE)}
+	case draw.CorruptAlarm:
+		return []Act{alarm(pb.AlarmType_CORRUPT)}
+	case draw.SlowDisks:
+		return []Act{slowDisks(draw.SlowSync)}
+	case draw.QuorumLost:
+		return []Act{cutAll}
 	}
 	panic("no act for the fault: " + kind)
+}
+
+func alarm(kind pb.AlarmType) Act {
+	return func(ctx context.Context, s *Stage) (func() error, error) { return fault.RaiseAlarm(ctx, s.aimed, kind) }
+}
+
+func cutAll(_ context.Context, s *Stage) (func() error, error) {
+	s.hitLeader = true
+	return fault.CutAll(s.Cluster)
 }
 
 // impairPath applies a fault between the applications and the target, and keeps the seed's RTT.

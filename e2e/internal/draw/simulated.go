@@ -67,6 +67,7 @@ func Simulated(seed uint) Plan {
 	p.drawRests(seed, rests)
 	p.drawHabits(seed)
 	p.drawPathFault(seed)
+	p.drawClusterFault(seed)
 	p.App.TTL = p.leaseTTL()
 	p.drawTimers(seed)
 	p.Habits.Sparse = chance(seed, "sparse calls", 0.85)

@@ -43,7 +43,7 @@ func (p Plan) scaledLength(unscaled time.Duration) time.Duration {
 	return length
 }
 
-// scalesWithTimers is false for the events whose length is chosen for the time in which clients reconnect.
+// scalesWithTimers is false for the events whose length has nothing to do with an election.
 func (k Kind) scalesWithTimers() bool {
-	return !slices.Contains([]Kind{GatewayRestart, NATForgets, NarrowLink, LargePacketsLost}, k)
+	return !slices.Contains([]Kind{GatewayRestart, NATForgets, NarrowLink, LargePacketsLost, FullDatabase, CorruptAlarm, SlowDisks}, k)
 }

@@ -31,7 +31,8 @@ type Truth struct {
 
 // Check returns a sentence for each way in which the log of our application or gateway misstates the run.
 func (log Log) Check(t Truth) []string {
-	return slices.Concat(log.checkEnded(t), log.checkFailedCalls(t), log.checkEjections(t), log.checkOutages(t), log.checkLeaders(t))
+	return slices.Concat(log.checkEnded(t), log.checkFailedCalls(t), log.checkEjections(t), log.checkOutages(t), log.checkLeaders(t),
+		log.checkLeases(t), log.checkRefusals(t), log.checkAllClears(t), log.checkCallsInOutages(t))
 }
 
 // checkEnded compares the counts with the errors of ours that the application has seen. clientv3 hides others, so the
@@ -119,7 +120,7 @@ func (log Log) checkEjections(t Truth) (findings []string) {
 func (log Log) checkOutages(t Truth) (findings []string) {
 	var logged []habit.Period
 	for _, l := range log.With(Outage) {
-		outage := habit.Period{From: l.Time.Add(-l.Duration("for")), To: l.Time}
+		outage := l.outage()
 		logged = append(logged, outage)
 		hasCause := slices.ContainsFunc(t.Incidents, func(i verdict.Incident) bool { return i.Overlaps(outage.From.Add(-t.aftermath()), outage.To) })
 		if !hasCause && outage.From.After(t.Play.Fault) && outage.To.Before(t.Play.Ended) {

@@ -13,6 +13,7 @@ const (
 	Ejection  = "etcd member is unhealthy"
 	Outage    = "an outage has ended"
 	NewLeader = "etcd has a new leader"
+	Slowness  = "etcd has a quorum, but its members answer slowly"
 	Summary   = "incident summary"
 )
 
