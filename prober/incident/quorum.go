@@ -98,7 +98,6 @@ func (q *quorum) beginLapse(now, lost time.Time, leader string) {
 func (q *quorum) beginOutage(found *changes) {
 	q.decide(found)
 	q.lapse.gap.isOutage = true
-	q.slowness.series = series{}
 }
 
 // onLeaderChange makes an outage of the gap in which the election has taken place.
@@ -108,7 +107,6 @@ func (q *quorum) onLeaderChange(now time.Time, found *changes) {
 	} else if len(q.undecided) > 0 {
 		q.undecided[len(q.undecided)-1].isOutage = true
 		q.decide(found)
-		q.slowness.series = series{}
 	}
 }
 
@@ -118,8 +116,9 @@ func (q *quorum) onSuccess(now time.Time, s Success, found *changes) {
 	if q.lapse != nil && !began.Before(q.lapse.began) {
 		q.endGap(now, found)
 	}
-	if waitedForOutage := q.isInOutage() || began.Before(q.lastOutage.ended); s.ShowsLatency && !waitedForOutage {
-		q.slowness.onAnswer(now, s.Took, found)
+	waitedForOutage := q.isInOutage() || began.Before(q.lastOutage.ended)
+	if s.ShowsLatency && !waitedForOutage {
+		q.slowness.onAnswer(now, s, found)
 	}
 	if q.slowness.lasts(now) { // The latest gap stays, because the news of an election can still arrive.
 		q.undecided = q.undecided[max(len(q.undecided)-1, 0):]
@@ -147,6 +146,7 @@ func (q *quorum) recordOutage(g gap, found *changes) {
 	q.lastOutage = g
 	found.outages = append(found.outages, g)
 	q.slowness.skipTo(g.ended)
+	q.slowness.series = series{}
 }
 
 // decisionAt returns when the undecided gaps are decided, or zero if there are none. Each further gap or slow answer

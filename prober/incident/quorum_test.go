@@ -1,6 +1,7 @@
 package incident
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -50,6 +51,18 @@ func TestOutageIsToldFromSlowness(t *testing.T) {
 				f.lapse(s)
 			}
 		}, []string{slow, "slow_for=4.8s watches"}, 0},
+		"outages recur with fast writes between them": {func(f *fixture) {
+			for range 3 {
+				f.lapse(2 * s)
+				f.answer(0)
+			}
+		}, []string{"for=2s", "for=2s", "for=2s", "no_quorum_for=6s"}, 6 * s},
+		"outages recur with pauses between them": {func(f *fixture) {
+			for range 3 {
+				f.lapse(2 * s)
+				f.run(4 * s)
+			}
+		}, slices.Repeat([]string{"for=2s", "no_quorum_for=2s"}, 3), 6 * s},
 		"the checks adapt": {func(f *fixture) {
 			f.lapse(s)
 			for range 59 {

@@ -16,8 +16,9 @@ const (
 // checks and a few quiet seconds prove nothing then, because the application may only be between two attempts. It takes
 // the success of a like call. The zero value waits for nothing.
 type recovery struct {
-	// These say when such a call last failed. Each is zero once a later one has succeeded. A growth is a write that adds data.
-	read, write, growth time.Time
+	// These say when such a call last failed. Each is zero once a later one has succeeded. A growth is a write that adds
+	// data. After the loss of a lease, any success will do: a client with one member has no checks that would show an outage.
+	read, write, growth, lease time.Time
 	// nextTimeout is when a call would fail that begins relapseTime after the latest failure, and waits as long.
 	nextTimeout time.Time
 }
@@ -28,14 +29,18 @@ func (r *recovery) onLoss(now time.Time, e Event, metTrouble bool) {
 	case e.UnderAlarm:
 		r.growth = now
 		return
-	case metTrouble, e.Took < minDelay:
+	case metTrouble:
 		return
+	case e.Kind == Lease:
+		r.lease = now
 	case e.Kind == Read:
 		r.read = now
 	case e.Kind == Write:
 		r.write = now
 	}
-	r.nextTimeout = later(r.nextTimeout, now.Add(relapseTime+min(e.Took, maxNextTimeout)))
+	if e.Took >= minDelay {
+		r.nextTimeout = later(r.nextTimeout, now.Add(relapseTime+min(e.Took, maxNextTimeout)))
+	}
 }
 
 func (r *recovery) onSuccess(now time.Time, s Success) {
@@ -44,6 +49,7 @@ func (r *recovery) onSuccess(now time.Time, s Success) {
 			*failed = time.Time{}
 		}
 	}
+	disprove(&r.lease)
 	switch s.Kind {
 	case Read:
 		disprove(&r.read)
@@ -55,10 +61,13 @@ func (r *recovery) onSuccess(now time.Time, s Success) {
 	}
 }
 
-func (r *recovery) lastFailure() time.Time { return later(r.read, later(r.write, r.growth)) }
+// isUnderAlarm has no time limit, because an alarm stays until an operator disarms it.
+func (r *recovery) isUnderAlarm() bool { return !r.growth.IsZero() }
+
+func (r *recovery) lastFailure() time.Time { return later(r.read, later(r.write, r.lease)) }
 
 func (r *recovery) awaitsSuccess(now time.Time) bool {
-	return now.Sub(r.lastFailure()) < maxUnconfirmed
+	return r.isUnderAlarm() || now.Sub(r.lastFailure()) < maxUnconfirmed
 }
 
 // completeAt returns when the incident may end if nothing else happens.

@@ -32,14 +32,15 @@ func TestLossThatTheChecksDoNotSeeIsOverOnlyAfterALikeSuccess(t *testing.T) {
 	}
 }
 
-func TestIncidentOfACallerThatGivesUpEnds(t *testing.T) {
+func TestIncidentOfACallerThatGivesUpEndsUnlessThereIsAnAlarm(t *testing.T) {
 	withLog(t, func(f *fixture) {
 		f.log.Note(unansweredGet)
 		f.run(maxUnconfirmed + round)
 		f.expect(`calls_failed_at="1 at b"`, "status=over")
 		f.log.Note(refusedWrite)
+		f.run(time.Hour)
 		f.log.Close()
-		f.expect("status=interrupted")
+		f.expect("status=ongoing", "status=interrupted")
 	})
 }
 
@@ -67,5 +68,26 @@ func TestLinesOfOneIncidentShareAnID(t *testing.T) {
 		if len(ids) != 6 || ids[0] != ids[1] || ids[1] != ids[2] || ids[2] == ids[3] {
 			t.Errorf("got %q, want two IDs three times each", ids)
 		}
+	})
+}
+
+func TestLostLeaseOfAClientWithoutChecksIsOverOnlyAfterASuccess(t *testing.T) {
+	withLog(t, func(f *fixture) {
+		f.log.Note(Event{Action: Failed, Kind: Lease, Reason: "test", Weight: Serious})
+		time.Sleep(time.Minute)
+		f.expect("status=ongoing")
+		f.log.NoteSuccess(Success{Kind: Read})
+		f.expect("status=over")
+	})
+}
+
+func TestStreamThatIsRefusedAgainAndAgainKeepsNoIncidentOpen(t *testing.T) {
+	withLog(t, func(f *fixture) {
+		f.log.Note(endedStream)
+		for range 100 {
+			f.log.Note(Event{Action: Failed, Kind: KeepAliveStream, Reason: "refused"})
+			f.run(2 * round)
+		}
+		f.expect("event=loss", "status=over")
 	})
 }

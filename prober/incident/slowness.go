@@ -12,8 +12,6 @@ const (
 	// Slowness takes a series of minSlowAnswers, one after the other, which add up to minSlowTime. After a stall or an
 	// election, all waiting calls are answered at once, and the next ones are fast.
 	minSlowAnswers, minSlowTime = 3, 2 * time.Second
-	// pausePerAnswer is how many times its own length can follow a slow answer before the series ends.
-	pausePerAnswer = 10
 	// slownessMemory is how long after its latest sign slowness counts as going on. A slow disk shows only while it is
 	// written to.
 	slownessMemory = 15 * time.Second
@@ -30,12 +28,15 @@ type slowness struct {
 	counted time.Time // Its time has been added up until then.
 }
 
-// series is a run of slow answers that do not overlap.
+// series is a run of slow answers that do not overlap. A pause, an outage or a fast write ends it, so stalls that recur
+// do not add up. A fast read does not, because it needs no disk.
 type series struct {
-	began, ended, expires time.Time
-	answers               int
-	sum                   time.Duration
+	began, ended time.Time
+	answers      int
+	sum          time.Duration
 }
+
+func (s series) isOpen(now time.Time) bool { return now.Sub(s.ended) < settleTime }
 
 func (s *slowness) endsAt() time.Time { return s.seen.Add(slownessMemory) }
 
@@ -48,25 +49,28 @@ func (s *slowness) observe(now time.Time, v View, areMissingChecks bool, found *
 		s.confirm(now, now, found)
 	case areMissingChecks:
 		s.missed = now
-	case now.After(s.series.expires) && !s.lasts(now):
+	case !s.series.isOpen(now) && !s.lasts(now):
 		s.usual = v.CheckTime
 	}
 }
 
 // onAnswer takes in the latency of a success. After maxUnconfirmed without a missed check, any latency counts as usual.
-func (s *slowness) onAnswer(now time.Time, took time.Duration, found *changes) {
+func (s *slowness) onAnswer(now time.Time, answer Success, found *changes) {
+	took := answer.Took
 	began := now.Add(-took)
+	if answer.Kind == Write && took < s.usual+minDelay {
+		s.series = series{}
+	}
 	if took < 2*s.usual+minSlowAnswer || began.Before(s.series.ended) || now.Sub(s.missed) > maxUnconfirmed {
 		return
 	}
-	if began.After(s.series.expires) && !s.lasts(now) {
+	if !s.series.isOpen(began) && !s.lasts(now) {
 		if began.Sub(s.missed) > settleTime {
 			return
 		}
 		s.series = series{began: began}
 	}
 	s.series.ended = now
-	s.series.expires = now.Add(min(pausePerAnswer*took, slownessMemory))
 	s.series.answers++
 	s.series.sum += took
 	if s.lasts(now) || s.series.answers >= minSlowAnswers && s.series.sum >= minSlowTime {

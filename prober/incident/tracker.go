@@ -88,6 +88,9 @@ func (s *tracker) observe(now time.Time, v View) (lines []line) {
 	if s.faults.areOngoing() {
 		c.lastFault = now
 	}
+	if v.Lost.IsZero() {
+		c.recovery.lease = time.Time{} // With shims, no check has to succeed for the view to show a quorum.
+	}
 	found := s.faults.observe(now, v, &c.tally)
 	if found.trouble || found.leader != nil {
 		c.include(now.Add(-v.Stall))
@@ -100,7 +103,8 @@ func (s *tracker) observe(now time.Time, v View) (lines []line) {
 
 // needsSuccesses reports whether [tracker.noteSuccess] also needs the successes that are fast.
 func (s *tracker) needsSuccesses(now time.Time) bool {
-	return s.faults.quorum.lapse != nil || s.window.recovery.awaitsSuccess(now)
+	q := &s.faults.quorum
+	return q.lapse != nil || q.slowness.series.isOpen(now) || s.window.recovery.awaitsSuccess(now)
 }
 
 // noteSuccess takes in a call or check that has succeeded.
@@ -157,9 +161,13 @@ func (s *tracker) note(now time.Time, e Event) (lines []line) {
 	c := s.currentWindow(now)
 	c.include(began)
 	c.tally.add(e)
-	if e.isLoss() {
+	if e.isLoss() && e.Took >= minDelay {
+		c.slowCallFailed = true
+	}
+	// A client that keeps cancelling calls, or reopening a refused stream, must not keep the incident open.
+	mayBeFromFault := e.Weight == Serious || metTrouble || s.faults.areOngoing()
+	if e.isLoss() && mayBeFromFault {
 		c.lastLoss = now
-		c.slowCallFailed = c.slowCallFailed || e.Took >= minDelay
 		c.reportBy(now.Add(ongoingAfterLoss))
 	}
 	if e.Weight == Serious {
@@ -258,7 +266,8 @@ func (s *tracker) nextSummary(now time.Time) (time.Time, status) {
 		return time.Time{}, ""
 	}
 	due, kind := s.settledAt(), over
-	if s.faults.areOngoing() || !c.reportAt.IsZero() && later(c.reportAt, now).Before(due) {
+	isReportFirst := !c.reportAt.IsZero() && later(c.reportAt, now).Before(due)
+	if s.faults.areOngoing() || c.recovery.isUnderAlarm() || isReportFirst {
 		due, kind = c.reportAt, ongoing
 	}
 	if missing := 1 - s.summaries.TokensAt(now); missing > 0 && !due.IsZero() {
