@@ -65,6 +65,23 @@ func TestLogCountsTheSessionThatAnOutageEnds(t *testing.T) {
 	}
 }
 
+// clientv3 logs in before each stream, so these renewals never reach us.
+func TestLogCountsALeaseWhoseRenewalsWaitForALogin(t *testing.T) {
+	simulateEachLog(t, cluster.Config{Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}}, func(t *testing.T, a *incidentApp) {
+		lease, err := a.cli.Grant(t.Context(), 10)
+		must(t, err)
+		must(t, errorOf(a.cli.KeepAliveOnce(t.Context(), lease.ID)))
+		setClientFaults(t, a.cluster, a.cluster.Members(), cluster.Fault{Drop: true})
+		for range 5 {
+			if _, err := a.cli.KeepAliveOnce(harnessContext(t, 3*time.Second), lease.ID); err == nil {
+				t.Error("a renewal has succeeded")
+			}
+		}
+		setClientFaults(t, a.cluster, a.cluster.Members(), cluster.Fault{})
+		expectAttr(t, a.lastSummary(), "lost", "1 lease (overdue)")
+	})
+}
+
 func init() { roles["hold-session"] = holdSession }
 
 // holdSession takes an [incidentEntry] and endpoints. Like many programs, it exits when it has lost its session.

@@ -29,8 +29,9 @@ const (
 	minWait = 500 * time.Millisecond
 	// renewalTick is how much clientv3's renewal can follow a third of the TTL.
 	renewalTick = 500 * time.Millisecond
-	// firstRenewalWait is how long a new lease is remembered without a renewal. Many leases never get one.
-	firstRenewalWait = 2 * time.Second
+	// With more than manyLeases, those that were revoked or have had no renewal are remembered only for briefRetention.
+	// clientv3's first renewal follows the grant at once, and many leases never get one.
+	manyLeases, briefRetention = 10_000, 2 * time.Second
 	// retention is how long an expired lease is remembered, in case its owner was stopped and returns.
 	retention = 10 * time.Minute
 	// maxRevocationTime is how long a revocation can be under way. If the lease lives longer, the revocation has failed.
@@ -116,12 +117,20 @@ func (l *ledger) onResponse(now time.Time, id ID, ttl time.Duration, owner Owner
 	e.isRenewed = true
 	if ttl > 0 {
 		l.judge(now, e)
-	} else {
+	} else if !e.wasLeftToExpire(now) {
 		l.lose(e, Expired, 0)
 	}
 	e.answered = now
 	e.ttl = max(ttl, 0)
 	e.waitingSince = time.Time{}
+}
+
+// wasLeftToExpire reports whether the library's own program has sent no renewal in time, although it ran and nothing hindered
+// it. A gateway cannot know that of its client.
+func (e *lease) wasLeftToExpire(now time.Time) bool {
+	isInLibrary := e.owner == Owner{}
+	hasPassed := e.ttl > 0 && now.After(e.expires())
+	return isInLibrary && hasPassed && e.lost == "" && e.waitingSince.IsZero()
 }
 
 func (l *ledger) onRevocation(now time.Time, id ID) {
@@ -149,7 +158,7 @@ func (l *ledger) onNotFound(id ID) {
 	}
 }
 
-func (l *ledger) onBlocked(now time.Time) { l.blockedSince = cmp.Or(l.blockedSince, now) }
+func (l *ledger) onBlocked(since time.Time) { l.blockedSince = cmp.Or(l.blockedSince, since) }
 
 // onUnblocked first judges the leases whose TTL has passed meanwhile.
 func (l *ledger) onUnblocked(now time.Time) {
@@ -177,10 +186,13 @@ func (l *ledger) sweep(now time.Time) {
 }
 
 func (l *ledger) keepUntil(e *lease) time.Time {
+	isCrowded := len(l.leases) > manyLeases
 	switch {
-	case !e.isRenewed:
-		return e.answered.Add(firstRenewalWait)
-	case e.isRevoked(), len(l.leases) > maxLeases/2:
+	case isCrowded && e.isRevoked():
+		return e.revoked.Add(briefRetention)
+	case isCrowded && !e.isRenewed:
+		return e.answered.Add(briefRetention)
+	case !e.isRenewed, e.isRevoked(), len(l.leases) > maxLeases/2:
 		return e.expires().Add(sweepInterval)
 	}
 	return e.expires().Add(retention)

@@ -52,11 +52,12 @@ func (m *Monitor) OnRevoked(id ID) { m.update(func(now time.Time) { m.ledger.onR
 // OnNotFound takes in that etcd has refused a call because its lease is gone.
 func (m *Monitor) OnNotFound(id ID) { m.update(func(time.Time) { m.ledger.onNotFound(id) }) }
 
-// OnBlocked takes in that a keepalive stream has broken, or finds no member.
-func (m *Monitor) OnBlocked() { m.update(func(now time.Time) { m.ledger.onBlocked(now) }) }
+// OnBlocked takes in that no renewal can be sent since the given time. A keepalive stream has broken or finds no member,
+// or the login that precedes one has had no answer.
+func (m *Monitor) OnBlocked(since time.Time) { m.update(func(time.Time) { m.ledger.onBlocked(since) }) }
 
-// OnStream takes in that a keepalive stream has been opened.
-func (m *Monitor) OnStream() { m.update(func(now time.Time) { m.ledger.onUnblocked(now) }) }
+// OnUnblocked takes in that a keepalive stream has been opened, or a login has succeeded.
+func (m *Monitor) OnUnblocked() { m.update(func(now time.Time) { m.ledger.onUnblocked(now) }) }
 
 // Close reports the last losses, since many programs exit as soon as they have lost a lease.
 func (m *Monitor) Close() {

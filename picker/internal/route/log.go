@@ -2,6 +2,7 @@ package route
 
 import (
 	"log/slog"
+	"time"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/leaselog"
@@ -60,6 +61,6 @@ func (p *picker) noteLeaseCall(c *inflight.Call) {
 	case c.Revokes != 0:
 		p.leases.OnRevocation(leaselog.ID(c.Revokes))
 	case c.Kind == rpc.Keepalive && len(p.calls) == 0:
-		p.leases.OnBlocked()
+		p.leases.OnBlocked(time.Now())
 	}
 }

@@ -3,8 +3,6 @@ package send
 import (
 	"context"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -19,9 +17,6 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/prober/incident"
 )
-
-// retryWait is how long clientv3 gets to send a failed call again, before that counts as failed. It waits 25 ms by default.
-const retryWait = 200 * time.Millisecond
 
 // maxSmallWrite is the size in bytes up to which the latency of a write says more about the cluster than about the write.
 const maxSmallWrite = 16 << 10
@@ -42,9 +37,8 @@ func (u *unaryCall) noteResult(ctx context.Context, c *inflight.Call, r result) 
 	took := time.Since(u.began)
 	if r.err == nil {
 		u.noteSuccess(c)
-	} else if u.options.ForGateway() && rpctypes.Error(r.err) == rpctypes.ErrLeaseNotFound {
-		c.Leases().OnNotFound(leaseOf(u.req))
 	}
+	u.noteForLeases(c, r.err)
 	if r.err != nil || took >= events.MinWait {
 		u.noteLossOrWait(ctx, c, r, took)
 	}
@@ -56,17 +50,29 @@ func (u *unaryCall) noteSuccess(c *inflight.Call) {
 	if placed.Policy == nil || c.Kind != rpc.Read && c.Kind != rpc.Write {
 		return
 	}
-	grant, isGrant := u.reply.(*pb.LeaseGrantResponse)
+	_, isGrant := u.reply.(*pb.LeaseGrantResponse)
 	addsData := isGrant || firstPut(u.req) != nil
 	isSmallWrite := addsData && c.Size <= maxSmallWrite
 	placed.Policy.Incidents().NoteSuccess(incident.Success{
 		Kind: events.KindOf(c.Request), Took: time.Since(placed.Started),
 		NeededQuorum: !c.NeedsNoQuorum(), AddedData: addsData, ShowsLatency: isSmallWrite || c.ShowsQuorum() && placed.AtLeader,
 	})
-	if isGrant {
+}
+
+// noteForLeases tells the monitor of leases what the result of a call means for them.
+func (u *unaryCall) noteForLeases(c *inflight.Call, err error) {
+	grant, isGrant := u.reply.(*pb.LeaseGrantResponse)
+	switch {
+	case err == nil && isGrant:
 		c.Leases().OnGrant(leaselog.ID(grant.GetID()), grant.GetTTL())
-	} else if c.Revokes != 0 {
+	case err == nil && c.Revokes != 0:
 		c.Leases().OnRevoked(leaselog.ID(c.Revokes))
+	case err == nil && c.Kind == rpc.Login:
+		c.Leases().OnUnblocked()
+	case c.Kind == rpc.Login && (rpc.EndsLikeAContext(err) || status.Code(err) == codes.Unavailable):
+		c.Leases().OnBlocked(u.began)
+	case u.options.ForGateway() && rpctypes.Error(err) == rpctypes.ErrLeaseNotFound:
+		c.Leases().OnNotFound(leaseOf(u.req))
 	}
 }
 
@@ -111,67 +117,4 @@ func (u *unaryCall) noteLossOrWait(ctx context.Context, c *inflight.Call, r resu
 		return
 	}
 	call.Note()
-}
-
-func (r result) mayBeRetriedByClientv3() bool {
-	isLeaseCall := r.method == pb.Lease_LeaseGrant_FullMethodName || r.method == pb.Lease_LeaseRevoke_FullMethodName
-	return !r.callerGaveUp && status.Code(r.err) == codes.Unavailable && (r.Kind == rpc.Read || isLeaseCall)
-}
-
-// retryableCalls holds back the failures that clientv3 may hide from the application. Its retries look like new calls to us,
-// up to a hundred for one Get. Whether it retries depends on options that we cannot see, so we wait and find out.
-type retryableCalls struct {
-	count   atomic.Int64 // It keeps the lock out of the path of a healthy client's calls.
-	mu      sync.Mutex
-	waiting map[writeID]retryableCall
-}
-
-type retryableCall struct {
-	events.Call
-	began        time.Time
-	timer        *time.Timer
-	isFirstRetry bool
-}
-
-var retryable = retryableCalls{waiting: make(map[writeID]retryableCall)}
-
-// await reports the failure of a call after retryWait, unless the call is sent again before.
-func (r *retryableCalls) await(id writeID, failed events.Call, isFirstRetry bool) {
-	note := failed.Prepare()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.count.Add(1)
-	r.waiting[id] = retryableCall{Call: failed, began: time.Now().Add(-failed.Took), isFirstRetry: isFirstRetry, timer: time.AfterFunc(retryWait, func() {
-		if _, isWaiting := r.take(id); isWaiting {
-			note()
-		}
-	})}
-}
-
-// onCall sees each call before it is sent, and reports whether it is clientv3's retry of a failed one. It returns when the
-// first of those began, or else now.
-func (r *retryableCalls) onCall(id writeID, now time.Time) (began time.Time, isRetry bool) {
-	if r.count.Load() == 0 {
-		return now, false
-	}
-	failed, isRetry := r.take(id)
-	if !isRetry {
-		return now, false
-	}
-	failed.timer.Stop()
-	events.Repetition(failed.Latest, failed.Method, failed.Err, returnResult.String(), failed.isFirstRetry)
-	failed.IsRetriedByClientv3 = true
-	failed.Note()
-	return failed.began, true
-}
-
-func (r *retryableCalls) take(id writeID) (_ retryableCall, isWaiting bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	failed, isWaiting := r.waiting[id]
-	if isWaiting {
-		delete(r.waiting, id)
-		r.count.Add(-1)
-	}
-	return failed, isWaiting
 }

@@ -6,7 +6,7 @@
 //	refusal.go   trying another member after one has rejected the token
 //	resend.go    keeping clientv3 from resending a write that an interceptor has timed out
 //	outcome.go   which error the caller sees
-//	events.go    which calls are reported to the log
+//	events.go    which calls are reported to the log; retried.go joins clientv3's retries to their first call
 //	stream.go    one gRPC stream that the policy tracks; progress.go shares its progress replies
 //	options.go   what the gateway's calls need beyond those of clientv3
 package send

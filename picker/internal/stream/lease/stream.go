@@ -81,7 +81,7 @@ func Open(ctx context.Context, open send.Opener, client reopen.Client) (grpc.Cli
 	}
 	s.leases = opened.Attempt().Leases()
 	s.owner = client.Events.Owner()
-	s.leases.OnStream()
+	s.leases.OnUnblocked()
 	s.update(func() {
 		s.hedge = time.AfterFunc(maxHedgeDelay, func() { s.update(s.onHedgeTimer) })
 		s.hedge.Stop()
@@ -158,7 +158,7 @@ func (s *stream) noteEnd(err error) {
 			s.leases.OnCancel(leaselog.ID(renewal.GetID()))
 		}
 	} else if status.Code(err) == codes.Unavailable {
-		s.leases.OnBlocked()
+		s.leases.OnBlocked(time.Now())
 	}
 }
 
