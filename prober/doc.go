@@ -62,7 +62,8 @@ package prober
 // Package warn decides when a finding becomes a warning.
 //
 // prober.go runs the machine. rpc.go, shim.go, memberconn.go and silence.go do the I/O, and handle.go shares probers.
-// log.go logs the changes of state, and passes each snapshot to package incident.
+// log.go logs the changes of state, and passes each snapshot to package incident. flaps.go leaves out those that
+// slow members cause.
 //
 // # Changing a rule
 //

@@ -122,6 +122,7 @@ func (p *Prober) run(ctx context.Context) {
 	timer := time.NewTimer(timing.Round)
 	defer timer.Stop()
 	var stall time.Duration
+	var flapping flaps
 	for ctx.Err() == nil {
 		out := p.advance()
 		if out.endpoints != nil {
@@ -134,6 +135,7 @@ func (p *Prober) run(ctx context.Context) {
 		}
 		latest, _ := p.Snapshot()
 		p.incidents.Observe(viewOf(latest, stall))
+		out.transitions = flapping.damp(out.transitions, latest.Members, p.incidents.SeesSlowness())
 		out.log(ctx, p.incidents.Logger()) // After the view, so that an ejection has the ID of the incident that it begins.
 		wait := time.Until(out.wakeAt)
 		due := time.Now().Add(max(wait, 0))

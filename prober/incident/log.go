@@ -96,6 +96,16 @@ func (l *Log) Note(e Event, attrs ...slog.Attr) {
 	l.update(func(now time.Time) []line { return l.tracker.note(now, e) })
 }
 
+// SeesSlowness reports whether the log has said that the members answer slowly, and that still holds.
+func (l *Log) SeesSlowness() bool {
+	if l == nil {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.tracker.faults.quorum.slowness.lasts(time.Now())
+}
+
 // LogsDebug reports whether [Log.Debug] has an effect.
 func (l *Log) LogsDebug() bool {
 	return l != nil && !l.closed.Load() && l.logger.Enabled(context.Background(), slog.LevelDebug)
