@@ -57,7 +57,7 @@ func (a *app) connectCompanions() (err error) {
 func (a *app) openCompanion() (*clientv3.Client, error) {
 	other := *a
 	other.out = &recorder{emit: func(Record) {}}
-	other.log = slog.New(cmp.Or(a.log, slog.Default()).Handler()) // Clients with the same logger share their checks.
+	other.log = cmp.Or(a.log, slog.Default()).With("companion", true) // Clients with the same logger share their checks.
 	cli, err := other.open()
 	if err == nil {
 		a.companions.all = append(a.companions.all, cli)

@@ -32,7 +32,7 @@ type Truth struct {
 // Check returns a sentence for each way in which the log of our application or gateway misstates the run.
 func (log Log) Check(t Truth) []string {
 	return slices.Concat(log.checkEnded(t), log.checkFailedCalls(t), log.checkEjections(t), log.checkOutages(t), log.checkLeaders(t),
-		log.checkLeases(t), log.checkRefusals(t), log.checkAllClears(t), log.checkCallsInOutages(t))
+		log.checkRecords(t))
 }
 
 // checkEnded compares the counts with the errors of ours that the application has seen. clientv3 hides others, so the

@@ -24,9 +24,18 @@ func (l Line) outage() habit.Period {
 	return habit.Period{From: end.Add(-l.Duration("for")), To: end}
 }
 
+// checkRecords leaves out the lines of those that do not see the recorded calls: the relay, and the application's other clients.
+func (log Log) checkRecords(t Truth) []string {
+	if t.Relay {
+		return nil
+	}
+	own := slices.DeleteFunc(slices.Clone(log), func(l Line) bool { return l.Attrs["companion"] != "" })
+	return slices.Concat(own.checkLeases(t), own.checkRefusals(t), own.checkAllClears(t), own.checkCallsInOutages(t))
+}
+
 // checkLeases requires a count for each lease that the application has lost. A gateway that restarts forgets the leases.
 func (log Log) checkLeases(t Truth) []string {
-	if t.Relay || t.Plan.Has(draw.GatewayRestart) {
+	if t.Plan.Has(draw.GatewayRestart) {
 		return nil
 	}
 	lost := make(map[string]bool)
@@ -43,7 +52,7 @@ func (log Log) checkLeases(t Truth) []string {
 
 // checkRefusals requires a count for each call that etcd has refused under an alarm.
 func (log Log) checkRefusals(t Truth) []string {
-	if counted, refused := log.Total("calls_failed"), len(t.calls(isRefusedForAlarm)); !t.Relay && counted < refused {
+	if counted, refused := log.Total("calls_failed"), len(t.calls(isRefusedForAlarm)); counted < refused {
 		return []string{fmt.Sprintf("the log counts %d failed calls, but an alarm has refused %d", counted, refused)}
 	}
 	return nil
@@ -51,9 +60,6 @@ func (log Log) checkRefusals(t Truth) []string {
 
 // checkAllClears looks for an incident that is said to be over between two losses to the same fault.
 func (log Log) checkAllClears(t Truth) (findings []string) {
-	if t.Relay {
-		return nil
-	}
 	losses := t.calls(func(r load.Record) bool { return isRefusedForAlarm(r) || strings.Contains(r.Err, "deadline exceeded") })
 	hasLossIn := func(from, to time.Time) bool {
 		return slices.ContainsFunc(losses, func(r load.Record) bool { return r.End.After(from) && r.End.Before(to) })
@@ -70,9 +76,6 @@ func (log Log) checkAllClears(t Truth) (findings []string) {
 
 // checkCallsInOutages looks for a call that needs a quorum, and has begun and succeeded within a logged outage.
 func (log Log) checkCallsInOutages(t Truth) (findings []string) {
-	if t.Relay {
-		return nil
-	}
 	for _, l := range log.With(Outage) {
 		outage := l.outage()
 		served := t.calls(func(r load.Record) bool {
