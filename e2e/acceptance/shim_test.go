@@ -213,7 +213,7 @@ func TestShimAtItsLimitIsDrainedOnlyByTheNamedCertificate(t *testing.T) {
 	must(t, err)
 	must(t, shimDrain(t, ops, m))
 	shimAwait(t, c, m, "it drains", func(s healthsvc.State) bool { return s.Draining })
-	if log := m.Shim().Output(); !strings.Contains(log, " cn=ops\n") || !strings.Contains(log, "connection limit reached") {
+	if log := m.Shim().Output(); !strings.Contains(log, " cn=ops event=drain_started\n") || !strings.Contains(log, "connection limit reached") {
 		t.Errorf("the log lacks who drains, or the limit:\n%s", log)
 	}
 }
