@@ -56,8 +56,11 @@ func viewOf(s *Snapshot, stall time.Duration) incident.View {
 // While other members pass, the late answer of a follower shows only its own fault.
 func (m *machine) successOf(now time.Time, from serial, e event) incident.Success {
 	check, isCheck := e.(checkResult)
+	if !isCheck || check.err != nil {
+		return incident.Success{}
+	}
 	i := m.indexOf(from)
-	if !isCheck || check.err != nil || i < 0 || !m.found(i).Votes {
+	if i < 0 || !m.found(i).Votes {
 		return incident.Success{}
 	}
 	return incident.Success{Took: now.Sub(check.sent), NeededQuorum: true, ShowsLatency: m.found(i).Leads || !m.health.HasQuorum()}

@@ -22,7 +22,8 @@ const (
 // drawClusterFault replaces the faults of some seeds with one of the whole cluster. Beside other faults, the official
 // client's losses in this one would excuse all of ours.
 func (p *Plan) drawClusterFault(seed uint) {
-	if seed < firstClusterSeed || !p.canAvoidPath() || p.Has(NarrowLink, LargePacketsLost) || !chance(seed, "cluster fault", 0.25) {
+	suitsPlan := p.canAvoidPath() && !p.Has(NarrowLink, LargePacketsLost)
+	if seed < firstClusterSeed || !suitsPlan || !chance(seed, "cluster fault", 0.25) {
 		return
 	}
 	kind := choose(seed, "kind of cluster fault", weights[Kind]{FullDatabase: 1, CorruptAlarm: 1, SlowDisks: 1, QuorumLost: 1})

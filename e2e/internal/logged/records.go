@@ -66,7 +66,8 @@ func (log Log) checkAllClears(t Truth) (findings []string) {
 	}
 	for _, l := range log.With(Summary) {
 		for _, i := range t.Incidents {
-			if l.Attrs["status"] == "over" && contains(i.Period, l.Time) && hasLossIn(i.From, l.Time) && hasLossIn(l.Time, i.To) {
+			isBetweenLosses := contains(i.Period, l.Time) && hasLossIn(i.From, l.Time) && hasLossIn(l.Time, i.To)
+			if l.Attrs["status"] == "over" && isBetweenLosses {
 				findings = append(findings, fmt.Sprintf("calls go on failing in the fault %q after: %s", i.Kind, l.Text))
 			}
 		}
