@@ -1,4 +1,4 @@
-// Package client adds quorum-aware failover to clientv3, the official etcd client.
+// Package client is for Go programs that use etcd, and adds quorum-aware failover to clientv3, the official client.
 //
 // An etcd member that is cut off from its quorum still accepts connections and answers pings, so clientv3 keeps using
 // it: calls time out, watches go silent and leases expire. This package detects such a member, or a frozen one, and

@@ -1,6 +1,7 @@
-// Package healthsvc implements both sides of the protocol with which a shim, the optional process beside an etcd
-// member, reports that member's health. It is the standard gRPC health protocol (grpc.health.v1) with service names
-// such as [Serving] and [Quorum], and with details in response headers and extra message fields.
+// Package healthsvc is for authors of tools that serve or follow a shim's health protocol, and implements both sides of
+// it. A shim is the optional process beside an etcd member that reports that member's health. The protocol is the
+// standard gRPC health protocol (grpc.health.v1) with service names such as [Serving] and [Quorum], and with details in
+// response headers and extra message fields.
 //
 // Use this package to write a monitor or a maintenance tool. quorumwise's Go client and gateway already use it, and
 // a load balancer only needs a standard health check of "etcd.serving".

@@ -1,5 +1,5 @@
-// Package membership asks a single etcd member about its quorum, its identity and its cluster. The prober and the shim
-// are built on it, and it is useful for writing similar tools. Most programs need only package
+// Package membership is for authors of etcd tools, and asks a single member about its quorum, its identity and its
+// cluster. The prober and the shim are built on it. Most programs need only package
 // [github.com/quorumwise/quorumwise/client].
 //
 // [CheckQuorum] tests whether a member can reach a quorum, [Status] returns its leader and alarms, [Identify] returns

@@ -1,6 +1,6 @@
-// Package picker is a gRPC load-balancing policy that avoids etcd members without a quorum. Most programs need only
-// package [github.com/quorumwise/quorumwise/client], which installs it. Use picker directly only to build a gRPC
-// channel to etcd yourself, as a proxy does.
+// Package picker is for authors of proxies and of other gRPC channels to etcd, and provides a load-balancing policy
+// that avoids members without a quorum. Most programs need only package [github.com/quorumwise/quorumwise/client],
+// which installs it.
 //
 // The policy chooses a member for each call by the kind of request and by the members' health, which package [prober]
 // determines. Writes go to the leader if it is known and reachable. When a member fails, new calls go to other members,

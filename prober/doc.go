@@ -1,6 +1,6 @@
-// Package prober monitors the members of an etcd cluster, and reports which of them can reach a quorum. Most programs
-// need only package [github.com/quorumwise/quorumwise/client], which runs a prober and has aliases for [Member],
-// [State], [Warning] and [Cause]. Use prober directly to build your own proxy or monitor.
+// Package prober is for authors of proxies and monitors, and reports which members of an etcd cluster can reach a
+// quorum. Most programs need only package [github.com/quorumwise/quorumwise/client], which runs a prober and has
+// aliases for [Member], [State], [Warning] and [Cause].
 //
 // [Open] starts the checks, and [Handle.Snapshot] returns their results:
 //

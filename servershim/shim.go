@@ -1,7 +1,7 @@
-// Package servershim implements the shim, which runs beside one etcd member and reports whether that member has a
-// quorum. It checks the member with linearizable reads, whose ReadIndex needs a majority, and publishes the result
-// over the gRPC health protocol (see [healthsvc]). Shims are optional. They save each client from checking the
-// member itself, and let an operator drain the member, that is, move its clients away before maintenance.
+// Package servershim is for Go programs that embed the shim, which runs beside one etcd member and reports whether that
+// member has a quorum. It checks the member with linearizable reads, whose ReadIndex needs a majority, and publishes
+// the result over the gRPC health protocol (see [healthsvc]). Shims are optional. They save each client from checking
+// the member itself, and let an operator drain the member, that is, move its clients away before maintenance.
 //
 // Most users run the command "quorumshim serve". To run the same server inside your own program, call [Serve],
 // which blocks until ctx is done and [Config.DrainTime] has passed:

@@ -1,6 +1,6 @@
-// Command doccheck checks the Markdown files of a Go module: Go snippets must compile, relative links and their
-// anchors must resolve, a Go file must declare the name that a link to it shows, and each guarantee must cite a check.
-// It is a module of its own to keep the Markdown parser out of the product's dependencies.
+// Command doccheck is for contributors, and checks the Markdown files of a Go module. Go snippets must compile,
+// relative links and their anchors must resolve, a Go file must declare the name that a link to it shows, and each
+// guarantee must cite a check. It is a module of its own to keep the Markdown parser out of the product's dependencies.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Command vet runs the analyzers of go vet on packages that it type-checks from source. For another operating system,
-// go vet would first compile every dependency, which takes minutes.
+// Command vet is for the CI step lint, and runs the analyzers of go vet on packages that it type-checks from source.
+// For another operating system, go vet would first compile every dependency, which takes minutes.
 package main
 
 import (

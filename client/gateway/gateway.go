@@ -1,6 +1,7 @@
-// Package gateway is a proxy for etcd that keeps its clients on members that have a quorum. It gives failover to
-// programs that cannot use [github.com/quorumwise/quorumwise/client], such as those in other languages. Most users
-// run it as the command "quorumshim gateway". Import this package to run it inside your own program:
+// Package gateway is for Go programs that embed the gateway, a proxy for etcd that keeps its clients on members that
+// have a quorum. It gives failover to programs that cannot use [github.com/quorumwise/quorumwise/client], such as those
+// in other languages. Most users run it as the command "quorumshim gateway". Import this package to run it inside your
+// own program:
 //
 //	err := gateway.Run(ctx, gateway.Config{
 //		ListenAddr: "127.0.0.1:23790",

@@ -1,4 +1,4 @@
-// Package acceptance holds quorumwise's own tests against etcd that take too long for a plain "go test":
+// Package acceptance is for contributors, and holds the tests against etcd that take too long for a plain "go test":
 //
 //	go test -tags acceptance ./e2e/acceptance
 //

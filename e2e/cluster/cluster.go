@@ -1,5 +1,5 @@
-// Package cluster runs real etcd members and their shims as child processes, and injects network, process and disk
-// faults into them.
+// Package cluster is for authors of test harnesses, and runs real etcd members and shims under network, process and
+// disk faults. They run as child processes.
 //
 // To test an application, start with [github.com/quorumwise/quorumwise/e2e/partitiontest], which wraps this package.
 // Use cluster directly for what that package lacks, such as one-way partitions, latency, slow disks, crashes,

@@ -1,4 +1,4 @@
-// Command demo starts a real etcd cluster, injects a fault, and shows live how two applications are affected. One uses
+// Command demo is for newcomers, and shows live how a fault of a real etcd cluster affects two applications. One uses
 // quorumwise, and the other uses the official client.
 //
 //	go run ./e2e/demo [SCENARIO]

@@ -1,6 +1,6 @@
-// Package fakemember provides in-memory fakes of etcd members, for unit tests of health checking and routing. The fakes
-// answer a few of etcd's RPCs, but store no keys and do not run Raft. They use no sockets, so they work inside a
-// [testing/synctest] bubble.
+// Package fakemember is for authors of unit tests of health checking and routing, and provides in-memory fakes of etcd
+// members. The fakes answer a few of etcd's RPCs, but store no keys and do not run Raft. They use no sockets, so they
+// work inside a [testing/synctest] bubble.
 //
 // The package serves quorumwise's own tests. To test an application against real etcd, start with
 // [github.com/quorumwise/quorumwise/e2e/partitiontest].

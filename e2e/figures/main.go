@@ -1,5 +1,5 @@
-// Command figures runs the benchmarks of docs/benchmarks.md and prints the results as Markdown tables. Run it on an
-// idle machine:
+// Command figures is for anyone who wants to reproduce docs/benchmarks.md, and prints its results as Markdown tables.
+// Run it on an idle machine:
 //
 //	go run ./e2e/figures [FLAGS] [FIGURE...]
 //

@@ -1,6 +1,6 @@
-// Package judge checks the history that a fault scenario has recorded. It finds safety violations, measures how long an
-// application was stalled, and compares quorumwise with the official client. That comparison enforces the design goal
-// that quorumwise is never worse than the official client.
+// Package judge is for authors of fault scenarios, and checks the history that a scenario has recorded. It finds safety
+// violations, measures how long an application was stalled, and compares quorumwise with the official client. That
+// comparison enforces the design goal that quorumwise is never worse than the official client.
 //
 // Package scenario runs these checks for you, so you need this package only to analyze a history yourself. It
 // understands only the workload of package [load]. To test your own application, start with

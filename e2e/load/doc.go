@@ -1,6 +1,6 @@
-// Package load is the workload generator of the fault scenarios. It runs a test application that reads, writes,
-// watches, renews leases and takes a lock, through quorumwise or the official client. The application records each
-// operation as a [Record], and package judge checks that history.
+// Package load is for authors of fault scenarios, and generates their workload. It runs a test application that reads,
+// writes, watches, renews leases and takes a lock, through quorumwise or the official client. The application records
+// each operation as a [Record], and package judge checks that history.
 //
 // You need this package only to build your own scenarios or to read their histories. To test your own application,
 // start with [github.com/quorumwise/quorumwise/e2e/partitiontest].

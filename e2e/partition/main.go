@@ -1,5 +1,5 @@
-// Command partition starts a real etcd cluster on one machine, injects a fault, and shows how applications are
-// affected:
+// Command partition is for users who test an application in any language, and shows how a fault of a real etcd cluster
+// on one machine affects it:
 //
 //	partition list                           # list the fault scenarios
 //	partition exec leader-cut -- ./server    # run your own program, in any language, through one

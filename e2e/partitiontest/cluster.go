@@ -1,5 +1,6 @@
-// Package partitiontest starts real etcd clusters for Go tests and injects faults into them. Start here to test how
-// your application behaves in a partition, whether it uses quorumwise or the official client:
+// Package partitiontest is for Go developers who test their application, and starts real etcd clusters and injects
+// faults into them. Start here to test how your application behaves in a partition, whether it uses quorumwise or the
+// official client:
 //
 //	c := partitiontest.NewCluster(t)
 //	app := startApp(t, c.Config())

@@ -1,6 +1,7 @@
 //go:build acceptance && linux
 
-// Package pods tests our manifests on a real Kubernetes node. Run it with ".ci/run pods", which builds the images.
+// Package pods is for contributors, and tests our manifests on a real Kubernetes node. Run it with ".ci/run pods",
+// which builds the images.
 //
 // The node has namespaces and cgroups of its own, and no link to the machine's network (node_test.go, testdata/node).
 // Each test has a Kubernetes namespace (namespace_test.go), with etcd as a StatefulSet (etcd_test.go) and the same

@@ -1,7 +1,8 @@
 //go:build acceptance
 
-// Package programs tests unchanged programs behind "quorumshim gateway --grpc", with the configurations of
-// docs/programs.md. Each program runs twice on one cluster, direct and through the gateway, and both meet the same fault.
+// Package programs is for contributors, and tests unchanged programs behind "quorumshim gateway --grpc", with the
+// configurations of docs/programs.md. Each program runs twice on one cluster, direct and through the gateway, and both
+// meet the same fault.
 //
 //	.ci/run programs
 //

@@ -1,6 +1,6 @@
-// Package report formats the results of [scenario.Run]. [Line] and [Summary] return text for a terminal, and [WriteRun]
-// writes an HTML page with timelines, JSON and JUnit XML. Reports show waits in wall-clock time, and mark the part in
-// which the cluster had no leader.
+// Package report is for authors of their own scenario runners, and formats the results of [scenario.Run]. [Line] and
+// [Summary] return text for a terminal, and [WriteRun] writes an HTML page with timelines, JSON and JUnit XML. Reports
+// show waits in wall-clock time, and mark the part in which the cluster had no leader.
 //
 // You need this package only to write your own runner of scenarios, because "partition run" already writes these
 // reports. To test an application, start with [github.com/quorumwise/quorumwise/e2e/partitiontest].

@@ -1,6 +1,6 @@
-// Package robustness runs the traffic and the validators of etcd's robustness suite with the
-// quorumwise client and through the gateway's gRPC mode, under the faults of package cluster. It is a
-// module of its own, so that users of quorumwise do not inherit the dependencies of etcd's tests.
+// Package robustness is for contributors, and runs the traffic and the validators of etcd's robustness suite under the
+// faults of package cluster. It does so with the quorumwise client and through the gateway's gRPC mode. It is a module
+// of its own, so that users of quorumwise do not inherit the dependencies of etcd's tests.
 //
 // In this directory, on a Unix system:
 //

@@ -1,6 +1,6 @@
-// Package scenario runs fault injection tests that compare quorumwise with the official client. A scenario starts an
-// etcd cluster and two applications with the workload of package [load], one for each client. It injects a fault, heals
-// it, and checks what the applications have recorded.
+// Package scenario is for authors of fault scenarios, and runs tests that compare quorumwise with the official client.
+// A scenario starts an etcd cluster and two applications with the workload of package [load], one for each client. It
+// injects a fault, heals it, and checks what the applications have recorded.
 //
 // The partition command runs these scenarios, so you need this package only to define your own or to run them from Go.
 // To test your own application, start with [github.com/quorumwise/quorumwise/e2e/partitiontest].

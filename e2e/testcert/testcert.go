@@ -1,5 +1,5 @@
-// Package testcert issues X.509 certificates for quorumwise's own tests. Call [Issue] without an issuer to create a
-// certificate authority, and then with that authority for each client or server.
+// Package testcert is for quorumwise's own tests, and issues their X.509 certificates. Call [Issue] without an issuer
+// to create a certificate authority, and then with that authority for each client or server.
 //
 // To test an application with TLS, use [github.com/quorumwise/quorumwise/e2e/partitiontest.WithTLS] instead, which
 // creates the certificates for you.

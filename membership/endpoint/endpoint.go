@@ -1,5 +1,5 @@
-// Package endpoint parses the addresses of etcd members and shims, so that the client, the gateway, the shim and the
-// command line all read them in the same way. Most programs need only package
+// Package endpoint is for tools that have to read the addresses of etcd members and shims as quorumwise does. The
+// client, the gateway, the shim and the command line all parse them here. Most programs need only package
 // [github.com/quorumwise/quorumwise/client].
 //
 // Call [Parse] or [ParseList] on a user's input, and pass [Endpoint.Target] to grpc.NewClient or [Endpoint.String] to

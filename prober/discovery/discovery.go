@@ -1,6 +1,6 @@
-// Package discovery finds the individual etcd members behind a client's endpoints. A client that is given one DNS name
-// or load balancer needs them to check each member and to fail over. Most programs need only package
-// [github.com/quorumwise/quorumwise/client], which runs discovery for them.
+// Package discovery is for users of package prober, and finds the individual etcd members behind a client's endpoints.
+// A client that is given one DNS name or load balancer needs them to check each member and to fail over. Most programs
+// need only package [github.com/quorumwise/quorumwise/client], which runs discovery for them.
 //
 // To use it with a prober of your own, call [Open], and pass the Endpoints of each new [Handle.Result] to
 // [prober.Handle.SetEndpoints]. Discovery repeats in the background until [Handle.Close]. Pass the prober's snapshots

@@ -1,5 +1,5 @@
-// Package incident turns what the prober, the picker and the gateway observe into log lines and counters. It decides
-// nothing about a call or a member. Programs that use package client or the gateway do not need it.
+// Package incident is for quorumwise's own components, and turns what they observe into log lines and counters. It
+// decides nothing about a call or a member. Programs that use package client or the gateway do not need it.
 //
 // An incident begins when a member is ejected or excluded, when no member passes its quorum checks for a while, or when a
 // call, stream or lease is lost. It ends when all members are back, calls succeed, and nothing has gone wrong for a few

@@ -1,5 +1,5 @@
-// Package warn delays, raises, logs and ends the warnings of the client, the gateway and the shim. It is exported only because
-// those share it. Programs read the results, as from client.Warnings.
+// Package warn is for quorumwise's own client, gateway and shim, and delays, raises, logs and ends their warnings. It
+// is exported only because those share it. Programs read the results, as from client.Warnings.
 //
 // While members restart, a correct set-up looks like a wrong one: a name leads to one member or to none, a load balancer
 // omits the leader, or a stranger has an old address. But a wrong set-up stays as it is. So a finding that a restart can

@@ -1,6 +1,6 @@
-// Package inproc adds a shim to an embedded etcd. The member then reports whether it has a quorum on its own client
-// port, over the gRPC health protocol (see [healthsvc]). quorumwise's Go client and gateway find the shim there
-// without configuration.
+// Package inproc is for Go programs that embed etcd, and adds a shim to their member. The member then reports whether
+// it has a quorum on its own client port, over the gRPC health protocol (see [healthsvc]). quorumwise's Go client and
+// gateway find the shim there without configuration.
 //
 // Replace [embed.StartEtcd] with [StartEtcd], which takes the same *embed.Config:
 //

@@ -1,4 +1,5 @@
-// Command etcd is etcd 3.5, which neither Debian 12 nor conda-forge has. go.mod pins the release.
+// Command etcd is for the CI step etcd35, because neither Debian 12 nor conda-forge has etcd 3.5. go.mod pins the
+// release.
 package main
 
 import (

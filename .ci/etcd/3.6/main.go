@@ -1,4 +1,5 @@
-// Command etcd is etcd 3.6, which neither Debian 12 nor conda-forge has. go.mod pins the release.
+// Command etcd is for the CI step etcd36, because neither Debian 12 nor conda-forge has etcd 3.6. go.mod pins the
+// release.
 package main
 
 import (

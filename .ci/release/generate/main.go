@@ -1,6 +1,7 @@
 //go:build manpages
 
-// Command generate is quorumshim with one more command: "man DIRECTORY" writes the man pages.
+// Command generate is for the release build, and is quorumshim with one more command: "man DIRECTORY" writes the man
+// pages.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Command relink rewrites the Markdown pages in a partial copy of the repository, so that no link
-// leads to a file that the copy lacks. It runs in the root of the repository.
+// Command relink is for the release build, and rewrites the Markdown pages in a partial copy of the repository, so that
+// no link leads to a file that the copy lacks. It runs in the root of the repository.
 package main
 
 import (

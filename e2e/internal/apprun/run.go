@@ -1,4 +1,4 @@
-// Package apprun runs a user's application through one scenario, for "partition exec".
+// Package apprun is for "partition exec", and runs a user's application through one scenario.
 package apprun
 
 import (

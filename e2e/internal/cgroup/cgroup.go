@@ -1,5 +1,6 @@
-// Package cgroup gives a test cgroups of its own, for a program such as systemd or a kubelet, which takes over the
-// cgroups in which it starts. It also gives the processes of a benchmark CPU quotas.
+// Package cgroup is for tests and benchmarks that need cgroups of their own. A program such as systemd or a kubelet
+// takes over the cgroups in which it starts, so its test needs some. It also gives the processes of a benchmark CPU
+// quotas.
 package cgroup
 
 import (

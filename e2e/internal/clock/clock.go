@@ -1,4 +1,4 @@
-// Package clock has the sleep function that the end-to-end packages share.
+// Package clock is for the end-to-end packages, and has the sleep function that they share.
 package clock
 
 import (

@@ -1,4 +1,5 @@
-// Package draw turns a seed into a deployment, an application, latent conditions and faults. It does no I/O.
+// Package draw is for the seeded search, and turns a seed into a deployment, an application, latent conditions and
+// faults. It does no I/O.
 //
 // Each dimension is drawn by itself (choice.go), so a new dimension changes no seed, and a new choice changes only the
 // seeds that draw it. The names of dimensions and the values of choices are hashed, so renaming one changes what seeds

@@ -1,5 +1,5 @@
-// Package fault is the table of what the tests do to one member of a cluster. Each test decides when a fault begins and
-// how long it lasts.
+// Package fault is for tests and benchmarks, and lists what they can do to one member of a cluster. Each test decides
+// when a fault begins and how long it lasts.
 package fault
 
 import (

@@ -1,5 +1,6 @@
-// Package habit describes what the workload of a simulated seed does besides its standard work, and what the judge
-// has to know about that. Package load acts on it, and package judge checks the outcome.
+// Package habit is for the seeded search, and describes what the workload of a simulated seed does besides its standard
+// work. That includes what the judge has to know about it. Package load acts on it, and package judge checks the
+// outcome.
 //
 // The habits of a client on the wire, which the twin test draws too, are in package wire.
 package habit

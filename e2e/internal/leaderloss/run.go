@@ -1,5 +1,5 @@
-// Package leaderloss counts the writes that fail when a cluster loses its leader. The official client, our library and
-// the official client behind the gateway write to one cluster through the same fault.
+// Package leaderloss is for tests and benchmarks, and counts the writes that fail when a cluster loses its leader. The
+// official client, our library and the official client behind the gateway write to one cluster through the same fault.
 //
 // The simulation needs package testing, so the command that prints the table is a test:
 //

@@ -1,4 +1,5 @@
-// Package logged reads the log of a client or gateway as an operator would, and checks it against what has really happened.
+// Package logged is for tests and scenarios, and checks the log of a client or gateway against what has really
+// happened. It reads the log as an operator would.
 package logged
 
 import (

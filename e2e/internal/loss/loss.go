@@ -1,5 +1,5 @@
-// Package loss finds what an application has lost among its records. Package judge compares the losses of two
-// applications, and package verdict decides which of them are excepted.
+// Package loss is for the checks of a scenario, and finds what an application has lost among its records. Package judge
+// compares the losses of two applications, and package verdict decides which of them are excepted.
 package loss
 
 import (

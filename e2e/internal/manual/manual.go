@@ -1,5 +1,5 @@
-// Package manual gives tests the commands and files that the manual shows, so that they run what users copy.
-// It expects the working directory of a test in a package directly under e2e.
+// Package manual is for tests that run what users copy, and gives them the commands and files that the manual shows. It
+// expects the working directory of a test in a package directly under e2e.
 package manual
 
 import (

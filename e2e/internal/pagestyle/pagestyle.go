@@ -1,4 +1,5 @@
-// Package pagestyle holds the style sheet that the reports of "partition run" and "partition exec" share.
+// Package pagestyle is for the reports of "partition run" and "partition exec", and holds the style sheet that they
+// share.
 package pagestyle
 
 import (

@@ -1,5 +1,6 @@
-// Package recovery has the terms of the recovery check, with which every scenario and seed ends: once the cluster is
-// healthy, does each client work again? Package scenario starts the check, load carries it out, and verdict judges it.
+// Package recovery is for the scenarios and seeds, and has the terms of the recovery check with which each of them
+// ends. The check asks whether each client works again once the cluster is healthy. Package scenario starts the check,
+// load carries it out, and verdict judges it.
 package recovery
 
 import "time"

@@ -1,6 +1,6 @@
-// Package simulation runs unmodified etcd servers, shims, gateways and clients in the virtual time of testing/synctest,
-// on a network in memory. Its [Network] is a cluster.Network, so packages cluster, load and scenario work on it as on
-// real processes. Package search plays scenarios and seeds on it.
+// Package simulation is for tests, and runs unmodified etcd servers, shims, gateways and clients in the virtual time of
+// testing/synctest, on a network in memory. Its [Network] is a cluster.Network, so packages cluster, load and scenario
+// work on it as on real processes. Package search plays scenarios and seeds on it.
 //
 // # A cluster for a test
 //

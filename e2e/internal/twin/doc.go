@@ -1,5 +1,5 @@
-// Package twin plays one generated program against two fresh clusters in virtual time: on a connection to one
-// member, and through quorumwise. etcd is the oracle, so the comparison needs no list of right answers.
+// Package twin is for contributors, and compares quorumwise with a connection to one member. It plays one generated
+// program through each of them, against two fresh clusters in virtual time.
 //
 // A seed draws a deployment, the habits of a client (package wire) and a program. Both clusters start empty and get the
 // same writes, so even the revisions have to match. Nine seeds in ten go through the gateway with --grpc. The tenth

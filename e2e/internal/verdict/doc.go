@@ -1,5 +1,5 @@
-// Package verdict decides whether a scenario or a seed has passed, on real processes and in the simulation alike. It
-// does no I/O.
+// Package verdict is for the runners of scenarios and seeds, and decides whether a scenario or a seed has passed, on
+// real processes and in the simulation alike. It does no I/O.
 //
 //   - [Judge] judges one attempt. It marks the losses that have an exception (exceptions.go), and applies the rules
 //     (rules.go, timing.go, lockrpcs.go, recovery.go, and those of package judge) to the rest.

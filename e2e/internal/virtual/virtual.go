@@ -1,6 +1,6 @@
-// Package virtual is what the packages that start clusters and play scenarios need to know about the simulation:
-// a network whose processes are goroutines, and whose connections are not sockets. It lets them use one without
-// importing the simulation, and without exporting a name for it.
+// Package virtual is for the packages that start clusters and play scenarios, and has what they need to know about the
+// simulation. That is a network whose processes are goroutines, and whose connections are not sockets. It lets them use
+// one without importing the simulation, and without exporting a name for it.
 package virtual
 
 import (

@@ -1,5 +1,6 @@
-// Package warned finds the warnings that blame the set-up in the logs of clients, gateways and shims. Each warning is
-// logged when it is raised, so the logs also show those that nobody has asked for.
+// Package warned is for the scenarios and the twin test, and finds the warnings that blame the set-up in the logs of
+// clients, gateways and shims. Each warning is logged when it is raised, so the logs also show those that nobody has
+// asked for.
 package warned
 
 import (

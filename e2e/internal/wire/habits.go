@@ -1,5 +1,6 @@
-// Package wire is an etcd client on plain HTTP, for gRPC and for JSON. It can send what clients in other languages send,
-// most of which grpc-go cannot. Its [Client] is a grpc.ClientConnInterface, so etcd's generated stubs work on it.
+// Package wire is for tests that imitate other languages, and provides an etcd client on plain HTTP, for gRPC and for
+// JSON. It can send what clients in other languages send, most of which grpc-go cannot. Its [Client] is a
+// grpc.ClientConnInterface, so etcd's generated stubs work on it.
 //
 // A habit is one way in which clients differ while they make the same calls, such as a header, the version of HTTP, or
 // when they log in. Each is a field of [Habits]. The twin test and the stubs of a simulated seed both get theirs from

@@ -1,5 +1,6 @@
-// Package chain lets one of our interceptors answer a call itself, with other calls that no interceptor sees. To the
-// interceptors of the application, before and after ours, it is then one call that a member has answered.
+// Package chain is for the picker's interceptors, and lets one answer a call itself, with other calls that no
+// interceptor sees. To the interceptors of the application, before and after ours, it is then one call that a member
+// has answered.
 package chain
 
 import (

@@ -1,5 +1,5 @@
-// Package compat holds what the picker assumes about the internals of clientv3, which offers no API for it.
-// [Check] tries each assumption when the program runs, so that a feature can step aside if one fails.
+// Package compat is for the picker, and holds its assumptions about the internals of clientv3, which offers no API for
+// them. [Check] tries each assumption when the program runs, so that a feature can step aside if one fails.
 package compat
 
 import (

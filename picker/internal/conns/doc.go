@@ -1,4 +1,4 @@
-// Package conns keeps one verified connection to each member for one client.
+// Package conns is for the picker, and keeps one verified connection to each member for one client.
 //
 // An address does not tell which member answers there. A load balancer leads to several, and an IP address can pass to a
 // member of another cluster. So a connection to a discovered address carries calls only after the member on it has been

@@ -1,4 +1,4 @@
-// Package dial opens connections to members and observes their sockets.
+// Package dial is for the picker, and opens connections to members and observes their sockets.
 package dial
 
 import (

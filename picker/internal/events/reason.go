@@ -1,5 +1,5 @@
-// Package events describes what has happened to a call or stream, as an event for package incident. It only observes: no
-// decision depends on it.
+// Package events is for the picker, and describes what has happened to a call or stream, as an event for package
+// incident. It only observes: no decision depends on it.
 //
 //	reason.go  the reasons, and which one an error has
 //	call.go    the result of a unary call

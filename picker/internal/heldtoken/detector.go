@@ -1,4 +1,4 @@
-// Package heldtoken turns a token that a member holds into one that it rejects.
+// Package heldtoken is for the picker, and turns a token that a member holds into one that it rejects.
 //
 // etcd's simple token is "PREFIX.INDEX". A member *holds* every call with it until it has applied that raft index, and only
 // then looks the token up. A restore from a snapshot starts the index anew, so an older token can be held for weeks before

@@ -1,5 +1,5 @@
-// Package inflight records which calls are in flight on which connection, and what their answers have shown.
-// It decides nothing: package send makes the calls, and package route places and ends them.
+// Package inflight is for the picker, and records which calls are in flight on which connection, and what their answers
+// have shown. It decides nothing: package send makes the calls, and package route places and ends them.
 //
 //	call.go           one call, which is also its context; stream.go has what a stream adds, and the policy's advice to it
 //	wait.go           how long a call has waited for its first response

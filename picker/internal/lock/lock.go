@@ -1,4 +1,4 @@
-// Package lock answers etcd's Lock, Unlock, Campaign and Resign RPCs in place of a member.
+// Package lock is for the picker, and answers etcd's Lock, Unlock, Campaign and Resign RPCs in place of a member.
 //
 // A member only runs a recipe of transactions, reads and watches for these. A call that waits there cannot fail over,
 // because the member deletes the key of a cancelled call without a comparison, and possibly minutes later. So we run the

@@ -1,4 +1,4 @@
-// Package login gives the prober and discovery the credentials of the client that they work for.
+// Package login is for the picker, and gives the prober and discovery the credentials of the client that they work for.
 //
 // With authentication, etcd can require a token for the member list and for Status. But the picker is installed through
 // dial options, which cannot see the user and the password in clientv3.Config. So this package intercepts the

@@ -1,4 +1,4 @@
-// Package monitor runs discovery and the prober for one client.
+// Package monitor is for the picker, and runs discovery and the prober for one client.
 //
 // Discovery finds the members behind the client's endpoints, and the prober checks their health. Both are shared between the
 // clients of a process that have the same endpoints, path and login, and each client holds a handle on them. A [Monitor]

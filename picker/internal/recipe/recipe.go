@@ -1,5 +1,5 @@
-// Package recipe holds the state machines that take and release etcd's locks. They have no goroutine, lock, clock or
-// I/O: package lock sends their requests.
+// Package recipe is for the picker's locks, and holds the state machines that take and release etcd's locks. They have
+// no goroutine, lock, clock or I/O: package lock sends their requests.
 //
 // A lock is a queue of keys. Each contender writes the key NAME/LEASE, and the key with the oldest create revision
 // holds the lock. That is also how etcd's Lock and Campaign RPCs and its concurrency package work, so all of them can

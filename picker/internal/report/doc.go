@@ -1,4 +1,5 @@
-// Package report tells the application what a client knows about the members, and where it cannot fail over.
+// Package report is for the picker, and tells the application what a client knows about the members, and where it
+// cannot fail over.
 //
 // The policy publishes each new snapshot to the client's [Report]. client.Health, client.Ready and the metrics read it
 // there. Members that a client does not use are checked rarely, so a read first has them checked if that is necessary.

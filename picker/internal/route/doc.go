@@ -1,5 +1,5 @@
-// Package route decides where the calls of one client go, and when they are ended. Package rpc says what they are,
-// and package inflight records them.
+// Package route is for the picker, and decides where the calls of one client go and when they are ended. Package rpc
+// says what they are, and package inflight records them.
 //
 // The rules are pure functions. Each file uses only those in the rows below it:
 //

@@ -1,4 +1,4 @@
-// Package rpc says what a request to etcd is, and what its errors mean. It has no state.
+// Package rpc is for the picker, and says what a request to etcd is and what its errors mean. It has no state.
 package rpc
 
 import (

@@ -1,4 +1,4 @@
-// Package schedule lets pure rules say when they have to be applied again.
+// Package schedule is for the picker's pure rules, and lets them say when they have to be applied again.
 package schedule
 
 import "time"

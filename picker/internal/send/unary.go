@@ -1,4 +1,4 @@
-// Package send makes the attempts of a call, for package route to place and end.
+// Package send is for the picker, and makes the attempts of a call, for package route to place and end.
 //
 //	unary.go     the attempts of a unary call
 //	retry.go     which attempt is followed by another; pause.go has the backoff

@@ -1,4 +1,5 @@
-// Package teststream lets a test in a synctest bubble play the policy and the members of a stream that moves itself.
+// Package teststream is for the picker's tests, and lets one in a synctest bubble play the policy and the members of a
+// stream that moves itself.
 package teststream
 
 import (

@@ -1,4 +1,5 @@
-// Package token finds etcd's authentication token in a call, and tells why a member has refused it.
+// Package token is for the picker, and finds etcd's authentication token in a call. It also tells why a member has
+// refused it.
 package token
 
 import (

@@ -1,4 +1,5 @@
-// Package tokenrefresh keeps the tokens that the clients of the gateway use alive at every member.
+// Package tokenrefresh is for the picker, and keeps the tokens that the clients of the gateway use alive at every
+// member.
 //
 // A member extends a simple token only when it sees it. A client with one connection can therefore log in
 // once and never again, but behind the gateway the next member would refuse it.

@@ -1,4 +1,4 @@
-// Package weakmap has a map that does not keep its values alive.
+// Package weakmap is for the picker, and has a map that does not keep its values alive.
 //
 // The picker needs it for state that belongs to dial options or to an idle channel. gRPC never says when it has finished
 // with those, so no code could delete their entries from an ordinary map.

@@ -1,4 +1,5 @@
-// Package evidence decides when members are checked, and turns checks and heartbeats into passes and misses.
+// Package evidence is for the prober, and decides when members are checked. It also turns checks and heartbeats into
+// passes and misses.
 //
 //	round.go     what a round waits for, and who passes it
 //	schedule.go  when rounds start

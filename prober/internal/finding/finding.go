@@ -1,5 +1,5 @@
-// Package finding holds the values that the three parts of the prober exchange. The parts do not import each other,
-// so a rule in one can depend on another only through these:
+// Package finding is for the three parts of the prober, and holds the values that they exchange. The parts do not
+// import each other, so a rule in one can depend on another only through these:
 //
 //	evidence  finds a [Result] for each member in a [Round]
 //	health    finds a [Verdict] on each member

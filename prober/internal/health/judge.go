@@ -1,4 +1,5 @@
-// Package health turns the results of rounds into a verdict on each member, and on whether the cluster has a quorum.
+// Package health is for the prober, and turns the results of rounds into a verdict on each member, and on whether the
+// cluster has a quorum.
 //
 //	judge.go     what a round means for each member
 //	record.go    suspicion, ejection and readmission

@@ -1,5 +1,5 @@
-// Package identity follows what members say about themselves: who they are, who leads, whether they belong to one
-// cluster, and which of them should get no calls whatever their checks say.
+// Package identity is for the prober, and follows what members say about themselves: who they are, who leads, whether
+// they belong to one cluster, and which of them should get no calls whatever their checks say.
 //
 //	facts.go      what a member or its shim has said about it
 //	claim.go      when two members contradict each other

@@ -1,4 +1,4 @@
-// Package link makes gRPC channels to one address, for checks and discovery.
+// Package link is for the prober and discovery, and makes their gRPC channels to one address.
 package link
 
 import (

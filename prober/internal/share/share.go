@@ -1,4 +1,5 @@
-// Package share lets the users in a process that connect in the same way share one prober or discovery.
+// Package share is for packages prober and discovery, and lets the users in a process that connect in the same way
+// share one instance.
 package share
 
 import (

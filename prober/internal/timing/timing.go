@@ -1,4 +1,4 @@
-// Package timing names the durations from which the prober's rules derive theirs.
+// Package timing is for the prober's rules, and names the durations from which they derive theirs.
 package timing
 
 import "time"

@@ -1,4 +1,4 @@
-// Quorumshim keeps etcd clients away from members that have lost their quorum.
+// Quorumshim is for operators, and keeps etcd clients away from members that have lost their quorum.
 //
 // Usage:
 //

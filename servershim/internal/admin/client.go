@@ -1,5 +1,5 @@
-// Package admin inspects a cluster and drains its members, for quorumshim status and drain. The
-// command owns flags, output and exit codes; errors here name its flags where they are the remedy.
+// Package admin is for quorumshim status and drain, and inspects a cluster and drains its members. The command owns
+// flags, output and exit codes; errors here name its flags where they are the remedy.
 package admin
 
 import (

@@ -1,4 +1,4 @@
-// Package buildinfo reports the version of quorumwise as a metric.
+// Package buildinfo is for the shim and the gateway, and reports the version of quorumwise as a metric.
 package buildinfo
 
 import (

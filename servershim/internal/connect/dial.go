@@ -1,5 +1,5 @@
-// Package connect turns certificate files into gRPC credentials and connections, for the shim and
-// the command line. Its errors name the command's flags.
+// Package connect is for the shim and the command line, and turns certificate files into gRPC credentials and
+// connections. Its errors name the command's flags.
 package connect
 
 import (

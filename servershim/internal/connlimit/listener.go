@@ -1,4 +1,4 @@
-// Package connlimit limits the shim's connections without locking out health checks and drains.
+// Package connlimit is for the shim, and limits its connections without locking out health checks and drains.
 //
 // The purpose of a connection is unknown when it is accepted. So beyond the limit, a bounded number
 // of connections is let in as guests. A guest may make unary calls for a few seconds, and stays

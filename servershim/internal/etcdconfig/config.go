@@ -1,5 +1,5 @@
-// Package etcdconfig reads etcd's own configuration, from its YAML file, an environment file, a
-// systemd unit or a pod manifest, and derives the settings of the shim that runs beside it.
+// Package etcdconfig is for the command line, and derives a shim's settings from the configuration of the etcd beside
+// it. It reads etcd's YAML file, an environment file, a systemd unit or a pod manifest.
 package etcdconfig
 
 import (

@@ -1,4 +1,4 @@
-// Package etcdmetrics reads what the shim needs from an etcd member's Prometheus metrics.
+// Package etcdmetrics is for the shim, and reads what it needs from an etcd member's Prometheus metrics.
 package etcdmetrics
 
 import (

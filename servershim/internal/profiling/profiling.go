@@ -1,4 +1,4 @@
-// Package profiling serves the runtime's profiles for "go tool pprof" and "go tool trace".
+// Package profiling is for the command line, and serves the runtime's profiles for "go tool pprof" and "go tool trace".
 //
 // It stands in for net/http/pprof, whose import alone adds routes to http.DefaultServeMux in every program that imports
 // our command. One of them shows the command line, which can hold a password.

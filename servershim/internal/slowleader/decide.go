@@ -1,6 +1,6 @@
-// Package slowleader decides when a leader with a slow disk should hand over its leadership, and
-// to which member. [History] and [Decide] are pure; [Survey] asks the other members' shims.
-// A leader that is about to stop chooses among the same [Facts.Successors].
+// Package slowleader is for the shim, and decides when a leader with a slow disk should hand over its leadership, and
+// to which member. [History] and [Decide] are pure; [Survey] asks the other members' shims. A leader that is about to
+// stop chooses among the same [Facts.Successors].
 package slowleader
 
 import (

@@ -1,4 +1,4 @@
-// Package sockdiag lists and resets the TCP connections of any process in this network namespace,
+// Package sockdiag is for the shim, and lists and resets the TCP connections of any process in this network namespace,
 // through Linux's sock_diag interface.
 package sockdiag
 

@@ -1,5 +1,5 @@
-// Package systemd has the stop commands of the units in servershim/deploy. They run as root, because only root can
-// list systemd's jobs without D-Bus, which may be gone during a shutdown.
+// Package systemd is for the units in servershim/deploy, and has their stop commands. They run as root, because only
+// root can list systemd's jobs without D-Bus, which may be gone during a shutdown.
 package systemd
 
 import (

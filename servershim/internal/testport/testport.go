@@ -1,4 +1,4 @@
-// Package testport gives tests ports of loopback that stay free until they are used.
+// Package testport is for tests, and gives them ports of loopback that stay free until they are used.
 package testport
 
 import (

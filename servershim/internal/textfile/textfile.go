@@ -1,4 +1,5 @@
-// Package textfile reads small text files in the same way whichever editor has saved them.
+// Package textfile is for the shim and the command line, and reads small text files in the same way whichever editor
+// has saved them.
 package textfile
 
 import (

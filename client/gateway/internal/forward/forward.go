@@ -1,5 +1,5 @@
-// Package forward is a gRPC server that passes every call on to one channel. It has no failover rule:
-// those are the picker's, which is the channel's policy.
+// Package forward is for the gateway's gRPC mode, and provides a gRPC server that passes every call on to one channel.
+// It has no failover rule: those are the picker's, which is the channel's policy.
 //
 // It decodes only the requests that the picker classifies, logins, lease grants, member lists, health checks, response
 // headers, and the messages of the streams that the picker moves (method.go). Everything else passes through as bytes.

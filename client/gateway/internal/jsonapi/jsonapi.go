@@ -1,5 +1,6 @@
-// Package jsonapi serves etcd's JSON API by translating it into gRPC calls, with the generated handlers that etcd uses
-// itself. It has no failover rule: the calls go to package forward, like those of a gRPC client.
+// Package jsonapi is for the gateway's gRPC mode, and serves etcd's JSON API by translating it into gRPC calls, with
+// the generated handlers that etcd uses itself. It has no failover rule: the calls go to package forward, like those of
+// a gRPC client.
 //
 // A client must not be able to tell the gateway from a member, so a member answers wherever we might differ. Its own
 // answer is always right, and gives no access that it would refuse. A member gets the request in these cases:

@@ -1,4 +1,4 @@
-// Package mux finds out which protocol a new connection speaks, and hands it to the server for that protocol.
+// Package mux is for the gateway, and hands each new connection to the server for the protocol that it speaks.
 package mux
 
 import (

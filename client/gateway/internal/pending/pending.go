@@ -1,4 +1,4 @@
-// Package pending tells a gateway that is stopping when it may close its connections.
+// Package pending is for a gateway that is stopping, and tells it when it may close its connections.
 //
 // Behind a socket unit, new calls wait from the moment that clients are told to leave until the next process runs. The
 // gateway cannot wait for its connections to end, because one with a watch, or with a client that does not react, never

@@ -1,5 +1,5 @@
-// Package relay connects clients to the healthy members of a cluster, and passes their bytes on as they are. When a
-// member is unhealthy and another one healthy, it closes the connections to that member, and clients connect again.
+// Package relay is for the gateway's TCP relay, and passes the bytes of clients on to healthy members as they are. When
+// a member is unhealthy and another one healthy, it closes the connections to that member, and clients connect again.
 //
 // It checks no member itself, but is given a [View]. Its decisions are pure: choice.go orders the members for a new
 // connection, eject.go says which connections to close, and certificate.go which certificates clients would reject.

@@ -1,4 +1,5 @@
-// Package seeds reads the endpoints that the user has named, in a flag or in SRV records. Discovery starts from them.
+// Package seeds is for the gateway, and reads the endpoints that the user has named, in a flag or in SRV records.
+// Discovery starts from them.
 package seeds
 
 import (

@@ -1,4 +1,4 @@
-// Package testdns answers the DNS queries of the gateway's tests from memory.
+// Package testdns is for the gateway's tests, and answers their DNS queries from memory.
 package testdns
 
 import (

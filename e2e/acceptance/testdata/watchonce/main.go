@@ -1,5 +1,6 @@
-// Watchonce uses the library with whatever clientv3 it was built with. It takes a user, a password, a key and
-// endpoints. It writes and reads the key, waits for its next change, and prints the client's warnings.
+// Watchonce is for the acceptance tests, and uses the library with whatever clientv3 it was built with. It takes a
+// user, a password, a key and endpoints. It writes and reads the key, waits for its next change, and prints the
+// client's warnings.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Package bench measures the figures of docs/benchmarks.md on real etcd members and prints them as Markdown tables.
+// Package bench is for the figures command, and measures the figures of docs/benchmarks.md on real etcd members.
 package bench
 
 import (

@@ -1,4 +1,5 @@
-// Package kubernetes measures what users of kube-apiserver notice when an etcd member fails.
+// Package kubernetes is for the figures command, and measures what users of kube-apiserver notice when an etcd member
+// fails.
 package kubernetes
 
 import (

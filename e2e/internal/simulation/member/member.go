@@ -1,5 +1,5 @@
-// Package member runs an unmodified etcd server in a testing/synctest bubble, on sockets that are given to it.
-// It serves its metrics on a port of their own.
+// Package member is for the simulation, and runs an unmodified etcd server in a testing/synctest bubble, on sockets
+// that are given to it. It serves its metrics on a port of their own.
 package member
 
 import (

@@ -1,4 +1,5 @@
-// Package memnet is a TCP network in memory, on which every wait is one that testing/synctest understands.
+// Package memnet is for the simulation, and provides a TCP network in memory, on which every wait is one that
+// testing/synctest understands.
 //
 // It injects faults as cluster.Relays does: what a fault holds back is delivered when it heals, and no connection
 // times out by itself. Send buffers have no limit, so only the flow control of the protocols above slows a sender.

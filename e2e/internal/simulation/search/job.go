@@ -1,6 +1,6 @@
-// Package search plays seeds and named scenarios in the simulation, and repeats those that fail. The scenarios, the
-// workload and the judge are those of "partition run". Its test is the command line, because only a test can make a
-// bubble. main_test.go has the flags, and docs/dev/testing.md has examples.
+// Package search is for contributors, and plays seeds and named scenarios in the simulation. It repeats those that
+// fail. The scenarios, the workload and the judge are those of "partition run". Its test is the command line, because
+// only a test can make a bubble. main_test.go has the flags, and docs/dev/testing.md has examples.
 //
 // The attempts run in copies of the test program. A bubble that panics or stands still then ends only its copy.
 //

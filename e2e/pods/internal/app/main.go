@@ -1,5 +1,6 @@
-// Command app is the application in the tests' pods. It writes, reads, watches and keeps a lease. On port 8080, it serves
-// its tally at /tally and the library's metrics at /metrics, and makes large reads when asked at /read.
+// Command app is for the tests in e2e/pods, and is the application in their pods. It writes, reads, watches and keeps a
+// lease. On port 8080, it serves its tally at /tally and the library's metrics at /metrics, and makes large reads when
+// asked at /read.
 package main
 
 import (

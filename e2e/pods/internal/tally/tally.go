@@ -1,4 +1,4 @@
-// Package tally is what the application in a pod reports to the tests.
+// Package tally is for the tests in e2e/pods, and defines what the application in a pod reports to them.
 package tally
 
 import (

@@ -1,4 +1,5 @@
-// Package download opens the streams that cannot continue on another member, such as Snapshot and RangeStream.
+// Package download is for the picker, and opens the streams that cannot continue on another member, such as Snapshot
+// and RangeStream.
 //
 // Once their response has begun to arrive, they stay where they are. Before that, a stream with a single request is like a
 // read: if the policy ends it because its member has failed, it starts again on another member.

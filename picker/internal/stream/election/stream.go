@@ -1,5 +1,5 @@
-// Package election moves the stream of etcd's Observe RPC off a failing member. Package follow does the moving, and this
-// one chooses the responses for the caller.
+// Package election is for the picker, and moves the stream of etcd's Observe RPC off a failing member. Package follow
+// does the moving, and this one chooses the responses for the caller.
 //
 // An Observe stream reports the value that the leader of an application's election has proclaimed. It begins with a
 // linearizable read of the current value, so a new stream can continue any other. While there are two attempts, each value

@@ -1,6 +1,6 @@
-// Package follow moves a stream that has one request and needs no history, so that a new gRPC stream can continue any other.
-// Those are Observe streams, and the watches of waiting locks. Package handover explains attempts and replacements, and
-// package reopen decides what follows a failure.
+// Package follow is for the picker's elections and locks, and moves a stream that has one request and needs no history,
+// so that a new gRPC stream can continue any other. Those are Observe streams, and the watches of waiting locks.
+// Package handover explains attempts and replacements, and package reopen decides what follows a failure.
 package follow
 
 import (

@@ -1,5 +1,5 @@
-// Package handover has what the streams that move between members have in common: watch, keepalive and Observe streams, and
-// the watches of waiting locks.
+// Package handover is for the picker's streams that move between members, and has what they have in common. Those are
+// watch, keepalive and Observe streams, and the watches of waiting locks.
 //
 // The caller sees one unbroken stream. Behind it are up to two gRPC streams, which are called *attempts*: the current one,
 // and a *replacement* on another member. The policy never ends such a stream. It only gives advice (inflight.Advice), and

@@ -1,5 +1,5 @@
-// Package lease moves a lease keepalive stream to another member when its own member fails. Package handover explains
-// attempts and replacements.
+// Package lease is for the picker, and moves a lease keepalive stream to another member when its own member fails.
+// Package handover explains attempts and replacements.
 //
 // A keepalive stream moves when the policy advises it to. It also *hedges*, because a renewal can be lost on a member that
 // passes its checks: a follower forwards it to the leader over HTTP, outside raft, and it is lost with that leader. A

@@ -1,5 +1,6 @@
-// Package reopen decides how a stream continues after a broken connection or a refusal. Watches, lease renewals, Observe
-// streams and waiting locks all ask [Planner.After], and carry out its answer. Package handover explains attempts.
+// Package reopen is for the picker's streams, and decides how a stream continues after a broken connection or a
+// refusal. Watches, lease renewals, Observe streams and waiting locks all ask [Planner.After], and carry out its
+// answer. Package handover explains attempts.
 //
 //	reopen.go  the decision
 //	plan.go    what one attempt is opened with

@@ -1,5 +1,6 @@
-// Package resume keeps track of the watches of one client stream, so that they can move between gRPC streams without
-// missing or repeating an event. It is the pure core of package watch, and has no goroutine, lock, clock or I/O.
+// Package resume is for the picker's watch streams, and keeps track of the watches of one client stream, so that they
+// can move between gRPC streams without missing or repeating an event. It is the pure core of package watch, and has no
+// goroutine, lock, clock or I/O.
 //
 // # Terms
 //

@@ -1,5 +1,6 @@
-// Package watch moves a watch stream to another member, so that its watches neither miss nor repeat an event. Package
-// handover explains attempts and replacements. This package does the I/O, and package resume keeps track of the watches.
+// Package watch is for the picker, and moves a watch stream to another member, so that its watches neither miss nor
+// repeat an event. Package handover explains attempts and replacements. This package does the I/O, and package resume
+// keeps track of the watches.
 //
 // A failover goes like this:
 //

@@ -1,5 +1,5 @@
-// Package command provides the quorumshim command as a function. Use it to build the command into another binary,
-// such as a test that starts copies of itself as shims:
+// Package command is for Go programs that include the quorumshim command, and provides it as a function. For example, a
+// test can start copies of itself as shims:
 //
 //	if len(os.Args) > 1 && os.Args[1] == "quorumshim" {
 //		os.Exit(command.Run(os.Args[2:]))
