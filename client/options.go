@@ -68,8 +68,11 @@ func WithLogger(logger *slog.Logger) Option { return func(s *settings) { s.logge
 // them, before the client ejects it.
 //
 // An ejection can fail the writes in flight, so raise the tolerance if members often stall briefly. Reads and watches
-// leave a member as soon as it is [Suspect], at any tolerance. Zero selects the default
-// of 400 ms, and other values below 200 ms act as 200 ms. With a negative value, creating the client fails.
+// leave a member as soon as it is [Suspect], at any tolerance. Zero selects the default of 400 ms, and other values below
+// 200 ms act as 200 ms. With a negative value, creating the client fails.
+//
+// With a tolerance of about a second or more, a partitioned member can end a stream that requires a leader before it is
+// ejected. Add [WithCheckInterval] then, with which such a stream continues on another member.
 func WithStallTolerance(tolerance time.Duration) Option {
 	return func(s *settings) { s.StallTolerance = tolerance }
 }

@@ -3,8 +3,8 @@ package scenario
 import "github.com/quorumwise/quorumwise/e2e/judge"
 
 // Exception exempts an unavoidable kind of loss from [judge.NeverWorse], which enforces the design goal that quorumwise
-// is never worse than the official client. The exceptions are described in docs/limits.md, apart from the common cases
-// that every application must handle.
+// is never worse than the official client. The exceptions that hold in every scenario are in package
+// e2e/internal/verdict.
 type Exception struct {
 	// Loss is the kind of loss that is tolerated.
 	Loss judge.Loss

@@ -21,6 +21,8 @@ type allowedDifference struct {
 	name string
 	// page is a file in docs, and line the words in which that admits the difference.
 	page, line string
+	// explanation replaces them for a difference that no user has to act on, or that takes an unusual client.
+	explanation string
 	// applies takes two observations that differ, or of which ours is late.
 	applies func(pair) bool
 	effect  effect
@@ -38,6 +40,12 @@ const (
 )
 
 // allowedDifferences is the only table of them. The time for the hop and for one check is not among them, see [pair.delay].
+//
+// The gateway also differs from a member in these ways, which the twin test does not compare:
+//
+//   - Small watch responses are joined, up to 2 KiB, for a gRPC client that has fallen behind or has just failed over.
+//   - A rejected watch has the ID -1, where etcd up to 3.4.21 and 3.5.5 says 0.
+//   - A half-closed gRPC watch stream that has no watch left is not ended by the loss of a leader or of one member.
 var allowedDifferences = []allowedDifference{
 	{
 		name: "the lock RPCs take more round trips",
@@ -65,7 +73,8 @@ var allowedDifferences = []allowedDifference{
 	},
 	{
 		name: "an unknown token is tried at each member",
-		page: "limits.md", line: "The rejection can take a round trip per member.",
+		explanation: "The gateway looks for a member that still knows the token, as the library does for KeepAliveOnce. " +
+			"So the rejection can take a round trip per member.",
 		applies: func(p pair) bool {
 			p.ours.took -= time.Duration(p.members) * hop // A watch stream pauses between its attempts.
 			return isAboutToken(p.ours.text) && p.isLateByAtMost(p.members)
@@ -73,7 +82,7 @@ var allowedDifferences = []allowedDifference{
 	},
 	{
 		name: "those attempts exceed a short deadline", effect: notAtAll,
-		page: "limits.md", line: "A call with a shorter deadline times out instead.",
+		explanation: "A call whose deadline has no room for a round trip per member times out instead of being rejected.",
 		applies: func(p pair) bool {
 			isShort := p.ours.took <= time.Duration(p.members+1)*p.roundTrip()
 			return isAboutToken(p.direct.text) && p.ours.code == codes.DeadlineExceeded && isShort
@@ -81,7 +90,8 @@ var allowedDifferences = []allowedDifference{
 	},
 	{
 		name: "the library ends a raw watch stream whose token is rejected", effect: notAtAll,
-		page: "limits.md", line: "They also fail as unavailable if a new watch is rejected for its token.",
+		explanation: "A stream from etcdserverpb.NewWatchClient fails as unavailable if a new watch is rejected for its " +
+			"token. That makes clientv3's Watcher log in and resume, but a raw stream has to do so itself.",
 		applies: func(p pair) bool {
 			isOfWatch := p.ours.subject == watchCreation || p.ours.subject == streamEnd
 			return p.entry == viaLibrary && isOfWatch && p.ours.code == codes.Unavailable && isAboutToken(p.ours.text)
@@ -89,30 +99,32 @@ var allowedDifferences = []allowedDifference{
 	},
 	{
 		name: "a new stream of the library meets a member that lacks its login", effect: notAtAll,
-		page: "limits.md", line: "This affects a watch or lease renewal that is opened directly after the login.",
+		explanation: "A member that has not applied a login yet rejects a renewal that is opened directly after it.",
 		applies: func(p pair) bool {
 			return p.entry == viaLibrary && p.isAbout(pb.Lease_LeaseKeepAlive_FullMethodName) && isAboutToken(p.ours.text)
 		},
 	},
 	{
 		name: "a progress request that etcd drops gets a late reply", effect: withOurNext,
-		page: "gateway.md", line: "etcd ignores a progress request while a watch starts in the future, or has been compacted and not cancelled. The gateway can answer it later.",
+		explanation: "etcd ignores a progress request while a watch starts in the future, or has been compacted and not " +
+			"cancelled. The gateway can answer it later.",
 		applies: func(p pair) bool { return p.ours.mayBeLateReply },
 	},
 	{
-		// A reply does not name its request, so the client also gets the reply to one of ours that was in flight.
-		name: "a progress request gets a second reply",
-		page: "gateway.md", line: "A progress request can get the same response twice.",
-		applies: func(p pair) bool { return p.isAbout(notification) && p.ours.text == p.direct.text+twice },
+		name:        "a progress request gets a second reply",
+		explanation: "A reply does not name its request, so the client also gets the reply to one of ours that was in flight.",
+		applies:     func(p pair) bool { return p.isAbout(notification) && p.ours.text == p.direct.text+twice },
 	},
 	{
 		name: "a response without keys has an older revision",
-		page: "gateway.md", line: "A response without keys, such as a lease renewal or the cancellation of a watch, can have an older revision",
+		explanation: "A response without keys, such as a lease renewal or the cancellation of a watch, can come from a " +
+			"follower. Its header can then have an older revision than the client's last write.",
 		applies: func(p pair) bool { return p.needsNoQuorum() && p.hasOnlyAnOlderRevision() && p.isInTime(0) },
 	},
 	{
 		name: "history comes in smaller messages",
-		page: "gateway.md", line: "A client that takes only one response per watch needs 0.1 s for each.",
+		explanation: "The gateway splits history, and etcd sends it to a new watch only every 0.1 s. So a client that takes " +
+			"only one response per watch needs that long for each part.",
 		applies: func(p pair) bool {
 			partSize := map[wire.API]int{wire.GRPC: 64 << 10, wire.JSON: 1 << 20}[p.habits.API]
 			p.ours.took -= time.Duration(2*p.ours.size/partSize) * (catchUpPeriod + p.rtt) // A part can be half empty.
@@ -120,10 +132,9 @@ var allowedDifferences = []allowedDifference{
 		},
 	},
 	{
-		// If the gateway has sent the first request before it has read the others, those wait for its response, and then
-		// for the probe which shows that the peer is no grpc-proxy. They are then answered together.
 		name: "watches that are requested together wait for a probe",
-		page: "gateway.md", line: "Watches that are requested together on a new stream can take two more round trips to create.",
+		explanation: "If the gateway has sent the first request of a new stream before it has read the others, those wait " +
+			"for its response, and then for the probe which shows that the peer is no grpc-proxy.",
 		applies: func(p pair) bool { return p.entry != viaLibrary && p.ours.isSecondOfMany && p.isLateByAtMost(1) },
 	},
 	{
@@ -135,16 +146,16 @@ var allowedDifferences = []allowedDifference{
 		},
 	},
 	{
-		name: "a relayed request waits for a check and a connection",
-		page: "gateway.md", line: "A relayed request can wait for one too, and up to 0.25 s for a check of the members.",
+		name:        "a relayed request waits for a check and a connection",
+		explanation: "A relayed request can wait for a new connection, and up to 0.25 s for a check of the members.",
 		applies: func(p pair) bool {
 			p.ours.took -= 250 * time.Millisecond
 			return p.habits.API == wire.JSON && p.mayBeRelayed() && p.isLateByAtMost(3+p.members)
 		},
 	},
 	{
-		name: "a JSON request waits for a connection",
-		page: "gateway.md", line: "The first JSON request, and the first after a minute without any, waits for a new connection to a member.",
+		name:        "a JSON request waits for a connection",
+		explanation: "The first JSON request, and the first after a minute without any, waits for a new connection to a member.",
 		applies: func(p pair) bool {
 			return p.habits.API == wire.JSON && p.ours.followsRest && p.isLateByAtMost(3+p.members)
 		},

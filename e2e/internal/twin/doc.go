@@ -16,7 +16,8 @@
 // # What is compared
 //
 // The test compares statuses, errors, messages, headers, events, times and what is left in the cluster, and prints the
-// first step that differs. allowed.go has the differences that the manual admits.
+// first step that differs. allowed.go has the differences that are allowed, each with its reason or its line in the
+// manual.
 //
 // A call may take 3 ms and one round trip longer than at a member, for the hop and for the check before a write. A
 // whole program may take half of that for each call. Large messages and replayed events get more time (compare.go).
@@ -42,5 +43,5 @@
 //	watches.go      its watches and observers; followed.go reads their streams
 //	observation.go  what is recorded, and which values are normalized
 //	compare.go      finds the first difference, and allows time for the hop
-//	allowed.go      the table of the differences that the manual admits
+//	allowed.go      the table of the differences that are allowed
 package twin

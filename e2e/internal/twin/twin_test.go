@@ -39,8 +39,14 @@ func chosenSeeds(yield func(uint64) bool) {
 	}
 }
 
-func TestEachAllowedDifferenceIsInTheManual(t *testing.T) {
+func TestEachAllowedDifferenceIsExplainedOnce(t *testing.T) {
 	for _, a := range allowedDifferences {
+		if (a.line == "") == (a.explanation == "") {
+			t.Errorf("%s needs either a line in the manual or an explanation", a.name)
+		}
+		if a.line == "" {
+			continue
+		}
 		page, err := os.ReadFile(filepath.Join("../../../docs", a.page))
 		if err != nil || !strings.Contains(string(page), a.line) {
 			t.Errorf("%s: docs/%s lacks %q (%v)", a.name, a.page, a.line, err)

@@ -82,7 +82,8 @@
 //
 // An exception is a documented case in which a loss does not count against our client. A loss is a failed call, a lost
 // watch or lease, or a wait of over a second. exceptions.go has the only table of them, so a case that the manual
-// admits and that table lacks is reported as a failure.
+// admits and that table lacks is reported as a failure. Each entry names its place in the manual, or explains a rare
+// case itself.
 //
 // An exception drops no record. It sets [load.Record.Excepted], which play.json and the timeline show, so safety is
 // judged on everything. No exception lifts the 2 s limit of a failover.

@@ -18,12 +18,15 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-// exception is a documented case in which a loss does not count against our client.
+// exception is a documented case in which a loss does not count against our client. It has a manual or an explanation.
 type exception struct {
 	name Name
-	// manual is how its entry begins in docs/limits.md or, for a common case, in docs/guarantees.md.
-	manual  string
-	applies func(trial, loss.Loss) bool
+	// manual is how its entry begins in docs/limits.md or, for a common case, in docs/guarantees.md. A case needs such an
+	// entry if it is ordinary, or if it can lose data, a lock or a lease.
+	manual string
+	// explanation says what happens in any other case, which takes an unusual deployment or several faults together.
+	explanation string
+	applies     func(trial, loss.Loss) bool
 	// It also applies to the official client, whose loss would otherwise excuse all of ours. The totals compare the two.
 	eitherClient bool
 	// It also applies to the lock RPCs that the library and the gRPC mode repeat until their deadline. That takes a
@@ -42,31 +45,66 @@ var exceptions = []exception{
 	{name: "the TCP relay reconnects", manual: "The gateway's TCP relay", applies: trial.followsRelayReconnect},
 	{name: "a connection is reset for an abandoned write", manual: "A write is abandoned during a network outage", applies: trial.followsReset},
 	{name: "a write is sent before a stall shows", manual: "A connection has died silently", applies: trial.wasSentIntoStall},
-	{name: "the RTT has jumped", manual: "The RTT or the cluster's latency has just jumped", applies: trial.metRTTJump},
-	{name: "a distant member restarts", manual: "A member crashes", applies: trial.waitedForDistantRestart},
-	{name: "only a slow leader is left", manual: "The leader's disk is slow", applies: trial.waitedAtLoneSlowLeader},
+	{
+		name: "the RTT has jumped", applies: trial.metRTTJump,
+		explanation: "The client underestimates the check before a write, which then uses up a deadline of under two " +
+			"round trips. With shims, that can happen again at each new leader.",
+	},
+	{
+		name: "a distant member restarts", applies: trial.waitedForDistantRestart,
+		explanation: "A watch or a wait for a lock pauses for a few round trips when its member crashes, which shows only " +
+			"at a high RTT.",
+	},
+	{
+		name: "only a slow leader is left", applies: trial.waitedAtLoneSlowLeader,
+		explanation: "While all followers are draining, every call goes to the leader. If its disk is slow, reads are slower " +
+			"too, and a contended lock can wait up to twice as long as with the official client.",
+	},
 
-	{name: "the deadline has no room for a login", manual: "The leader has restarted and forgotten your token", applies: trial.hadNoTimeToLogIn},
-	{name: "a call after a rest meets a forgotten token", manual: "The leader has restarted and forgotten your token", applies: trial.metForgottenTokenAfterRest},
-	{name: "a member does not know a new token yet", manual: "A member has not yet applied a login", applies: trial.isLoginRace, eitherClient: true},
-	{name: "a password is set between a login and its call", manual: "A password was set", applies: trial.isOvertakenByPasswordReset, eitherClient: true},
-	{name: "a change of roles costs a login", manual: "Users or roles have changed", applies: trial.loggedInAfterRoleChange, eitherClient: true},
-	{name: "clientv3 logs in for a watch during an election", manual: "clientv3 logs in to resume its watches", applies: trial.isLoginInElection, eitherClient: true},
+	{name: "the deadline has no room for a login", manual: "A member has restarted and forgotten", applies: trial.hadNoTimeToLogIn},
+	{name: "a call after a rest meets a forgotten token", manual: "A member has restarted and forgotten", applies: trial.metForgottenTokenAfterRest},
+	{
+		name: "a member does not know a new token yet", applies: trial.isLoginRace, eitherClient: true,
+		explanation: "A member that has not applied a login yet rejects a watch or renewal that is opened directly after it. " +
+			"The library and the gRPC mode try the other members, but the error can still arrive.",
+	},
+	{name: "a password is set between a login and its call", manual: "Users, roles or passwords have changed", applies: trial.isOvertakenByPasswordReset, eitherClient: true},
+	{name: "a change of roles costs a login", manual: "Users, roles or passwords have changed", applies: trial.loggedInAfterRoleChange, eitherClient: true},
+	{
+		name: "clientv3 logs in for a watch during an election", applies: trial.isLoginInElection, eitherClient: true,
+		explanation: "clientv3 logs in to resume its watches. On a direct connection or through the TCP relay, an election " +
+			"can fail that login with 'leader changed', which ends the watches with that error.",
+	},
 
-	{name: "a read's deadline ends just after an election", manual: "A read's deadline ends", applies: trial.hadNoTimeAfterElection},
+	{
+		name: "a read's deadline ends just after an election", applies: trial.hadNoTimeAfterElection,
+		explanation: "A read whose deadline ends within half a second after an election can time out, although another " +
+			"member would have answered.",
+	},
 	{name: "the gateway restarts", manual: "The gateway restarts", applies: trial.followsGatewayRestart, evenIfRepeated: true},
 	{name: "the gateway waits for a member", manual: "No reachable member has a quorum", applies: trial.waitedForAnyMember},
 	{name: "the gateway keeps a stream of clientv3 or Java waiting", manual: "All members are down", applies: trial.waitedThroughOutage},
-	{name: "the gateway looks for a member that knows the token", manual: "The leader has restarted and forgotten your token", applies: trial.waitedForTokenSearch},
-	{name: "the gateway tries an invalid token at each member", manual: "A client of the gateway sends an invalid token", applies: trial.waitedForEachRefusal, evenIfRepeated: true},
+	{name: "the gateway looks for a member that knows the token", manual: "A member has restarted and forgotten", applies: trial.waitedForTokenSearch},
+	{name: "the gateway tries an invalid token at each member", manual: "A client with a high RTT has to log in again", applies: trial.waitedForEachRefusal, evenIfRepeated: true},
 	{name: "a NAT forgets the gateway's connections", manual: "A NAT or firewall forgets the gateway's connections", applies: trial.wouldHaveDialedAgain, evenIfRepeated: true},
-	{name: "the gateway hands a stream over", manual: "The gateway ends a watch stream", applies: trial.isFinalProgress},
-	{name: "the gateway reopens a stream for a refused watch", manual: "A watch of clientv3 has lost its permission", applies: trial.waitedForReopenedStream},
+	{
+		name: "the gateway hands a stream over", applies: trial.isFinalProgress,
+		explanation: "Before the gateway ends a watch stream, to stop or to make the client log in, it tells each watch where " +
+			"to resume. The client gets a progress notification that it has not requested.",
+	},
+	{
+		name: "the gateway reopens a stream for a refused watch", applies: trial.waitedForReopenedStream,
+		explanation: "Behind the gateway, a watch of clientv3 that has lost its permission ends at the next failover. The " +
+			"other watches of its stream pause until clientv3 has resumed them, but lose nothing.",
+	},
 	{name: "a client of the gateway cannot log in again", manual: "A watch's token has expired behind the gateway", applies: trial.isWatchWithoutLogin},
 	{name: "clientv3 waits for a mutex with an old token", manual: "clientv3 adds a watch to a stream", applies: trial.isLockOnStaleStream, eitherClient: true},
-	{name: "clientv3 hides an error from a slow reader", manual: "A watch of clientv3 ends while its reader is slow", applies: trial.isSilentEndBehindGateway, eitherClient: true},
+	{name: "clientv3 hides an error from a slow reader", manual: "Whenever a watch ends", applies: trial.isSilentEndBehindGateway, eitherClient: true},
 
-	{name: "the scenario declares it", manual: "A scenario can declare", applies: trial.isDeclared, evenIfRepeated: true},
+	{
+		name: "the scenario declares it", applies: trial.isDeclared, evenIfRepeated: true,
+		explanation: "A named scenario can except a kind of loss for its own fault, and gives the reason there.",
+	},
 }
 
 // appliesToEitherClient reports whether chance decides which client has the losses of an exception.
@@ -176,7 +214,8 @@ func (t trial) isDroppedWrite(l loss.Loss) bool {
 	})
 }
 
-// wasRevokedByStalledLeader covers the lease, and the calls that find it gone.
+// wasRevokedByStalledLeader covers the lease, and the calls that find it gone. A frozen leader revokes overdue leases when
+// it resumes, and one that defragments renews none.
 func (t trial) wasRevokedByStalledLeader(l loss.Loss) bool {
 	ttl := cmp.Or(t.Plan.App.TTL, load.LeaseTTL)
 	outlastsLease := func(i Incident) bool {
@@ -277,6 +316,8 @@ func (t trial) followsForgottenToken(l loss.Loss) bool {
 // tripsWithForgottenToken are the refusal, the login or the search for another member, and the write.
 const tripsWithForgottenToken = 3
 
+// hadNoTimeToLogIn covers the writes at a restarted leader that has forgotten their token. All of ours go there, while the
+// official client also reaches members that still know the token.
 func (t trial) hadNoTimeToLogIn(l loss.Loss) bool {
 	isShort := l.End.Sub(l.Begin) < tripsWithForgottenToken*t.Plan.RTT
 	return l.Is(loss.Writes) && timedOut(l) && isShort && t.followsForgottenToken(l)
@@ -367,8 +408,9 @@ func (t trial) isOvertakenByPasswordReset(l loss.Loss) bool {
 	return l.IsCall() && hasLoggedIn && isRefusedToken(l) && t.during(l, ofKind(draw.PasswordReset), 0)
 }
 
-// loggedInAfterRoleChange covers the wait for a write that was in flight, and a short lease that a stall then
-// keeps from being renewed in time. Chance decides which application has just sent the write or the renewal.
+// loggedInAfterRoleChange covers the wait for a write that was in flight, and a short lease that a stall then keeps from
+// being renewed in time. Chance decides which application has just sent the write or the renewal. The official client can
+// also recover first from an outdated JWT, because it logs in when a stream breaks, and our streams do not break.
 func (t trial) loggedInAfterRoleChange(l loss.Loss) bool {
 	if l.Is(loss.Time) {
 		const trips = tripsWithForgottenToken + 2 // The wait also has the worker's pause, and the read before a transaction.
@@ -393,7 +435,9 @@ func (t trial) hadNoTimeAfterElection(l loss.Loss) bool {
 	return isRead && t.play.Elections > 0 && overlapsOutage(l, t.play) && t.servedIn(habit.Period{From: l.Begin, To: l.End}) <= failover
 }
 
-// followsGatewayRestart covers what was under way before the client could be back. clientv3 resumes its watches.
+// followsGatewayRestart covers what was under way before the client could be back. clientv3 resumes its watches. Even a
+// quick request can fail, if it is sent at that moment on an idle HTTP/1 connection, or through a proxy or tunnel that
+// hides an RTT of over 50 ms.
 func (t trial) followsGatewayRestart(l loss.Loss) bool {
 	restart := ofKind(draw.GatewayRestart)
 	switch {
@@ -470,6 +514,8 @@ func (t trial) waitedForReopenedStream(l loss.Loss) bool {
 	return isRefused && isResume && t.during(l, func(i Incident) bool { return len(i.Members) > 0 }, t.resumeTime())
 }
 
+// isWatchWithoutLogin covers a watch whose token no other member accepts. It also ends if its client is a clientv3 whose
+// password has changed: the gateway ends the stream so that the client logs in, and cannot know that the login will fail.
 func (t trial) isWatchWithoutLogin(l loss.Loss) bool {
 	isRefused := isRefusedToken(l) || strings.Contains(l.Err, "the watch stream must be reopened")
 	return l.Is(loss.Watches) && isOf(l, habit.StubWatch) && isRefused && (t.Plan.RevokesTokens() || t.followsExpiredJWT(l))

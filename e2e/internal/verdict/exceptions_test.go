@@ -281,7 +281,7 @@ func TestTheOfficialClientsWaitForARefusedMutexStillExcusesOurs(t *testing.T) {
 	}
 }
 
-func TestEachExceptionHasItsPlaceInTheManual(t *testing.T) {
+func TestEachExceptionIsExplainedOnce(t *testing.T) {
 	read := func(name string) string {
 		page, err := os.ReadFile("../../../docs/" + name)
 		if err != nil {
@@ -294,7 +294,10 @@ func TestEachExceptionHasItsPlaceInTheManual(t *testing.T) {
 	common, _, _ = strings.Cut(common, "\n## ")
 	entries := common + read("limits.md")
 	for _, e := range exceptions {
-		if e.manual == "" || !regexp.MustCompile(`\n(- \*\*)?`+regexp.QuoteMeta(e.manual)).MatchString(entries) {
+		if (e.manual == "") == (e.explanation == "") {
+			t.Errorf("%s needs either an entry in the manual or an explanation", e.name)
+		}
+		if e.manual != "" && !regexp.MustCompile(`\n(- \*\*)?`+regexp.QuoteMeta(e.manual)).MatchString(entries) {
 			t.Errorf("%s: no entry of docs/limits.md, or under %q in docs/guarantees.md, begins with %q", e.name, heading, e.manual)
 		}
 	}

@@ -97,6 +97,9 @@ const (
 
 // ifUnchanged returns a transaction that applies the operations only if the key has the given mod revision, which is
 // zero for a key that does not exist. Otherwise it reads the key, see [currentKey].
+//
+// A deleted key leaves no revision to compare. So a late copy of the write that created a key can succeed again after
+// the Unlock, and leave that key behind.
 func ifUnchanged(key string, modRevision int64, operations ...*pb.RequestOp) *pb.TxnRequest {
 	return &pb.TxnRequest{
 		Compare: []*pb.Compare{{

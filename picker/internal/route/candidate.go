@@ -102,8 +102,9 @@ func filter(all []candidate, keep func(candidate) bool) []candidate {
 	return kept
 }
 
-// bestRanked returns the connected members that have the best rank. New calls go to those. The constants of [rank] give the
-// order.
+// bestRanked returns the connected members that have the best rank. New calls go to those. The constants of [rank] give
+// the order. If only excluded members are connected, they get the calls as a last resort, and the caller sees their
+// errors.
 func bestRanked(all []candidate) []candidate {
 	connected := filter(all, candidate.connected)
 	best := rankExcluded

@@ -105,7 +105,8 @@ func planGate(r *routes, expiry *schedule.Schedule) gate {
 
 // awaitsFirstRound reports whether the first writes of a client still wait for the prober's first round, which they do for
 // at most startupWait. The gate's own check is not enough then, because a member of another cluster would pass it too.
-// Members that get no calls anyway are not waited for.
+// Members that get no calls anyway are not waited for. A distant client with a password can need the whole wait, from
+// about 150 ms RTT on.
 func awaitsFirstRound(r *routes, expiry *schedule.Schedule) bool {
 	isUnjudged := func(c candidate) bool { return c.health.State != prober.Healthy }
 	return slices.ContainsFunc(r.calls, isUnjudged) && expiry.WakeIfPending(r.snapshot.Lost.Add(startupWait))

@@ -10,8 +10,11 @@
 //   - The body of a unary call cannot be decoded ([isLeftToMember]).
 //   - The call has failed without an effect, and with an error that differs between builds ([dependsOnMember]).
 //
-// The tests TestJSONParity* in e2e/acceptance compare the gateway with a member. They leave out the differences that
-// docs/gateway.md lists under "Differences from a member".
+// The tests TestJSONParity* in e2e/acceptance compare the gateway with a member. They leave out these differences:
+//
+//   - A stream without a token is rejected, where etcd with TLS may run it under the name in its own certificate.
+//   - A stream whose first message is malformed gets status 400, where etcd 3.6 and later never respond.
+//   - Responses have no HTTP trailers, and from etcd 3.6 on their white space can differ from etcd's.
 package jsonapi
 
 import (

@@ -4,7 +4,8 @@ import "time"
 
 const (
 	// noLeaderGrace is how long a move is retried after "no leader". It is as long as etcd keeps an established stream that
-	// requires a leader while it has none: three default election timeouts.
+	// requires a leader while it has none: three default election timeouts. So if a member crashes in an outage, its streams
+	// hear of the outage that much later.
 	noLeaderGrace = 3 * time.Second
 	// maxAttemptGap is the longest time between two attempts of one move. A later attempt begins a new move.
 	maxAttemptGap = time.Second

@@ -62,7 +62,9 @@ func (w *watch) isNew() bool { return !w.announced() && w.request != proxyProbe 
 //
 // There are two reasons. If the cluster is compacted at 101, etcd would accept a watch from 101, although it has discarded
 // the previous values of that revision, and in older releases its deletes. And if the cluster is still at 100, etcd would
-// ignore progress requests because the watch starts in the future. The result is at least 1, which has no events.
+// ignore progress requests because the watch starts in the future. The result is at least 1, which has no events. The
+// price is that a watch which begins exactly at the compaction revision ends as compacted, if its connection breaks before
+// any event or progress response.
 func (w *watch) start() int64 { return max(w.next-1, 1) }
 
 // completeThrough records that the client has every event of the watch up to a revision.

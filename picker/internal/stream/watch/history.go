@@ -30,8 +30,11 @@ const (
 // again.
 //
 // A header with an older revision can also come from a member that only lags, and a linearizable read tells the two apart.
-// If that read takes longer than catchUpTimeout, the responses are delivered while it continues. Such a member probably has
-// no quorum, and then has no new revisions to send.
+// If that read takes longer than catchUpTimeout, the responses are delivered while it continues. Such a member probably
+// has no quorum, and then has no new revisions to send.
+//
+// A restore without a revision bump can go unnoticed. The cluster can keep its ID, and pass the old term and revision
+// before the client reconnects. And a gateway that was stopped meanwhile has nothing to compare.
 func (a *attempt) verifyHistory(opened *send.Stream, first *pb.WatchResponse) (done bool) {
 	origin := a.state.Origin()
 	var keptRunning bool
