@@ -67,8 +67,8 @@ package prober
 //
 // # Changing a rule
 //
-// A rule is a named function whose comment has its conditions and its reason, a script testdata/NAME.txt that shows it with
-// exact times, and a row in docs/dev/rules.md. script_test.go describes the scripts. After a change, run
+// A rule is a named function whose comment has its conditions and its reason, a script testdata/NAME.txt that shows it
+// with exact times, and a link to that in docs/dev/rules.md. script_test.go describes the scripts. After a change, run
 //
 //	go test ./prober -run TestRules -rewrite
 //
