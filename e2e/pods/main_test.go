@@ -6,6 +6,10 @@
 // The node has namespaces and cgroups of its own, and no link to the machine's network (node_test.go, testdata/node).
 // Each test has a Kubernetes namespace (namespace_test.go), with etcd as a StatefulSet (etcd_test.go) and the same
 // application on the official client, on the library and behind the gateway (application_test.go).
+//
+// The node has containerd, kube-proxy and a CoreDNS that caches for 30 s. It changes no sysctl and no existing cgroup.
+// The tests do not cover several nodes, node drains, rollouts that a readiness probe paces, the sidecars with TLS or
+// passwords, the pods of the bitnami chart, pulling the image, NetworkPolicy enforcement or Grafana.
 package pods
 
 import (

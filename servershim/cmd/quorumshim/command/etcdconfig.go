@@ -15,7 +15,15 @@ import (
 	"github.com/quorumwise/quorumwise/servershim/internal/etcdconfig"
 )
 
-// applyEtcdConfig takes each setting that no flag has given from etcd's configuration file.
+// applyEtcdConfig takes each setting that no flag has given from etcd's configuration file:
+//
+//   - --etcd-endpoint comes from listen-client-urls, preferring https and an address that the certificate covers.
+//   - --listen is port 2378 on each address of listen-client-urls.
+//   - --cert-file, --key-file, --trusted-ca-file and --election-timeout are etcd's settings of the same names.
+//   - --cert and --key are set if etcd requires them. They are client-cert-file and client-key-file, or else cert-file
+//     and key-file, unless that certificate is only for servers.
+//   - --cacert is trusted-ca-file or the system's CAs, whichever verifies cert-file, or else cert-file itself.
+//   - --etcd-metrics-url comes from listen-metrics-urls, or else from listen-client-http-urls.
 func applyEtcdConfig(c *servershim.Config, path string, flags *pflag.FlagSet) error {
 	etcd, err := etcdconfig.Load(path)
 	if err != nil {
