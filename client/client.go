@@ -11,7 +11,8 @@ import (
 )
 
 // New creates a client as clientv3.New does, and adds quorum-aware failover to it. Call Close on the client when you
-// are done: nothing else stops its quorum checks, not even the end of cfg.Context.
+// are done: nothing else stops its quorum checks, not even the end of cfg.Context. If a call was in flight, or your
+// dialer wraps its connections, a timer can run a goroutine for an instant after Close. So a leak check should look twice.
 //
 // A nil error does not show that the cluster is reachable or has a quorum. Call [Ready] to find that out.
 //

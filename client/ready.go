@@ -36,7 +36,7 @@ func isClosed(cli *clientv3.Client) bool {
 //
 // Ready first consults the quorum checks, which can block for up to 750 ms as in [Health]. If no member passes them, or
 // there is only one endpoint, it makes one linearizable read with a timeout of 2 s. If ctx ends first, the error wraps
-// ctx.Err().
+// ctx.Err(). If the user may not read the key "quorumwise", the read still counts, but clientv3 logs the denial.
 func Ready(ctx context.Context, cli *clientv3.Client) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("quorumwise: cannot tell whether etcd has a quorum: %w", err)

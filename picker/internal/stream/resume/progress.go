@@ -111,7 +111,8 @@ func (st *Stream) startsInTheFuture() bool {
 }
 
 // RequestProgress asks the member through which revision the watches are complete. It does nothing if the reply would be
-// unreliable, or could be confused with one for the client.
+// unreliable, or could be confused with one for the client. An application's request can still get an additional response,
+// and waits about 2 s after a failover with etcd before 3.4.31 or 3.5.13.
 func (st *Stream) RequestProgress(now time.Time) {
 	p := &st.progress
 	if p.clientReplied {
