@@ -60,11 +60,12 @@ func (w *watch) isNew() bool { return !w.announced() && w.request != proxyProbe 
 // start returns the revision from which to recreate the watch. That is the last complete one rather than the next: a watch
 // that is complete through 100 is created from 100, and the events of 100 are dropped.
 //
-// There are two reasons. If the cluster is compacted at 101, etcd would accept a watch from 101, although it has discarded
+// A watch that begins exactly at the compaction revision therefore ends as compacted, if its connection breaks before any
+// event or progress response.
+//
+// There are two reasons for that start. If the cluster is compacted at 101, etcd would accept a watch from 101, although it has discarded
 // the previous values of that revision, and in older releases its deletes. And if the cluster is still at 100, etcd would
-// ignore progress requests because the watch starts in the future. The result is at least 1, which has no events. The
-// price is that a watch which begins exactly at the compaction revision ends as compacted, if its connection breaks before
-// any event or progress response.
+// ignore progress requests because the watch starts in the future. The result is at least 1, which has no events.
 func (w *watch) start() int64 { return max(w.next-1, 1) }
 
 // completeThrough records that the client has every event of the watch up to a revision.
