@@ -23,13 +23,13 @@ type recovery struct {
 	nextTimeout time.Time
 }
 
-// onLoss takes in a serious loss. metTrouble says whether the checks have shown a possible cause.
-func (r *recovery) onLoss(now time.Time, e Event, metTrouble bool) {
+// onLoss takes in a serious loss. isExplained says whether the checks have shown its likely cause.
+func (r *recovery) onLoss(now time.Time, e Event, isExplained bool) {
 	switch {
 	case e.UnderAlarm:
 		r.growth = now
 		return
-	case metTrouble:
+	case isExplained:
 		return
 	case e.Kind == Lease:
 		r.lease = now

@@ -32,6 +32,61 @@ func TestLossThatTheChecksDoNotSeeIsOverOnlyAfterALikeSuccess(t *testing.T) {
 	}
 }
 
+// A NAT forgets all connections. The checks recover after a second, while calls go on timing out on the old connections.
+func TestBriefFaultDoesNotExplainACallThatWaitsLongAfterIt(t *testing.T) {
+	for _, deadline := range []time.Duration{3 * time.Second, 4 * time.Second, 5 * time.Second, 10 * time.Second} {
+		withLog(t, func(f *fixture) {
+			loss := unansweredGet
+			loss.Took = deadline
+			f.set(1, suspect)
+			f.run(time.Second)
+			f.set(1, healthy)
+			f.run(deadline - time.Second)
+			f.log.Note(loss)
+			f.run(deadline + round)
+			if lines := strings.Join(f.take(), "\n"); strings.Contains(lines, "status=over") {
+				t.Errorf("with a deadline of %v, the incident is over before the next call has failed: %s", deadline, lines)
+			}
+			f.log.Note(loss)
+			f.log.NoteSuccess(Success{Kind: Read})
+			f.run(time.Minute)
+			lines := f.take()
+			if last := lines[len(lines)-1]; !strings.Contains(last, "status=over") || !strings.Contains(last, "calls_failed=2") {
+				t.Errorf("with a deadline of %v, the last line is not the end of both losses: %s", deadline, last)
+			}
+		})
+	}
+}
+
+func TestLossThatAFaultExplainsDoesNotDelayTheSummary(t *testing.T) {
+	lostWrite := Event{Action: Failed, Kind: Write, Reason: "test", Weight: Serious, Took: 10 * time.Second}
+	abandonedWrite := lostWrite
+	abandonedWrite.Action = Ended
+	for name, happen := range map[string]func(*fixture){
+		"the member is still ejected": func(f *fixture) { f.log.Note(lostWrite); f.set(1, healthy) },
+		"the member has just returned": func(f *fixture) {
+			f.set(1, healthy)
+			f.run(2 * round)
+			f.log.Note(lostWrite)
+		},
+		"quorumwise ends the call": func(f *fixture) {
+			f.set(1, healthy)
+			f.run(2 * time.Second)
+			f.log.Note(abandonedWrite)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLog(t, func(f *fixture) {
+				f.set(1, ejected)
+				f.run(5 * time.Second)
+				happen(f)
+				f.run(settleTime + 2*round)
+				f.expect("status=over")
+			})
+		})
+	}
+}
+
 func TestIncidentOfACallerThatGivesUpEndsUnlessThereIsAnAlarm(t *testing.T) {
 	withLog(t, func(f *fixture) {
 		f.log.Note(unansweredGet)

@@ -17,6 +17,8 @@ const (
 	leadIn = time.Second
 	// maxLeadIn applies while trouble goes on without an incident, as when members are often suspect under load.
 	maxLeadIn = time.Minute
+	// leadOut is how long after the last sign of a fault the failure of a call can be put down to that fault.
+	leadOut = time.Second
 	// leaseAftermath is how long after trouble the incidental end of a lease is put down to that, and not to its owner.
 	leaseAftermath = 10 * time.Second
 	// minDelay is how long a call must have lasted for a missed check to explain its failure. It is a check's deadline.
@@ -172,10 +174,19 @@ func (s *tracker) note(now time.Time, e Event) (lines []line) {
 	}
 	if e.Weight == Serious {
 		c.lastLoss = now
-		c.recovery.onLoss(now, e, metTrouble)
+		c.recovery.onLoss(now, e, metTrouble && !s.hasOutlastedFaults(now, e))
 	}
 	c.isIncident = c.isIncident || e.Weight == Serious || metTrouble && c.slowCallFailed
 	return append(s.takeLeaderLine(), c.takeEventLine(e)...)
+}
+
+// hasOutlastedFaults reports whether a call has gone on waiting after the checks had recovered, and has then failed. What
+// the checks saw does not explain that. For example, the call can be on a dead connection that has not been replaced yet.
+func (s *tracker) hasOutlastedFaults(now time.Time, e Event) bool {
+	if e.Action != Failed || s.faults.areMissingChecks || s.faults.areOngoing() {
+		return false
+	}
+	return now.Sub(later(s.troubled, s.window.lastFault)) > leadOut
 }
 
 // isOrdinary reports whether an event is what a healthy cluster has all the time: a call that is slow because it is large,
