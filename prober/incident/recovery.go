@@ -23,13 +23,13 @@ type recovery struct {
 	nextTimeout time.Time
 }
 
-// onLoss takes in a serious loss. isExplained says whether the checks have shown its likely cause.
-func (r *recovery) onLoss(now time.Time, e Event, isExplained bool) {
+// onLoss takes in a serious loss. metTrouble says whether the checks have shown a possible cause.
+func (r *recovery) onLoss(now time.Time, e Event, metTrouble bool) {
 	switch {
 	case e.UnderAlarm:
 		r.growth = now
 		return
-	case isExplained:
+	case metTrouble:
 		return
 	case e.Kind == Lease:
 		r.lease = now
@@ -38,6 +38,11 @@ func (r *recovery) onLoss(now time.Time, e Event, isExplained bool) {
 	case e.Kind == Write:
 		r.write = now
 	}
+	r.awaitNextTimeout(now, e)
+}
+
+// awaitNextTimeout keeps the incident open until another attempt like the failed call would have timed out.
+func (r *recovery) awaitNextTimeout(now time.Time, e Event) {
 	if e.Took >= minDelay {
 		r.nextTimeout = later(r.nextTimeout, now.Add(relapseTime+min(e.Took, maxNextTimeout)))
 	}

@@ -63,7 +63,25 @@ func TestLossThatAFaultExplainsDoesNotDelayTheSummary(t *testing.T) {
 	abandonedWrite := lostWrite
 	abandonedWrite.Action = Ended
 	for name, happen := range map[string]func(*fixture){
-		"the member is still ejected": func(f *fixture) { f.log.Note(lostWrite); f.set(1, healthy) },
+		"the member is still ejected": func(f *fixture) {
+			time.Sleep(2 * time.Second) // The checks are rare.
+			f.log.Note(lostWrite)
+			f.set(1, healthy)
+		},
+		"the member is still suspect": func(f *fixture) {
+			f.set(1, suspect)
+			f.run(round)
+			time.Sleep(2 * time.Second)
+			f.log.Note(lostWrite)
+			f.set(1, healthy)
+		},
+		"the member has just been suspect": func(f *fixture) {
+			f.set(1, suspect)
+			f.run(2 * time.Second)
+			f.set(1, healthy)
+			f.run(2 * round)
+			f.log.Note(lostWrite)
+		},
 		"the member has just returned": func(f *fixture) {
 			f.set(1, healthy)
 			f.run(2 * round)
@@ -85,6 +103,20 @@ func TestLossThatAFaultExplainsDoesNotDelayTheSummary(t *testing.T) {
 			})
 		})
 	}
+}
+
+// After an election, an application may write no more.
+func TestCallThatOutlastsAFaultNeedsNoLikeSuccess(t *testing.T) {
+	withLog(t, func(f *fixture) {
+		loss := Event{Action: Failed, Kind: Write, Reason: "test", Weight: Serious, Took: 3 * time.Second}
+		f.set(1, ejected)
+		f.run(time.Second)
+		f.set(1, healthy)
+		f.run(2 * time.Second)
+		f.log.Note(loss)
+		f.run(relapseTime + loss.Took + round)
+		f.expect("status=ongoing", "status=over")
+	})
 }
 
 func TestIncidentOfACallerThatGivesUpEndsUnlessThereIsAnAlarm(t *testing.T) {

@@ -174,14 +174,18 @@ func (s *tracker) note(now time.Time, e Event) (lines []line) {
 	}
 	if e.Weight == Serious {
 		c.lastLoss = now
-		c.recovery.onLoss(now, e, metTrouble && !s.hasOutlastedFaults(now, e))
+		c.recovery.onLoss(now, e, metTrouble)
+		if metTrouble && s.hasOutlastedFaults(now, e) {
+			c.recovery.awaitNextTimeout(now, e)
+		}
 	}
 	c.isIncident = c.isIncident || e.Weight == Serious || metTrouble && c.slowCallFailed
 	return append(s.takeLeaderLine(), c.takeEventLine(e)...)
 }
 
-// hasOutlastedFaults reports whether a call has gone on waiting after the checks had recovered, and has then failed. What
-// the checks saw does not explain that. For example, the call can be on a dead connection that has not been replaced yet.
+// hasOutlastedFaults reports whether a call that met trouble has gone on waiting after the checks had recovered. It may
+// have been on a dead connection that is not replaced yet, so the caller's next attempt can fail too. That is not so for a
+// call that quorumwise has ended, because its cause is known.
 func (s *tracker) hasOutlastedFaults(now time.Time, e Event) bool {
 	if e.Action != Failed || s.faults.areMissingChecks || s.faults.areOngoing() {
 		return false
