@@ -1,7 +1,7 @@
 package command
 
 // These tests list what scripts, dashboards and health checkers written for the releases eba8bf5,
-// 00099d6, a1c0de1, 30de249, 0fda215, 31e6106, 59650d0, 1394029, 91dcebe and 067d3fc rely on.
+// 00099d6, a1c0de1, 30de249, 0fda215, 31e6106, 59650d0, 1394029, 91dcebe, 067d3fc and 5796fea rely on.
 // Entries may be added, but never changed or removed.
 // `.ci/run api` checks the Go API. The tests that need real time are in released_acceptance_test.go.
 
@@ -376,6 +376,9 @@ func TestReleasedClientMetrics(t *testing.T) {
 		"quorumwise_client_streams_moved_total":     "kind,reason",
 		"quorumwise_client_ended_total":             "kind,reason",
 		"quorumwise_client_no_quorum_seconds_total": "",
+
+		// This came with 5796fea.
+		"quorumwise_client_failed_total": "kind,reason",
 	} {
 		if !regexp.MustCompile(`"` + name + `".*variableLabels: {` + labels + `}`).MatchString(all) {
 			t.Errorf("no metric %s{%s} among:\n%s", name, labels, all)
