@@ -120,21 +120,3 @@ func TestSlowLeaderFinishesItsWrite(t *testing.T) {
 		}
 	})
 }
-
-func TestAnsweredKeepaliveStreamOutlastsALeaderChange(t *testing.T) {
-	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
-		if _, err := cli.KeepAlive(t.Context(), 1); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Second)
-		c.Elect(c.Members[1])
-		time.Sleep(5 * time.Second)
-		streams := 0
-		for _, m := range c.Members {
-			streams += m.Requests("LeaseKeepAlive")
-		}
-		if streams != 1 {
-			t.Errorf("%d keepalive streams were opened, want one", streams)
-		}
-	})
-}

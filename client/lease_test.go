@@ -40,12 +40,26 @@ func expectRenewals(t *testing.T, renewed <-chan *clientv3.LeaseKeepAliveRespons
 	}
 }
 
+func TestKeepaliveStreamMovesOnceForALeaderChange(t *testing.T) {
+	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
+		renewed, at := keepAlive(t, c, cli)
+		next := c.Members[at.ID%3]
+		c.Elect(next)
+		expectRenewals(t, renewed, time.Minute)
+		if keepaliveStreams(c) != 2 || (<-renewed).MemberId != uint64(next.ID) {
+			t.Errorf("%d keepalive streams were opened, want a second one at the new leader", keepaliveStreams(c))
+		}
+	})
+}
+
 func TestUnansweredRenewalMovesToAnotherMember(t *testing.T) {
 	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
 		renewed, at := keepAlive(t, c, cli)
 		c.Set(func() { at.Deaf = true }) // It still passes its checks.
-		if expectRenewals(t, renewed, time.Minute); keepaliveStreams(c) != 2 {
-			t.Errorf("%d keepalive streams were opened, want two", keepaliveStreams(c))
+		expectRenewals(t, renewed, time.Minute)
+		tries := at.Requests("LeaseKeepAlive") - 1
+		if elsewhere := keepaliveStreams(c) - tries - 1; elsewhere != 1 || tries > 6 {
+			t.Errorf("%d streams were opened at followers and %d more at the leader, want one and at most six", elsewhere, tries)
 		}
 	})
 }

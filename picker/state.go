@@ -134,6 +134,7 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 	s.monitor.SetUsage(monitor.Usage{Members: uses, SawChange: sawChange, HealthRequested: healthRequested}, snapshot)
 	snapshot, snapshotOutdated := s.monitor.Snapshot()
 	s.monitor.ReportFailures(snapshot)
+	s.conns.ExtendToken(c.login.Token(), snapshot, wake)
 
 	// Replace the connections that do not work, and warn of the problems that remain.
 	s.conns.Repair(snapshot, wake)

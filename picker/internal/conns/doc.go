@@ -20,6 +20,7 @@
 //	direct.go         how the policy makes a call of its own on one connection
 //	check.go          such a call: the quorum check before a write
 //	closingwrites.go  such calls: the deletions of lock keys when the client is closed
+//	extendtoken.go    such calls: the reads that keep the library's token alive while it renews leases
 //
 // The package does not decide where calls go. Package route does that, from [Set.Topology].
 package conns

@@ -2,6 +2,7 @@ package conns
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -37,8 +38,10 @@ type Set struct {
 	connector connector
 	// onChange asks the policy for another step. It does not block, and any goroutine may call it.
 	onChange func()
-	// background counts the goroutines that identify or ping a connection. Close waits for them.
+	// background counts the goroutines that make calls of our own on a connection. Close waits for them.
 	background sync.WaitGroup
+	open       context.Context // It ends when Close is called.
+	markClosed context.CancelFunc
 
 	options    Options
 	given      []prober.Endpoint                 // The client's endpoints, sorted by address.
@@ -50,12 +53,15 @@ type Set struct {
 	slots    []*slot
 	// hasRedialed is set once a connection or an attempt has failed. The next may reach another address than the prober's.
 	hasRedialed bool
+	tokenShown  time.Time // See [Set.ExtendToken]. It is zero while there is nothing to extend.
 }
 
 // NewSet returns an empty set that opens its subchannels on channel. The set calls onChange whenever something has
 // happened that the next call of [Set.Observe] should take in. onChange must not block.
 func NewSet(channel balancer.ClientConn, opts balancer.BuildOptions, onChange func()) *Set {
-	return &Set{connector: newConnector(channel, opts, onChange), onChange: onChange, resolveErr: errNoAddresses}
+	set := &Set{connector: newConnector(channel, opts, onChange), onChange: onChange, resolveErr: errNoAddresses}
+	set.open, set.markClosed = context.WithCancel(context.Background())
+	return set
 }
 
 // SetEndpoints records the client's endpoints, and returns them sorted and without duplicates. The connections follow
@@ -156,6 +162,7 @@ func (set *Set) Repair(snapshot *prober.Snapshot, wake *schedule.Schedule) {
 
 // Close shuts all subchannels down, and waits for the set's goroutines.
 func (set *Set) Close() {
+	set.markClosed()
 	for _, s := range set.slots {
 		s.close()
 	}

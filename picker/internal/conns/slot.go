@@ -2,6 +2,7 @@ package conns
 
 import (
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/balancer"
@@ -41,6 +42,8 @@ type slot struct {
 	isHealthy   bool // The state of its endpoint in the latest snapshot.
 	wasExcluded bool // The endpoint has long been outside the cluster while the current connection was open.
 	isAstray    bool // See stray.go.
+
+	refusedToken atomic.Pointer[string] // See [slot.hasRefused].
 
 	// replacement is a second slot for the same endpoint, which takes over once it works. It is nil unless the current
 	// connection is dead or astray.

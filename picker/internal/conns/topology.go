@@ -48,9 +48,10 @@ func (set *Set) TakeUsage(snapshot *prober.Snapshot, wake *schedule.Schedule) (u
 		if s.origin == originFallback {
 			members = set.members // The calls on a shared endpoint can be at any of the members.
 		}
+		health := s.health(snapshot)
 		for _, member := range members {
 			uses = append(uses, route.MemberUse{
-				Use: use, Endpoint: member, State: s.health(snapshot).State, Disconnected: !s.isWorking(set.adoption.cluster),
+				Use: use, Endpoint: member, State: health.State, Leads: health.Leads, Disconnected: !s.isWorking(set.adoption.cluster),
 			})
 		}
 		sawChange = s.conn.Changes.Take(snapshot.Leader.Term) || sawChange

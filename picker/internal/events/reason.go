@@ -63,7 +63,7 @@ const (
 
 func init() {
 	incident.Declare(incident.Moved, incident.WatchStream, Suspect, Ejected, Leave, Rebalance, Silent, ConnectionLost, Token)
-	incident.Declare(incident.Moved, incident.KeepAliveStream, Ejected, Leave, Silent, ConnectionLost, Token)
+	incident.Declare(incident.Moved, incident.KeepAliveStream, Ejected, Leave, Rebalance, Silent, ConnectionLost, Token)
 	for _, kind := range []incident.Kind{incident.Lock, incident.ObserveStream} {
 		incident.Declare(incident.Moved, kind, Ejected, Leave, ConnectionLost, Token)
 	}

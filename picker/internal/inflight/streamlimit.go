@@ -24,6 +24,12 @@ func (l *StreamLimit) Reached() (limit int64, reached bool) {
 	return limit, limit > 0 && l.held.Load() >= limit
 }
 
+// IsHalfUsed reports whether there is a limit, and at least half of the streams are in use.
+func (l *StreamLimit) IsHalfUsed() bool {
+	limit := l.limit.Load()
+	return limit > 0 && 2*l.held.Load() >= limit
+}
+
 // take reports whether the stream was the last one.
 func (l *StreamLimit) take() bool { return l.held.Add(1) == l.limit.Load() }
 

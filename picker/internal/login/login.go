@@ -12,6 +12,7 @@
 package login
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -100,6 +101,15 @@ func (l Login) WithEndpoints(endpoints []prober.Endpoint) Login {
 		return next
 	}
 	return l
+}
+
+// Token returns the token that clientv3 adds to the application's calls, or "". The gateway has none.
+func (l Login) Token() string {
+	if l.Own == nil {
+		return l.key.Token
+	}
+	current, _ := l.Own.OfCall(context.Background())
+	return current
 }
 
 // AwaitsToken reports whether the client's first token is about to arrive, so that discovery should wait for it. If so,

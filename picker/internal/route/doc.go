@@ -6,7 +6,7 @@
 //	loop.go        applies the rules; topology.go is its input, and record.go its memory of a connection
 //	picker.go      assigns each call; shared.go has what outlasts a picker, and query.go lets a call ask the policy
 //	gate.go        where and when a write goes; checker.go makes the checks that it waits for, and order.go keeps the order
-//	reads.go       where a linearizable read of one key goes
+//	reads.go       where a linearizable read of one key goes; streams.go has where a watch or keepalive stream goes
 //	eject.go       when calls are ended; slow.go has what a slow leader keeps, and spread.go when watches return
 //	busy.go        which reads a member keeps although its checks are late
 //	newest.go      which reads follow the newest revision; refusal.go has where a call goes whose token was refused

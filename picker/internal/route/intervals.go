@@ -21,7 +21,7 @@ const (
 	streamInterval = time.Second / 3
 	// currentInterval is for the streams of a client that makes none, and keeps the reports of health current.
 	currentInterval = 500 * time.Millisecond
-	// slowInterval is for a keepalive stream while another member's checks would show the loss of the leader. A late
+	// slowInterval is for a keepalive stream that could not go to the leader, while another member is checked. A late
 	// renewal moves the stream by itself, but it has to leave a member without a leader before etcd ends it, after 3 s.
 	// It is also for an ejected member, whose hold-down begins with its first pass, and for a disconnected one, which may
 	// have stopped.
@@ -51,6 +51,7 @@ type MemberUse struct {
 	inflight.Use
 	Endpoint prober.Endpoint
 	State    prober.State
+	Leads    bool
 	// Disconnected is set while the client has no working connection to the member.
 	Disconnected bool
 }
@@ -115,8 +116,8 @@ func (d Demand) awaitsVerdict() bool {
 //   - A watch, another stream or a long call is silent whether or not its member works. It calls for
 //     [Demand.waitInterval].
 //   - A keepalive stream calls for quietInterval, because a partitioned leader still answers renewals. But the checks of any
-//     member show its loss. So beside a watch, it calls only for slowInterval, and for nothing if the application has chosen
-//     a check interval. Package reopen then moves the stream when etcd ends it.
+//     member show its loss. So beside a watch, it calls for nothing at the leader, and for slowInterval at a follower. If
+//     the application has chosen a check interval, it goes without that too, and package reopen moves it when etcd ends it.
 //   - An ejected member is checked in every round if the client has calls, and otherwise at slowInterval.
 func (d Demand) ownInterval(m MemberUse) time.Duration {
 	switch {
@@ -128,7 +129,7 @@ func (d Demand) ownInterval(m MemberUse) time.Duration {
 		return d.waitInterval()
 	case m.Renews && !d.any(waits):
 		return d.quietInterval()
-	case m.Renews && d.CheckInterval == 0, m.State == prober.Unhealthy:
+	case m.Renews && !m.Leads && d.CheckInterval == 0, m.State == prober.Unhealthy:
 		return max(slowInterval, d.quietInterval())
 	}
 	return idleInterval

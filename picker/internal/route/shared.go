@@ -66,6 +66,11 @@ func (s *shared) SeesQuorumAtInterval() bool {
 	return r.hasCheckInterval && r.snapshot.Lost.IsZero()
 }
 
+// LeaderToReturnTo implements [inflight.Policy].
+func (s *shared) LeaderToReturnTo(from *inflight.Conn) *inflight.Conn {
+	return s.latest.Load().leaderToReturnTo(from)
+}
+
 // RunningSince implements [inflight.Policy].
 func (s *shared) RunningSince() *time.Time { return runningSince(s.latest.Load().all) }
 

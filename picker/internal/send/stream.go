@@ -175,6 +175,15 @@ func (s *Stream) SeesQuorumAtInterval() bool {
 	return policy != nil && policy.SeesQuorumAtInterval()
 }
 
+// LeaderToReturnTo is [inflight.Policy.LeaderToReturnTo], and nil for a stream that our policy has not placed.
+func (s *Stream) LeaderToReturnTo() *inflight.Conn {
+	conn, placed := s.call.LatestSend()
+	if placed.Policy == nil {
+		return nil
+	}
+	return placed.Policy.LeaderToReturnTo(conn)
+}
+
 // SpansElection reports whether a leader has been lost and replaced since the stream was opened.
 func (s *Stream) SpansElection() bool { return s.placement().SpansElection() }
 

@@ -3,7 +3,12 @@ package token
 import (
 	"strconv"
 	"strings"
+	"time"
 )
+
+// RefreshInterval is how often a simple token that is in use is shown to the other members. It is well below the 5 minutes
+// for which etcd keeps an unused one by default.
+const RefreshInterval = 20 * time.Second
 
 // maxSimpleLength bounds the memory for what only looks like a token, as etcd accepts any while authentication is off.
 const maxSimpleLength = 64

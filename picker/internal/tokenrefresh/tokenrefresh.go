@@ -8,7 +8,6 @@ package tokenrefresh
 import (
 	"context"
 	"sync"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -19,12 +18,8 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
-const (
-	// tokenRefreshInterval is well below the 5 minutes for which etcd keeps an unused token by default.
-	tokenRefreshInterval = 20 * time.Second
-	// maxRefreshedTokens bounds the memory for what only looks like a token, as etcd accepts any while authentication is off.
-	maxRefreshedTokens = 100_000
-)
+// maxRefreshedTokens bounds the memory for what only looks like a token, as etcd accepts any while authentication is off.
+const maxRefreshedTokens = 100_000
 
 // Refresher holds the interceptors of one channel. The zero value is ready for use.
 type Refresher struct {
@@ -65,13 +60,13 @@ func (s renewalStream) RecvMsg(m any) error {
 }
 
 // noteUse shows the token of an answered call to all usable members, with a serializable read at each. It does so only for
-// a simple token, and at most once per tokenRefreshInterval for each.
+// a simple token, and at most once per [token.RefreshInterval] for each.
 func (r *Refresher) noteUse(ctx context.Context, cc *grpc.ClientConn) {
 	used := token.Of(ctx)
 	if _, isSimple := token.ParseSimple(used); !isSimple || !r.claim(used) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(token.With(context.Background(), used), tokenRefreshInterval)
+	ctx, cancel := context.WithTimeout(token.With(context.Background(), used), token.RefreshInterval)
 	context.AfterFunc(ctx, func() {
 		cancel()
 		r.release(used)

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -33,8 +34,18 @@ type attempt struct {
 	brokenBy incident.Reason
 	// needsPause is true if it has broken, and its replacement has to wait for failurePause.
 	needsPause bool
-	// nextToSend is the number of the next renewal to send on this attempt. See [stream.firstPending].
+	// isReturn is true if the attempt was opened only to bring the stream to the leader.
+	isReturn bool
+	// hasResponded is true once its member has renewed a lease, or has said that one is gone.
+	hasResponded bool
+
+	// proof is the renewal that a return sends first, even if the current attempt has had the response by then. Without it, a
+	// fast follower could leave the leader nothing to respond to. It is nil once it has been sent.
+	proof *renewal
+	// nextToSend is the lowest number of a renewal that it may still have to send.
 	nextToSend int
+	// sent holds the renewals that it has sent and had no response to, oldest first. The other attempt may have had one.
+	sent []*renewal
 }
 
 func (s *stream) newAttempt(plan reopen.Plan) *attempt {
@@ -87,7 +98,7 @@ func (a *attempt) run(afterFailure bool, config send.StreamConfig) {
 	if err != nil {
 		send.Sleep(a.ctx, failurePause)
 		a.update(func() { a.owner.onEnd(a, err) })
-	} else if a.update(func() { a.stream, a.nextToSend = opened, a.owner.firstPending }) {
+	} else if a.update(func() { a.stream = opened }) {
 		a.serve()
 	}
 }
@@ -122,9 +133,11 @@ func (a *attempt) nextRenewal() *pb.LeaseKeepAliveRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for ; a.isInUse(); s.changed.Wait() {
-		if i := max(0, a.nextToSend-s.firstPending); i < len(s.pending) {
-			a.nextToSend = s.firstPending + i + 1
-			return s.pending[i]
+		if r := cmp.Or(a.proof, s.backlog.pendingFrom(a.nextToSend)); r != nil {
+			a.proof = nil
+			a.nextToSend = r.number + 1
+			a.sent = append(a.sent, r)
+			return r.request
 		}
 		if s.halfClosed {
 			break

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 	"github.com/quorumwise/quorumwise/prober"
@@ -171,9 +172,13 @@ type caller int
 const (
 	officialClient caller = iota
 	gateway
+	keepAliveLoop // The official client's stream for KeepAlive, which requires a leader.
 )
 
 func (f *fixture) open(ctx context.Context, by caller) (grpc.ClientStream, error) {
+	if by == keepAliveLoop {
+		ctx = rpc.RequireLeader.ApplyTo(ctx)
+	}
 	options := map[caller]send.Options{gateway: {Caller: send.UnknownCaller{}}}[by]
 	return Open(ctx, f.channel.open, reopen.NewClient(ctx, reopen.Renewals, nil, options))
 }

@@ -1,10 +1,15 @@
-// Package lease is for the picker, and moves a lease keepalive stream to another member when its own member fails.
+// Package lease is for the picker, and keeps a lease keepalive stream at the leader, or else at another member that works.
 // Package handover explains attempts and replacements.
 //
-// A keepalive stream moves when the policy advises it to. It also *hedges*, because a renewal can be lost on a member that
-// passes its checks: a follower forwards it to the leader over HTTP, outside raft, and it is lost with that leader. A
-// renewal is safe to repeat. So if one gets no response for 500 ms, all pending renewals are also sent on a replacement, and
-// the attempt that responds first stays.
+// A renewal is safe to repeat, so a replacement is sent all pending ones too. A stream opens one for three reasons:
+//
+//   - The policy advises it to leave its member. The replacement takes over as soon as it is open.
+//   - It *hedges*, because a renewal has had no response for 500 ms. A connection can be stuck while its member passes its
+//     checks, and a renewal that a follower has forwarded is lost with the leader. The attempt that responds first stays.
+//   - It *returns*, because it has a renewal to send and is not at the leader. The current attempt goes on serving until the
+//     leader has responded, so a return that fails costs nothing.
+//
+// backlog.go holds the renewals and merges their repetitions, and returns.go spaces the returns.
 package lease
 
 import (
@@ -31,14 +36,10 @@ import (
 	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
-const (
-	// minHedgeDelay is how long a renewal may wait for its response before it is repeated on a replacement. That is early
-	// enough for short leases, because clientv3 renews after a third of the TTL. The delay doubles, up to maxHedgeDelay,
-	// while the replacements get no response either.
-	minHedgeDelay, maxHedgeDelay = 500 * time.Millisecond, 4 * time.Second
-	// maxBacklog limits the pending renewals and the unread responses together. At the limit, SendMsg blocks.
-	maxBacklog = 4096
-)
+// minHedgeDelay is how long a renewal may wait for its response before it is repeated on a replacement. That is early
+// enough for short leases, because clientv3 renews after a third of the TTL. The delay doubles, up to maxHedgeDelay,
+// while the replacements get no response either.
+const minHedgeDelay, maxHedgeDelay = 500 * time.Millisecond, 4 * time.Second
 
 // stream is the grpc.ClientStream that the caller gets. It stays the same while the attempts behind it change.
 type stream struct {
@@ -57,21 +58,18 @@ type stream struct {
 	nextPlan   reopen.Plan   // That of the next replacement. It has the members that have refused the stream since the last response.
 	hedge      *time.Timer   // It runs while renewals are pending, and opens a replacement when it fires.
 	hedgeDelay time.Duration // The current duration of that timer.
+	returns    returnBackoff
 
-	// pending holds the renewals without a response, oldest first. etcd responds in that order.
-	pending []*pb.LeaseKeepAliveRequest
-	// firstPending is the number of pending[0]. Renewals are numbered from zero in the order in which the caller has sent
-	// them.
-	firstPending int
-	responses    []*pb.LeaseKeepAliveResponse // The responses that the caller has not read yet.
-	halfClosed   bool                         // The caller has called CloseSend.
-	err          error                        // Why the stream has ended, or nil.
+	backlog    backlog
+	halfClosed bool  // The caller has called CloseSend.
+	err        error // Why the stream has ended, or nil.
 }
 
 // Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails.
 func Open(ctx context.Context, open send.Opener, client reopen.Client) (grpc.ClientStream, error) {
 	s := &stream{ctx: ctx, open: open, planner: reopen.Planner{Client: client}, hedgeDelay: minHedgeDelay}
 	s.changed.L = &s.mu
+	s.backlog = newBacklog(client.RepeatsRenewals())
 	first := s.newAttempt(reopen.First(time.Now()))
 	opened, err := first.open(send.StreamConfig{})
 	if err != nil {
@@ -93,6 +91,7 @@ func Open(ctx context.Context, open send.Opener, client reopen.Client) (grpc.Cli
 
 // update calls change under the lock, and then acts on the policy's advice. It replaces a replacement whose own member has
 // to be left. If the current member has to be left, it opens a replacement, and promotes that as soon as it is open.
+// Otherwise it begins a return if one is due.
 func (s *stream) update(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,6 +102,7 @@ func (s *stream) update(change func()) {
 	case next != nil && next.advice >= inflight.Leave:
 		s.DropReplacement()
 	case s.Current.advice < inflight.Leave:
+		s.returnIfDue()
 	case next == nil:
 		s.openReplacement()
 	case next.stream != nil:
@@ -112,14 +112,39 @@ func (s *stream) update(change func()) {
 	}
 }
 
-// openReplacement opens a new replacement in place of any earlier one. For a hedge, the current member still counts as
-// healthy, so the policy is asked to choose another.
+// returnIfDue opens a replacement at the leader. It waits for a renewal, because only a response proves the return. It also
+// waits until the current attempt has responded, so that a stream with a single renewal does not move, and nor does one that
+// the leader has just refused. A hedge is more urgent, and is left alone.
+func (s *stream) returnIfDue() {
+	isHedging := s.Replacement != nil && !s.Replacement.isReturn
+	if len(s.backlog.pending) == 0 || !s.Current.hasResponded || isHedging {
+		return
+	}
+	now, leader := time.Now(), s.Current.stream.LeaderToReturnTo()
+	if leader == nil || !s.returns.isDue(now, leader) {
+		return
+	}
+	s.returns.noteReturn(now, leader)
+	next := s.newAttempt(s.planner.Begin(now, reopen.Plan{}))
+	next.isReturn = true
+	next.proof = s.backlog.pending[0]
+	s.replaceBy(next, send.StreamConfig{})
+}
+
+// openReplacement opens a replacement for an attempt that has to leave or does not respond. For a hedge, the current member
+// still counts as healthy, so the policy is asked to choose another.
 func (s *stream) openReplacement() {
+	next := s.newAttempt(s.planner.Begin(time.Now(), s.nextPlan))
+	s.replaceBy(next, send.StreamConfig{Refusers: s.nextPlan.Refusers, Elsewhere: s.Current.advice < inflight.Leave})
+}
+
+// replaceBy starts a replacement in place of any earlier one.
+func (s *stream) replaceBy(next *attempt, config send.StreamConfig) {
 	s.DropReplacement()
-	s.Replacement = s.newAttempt(s.planner.Begin(time.Now(), s.nextPlan))
-	config := send.StreamConfig{Replaces: s.Current.stream, Refusers: s.nextPlan.Refusers, Elsewhere: s.Current.advice < inflight.Leave}
-	s.planner.Events.Debug("a stream opens a replacement", slog.String("reason", string(s.moveReason())), slog.Int("pending_renewals", len(s.pending)))
-	go s.Replacement.run(s.Current.needsPause, config)
+	s.Replacement = next
+	config.Replaces = s.Current.stream
+	s.planner.Events.Debug("a stream opens a replacement", slog.String("reason", string(s.moveReason())), slog.Int("pending_renewals", len(s.backlog.pending)))
+	go next.run(s.Current.needsPause, config)
 }
 
 func (s *stream) promoteAndRestartTimer() {
@@ -140,6 +165,8 @@ func (s *stream) moveReason() incident.Reason {
 		return a.brokenBy
 	case a.advice >= inflight.Leave:
 		return events.MoveReason(a.advice, "")
+	case s.Replacement.isReturn:
+		return events.Rebalance
 	}
 	return events.Silent
 }
@@ -154,8 +181,8 @@ func (s *stream) noteResponse(r *pb.LeaseKeepAliveResponse) {
 func (s *stream) noteEnd(err error) {
 	s.planner.NoteEnd(err, 0)
 	if s.planner.Events.WasCanceled() {
-		for _, renewal := range s.pending {
-			s.leases.OnCancel(leaselog.ID(renewal.GetID()))
+		for _, renewal := range s.backlog.pending {
+			s.leases.OnCancel(leaselog.ID(renewal.request.GetID()))
 		}
 	} else if status.Code(err) == codes.Unavailable {
 		s.leases.OnBlocked(time.Now())
@@ -164,7 +191,8 @@ func (s *stream) noteEnd(err error) {
 
 // restartHedgeTimer gives the oldest pending renewal a full hedgeDelay. It stops the timer if none is pending.
 func (s *stream) restartHedgeTimer() {
-	if s.hedge.Stop(); len(s.pending) > 0 && s.err == nil {
+	s.hedge.Stop()
+	if len(s.backlog.pending) > 0 && s.err == nil {
 		s.hedge.Reset(s.hedgeDelay)
 	}
 }
@@ -173,7 +201,7 @@ func (s *stream) restartHedgeTimer() {
 // minHedgeDelay, and doubles up to maxHedgeDelay if the previous replacement is open and has not responded either. The
 // pending renewals are sent on the replacement too, and the attempt that responds first stays.
 func (s *stream) onHedgeTimer() {
-	if len(s.pending) == 0 || s.err != nil {
+	if len(s.backlog.pending) == 0 || s.err != nil {
 		return
 	}
 	if s.Replacement != nil && s.Replacement.stream != nil {
@@ -183,20 +211,34 @@ func (s *stream) onHedgeTimer() {
 	s.restartHedgeTimer()
 }
 
-// onResponse queues a response for the caller, and keeps the attempt that has delivered it. Both attempts have been sent the
-// same renewals, so a response from either belongs to the oldest pending one.
+// onResponse keeps the attempt that has delivered a response, and queues that for the caller unless the other attempt was
+// faster. Both send the pending renewals in order, so a renewal that is still pending is the oldest one.
 func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
+	if len(from.sent) == 0 {
+		return // No member responds without a request.
+	}
+	answered := shift(&from.sent)
+	from.hasResponded = true
 	if from == s.Replacement {
 		s.promoteAndRestartTimer()
-	} else if s.Current.advice < inflight.Leave {
+	} else if !s.keepsReplacement() {
 		s.DropReplacement()
 	}
-	s.noteResponse(r)
-	if len(s.pending) > 0 {
-		s.pending, s.firstPending = s.pending[1:], s.firstPending+1
+	if answered.response == nil {
+		s.noteResponse(r)
+		s.backlog.answer(r)
 	}
-	s.responses, s.hedgeDelay, s.nextPlan = append(s.responses, r), minHedgeDelay, reopen.Plan{}
+	s.hedgeDelay = minHedgeDelay
+	s.nextPlan = reopen.Plan{}
 	s.restartHedgeTimer()
+}
+
+// keepsReplacement reports whether a replacement is of use although the current attempt responds.
+func (s *stream) keepsReplacement() bool {
+	if s.Current.advice >= inflight.Leave {
+		return true
+	}
+	return s.Replacement != nil && s.Replacement.isReturn && s.Current.stream.LeaderToReturnTo() != nil
 }
 
 // onEnd handles an attempt that has failed with err. Unless the caller has to see that error, the stream continues on the
@@ -211,8 +253,9 @@ func (s *stream) onEnd(a *attempt, err error) {
 	if step == reopen.RetryNow || step == reopen.TellClient {
 		s.nextPlan = plan
 	}
+	isComplete := a == s.Current && err == io.EOF && len(s.backlog.pending) == 0
 	switch next := s.Replacement; {
-	case s.ctx.Err() != nil:
+	case s.ctx.Err() != nil, isComplete:
 		s.fail(err)
 	case a == next && (step.Retries() || !s.Current.broken):
 		s.DropReplacement()
@@ -230,7 +273,7 @@ func (s *stream) onEnd(a *attempt, err error) {
 
 // standing is never [reopen.Allowed], because etcd checks the token for each renewal.
 func (s *stream) standing() reopen.Standing {
-	if s.firstPending == 0 {
+	if s.backlog.answered == 0 {
 		return reopen.Unanswered
 	}
 	return reopen.Answered
@@ -255,14 +298,16 @@ func (s *stream) SendMsg(m any) (err error) {
 		if s.ctx.Err() == nil {
 			s.leases.OnRenewal(leaselog.ID(request.GetID()), s.owner)
 		}
-		for s.err == nil && len(s.pending)+len(s.responses) >= maxBacklog {
+		for s.err == nil && s.backlog.isFull() {
 			s.changed.Wait()
 		}
 		if s.err != nil || s.halfClosed {
 			err = io.EOF
 			return
 		}
-		if s.pending = append(s.pending, proto.CloneOf(request)); len(s.pending) == 1 {
+		wasIdle := len(s.backlog.pending) == 0
+		s.backlog.add(request)
+		if wasIdle {
 			s.restartHedgeTimer()
 		}
 	})
@@ -277,17 +322,18 @@ func (s *stream) RecvMsg(m any) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.responses) == 0 {
+	for {
+		if next := s.backlog.takeResponse(); next != nil {
+			response.Reset()
+			proto.Merge(response, next)
+			s.changed.Broadcast()
+			return nil
+		}
 		if s.err != nil {
 			return s.err
 		}
 		s.changed.Wait()
 	}
-	response.Reset()
-	proto.Merge(response, s.responses[0])
-	s.responses = s.responses[1:]
-	s.changed.Broadcast()
-	return nil
 }
 
 // CloseSend implements grpc.ClientStream.

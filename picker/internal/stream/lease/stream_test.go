@@ -207,17 +207,34 @@ func TestEitherStreamOfARaceMayBreak(t *testing.T) {
 	})
 }
 
-func TestBrokenStreamIsLeftToTheOfficialClient(t *testing.T) {
+func TestBrokenStreamIsLeftToTheOfficialClientAfterEachMemberWasTried(t *testing.T) {
 	withStream(t, officialClient, func(f *fixture) {
 		f.renew(1, 2)
 		f.first.answer(1)
-		f.first.fail(errBroken)
+		tried := map[*fakeMember]bool{}
+		for range f.members {
+			tried[f.newest().member] = true
+			f.newest().fail(errBroken)
+		}
+		if len(tried) != len(f.members) {
+			f.Errorf("%d members were tried, want all three", len(tried))
+		}
+		f.expectSent(f.newest(), 2)
 		f.expectNoNewStreamFor(time.Minute)
 		f.expectAnswers(1)
 		f.expectEnd(errBroken)
 		if err := f.stream.SendMsg(&pb.LeaseKeepAliveRequest{}); !errors.Is(err, io.EOF) {
 			f.Errorf("a renewal after the end returned %v, want io.EOF as from gRPC", err)
 		}
+	})
+}
+
+// KeepAliveOnce tries again at once by itself.
+func TestBrokenNewStreamIsLeftToTheOfficialClient(t *testing.T) {
+	withStream(t, officialClient, func(f *fixture) {
+		f.renew(1)
+		f.first.fail(errBroken)
+		f.expectEnd(errBroken)
 	})
 }
 
@@ -323,7 +340,7 @@ func TestHalfCloseFollowsTheRenewalsOnEveryStream(t *testing.T) {
 
 func TestSenderWaitsWhileTheBacklogIsFull(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
-		f.renew(make([]int64, maxBacklog)...)
+		f.renew(make([]int64, maxRenewals)...)
 		sent := make(chan error, 1)
 		go func() { sent <- f.stream.SendMsg(&pb.LeaseKeepAliveRequest{}) }()
 		if f.first.answer(0); len(sent) > 0 {

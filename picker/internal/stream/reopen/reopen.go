@@ -121,6 +121,9 @@ func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 	case p.isLeftToClientv3() && failed.isOpening && faultOf(f.Err) == token.Unknown:
 		// This member may lag behind the login that clientv3 has just made. KeepAliveOnce would return the error.
 		return tryOtherMember(failed, f)
+	case p.isLeftToClientv3() && !failed.isOpening && send.CanReopen(f.Err):
+		// All clients renew at the leader. After its crash, their logins for new streams could outlast their leases.
+		return tryOtherMember(failed, f)
 	case p.isLeftToClientv3():
 		return GiveUp, Plan{}
 	case f.Err == ErrUnexplained && (f.Member.SeesOutage() || f.Member.SpansElection()):

@@ -1,0 +1,189 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"fmt"
+	"log/slog"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
+	"github.com/quorumwise/quorumwise/e2e/internal/logged"
+)
+
+// shortTTL has clientv3 renew a lease every 2 s.
+const shortTTL = 5 * time.Second
+
+func (h *leaseHolder) expectAt(m *cluster.Member) {
+	h.t.Helper()
+	if got := h.member.Load(); got != m.ID() {
+		h.t.Errorf("member %x has renewed the latest lease, want %s (%x)", got, m.Name, m.ID())
+	}
+}
+
+func TestSingleRenewalsGoToTheLeader(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const times = 10
+		c := start(t, cluster.Config{})
+		g := grpcGatewayStart(t, c)
+		library, _ := viaLibrary.connect(t, c)
+		lease := grantLease(t, library)
+		json := newJSONClient(t, g.address, nil, false)
+		for _, cli := range []*clientv3.Client{newClient(t, c.ClientConfig()), newOfficialClient(t, g.plainConfig())} {
+			must(t, errorOf(cli.Put(t.Context(), "key", ""))) // The client knows the leader afterwards.
+			for range times {
+				must(t, errorOf(cli.KeepAliveOnce(t.Context(), clientv3.LeaseID(lease))))
+				json.mustCall("/v3/lease/keepalive", fmt.Sprintf(`{"ID": "%d"}`, lease), `"TTL":"600"`)
+			}
+		}
+		if got := metricOfMethod(t, sentMessages, "LeaseKeepAlive", leaderOf(t, c)); got != 4*times {
+			t.Errorf("the leader has answered %d of %d renewals", got, 4*times)
+		}
+	})
+}
+
+func TestRenewalsFollowTheLeaderWithoutAnIncident(t *testing.T) {
+	t.Parallel()
+	for _, via := range []incidentEntry{throughLibrary, throughGateway} {
+		t.Run(string(via), func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := startNearCluster(t, cluster.Config{})
+				a := startIncidentApp(t, c, via, slog.LevelInfo)
+				h := holdLeases(t, a.cli, 10, shortTTL)
+				time.Sleep(shortTTL)
+				before := len(logged.Parse(a.output()))
+				for range 4 {
+					next := followersOf(t, c)[0]
+					must(t, c.Transfer(t.Context(), next))
+					time.Sleep(shortTTL)
+					h.expectAt(next)
+				}
+				time.Sleep(time.Minute)
+				expectNoLoss(t, leaderOf(t, c), h)
+				for _, line := range logged.Parse(a.output())[before:] {
+					if line.Message != logged.NewLeader {
+						t.Errorf("the log has more than the new leaders: %s", line.Text)
+					}
+				}
+			})
+		})
+	}
+}
+
+// The client cannot reach the leader at first, so its stream begins at a follower.
+func TestRenewalsGoToALeaderThatBecomesAvailable(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		leader := leaderOf(t, c)
+		heal := injectFault(t, fault.RequestsLost, c, leader)
+		h := holdLeases(t, viaLibrary.opener(t, c)(), 1, shortTTL)
+		heal()
+		time.Sleep(3 * shortTTL)
+		h.expectAt(leader)
+		expectNoLoss(t, leader, h)
+	})
+}
+
+// The leader stays the same, so only its recovery can bring the stream back.
+func TestRenewalsReturnAfterTheLeaderWasOutOfReach(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := start(t, cluster.Config{})
+		h, leader := holdLeases(t, via.opener(t, c)(), 1, shortTTL), leaderOf(t, c)
+		heal := injectFault(t, fault.RepliesLost, c, leader)
+		time.Sleep(2 * shortTTL)
+		heal()
+		time.Sleep(3 * shortTTL)
+		h.expectAt(leader)
+		expectNoLoss(t, leader, h)
+	})
+}
+
+// A member forgets the simple tokens when it restarts. The stream's own member still knows them, and keeps the stream.
+func TestRenewalsOutlastALeaderThatHasForgottenTheToken(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		const length, maxTries = 5 * time.Minute, 15
+		c := start(t, cluster.Config{Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}})
+		h := holdLeases(t, via.opener(t, c)(), 1, shortestTTL*time.Second)
+		time.Sleep(shortTTL)
+		next := followersOf(t, c)[0]
+		injectFault(t, fault.Killed, c, next)()
+		time.Sleep(settlingTime)
+
+		must(t, c.Transfer(t.Context(), next))
+		time.Sleep(length)
+		expectNoLoss(t, next, h)
+		if tries := metricOfMethod(t, startedCalls, "LeaseKeepAlive", next); tries == 0 || tries > maxTries {
+			t.Errorf("the stream has tried the leader %d times in %v, want 1 to %d", tries, length, maxTries)
+		}
+	})
+}
+
+// The followers get no call with the client's token for longer than they keep an unused one.
+func TestRenewalsFollowTheLeaderAfterTheLifetimeOfAnUnusedToken(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := startWithTokens(t, simpleTokens)
+		h := holdLeases(t, via.opener(t, c)(), 1, shortTTL)
+		time.Sleep(2 * tokenLifetime)
+		next := followersOf(t, c)[0]
+		must(t, c.Transfer(t.Context(), next))
+		time.Sleep(shortTTL)
+		h.expectAt(next)
+	})
+}
+
+// A login costs a member up to 0.1 s of CPU, so hundreds at once would outlast the leases.
+func TestManyClientsKeepTheirLeasesWhenTheLeaderIsLost(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []fault.Kind{fault.Cut, fault.Killed} {
+		t.Run(string(kind), func(t *testing.T) {
+			simulateWithEachEntry(t, func(t *testing.T, via entry) {
+				const clients, ttl = 300, 10 * time.Second
+				c := startNearCluster(t, cluster.Config{Auth: true, EtcdFlags: []string{"--bcrypt-cost=4"}})
+				open := via.opener(t, c)
+				var holders []*leaseHolder
+				for range clients {
+					holders = append(holders, holdLeases(t, open(), 1, ttl))
+				}
+				time.Sleep(ttl / 2)
+
+				survivors := followersOf(t, c)
+				before := metricOfMethod(t, startedCalls, "Authenticate", survivors...)
+				injectFault(t, kind, c, leaderOf(t, c))
+				time.Sleep(ttl + 5*time.Second)
+				expectNoLoss(t, survivors[0], holders...)
+				if logins := metricOfMethod(t, startedCalls, "Authenticate", survivors...) - before; logins > 0 {
+					t.Errorf("%d of %d clients have logged in again", logins, clients)
+				}
+			})
+		})
+	}
+}
+
+// The three connections have room for these streams, but that to the leader has not.
+func TestKeepaliveStreamsLeaveRoomOnTheConnectionToTheLeader(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := startWithStreamLimit(t, false)
+		conn := rawDial(t, grpcGatewayStart(t, c).address, nil)
+		app := clientWithToken(t, conn, headerToken, "")
+		var streams []*rawLease
+		lease := grantLease(t, conn)
+		for range 2 * streamLimit {
+			streams = append(streams, &rawLease{client: app, id: lease})
+		}
+		for range 2 {
+			for range 2 {
+				for _, stream := range streams {
+					must(t, stream.renew())
+				}
+			}
+			must(t, errorOf(pb.NewKVClient(conn).Put(harnessContext(t, time.Second), &pb.PutRequest{Key: []byte("key")})))
+			must(t, c.Transfer(t.Context(), followersOf(t, c)[0]))
+			time.Sleep(time.Second)
+		}
+	})
+}

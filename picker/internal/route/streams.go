@@ -1,0 +1,67 @@
+package route
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+
+	"google.golang.org/grpc/balancer"
+
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+)
+
+// chooseForStream places a keepalive stream at the leader if it can, see [routes.leaderForRenewals]. Otherwise it takes the
+// member with the fewest streams, and breaks ties at random.
+func (r *routes) chooseForStream(among []candidate, kind rpc.Kind, s *inflight.StreamInfo) (*candidate, error) {
+	works := r.snapshot.Lost.IsZero() && slices.ContainsFunc(among, candidate.hasQuorum)
+	if s.Elsewhere && !works {
+		return nil, balancer.ErrNoSubConnAvailable
+	}
+	leader := r.leaderForRenewals()
+	if kind == rpc.Keepalive && leader != nil && !s.Elsewhere {
+		return leader, nil
+	}
+	load := func(c *candidate) int32 {
+		streams := c.conn.Count(rpc.Watch, rpc.Keepalive)
+		if leader != nil && c.is(*leader) {
+			streams = c.conn.Count(rpc.Watch) // Otherwise its keepalive streams would leave all watches to the followers.
+		}
+		switch {
+		case c.conn != s.Replaces:
+			return streams
+		case s.Elsewhere:
+			return math.MaxInt32
+		default:
+			return streams - 1
+		}
+	}
+	return leastLoaded(among, rand.Uint32(), load), nil
+}
+
+// leaderForRenewals returns the leader if keepalive streams belong there, or nil. It renews a lease from memory. A follower
+// sends it an HTTP request for each renewal, and waits for the response before it reads the next. With members 2 ms apart,
+// that limits a stream to 500 renewals a second.
+//
+// The leader has to pass its checks, because a partitioned one still answers renewals, without any effect. And its
+// connection needs room: etcd or a proxy can limit the streams of a connection, and the writes need some of them.
+func (r *routes) leaderForRenewals() *candidate {
+	if r.leader < 0 || !r.snapshot.Lost.IsZero() {
+		return nil
+	}
+	leader := &r.calls[r.leader]
+	if !leader.hasQuorum() || leader.conn.Streams.IsHalfUsed() {
+		return nil
+	}
+	return leader
+}
+
+// leaderToReturnTo returns where a keepalive stream on the given connection belongs, or nil if it may stay.
+func (r *routes) leaderToReturnTo(from *inflight.Conn) *inflight.Conn {
+	leader := r.leaderForRenewals()
+	isAtLeader := slices.ContainsFunc(r.leaders, func(c candidate) bool { return c.conn == from })
+	if leader == nil || isAtLeader {
+		return nil
+	}
+	return leader.conn
+}
