@@ -46,6 +46,7 @@ var figures = []figure{
 	{"capacity", "throughput and overload of members that each have a CPU quota; needs root and cgroups", bench.Capacity},
 	{"noise", "like calls, but compares two official clients to show the measurement error", bench.Noise},
 	{"lone-write", "latency of one Put after a pause", bench.LoneWrite},
+	{"leases", "CPU use of the members for the leases of one client, and the most leases that it keeps", bench.Leases},
 	{"gateway-cost", "throughput and latency through the gateway", bench.GatewayCost},
 	{"json-memory", "peak memory of the gateway while it translates large responses into JSON", bench.JSONMemory},
 }
@@ -58,6 +59,7 @@ func main() {
 	flag.IntVar(&c.StartRate, "start-rate", 200, "number of clients started per second in fleet, service and watchers")
 	flag.IntVar(&c.Clients, "clients", 1000, "number of clients in watchers; if given, it also replaces the 100 clients with which service measures CPU use")
 	flag.IntVar(&c.Quota, "quota", 0, "CPU quota of each member in capacity, in `percent` of a core; the default is 10 to 20, which suits two cores")
+	flag.StringVar(&c.Etcd, "etcd", "", "`path` of the etcd binary for leases; the default is the built-in etcd")
 	flag.Func("only", "measure only the rows that match this `regexp`, such as leader-cut or '^0 ms'", func(text string) (err error) {
 		c.Only, err = regexp.Compile(text)
 		return err

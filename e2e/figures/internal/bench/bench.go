@@ -27,6 +27,7 @@ type Config struct {
 	Services  int            // the number of services whose cost in CPU is measured
 	StartRate int            // clients of a fleet that start in a second
 	Quota     int            // each member's percentage of a core in capacity; zero selects the defaults
+	Etcd      string         // the path of an etcd binary for leases; empty selects the built-in one
 	Only      *regexp.Regexp // selects rows by name; nil selects all
 	Dir       string         // for data and logs
 	Out       io.Writer
