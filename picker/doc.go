@@ -3,8 +3,8 @@
 // which installs it.
 //
 // The policy chooses a member for each call by the kind of request and by the members' health, which package [prober]
-// determines. Writes go to the leader if it is known and reachable. When a member fails, new calls go to other members,
-// its reads are retried there, and its watch and lease keepalive streams move.
+// determines. Writes and lease renewals go to the leader if it is known and reachable. When a member fails, new calls go
+// to other members, its reads are retried there, and its watch and lease keepalive streams move.
 //
 // # Usage
 //
@@ -50,7 +50,7 @@ package picker
 //
 //	stream/watch     moves watch streams to another member
 //	stream/resume    is the pure core of stream/watch: it knows from which revision each watch continues
-//	stream/lease     moves keepalive streams
+//	stream/lease     keeps keepalive streams at the leader, and merges repeated renewals
 //	stream/election  moves Observe streams
 //	stream/download  repeats a stream that cannot move, such as Snapshot, until its first response
 //	lock             runs the Lock, Unlock, Campaign and Resign RPCs as transactions and a watch

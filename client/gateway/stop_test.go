@@ -13,11 +13,14 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
@@ -136,13 +139,17 @@ func (s *stopStory) connect() net.Conn {
 	return conn
 }
 
-// open begins a gRPC call of any kind with an empty request.
-func (s *stopStory) open(conn net.Conn, method string) grpc.ClientStream {
+func (s *stopStory) dial(conn net.Conn) *grpc.ClientConn {
 	channel, err := grpc.NewClient("passthrough:///gateway", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithStaticStreamWindowSize(64<<10), grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return conn, nil }))
 	s.must(err)
 	s.Cleanup(func() { channel.Close() })
-	stream, err := channel.NewStream(s.Context(), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method)
+	return channel
+}
+
+// open begins a gRPC call of any kind with an empty request.
+func (s *stopStory) open(conn net.Conn, method string) grpc.ClientStream {
+	stream, err := s.dial(conn).NewStream(s.Context(), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method)
 	s.must(err)
 	s.must(stream.SendMsg(&emptypb.Empty{}))
 	return stream
@@ -215,6 +222,25 @@ func TestStopDoesNotWaitForAPauseInRenewals(t *testing.T) {
 				stream.SendMsg(&emptypb.Empty{})
 			}
 		}()
+		s.stopsWithin(quickStop)
+	})
+}
+
+// The member is slow enough for the gateway to merge all these renewals, and to leave most of them without a response.
+func TestStopDoesNotWaitForMergedRenewals(t *testing.T) {
+	const repetitions = 5000
+	playStop(t, "clientv3", &GRPCConfig{}, slowAnswer, func(s *stopStory) {
+		ctx := metadata.AppendToOutgoingContext(clientv3.WithRequireLeader(s.Context()), rpctypes.MetadataClientAPIVersionKey, "3.7")
+		stream, err := pb.NewLeaseClient(s.dial(s.connect())).LeaseKeepAlive(ctx)
+		s.must(err)
+		go func() {
+			for stream.RecvMsg(&emptypb.Empty{}) == nil {
+			}
+		}()
+		for range repetitions {
+			s.must(stream.Send(&pb.LeaseKeepAliveRequest{}))
+		}
+		time.Sleep(2 * slowAnswer)
 		s.stopsWithin(quickStop)
 	})
 }

@@ -4,6 +4,7 @@ package acceptance
 
 import (
 	"context"
+	"io"
 	"testing"
 	"time"
 
@@ -92,25 +93,26 @@ func TestManyLeasesOutlastATransferOfTheLeadership(t *testing.T) {
 		asFollower(t, c, h.member.Load())
 		time.Sleep(ttl + 5*time.Second)
 		expectNoLoss(t, leaderOf(t, c), h)
+		h.expectAt(leaderOf(t, c))
 	})
 }
 
-// Each client renews two leases in turn while the members are out of reach. All get a response to each request, in order.
+// Each client renews two leases in turn while the members are out of reach.
 func TestOnlyClientsThatRepeatRenewalsHaveThemMerged(t *testing.T) {
 	t.Parallel()
 	const requests = 20
 	asKeepAliveOfClientv3 := func(ctx context.Context) context.Context { return asClientv3(clientv3.WithRequireLeader(ctx)) }
 	unchanged := func(ctx context.Context) context.Context { return ctx }
 	for name, tt := range map[string]struct {
-		agent     string
-		metadata  func(context.Context) context.Context
-		forwarded int
+		agent               string
+		metadata            func(context.Context) context.Context
+		forwarded, answered int
 	}{
-		"clientv3":                    {"", asKeepAliveOfClientv3, 2},
-		"jetcd":                       {javaAgent, clientv3.WithRequireLeader, 2},
-		"a stub on clientv3's socket": {"", asClientv3, requests},
-		"another Java client":         {javaAgent, unchanged, requests},
-		"Python":                      {pythonAgent, clientv3.WithRequireLeader, requests},
+		"clientv3":                    {"", asKeepAliveOfClientv3, 2, requests},
+		"jetcd":                       {javaAgent, clientv3.WithRequireLeader, 2, 2},
+		"a stub on clientv3's socket": {"", asClientv3, requests, requests},
+		"another Java client":         {javaAgent, unchanged, requests, requests},
+		"Python":                      {pythonAgent, clientv3.WithRequireLeader, requests, requests},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
@@ -126,10 +128,14 @@ func TestOnlyClientsThatRepeatRenewalsHaveThemMerged(t *testing.T) {
 				}
 				time.Sleep(50 * time.Millisecond)
 				setAllClientFaults(t, c, cluster.Fault{})
-				for i := range requests {
+				must(t, stream.CloseSend())
+				for i := range tt.answered {
 					if r, err := stream.Recv(); r.GetID() != leases[i%2] || r.GetTTL() <= 0 {
 						t.Fatalf("response %d is %v (%v), want a renewal of lease %d", i, r, err, leases[i%2])
 					}
+				}
+				if r, err := stream.Recv(); err != io.EOF {
+					t.Errorf("got %v (%v), want the end of the stream", r, err)
 				}
 				if got := metricOfMethod(t, sentMessages, "LeaseKeepAlive", c.Members()...); got != tt.forwarded {
 					t.Errorf("the members have answered %d renewals, want %d", got, tt.forwarded)

@@ -171,7 +171,7 @@ func (c *Config) forwardStream(ctx context.Context, client grpc.ServerStream, na
 	case pb.Watch_Watch_FullMethodName:
 		member = &watchStream{ClientStream: member}
 	case pb.Lease_LeaseKeepAlive_FullMethodName:
-		member = &renewalStream{ClientStream: member, work: c.work}
+		member = newRenewalStream(member, c.work)
 	}
 	go forwardRequests(client, member, m) // It can end only after the handler, which closes the client's stream.
 	var responder latestMember

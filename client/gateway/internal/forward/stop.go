@@ -32,12 +32,16 @@ type renewalStream struct {
 	grpc.ClientStream
 	work *pending.Work
 
-	mu          sync.Mutex // Guards the fields below.
-	unanswered  int
-	isReceiving bool // It stays false while the client does not read, and after the stream has ended.
+	mu          sync.Mutex         // Guards the fields below.
+	unanswered  map[int64]struct{} // The IDs of the leases. One response can answer several renewals of a lease.
+	isReceiving bool               // It stays false while the client does not read, and after the stream has ended.
 }
 
-func (s *renewalStream) isWaiting() bool { return s.isReceiving && s.unanswered > 0 }
+func newRenewalStream(member grpc.ClientStream, work *pending.Work) *renewalStream {
+	return &renewalStream{ClientStream: member, work: work, unanswered: make(map[int64]struct{})}
+}
+
+func (s *renewalStream) isWaiting() bool { return s.isReceiving && len(s.unanswered) > 0 }
 
 func (s *renewalStream) update(change func()) {
 	s.mu.Lock()
@@ -53,17 +57,22 @@ func (s *renewalStream) update(change func()) {
 
 // SendMsg implements grpc.ClientStream. A late renewal does not count, because a client with many leases never pauses.
 func (s *renewalStream) SendMsg(m message) error {
-	if !s.work.IsLate() {
-		s.update(func() { s.unanswered++ })
+	if request, isRenewal := m.(*pb.LeaseKeepAliveRequest); isRenewal && !s.work.IsLate() {
+		s.update(func() { s.unanswered[request.GetID()] = struct{}{} })
 	}
 	return s.ClientStream.SendMsg(m)
 }
 
-// RecvMsg implements grpc.ClientStream. Responses come in the order of their renewals.
+// RecvMsg implements grpc.ClientStream.
 func (s *renewalStream) RecvMsg(m message) error {
 	s.update(func() { s.isReceiving = true })
-	defer s.update(func() { s.isReceiving, s.unanswered = false, max(s.unanswered-1, 0) })
-	return s.ClientStream.RecvMsg(m)
+	err := s.ClientStream.RecvMsg(m)
+	response, _ := m.(*pb.LeaseKeepAliveResponse)
+	s.update(func() {
+		s.isReceiving = false
+		delete(s.unanswered, response.GetID())
+	})
+	return err
 }
 
 // largeResponse is the size from which a response may have to wait for the client's flow control.

@@ -8,13 +8,11 @@ import (
 // These limits bound the memory of a stream whose member does not respond, or whose caller does not read. At a limit,
 // SendMsg blocks.
 const (
-	// maxRenewals limits the renewals that are pending, or whose responses are unread.
-	maxRenewals = 4096
-	// maxMergedRenewals replaces that for a caller that repeats its renewals. It is higher, because the repetitions of a
+	// maxBacklog limits the pending renewals and the unread responses together.
+	maxBacklog = 4096
+	// maxMergedBacklog replaces that for a caller that repeats its renewals. It is higher, because the repetitions of a
 	// blocked caller pile up in front of the gateway, where they cannot be merged. It takes about 15 MB.
-	maxMergedRenewals = 1 << 16
-	// maxRequests also counts the repetitions, which take 8 bytes each.
-	maxRequests = 1 << 20
+	maxMergedBacklog = 1 << 16
 )
 
 // renewal is one request to etcd.
@@ -25,60 +23,46 @@ type renewal struct {
 }
 
 // backlog holds what a caller has sent until it has read the response. It has no lock, clock or I/O.
-//
-// clientv3 and jetcd repeat a due renewal twice a second until it is answered, and a follower forwards renewals one at a
-// time. So after a stall, the repetitions alone can keep a stream busy for longer than its leases last. The backlog
-// therefore *merges* a repetition into the pending renewal of its lease: etcd gets only that one.
-//
-// The caller still gets a response to each request, in order, because it may count them. An older quorumwise in front of
-// the gateway does, and its headers are those of clientv3.
 type backlog struct {
-	// requests has an entry for each request of the caller, oldest first. Merged requests share their renewal.
+	repetitions repetitions
+	// requests has an entry for each response that the caller is owed, oldest first. Repetitions share their renewal.
 	requests []*renewal
 	// pending holds the renewals without a response, oldest first. etcd responds in that order.
 	pending []*renewal
-	// pendingByLease has the same renewals under their lease IDs. It is nil if requests are not merged.
+	// pendingByLease has the same renewals under their lease IDs. It stays empty with forwardEach.
 	pendingByLease map[int64]*renewal
 	// answered is how many renewals have had a response, and so also the number of pending[0].
 	answered int
 }
 
-// newBacklog merges only the requests of a caller that repeats them. For any other caller, a response has to show that the
-// lease was alive after the request, which that of an earlier renewal does not.
-func newBacklog(callerRepeats bool) backlog {
-	if callerRepeats {
-		return backlog{pendingByLease: make(map[int64]*renewal)}
-	}
-	return backlog{}
+func newBacklog(r repetitions) backlog {
+	return backlog{repetitions: r, pendingByLease: make(map[int64]*renewal)}
 }
 
-func (b *backlog) merges() bool { return b.pendingByLease != nil }
-
-func (b *backlog) nextNumber() int { return b.answered + len(b.pending) }
+func (b *backlog) merges() bool { return b.repetitions != forwardEach }
 
 // isFull reports whether the caller has to wait before it adds a request.
 func (b *backlog) isFull() bool {
-	if len(b.requests) == 0 {
-		return false
-	}
-	renewals := b.nextNumber() - b.requests[0].number
 	if b.merges() {
-		return renewals >= maxMergedRenewals || len(b.requests) >= maxRequests
+		return len(b.requests) >= maxMergedBacklog
 	}
-	return renewals >= maxRenewals
+	return len(b.requests) >= maxBacklog
 }
 
 // add takes in a request, which the caller may reuse afterwards.
 func (b *backlog) add(request *pb.LeaseKeepAliveRequest) {
-	r := b.pendingByLease[request.GetID()]
-	if r == nil {
-		r = &renewal{number: b.nextNumber(), request: proto.CloneOf(request)}
-		b.pending = append(b.pending, r)
+	if earlier := b.pendingByLease[request.GetID()]; earlier != nil {
+		if b.repetitions == answerEach && len(b.requests) < maxBacklog {
+			b.requests = append(b.requests, earlier)
+		}
+		return
 	}
+	r := &renewal{number: b.answered + len(b.pending), request: proto.CloneOf(request)}
+	b.pending = append(b.pending, r)
+	b.requests = append(b.requests, r)
 	if b.merges() {
 		b.pendingByLease[request.GetID()] = r
 	}
-	b.requests = append(b.requests, r)
 }
 
 // pendingFrom returns the oldest pending renewal that has at least the given number, or nil.

@@ -21,8 +21,9 @@ func TestRepetitionsAreMergedOnlyWhileTheirRenewalIsPending(t *testing.T) {
 
 func TestEveryRequestGetsOneResponseInOrder(t *testing.T) {
 	for seed := range uint64(200) {
-		random, merges := rand.New(rand.NewPCG(seed, 0)), seed%2 == 0
-		b := newBacklog(merges)
+		random := rand.New(rand.NewPCG(seed, 0))
+		repeated := []repetitions{forwardEach, answerEach}[seed%2]
+		b := newBacklog(repeated)
 		var unread []int64
 		for step := 0; step < 300 || len(unread) > 0; step++ {
 			switch action := random.IntN(3); {
@@ -39,7 +40,7 @@ func TestEveryRequestGetsOneResponseInOrder(t *testing.T) {
 					unread = unread[1:]
 				}
 			}
-			if merges && len(b.pending) > 5 {
+			if b.merges() && len(b.pending) > 5 {
 				t.Fatalf("seed %d: %d renewals of 5 leases are pending", seed, len(b.pending))
 			}
 		}
@@ -50,23 +51,24 @@ func TestEveryRequestGetsOneResponseInOrder(t *testing.T) {
 }
 
 func TestBacklogIsBounded(t *testing.T) {
+	const requests = 2 * maxMergedBacklog
 	for name, tt := range map[string]struct {
-		merges bool
-		leases int64
-		want   int64
+		repeated             repetitions
+		leases               int
+		taken, pending, owed int
 	}{
-		"no merging":   {false, 1, maxRenewals},
-		"many leases":  {true, 2 * maxMergedRenewals, maxMergedRenewals},
-		"a long stall": {true, 10_000, maxRequests},
+		"no merging":                {forwardEach, 1, maxBacklog, maxBacklog, maxBacklog},
+		"a long stall":              {answerEach, 1000, requests, 1000, maxBacklog},
+		"the same with many leases": {answerEach, 10_000, requests, 10_000, 10_000},
+		"the same without copies":   {answerOnce, 1000, requests, 1000, 1000},
+		"too many leases":           {answerEach, requests, maxMergedBacklog, maxMergedBacklog, maxMergedBacklog},
 	} {
-		b, request := newBacklog(tt.merges), &pb.LeaseKeepAliveRequest{}
-		var added int64
-		for ; !b.isFull() && added <= maxRequests; added++ {
-			request.ID = added % tt.leases
-			b.add(request)
+		b, taken := newBacklog(tt.repeated), 0
+		for ; !b.isFull() && taken < requests; taken++ {
+			b.add(&pb.LeaseKeepAliveRequest{ID: int64(taken % tt.leases)})
 		}
-		if added != tt.want {
-			t.Errorf("%s: it takes %d requests, want %d", name, added, tt.want)
+		if taken != tt.taken || len(b.pending) != tt.pending || len(b.requests) != tt.owed {
+			t.Errorf("%s: it takes %d requests, with %d renewals and %d responses; want %+v", name, taken, len(b.pending), len(b.requests), tt)
 		}
 	}
 }

@@ -9,7 +9,7 @@
 //   - It *returns*, because it has a renewal to send and is not at the leader. The current attempt goes on serving until the
 //     leader has responded, so a return that fails costs nothing.
 //
-// backlog.go holds the renewals and merges their repetitions, and returns.go spaces the returns.
+// backlog.go holds the renewals, repetitions.go says whose repeated ones are merged, and returns.go spaces the returns.
 package lease
 
 import (
@@ -69,7 +69,7 @@ type stream struct {
 func Open(ctx context.Context, open send.Opener, client reopen.Client) (grpc.ClientStream, error) {
 	s := &stream{ctx: ctx, open: open, planner: reopen.Planner{Client: client}, hedgeDelay: minHedgeDelay}
 	s.changed.L = &s.mu
-	s.backlog = newBacklog(client.RepeatsRenewals())
+	s.backlog = newBacklog(repetitionsOf(ctx, client))
 	first := s.newAttempt(reopen.First(time.Now()))
 	opened, err := first.open(send.StreamConfig{})
 	if err != nil {

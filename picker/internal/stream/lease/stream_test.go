@@ -340,7 +340,7 @@ func TestHalfCloseFollowsTheRenewalsOnEveryStream(t *testing.T) {
 
 func TestSenderWaitsWhileTheBacklogIsFull(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
-		f.renew(make([]int64, maxRenewals)...)
+		f.renew(make([]int64, maxBacklog)...)
 		sent := make(chan error, 1)
 		go func() { sent <- f.stream.SendMsg(&pb.LeaseKeepAliveRequest{}) }()
 		if f.first.answer(0); len(sent) > 0 {

@@ -61,7 +61,8 @@ func NewClient(ctx context.Context, kind Kind, channel grpc.ClientConnInterface,
 	return c
 }
 
-// isLeftToClientv3 holds for the library's renewals. clientv3 logs in and opens the stream of KeepAlive again.
+// isLeftToClientv3 holds for the library's renewals. If no member takes the stream of KeepAlive with its token, clientv3 logs
+// in and opens another.
 func (c Client) isLeftToClientv3() bool { return !c.Options.ForGateway() && c.kind == Renewals }
 
 // NoteEnd reports the error with which the stream ends for its caller. That of a waiting lock only wakes its call.
@@ -82,14 +83,6 @@ func (c Client) isRetryOfKeepAlive() bool {
 	_, hasDeadline := c.ctx.Deadline()
 	isClientv3 := !c.Options.ForGateway() || c.IsClientv3()
 	return c.kind == Renewals && isClientv3 && !hasDeadline && !c.Events.HasServed()
-}
-
-// RepeatsRenewals recognizes the keepalive stream on which clientv3 or jetcd renews all its leases. Both send a due renewal
-// twice a second until it is answered. Both also require a leader on that stream, which a stub on their connection, or another
-// Java client, does not do by default.
-func (c Client) RepeatsRenewals() bool {
-	isClientv3OrJava := !c.Options.ForGateway() || c.IsClientv3() || send.IsFromJava(c.ctx)
-	return isClientv3OrJava && rpc.LeaderModeOf(c.ctx) == rpc.RequireLeader
 }
 
 // IsClientv3 reports whether the gateway's client is the official one.
