@@ -3,7 +3,9 @@
 package programs
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -59,6 +61,46 @@ func outlastOutage(t *testing.T, outage time.Duration, libraries []library) {
 	for _, d := range drivers {
 		recovered := holdsWithin(t.Context(), time.Until(deadline), func() bool { return hasRecovered(d) })
 		d.expect(recovered, "%d of %d watches are dead; %d renewals", 2*watches-d.events.Load(), watches, d.count(renewals, returned))
+	}
+}
+
+// jetcd repeats each due renewal twice a second, and a follower forwards at most 500 a second to a leader that is 2 ms away.
+func TestJetcdKeepsManyLeasesThroughAnOutage(t *testing.T) {
+	const leases, ttl, outage = 1000, time.Minute, 25 * time.Second
+	lib := jetcd(t)
+	t.Parallel()
+	s := newLibraryStage(t, jwtFlag(t, time.Hour))
+	for _, m := range s.cluster.Members() {
+		must(t, s.cluster.SetPeerFault(m, cluster.Fault{Delay: time.Millisecond}))
+	}
+	drivers := s.startDrivers(lib)
+	addLeases := func(count int) {
+		for _, d := range drivers {
+			for range count {
+				d.start(keepRenewing, fmt.Sprint(ttl.Seconds()))
+			}
+		}
+	}
+	addLeases(leases)
+	for _, d := range drivers {
+		d.watch("key") // The driver begins this after its last grant.
+	}
+	time.Sleep(ttl / 6)
+
+	fault.KillAll(s.cluster)
+	time.Sleep(outage)
+	must(t, fault.StartAll(s.setupContext(), s.cluster))
+	addLeases(1)
+	time.Sleep(ttl + aftermath)
+	for _, d := range drivers {
+		lost := 0
+		for message, count := range tally(d.errorsOf(renewals)) {
+			if strings.Contains(message, "lease has expired") || strings.Contains(message, "lease not found") {
+				lost += count
+			}
+		}
+		recent := d.count(renewals, time.Now().Add(-ttl/2))
+		d.expect(lost == 0 && recent > leases, "%d of %d leases are lost; %d renewals in the last %v", lost, leases+1, recent, ttl/2)
 	}
 }
 
