@@ -56,10 +56,8 @@ func TestUnansweredRenewalMovesToAnotherMember(t *testing.T) {
 	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
 		renewed, at := keepAlive(t, c, cli)
 		c.Set(func() { at.Deaf = true }) // It still passes its checks.
-		expectRenewals(t, renewed, time.Minute)
-		tries := at.Requests("LeaseKeepAlive") - 1
-		if elsewhere := keepaliveStreams(c) - tries - 1; elsewhere != 1 || tries > 6 {
-			t.Errorf("%d streams were opened at followers and %d more at the leader, want one and at most six", elsewhere, tries)
+		if expectRenewals(t, renewed, time.Minute); keepaliveStreams(c) != 2 {
+			t.Errorf("%d keepalive streams were opened, want two", keepaliveStreams(c))
 		}
 	})
 }

@@ -89,15 +89,20 @@ func TestRenewalsGoToALeaderThatBecomesAvailable(t *testing.T) {
 	})
 }
 
-// The leader stays the same, so only its recovery can bring the stream back.
+// The leader stays the same, so only a follower that cannot keep up brings the stream back.
 func TestRenewalsReturnAfterTheLeaderWasOutOfReach(t *testing.T) {
 	simulateWithEachEntry(t, func(t *testing.T, via entry) {
-		c := start(t, cluster.Config{})
+		c := startNearCluster(t, cluster.Config{})
 		h, leader := holdLeases(t, via.opener(t, c)(), 1, shortTTL), leaderOf(t, c)
 		heal := injectFault(t, fault.RepliesLost, c, leader)
 		time.Sleep(2 * shortTTL)
 		heal()
 		time.Sleep(3 * shortTTL)
+		if h.member.Load() == leader.ID() {
+			t.Error("a single lease has returned to a leader that it had to leave")
+		}
+		h.add(2000, shortTTL)
+		time.Sleep(shortTTL)
 		h.expectAt(leader)
 		expectNoLoss(t, leader, h)
 	})

@@ -18,41 +18,42 @@ import (
 // Package tokenrefresh does that for the clients of the gateway. current is the token that clientv3 adds to every call.
 //
 // A member extends a simple token only when it sees it, and the leader gets all renewals. So a new leader would refuse the
-// stream, and after the loss of the old one all clients would log in at once.
+// stream, and after the loss of the old one all clients would log in at once. The leader needs a read too, because its
+// stream has an older token if clientv3 has logged in since.
 func (set *Set) ExtendToken(current string, snapshot *prober.Snapshot, wake *schedule.Schedule) {
-	if _, isSimple := token.ParseSimple(current); !isSimple || !slices.ContainsFunc(set.slots, (*slot).renews) {
-		set.tokenShown = time.Time{}
+	if _, isSimple := token.ParseSimple(current); !isSimple || !slices.ContainsFunc(set.slots, (*slot).hasKeepaliveStream) {
+		set.tokenExtended = time.Time{}
 		return
 	}
-	if set.tokenShown.IsZero() {
-		set.tokenShown = wake.Now // clientv3 has just logged in for the stream.
+	if set.tokenExtended.IsZero() {
+		set.tokenExtended = wake.Now // clientv3 has just logged in for the stream.
 	}
-	if wake.WakeIfPending(set.tokenShown.Add(token.RefreshInterval)) {
+	if wake.WakeIfPending(set.tokenExtended.Add(token.RefreshInterval)) {
 		return
 	}
-	set.tokenShown = wake.Now
+	set.tokenExtended = wake.Now
 	wake.WakeIfPending(wake.Now.Add(token.RefreshInterval))
 	for _, s := range set.slots {
 		isUsable := s.isWorking(set.adoption.cluster) && s.health(snapshot).State == prober.Healthy
-		if isUsable && !s.renews() && !s.hasRefused(current) {
-			set.startShowingToken(s, current)
+		if isUsable && !s.hasRefused(current) {
+			set.startExtendingToken(s, current)
 		}
 	}
 }
 
-func (s *slot) renews() bool { return s.conn.Count(rpc.Keepalive) > 0 }
+func (s *slot) hasKeepaliveStream() bool { return s.conn.Count(rpc.Keepalive) > 0 }
 
-// hasRefused keeps a token from being shown again to a member that has restarted, and would log a warning each time.
+// hasRefused keeps a token from being sent again to a member that has restarted, and would log a warning each time.
 func (s *slot) hasRefused(value string) bool {
 	refused := s.refusedToken.Load()
 	return refused != nil && *refused == value
 }
 
-// startShowingToken makes a serializable read, which extends the token even if it is denied.
-func (set *Set) startShowingToken(s *slot, value string) {
+// startExtendingToken makes a serializable read, which extends the token even if it is denied.
+func (set *Set) startExtendingToken(s *slot, value string) {
 	ready := s.state.Picker
 	set.background.Go(func() {
-		ctx, cancel := context.WithTimeout(set.open, token.RefreshInterval)
+		ctx, cancel := context.WithTimeout(set.lifetime, token.RefreshInterval)
 		defer cancel()
 		read := rpc.QuorumRead()
 		read.Serializable = true

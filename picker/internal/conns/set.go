@@ -40,7 +40,7 @@ type Set struct {
 	onChange func()
 	// background counts the goroutines that make calls of our own on a connection. Close waits for them.
 	background sync.WaitGroup
-	open       context.Context // It ends when Close is called.
+	lifetime   context.Context // It ends when Close is called.
 	markClosed context.CancelFunc
 
 	options    Options
@@ -52,15 +52,15 @@ type Set struct {
 	members  []prober.Endpoint // The result of the latest call of Connect.
 	slots    []*slot
 	// hasRedialed is set once a connection or an attempt has failed. The next may reach another address than the prober's.
-	hasRedialed bool
-	tokenShown  time.Time // See [Set.ExtendToken]. It is zero while there is nothing to extend.
+	hasRedialed   bool
+	tokenExtended time.Time // When [Set.ExtendToken] last made its reads. It is zero while there is nothing to extend.
 }
 
 // NewSet returns an empty set that opens its subchannels on channel. The set calls onChange whenever something has
 // happened that the next call of [Set.Observe] should take in. onChange must not block.
 func NewSet(channel balancer.ClientConn, opts balancer.BuildOptions, onChange func()) *Set {
 	set := &Set{connector: newConnector(channel, opts, onChange), onChange: onChange, resolveErr: errNoAddresses}
-	set.open, set.markClosed = context.WithCancel(context.Background())
+	set.lifetime, set.markClosed = context.WithCancel(context.Background())
 	return set
 }
 

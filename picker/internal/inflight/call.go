@@ -104,8 +104,9 @@ type Policy interface {
 	// SeesQuorumAtInterval reports whether the application has set a check interval, and the checks show a quorum.
 	// That is at most 2 s old while the client has a stream.
 	SeesQuorumAtInterval() bool
-	// LeaderToReturnTo returns the connection to the leader if a keepalive stream on the given one should move there, or nil.
-	LeaderToReturnTo(from *Conn) *Conn
+	// RenewalLeader returns the term of the leader if that gets the new keepalive streams, and otherwise zero. It also reports
+	// whether the connection leads to it.
+	RenewalLeader(*Conn) (term uint64, isAtConn bool)
 	// RunningSince returns since when the cluster has certainly not been restored, or nil.
 	RunningSince() *time.Time
 	// ClosingWrites returns what it sends when its channel is closed.

@@ -21,7 +21,7 @@ const (
 	streamInterval = time.Second / 3
 	// currentInterval is for the streams of a client that makes none, and keeps the reports of health current.
 	currentInterval = 500 * time.Millisecond
-	// slowInterval is for a keepalive stream that could not go to the leader, while another member is checked. A late
+	// slowInterval is for a keepalive stream at a follower, while another member is checked. A late
 	// renewal moves the stream by itself, but it has to leave a member without a leader before etcd ends it, after 3 s.
 	// It is also for an ejected member, whose hold-down begins with its first pass, and for a disconnected one, which may
 	// have stopped.

@@ -66,9 +66,9 @@ func (s *shared) SeesQuorumAtInterval() bool {
 	return r.hasCheckInterval && r.snapshot.Lost.IsZero()
 }
 
-// LeaderToReturnTo implements [inflight.Policy].
-func (s *shared) LeaderToReturnTo(from *inflight.Conn) *inflight.Conn {
-	return s.latest.Load().leaderToReturnTo(from)
+// RenewalLeader implements [inflight.Policy].
+func (s *shared) RenewalLeader(conn *inflight.Conn) (term uint64, isAtConn bool) {
+	return s.latest.Load().renewalLeader(conn)
 }
 
 // RunningSince implements [inflight.Policy].

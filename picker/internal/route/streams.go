@@ -56,12 +56,10 @@ func (r *routes) leaderForRenewals() *candidate {
 	return leader
 }
 
-// leaderToReturnTo returns where a keepalive stream on the given connection belongs, or nil if it may stay.
-func (r *routes) leaderToReturnTo(from *inflight.Conn) *inflight.Conn {
-	leader := r.leaderForRenewals()
-	isAtLeader := slices.ContainsFunc(r.leaders, func(c candidate) bool { return c.conn == from })
-	if leader == nil || isAtLeader {
-		return nil
+// renewalLeader is [inflight.Policy.RenewalLeader].
+func (r *routes) renewalLeader(conn *inflight.Conn) (term uint64, isAtConn bool) {
+	if r.leaderForRenewals() == nil {
+		return 0, false
 	}
-	return leader.conn
+	return r.snapshot.Leader.Term, slices.ContainsFunc(r.leaders, func(c candidate) bool { return c.conn == conn })
 }

@@ -26,14 +26,15 @@ func TestKeepaliveStreamsGoOnlyToALeaderThatPassesItsChecks(t *testing.T) {
 		"*S S S": {2, 2, 2},
 	} {
 		p := pickerOf(members)
+		p.snapshot.Leader.Term = 2
 		if got := placeStreams(t, p, rpc.Keepalive, 6); got != want {
 			t.Errorf("%s: the members get %v streams, want %v", members, got, want)
 		}
-		if returns, want := p.leaderToReturnTo(p.all[1].conn) != nil, want[1] == 0; returns != want {
-			t.Errorf("%s: a stream at a follower returns: %t, want %t", members, returns, want)
-		}
-		if p.leaderToReturnTo(p.all[0].conn) != nil {
-			t.Errorf("%s: a stream at the leader returns", members)
+		attracts := want[1] == 0
+		for i, member := range p.all {
+			if term, isHere := p.renewalLeader(member.conn); (term != 0) != attracts || isHere != (attracts && i == 0) {
+				t.Errorf("%s: a stream at member %d is told of term %d, and is at the leader: %t", members, i, term, isHere)
+			}
 		}
 	}
 }

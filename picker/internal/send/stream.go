@@ -175,13 +175,13 @@ func (s *Stream) SeesQuorumAtInterval() bool {
 	return policy != nil && policy.SeesQuorumAtInterval()
 }
 
-// LeaderToReturnTo is [inflight.Policy.LeaderToReturnTo], and nil for a stream that our policy has not placed.
-func (s *Stream) LeaderToReturnTo() *inflight.Conn {
+// RenewalLeader is [inflight.Policy.RenewalLeader] for the stream's connection. The term is zero if our policy has not placed it.
+func (s *Stream) RenewalLeader() (term uint64, isHere bool) {
 	conn, placed := s.call.LatestSend()
 	if placed.Policy == nil {
-		return nil
+		return 0, false
 	}
-	return placed.Policy.LeaderToReturnTo(conn)
+	return placed.Policy.RenewalLeader(conn)
 }
 
 // SpansElection reports whether a leader has been lost and replaced since the stream was opened.

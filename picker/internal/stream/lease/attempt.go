@@ -39,9 +39,9 @@ type attempt struct {
 	// hasResponded is true once its member has renewed a lease, or has said that one is gone.
 	hasResponded bool
 
-	// proof is the renewal that a return sends first, even if the current attempt has had the response by then. Without it, a
+	// firstToSend is the renewal that a return sends first, even if the current attempt has had the response by then. Without it, a
 	// fast follower could leave the leader nothing to respond to. It is nil once it has been sent.
-	proof *renewal
+	firstToSend *renewal
 	// nextToSend is the lowest number of a renewal that it may still have to send.
 	nextToSend int
 	// sent holds the renewals that it has sent and had no response to, oldest first. The other attempt may have had one.
@@ -133,8 +133,8 @@ func (a *attempt) nextRenewal() *pb.LeaseKeepAliveRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for ; a.isInUse(); s.changed.Wait() {
-		if r := cmp.Or(a.proof, s.backlog.pendingFrom(a.nextToSend)); r != nil {
-			a.proof = nil
+		if r := cmp.Or(a.firstToSend, s.backlog.pendingFrom(a.nextToSend)); r != nil {
+			a.firstToSend = nil
 			a.nextToSend = r.number + 1
 			a.sent = append(a.sent, r)
 			return r.request

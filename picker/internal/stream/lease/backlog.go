@@ -1,6 +1,8 @@
 package lease
 
 import (
+	"time"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 )
@@ -17,9 +19,11 @@ const (
 
 // renewal is one request to etcd.
 type renewal struct {
-	number   int // Renewals are numbered from zero, in the order in which the caller has asked for them.
-	request  *pb.LeaseKeepAliveRequest
-	response *pb.LeaseKeepAliveResponse // It is nil while the renewal is pending.
+	number    int // Renewals are numbered from zero, in the order in which the caller has asked for them.
+	request   *pb.LeaseKeepAliveRequest
+	requested time.Time
+	response  *pb.LeaseKeepAliveResponse // It is nil while the renewal is pending.
+	responded time.Time
 }
 
 // backlog holds what a caller has sent until it has read the response. It has no lock, clock or I/O.
@@ -50,14 +54,14 @@ func (b *backlog) isFull() bool {
 }
 
 // add takes in a request, which the caller may reuse afterwards.
-func (b *backlog) add(request *pb.LeaseKeepAliveRequest) {
+func (b *backlog) add(now time.Time, request *pb.LeaseKeepAliveRequest) {
 	if earlier := b.pendingByLease[request.GetID()]; earlier != nil {
 		if b.repetitions == answerEach && len(b.requests) < maxBacklog {
 			b.requests = append(b.requests, earlier)
 		}
 		return
 	}
-	r := &renewal{number: b.answered + len(b.pending), request: proto.CloneOf(request)}
+	r := &renewal{number: b.answered + len(b.pending), request: proto.CloneOf(request), requested: now}
 	b.pending = append(b.pending, r)
 	b.requests = append(b.requests, r)
 	if b.merges() {
@@ -74,19 +78,30 @@ func (b *backlog) pendingFrom(number int) *renewal {
 }
 
 // answer gives the oldest pending renewal its response.
-func (b *backlog) answer(response *pb.LeaseKeepAliveResponse) {
+func (b *backlog) answer(now time.Time, response *pb.LeaseKeepAliveResponse) {
 	r := shift(&b.pending)
 	r.response = response
+	r.responded = now
 	delete(b.pendingByLease, r.request.GetID())
 	b.answered++
 }
 
-// takeResponse returns the response to the caller's oldest request, or nil if there is none yet.
-func (b *backlog) takeResponse() *pb.LeaseKeepAliveResponse {
+// takeResponse copies the response to the caller's oldest request, and reports false if there is none yet.
+//
+// The copy for a repetition has waited for the responses to all requests before it. clientv3 counts the TTL from when it gets
+// a response, so the wait is deducted. Otherwise a session could outlast its lease. A TTL of zero would mean that it is gone.
+func (b *backlog) takeResponse(now time.Time, into *pb.LeaseKeepAliveResponse) bool {
 	if len(b.requests) == 0 || b.requests[0].response == nil {
-		return nil
+		return false
 	}
-	return shift(&b.requests).response
+	r := shift(&b.requests)
+	into.Reset()
+	proto.Merge(into, r.response)
+	if b.repetitions == answerEach && into.TTL > 0 {
+		wait := now.Sub(r.responded).Round(time.Second)
+		into.TTL = max(1, into.TTL-int64(wait/time.Second))
+	}
+	return true
 }
 
 // shift removes the first renewal of a queue. It clears the entry, so that the array of a long queue keeps no old responses.

@@ -3,6 +3,7 @@ package lease
 import (
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
@@ -29,11 +30,11 @@ func TestEveryRequestGetsOneResponseInOrder(t *testing.T) {
 			switch action := random.IntN(3); {
 			case action == 0 && step < 300:
 				unread = append(unread, random.Int64N(5))
-				b.add(&pb.LeaseKeepAliveRequest{ID: unread[len(unread)-1]})
+				b.add(time.Time{}, &pb.LeaseKeepAliveRequest{ID: unread[len(unread)-1]})
 			case action == 1 && len(b.pending) > 0:
-				b.answer(&pb.LeaseKeepAliveResponse{ID: b.pendingFrom(0).request.ID})
+				b.answer(time.Time{}, &pb.LeaseKeepAliveResponse{ID: b.pendingFrom(0).request.ID})
 			default:
-				if r := b.takeResponse(); r != nil {
+				if r := new(pb.LeaseKeepAliveResponse); b.takeResponse(time.Time{}, r) {
 					if r.ID != unread[0] {
 						t.Fatalf("seed %d: the response is for lease %d, want %d", seed, r.ID, unread[0])
 					}
@@ -65,10 +66,32 @@ func TestBacklogIsBounded(t *testing.T) {
 	} {
 		b, taken := newBacklog(tt.repeated), 0
 		for ; !b.isFull() && taken < requests; taken++ {
-			b.add(&pb.LeaseKeepAliveRequest{ID: int64(taken % tt.leases)})
+			b.add(time.Time{}, &pb.LeaseKeepAliveRequest{ID: int64(taken % tt.leases)})
 		}
 		if taken != tt.taken || len(b.pending) != tt.pending || len(b.requests) != tt.owed {
 			t.Errorf("%s: it takes %d requests, with %d renewals and %d responses; want %+v", name, taken, len(b.pending), len(b.requests), tt)
+		}
+	}
+}
+
+// The copy of lease 1's response waits until lease 2 has its own.
+func TestCopyOfAResponsePromisesOnlyTheRestOfTheTTL(t *testing.T) {
+	for _, tt := range []struct {
+		ttl, want int64
+		wait      time.Duration
+	}{{60, 60, 400 * time.Millisecond}, {60, 49, 11 * time.Second}, {5, 1, 11 * time.Second}, {0, 0, 11 * time.Second}} {
+		b, now := newBacklog(answerEach), time.Now()
+		for _, lease := range []int64{1, 2, 1} {
+			b.add(now, &pb.LeaseKeepAliveRequest{ID: lease})
+		}
+		var first, second, copied pb.LeaseKeepAliveResponse
+		b.answer(now, &pb.LeaseKeepAliveResponse{ID: 1, TTL: tt.ttl})
+		b.takeResponse(now, &first)
+		now = now.Add(tt.wait)
+		b.answer(now, &pb.LeaseKeepAliveResponse{ID: 2, TTL: tt.ttl})
+		b.takeResponse(now, &second)
+		if !b.takeResponse(now, &copied) || first.TTL != tt.ttl || second.TTL != tt.ttl || copied.TTL != tt.want {
+			t.Errorf("%+v: the TTLs are %d, %d and %d", tt, first.TTL, second.TTL, copied.TTL)
 		}
 	}
 }

@@ -160,6 +160,7 @@ type fixture struct {
 	channel *fakeChannel
 	members []*fakeMember
 	loop    *route.Loop
+	term    uint64 // That of the latest leader, or zero.
 
 	stream grpc.ClientStream
 	cancel context.CancelFunc // Ends the context of the stream.
@@ -211,7 +212,7 @@ func (f *fixture) setHealth(health prober.Member, members ...*fakeMember) {
 	for _, m := range members {
 		m.health = health
 	}
-	topology := route.Topology{Snapshot: &prober.Snapshot{}}
+	topology := route.Topology{Snapshot: &prober.Snapshot{Leader: prober.Leader{Term: f.term}}}
 	for _, m := range f.members {
 		ready := balancer.State{ConnectivityState: connectivity.Ready, Picker: m}
 		topology.Conns = append(topology.Conns, route.ConnState{Conn: &m.conn, State: ready, Health: m.health})

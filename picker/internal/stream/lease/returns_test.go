@@ -8,11 +8,17 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
-var leading = prober.Member{State: prober.Healthy, Leads: true}
+// elect begins a new term.
+func (f *fixture) elect(leader *fakeMember) {
+	f.term++
+	for _, m := range f.members {
+		m.health = healthy
+	}
+	f.setHealth(prober.Member{State: prober.Healthy, Leads: true}, leader)
+}
 
 // electOther has the stream's member renew a lease, and then makes another member the leader.
 func (f *fixture) electOther() *fakeMember {
@@ -20,7 +26,7 @@ func (f *fixture) electOther() *fakeMember {
 	f.first.answer(0)
 	f.expectAnswers(0)
 	leader := f.memberBesides(f.first.member)
-	f.setHealth(leading, leader)
+	f.elect(leader)
 	return leader
 }
 
@@ -62,7 +68,7 @@ func TestPendingRenewalReturnsAsSoonAsTheLeaderIsKnown(t *testing.T) {
 		f.renew(1, 2)
 		f.first.answer(1)
 		leader := f.memberBesides(f.first.member)
-		f.setHealth(leading, leader)
+		f.elect(leader)
 		if f.newest().member != leader {
 			f.Fatal("there is no replacement at the leader")
 		}
@@ -88,7 +94,7 @@ func TestRefusedReturnCostsNoRenewalAndBacksOff(t *testing.T) {
 	for _, openedBy := range []caller{officialClient, gateway} {
 		withStream(t, openedBy, func(f *fixture) {
 			leader := f.electOther()
-			for _, seconds := range []time.Duration{1, 2, 4, 8, 16, 30, 30} {
+			for _, seconds := range []time.Duration{2, 4, 8, 16, 30, 30} {
 				f.startReturn(leader, 1).fail(rpctypes.ErrGRPCInvalidAuthToken)
 				f.first.answer(1)
 				f.sleep(seconds*time.Second - time.Nanosecond)
@@ -108,31 +114,85 @@ func TestReturnToAnotherLeaderDoesNotWait(t *testing.T) {
 		f.startReturn(refuser, 1).fail(rpctypes.ErrGRPCInvalidAuthToken)
 		f.first.answer(1)
 		next := f.memberBesides(f.first.member, refuser)
-		f.setHealth(healthy, refuser)
-		f.setHealth(leading, next)
+		f.elect(next)
 		f.startReturn(next, 2)
 	})
 }
 
 func TestPauseBetweenReturnsBeginsAgainAfterAMinute(t *testing.T) {
-	var b returnBackoff
-	leader, now := &inflight.Conn{}, time.Now()
+	var p returnPolicy
+	const term = 2
+	now := time.Now()
 	for range 10 {
-		b.noteReturn(now, leader)
+		p.noteReturn(now, term)
 	}
 	now = now.Add(time.Minute)
-	b.noteReturn(now, leader)
-	if !b.isDue(now.Add(time.Second), leader) {
-		t.Errorf("the pause is %v, want 1 s", b.pause)
+	p.noteReturn(now, term)
+	if !p.isDue(now.Add(2*time.Second), term, 0) {
+		t.Errorf("the pause is %v, want 2 s", p.pause)
+	}
+}
+
+// leaveLeader has the stream's member lead and respond, and then lose the stream to a hedge, which it returns.
+func (f *fixture) leaveLeader() *fakeStream {
+	f.elect(f.first.member)
+	f.renew(0)
+	f.first.answer(0)
+	follower := f.startRace(0)
+	follower.answer(0)
+	f.expectAnswers(0, 0)
+	return follower
+}
+
+func TestStreamThatHasLeftTheLeaderStaysAtAFollowerThatKeepsUp(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		follower := f.leaveLeader()
+		for range 10 {
+			f.renew(1)
+			f.expectNoNewStreamFor(499 * time.Millisecond)
+			follower.answer(1)
+			f.expectAnswers(1)
+			f.expectOpen(follower)
+			f.sleep(10 * time.Second)
+		}
+		f.elect(f.first.member)
+		f.startReturn(f.first.member, 1)
+	})
+}
+
+func TestStreamThatHasLeftTheLeaderReturnsOnlyIfThatOvertakesASlowFollower(t *testing.T) {
+	for _, overtakes := range []bool{true, false} {
+		withStream(t, gateway, func(f *fixture) {
+			follower := f.leaveLeader()
+			f.renew(1, 2, 3, 4, 5, 6, 7, 8, 9)
+			answerSlowly := func(leases ...int64) {
+				for _, lease := range leases {
+					f.sleep(400 * time.Millisecond)
+					follower.answer(lease)
+				}
+			}
+			answerSlowly(1, 2, 3)
+			leader := f.newest()
+			f.expectSent(leader, 3, 4, 5, 6, 7, 8, 9)
+			leader.answer(3)
+			f.expectOpen(follower, leader)
+			if overtakes {
+				leader.answer(4)
+				f.expectOpen(leader)
+				return
+			}
+			answerSlowly(4, 5, 6, 7)
+			if leader.ctx.Err() == nil {
+				f.Error("the return is still open after 2 s")
+			}
+		})
 	}
 }
 
 func TestReturnIsDroppedIfTheLeadershipComesBack(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
-		leader := f.electOther()
-		f.startReturn(leader, 1)
-		f.setHealth(healthy, leader)
-		f.setHealth(leading, f.first.member)
+		f.startReturn(f.electOther(), 1)
+		f.elect(f.first.member)
 		f.first.answer(1)
 		f.expectOpen(f.first)
 	})
@@ -141,7 +201,7 @@ func TestReturnIsDroppedIfTheLeadershipComesBack(t *testing.T) {
 func TestUnansweredReturnGivesWayToAHedge(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
 		f.startReturn(f.electOther(), 1)
-		for _, delay := range []time.Duration{500 * time.Millisecond, time.Second, 2 * time.Second} {
+		for _, delay := range []time.Duration{500 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second} {
 			hedge := f.expectNewStreamAfter(delay)
 			f.renew(1) // A return is due again.
 			f.expectOpen(f.first, hedge)
@@ -151,7 +211,7 @@ func TestUnansweredReturnGivesWayToAHedge(t *testing.T) {
 
 func TestStreamWithOneRenewalDoesNotReturn(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
-		f.setHealth(leading, f.memberBesides(f.first.member))
+		f.elect(f.memberBesides(f.first.member))
 		f.renew(1)
 		f.first.answer(1)
 		f.expectNoNewStreamFor(time.Minute)

@@ -6,10 +6,10 @@
 //   - The policy advises it to leave its member. The replacement takes over as soon as it is open.
 //   - It *hedges*, because a renewal has had no response for 500 ms. A connection can be stuck while its member passes its
 //     checks, and a renewal that a follower has forwarded is lost with the leader. The attempt that responds first stays.
-//   - It *returns*, because it has a renewal to send and is not at the leader. The current attempt goes on serving until the
-//     leader has responded, so a return that fails costs nothing.
+//   - It *returns* to the leader, because it has a renewal to send and is at a follower. The current attempt goes on serving
+//     until the leader has responded, so a leader that refuses the stream costs no renewal.
 //
-// backlog.go holds the renewals, repetitions.go says whose repeated ones are merged, and returns.go spaces the returns.
+// backlog.go holds the renewals, repetitions.go says whose repeated ones are merged, and returns.go when a stream returns.
 package lease
 
 import (
@@ -25,7 +25,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
@@ -58,7 +57,7 @@ type stream struct {
 	nextPlan   reopen.Plan   // That of the next replacement. It has the members that have refused the stream since the last response.
 	hedge      *time.Timer   // It runs while renewals are pending, and opens a replacement when it fires.
 	hedgeDelay time.Duration // The current duration of that timer.
-	returns    returnBackoff
+	returns    returnPolicy
 
 	backlog    backlog
 	halfClosed bool  // The caller has called CloseSend.
@@ -112,22 +111,32 @@ func (s *stream) update(change func()) {
 	}
 }
 
-// returnIfDue opens a replacement at the leader. It waits for a renewal, because only a response proves the return. It also
-// waits until the current attempt has responded, so that a stream with a single renewal does not move, and nor does one that
-// the leader has just refused. A hedge is more urgent, and is left alone.
+// isHedging reports whether there is a replacement that is no return.
+func (s *stream) isHedging() bool { return s.Replacement != nil && !s.Replacement.isReturn }
+
+// returnIfDue opens a replacement at the leader. It waits until the current attempt has responded, so that a stream with a
+// single renewal does not move, and nor does one that the leader has just refused. It also waits for a renewal, because only a
+// response shows that the leader accepts the stream. A hedge is more urgent, and is left alone.
 func (s *stream) returnIfDue() {
-	isHedging := s.Replacement != nil && !s.Replacement.isReturn
-	if len(s.backlog.pending) == 0 || !s.Current.hasResponded || isHedging {
+	if !s.Current.hasResponded {
 		return
 	}
-	now, leader := time.Now(), s.Current.stream.LeaderToReturnTo()
-	if leader == nil || !s.returns.isDue(now, leader) {
+	term, isAtLeader := s.Current.stream.RenewalLeader()
+	if isAtLeader {
+		s.returns.servedInTerm = term
 		return
 	}
-	s.returns.noteReturn(now, leader)
+	if term == 0 || len(s.backlog.pending) == 0 || s.isHedging() {
+		return
+	}
+	now, oldest := time.Now(), s.backlog.pending[0]
+	if !s.returns.isDue(now, term, now.Sub(oldest.requested)) {
+		return
+	}
+	s.returns.noteReturn(now, term)
 	next := s.newAttempt(s.planner.Begin(now, reopen.Plan{}))
 	next.isReturn = true
-	next.proof = s.backlog.pending[0]
+	next.firstToSend = oldest
 	s.replaceBy(next, send.StreamConfig{})
 }
 
@@ -204,7 +213,7 @@ func (s *stream) onHedgeTimer() {
 	if len(s.backlog.pending) == 0 || s.err != nil {
 		return
 	}
-	if s.Replacement != nil && s.Replacement.stream != nil {
+	if s.isHedging() && s.Replacement.stream != nil {
 		s.hedgeDelay = min(2*s.hedgeDelay, maxHedgeDelay)
 	}
 	s.openReplacement()
@@ -219,14 +228,18 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	}
 	answered := shift(&from.sent)
 	from.hasResponded = true
+	isFirst := answered.response == nil
 	if from == s.Replacement {
+		if from.isReturn && !s.returns.succeeds(isFirst) {
+			return
+		}
 		s.promoteAndRestartTimer()
 	} else if !s.keepsReplacement() {
 		s.DropReplacement()
 	}
-	if answered.response == nil {
+	if isFirst {
 		s.noteResponse(r)
-		s.backlog.answer(r)
+		s.backlog.answer(time.Now(), r)
 	}
 	s.hedgeDelay = minHedgeDelay
 	s.nextPlan = reopen.Plan{}
@@ -238,7 +251,11 @@ func (s *stream) keepsReplacement() bool {
 	if s.Current.advice >= inflight.Leave {
 		return true
 	}
-	return s.Replacement != nil && s.Replacement.isReturn && s.Current.stream.LeaderToReturnTo() != nil
+	if s.Replacement == nil || !s.Replacement.isReturn {
+		return false
+	}
+	term, _ := s.Current.stream.RenewalLeader()
+	return term == s.returns.term && !s.returns.hasTimedOut(time.Now())
 }
 
 // onEnd handles an attempt that has failed with err. Unless the caller has to see that error, the stream continues on the
@@ -306,7 +323,7 @@ func (s *stream) SendMsg(m any) (err error) {
 			return
 		}
 		wasIdle := len(s.backlog.pending) == 0
-		s.backlog.add(request)
+		s.backlog.add(time.Now(), request)
 		if wasIdle {
 			s.restartHedgeTimer()
 		}
@@ -323,9 +340,7 @@ func (s *stream) RecvMsg(m any) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for {
-		if next := s.backlog.takeResponse(); next != nil {
-			response.Reset()
-			proto.Merge(response, next)
+		if s.backlog.takeResponse(time.Now(), response) {
 			s.changed.Broadcast()
 			return nil
 		}
