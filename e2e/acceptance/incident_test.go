@@ -173,13 +173,12 @@ func expectReason(t *testing.T, a *incidentApp, reason string) {
 	}
 }
 
-// expectMoves allows any share of the streams, because watch and keepalive streams are spread together.
+// expectMoves is for the loss of a follower. It has a third of the watch streams and waiting locks, and no keepalive stream.
 func expectMoves(t *testing.T, log logged.Log) {
 	t.Helper()
-	watches, others := log.Total("watches_moved"), log.Total("renewals_moved")+log.Total("locks_moved")
-	if streams := watches/watchesPerStream + others; watches%watchesPerStream != 0 || streams != streamsPerKind {
-		t.Errorf("%d watches and %d other streams have moved, want a third of all streams", watches, others)
-	}
+	expectCount(t, "moved watches", log.Total("watches_moved"), watchesPerStream)
+	expectCount(t, "moved locks", log.Total("locks_moved"), 1)
+	expectCount(t, "moved keepalive streams", log.Total("renewals_moved"), 0)
 }
 
 func lossOfTheNetwork(t *testing.T, a *incidentApp) func(logged.Log) {
