@@ -104,8 +104,8 @@ type Policy interface {
 	// SeesQuorumAtInterval reports whether the application has set a check interval, and the checks show a quorum.
 	// That is at most 2 s old while the client has a stream.
 	SeesQuorumAtInterval() bool
-	// RenewalLeader returns the term of the leader if that gets the new keepalive streams, and otherwise zero. It also reports
-	// whether the connection leads to it.
+	// RenewalLeader reports whether a keepalive stream on the connection is at a leader that works. It returns that leader's
+	// term if the stream is there or could move there, and otherwise zero.
 	RenewalLeader(*Conn) (term uint64, isAtConn bool)
 	// RunningSince returns since when the cluster has certainly not been restored, or nil.
 	RunningSince() *time.Time

@@ -39,27 +39,28 @@ func (r *routes) chooseForStream(among []candidate, kind rpc.Kind, s *inflight.S
 	return leastLoaded(among, rand.Uint32(), load), nil
 }
 
-// leaderForRenewals returns the leader if keepalive streams belong there, or nil. It renews a lease from memory. A follower
-// sends it an HTTP request for each renewal, and waits for the response before it reads the next. With members 2 ms apart,
-// that limits a stream to 500 renewals a second.
+// leaderForRenewals returns the leader if new keepalive streams belong there, or nil. The leader renews a lease from memory. A
+// follower sends it an HTTP request for each renewal, and waits for the response before it reads the next. With members 2 ms
+// apart, that limits a stream to 500 renewals a second.
 //
-// The leader has to pass its checks, because a partitioned one still answers renewals, without any effect. And its
-// connection needs room: etcd or a proxy can limit the streams of a connection, and the writes need some of them.
+// The leader's connection needs room: etcd or a proxy can limit the streams of a connection, and the writes need some of them.
 func (r *routes) leaderForRenewals() *candidate {
-	if r.leader < 0 || !r.snapshot.Lost.IsZero() {
+	if !r.leaderWorks() || r.calls[r.leader].conn.Streams.IsHalfUsed() {
 		return nil
 	}
-	leader := &r.calls[r.leader]
-	if !leader.hasQuorum() || leader.conn.Streams.IsHalfUsed() {
-		return nil
-	}
-	return leader
+	return &r.calls[r.leader]
+}
+
+// leaderWorks reports whether the leader passes its checks. A partitioned one still answers renewals, without any effect.
+func (r *routes) leaderWorks() bool {
+	return r.leader >= 0 && r.snapshot.Lost.IsZero() && r.calls[r.leader].hasQuorum()
 }
 
 // renewalLeader is [inflight.Policy.RenewalLeader].
 func (r *routes) renewalLeader(conn *inflight.Conn) (term uint64, isAtConn bool) {
-	if r.leaderForRenewals() == nil {
+	isAtConn = r.leaderWorks() && slices.ContainsFunc(r.leaders, func(c candidate) bool { return c.conn == conn })
+	if !isAtConn && r.leaderForRenewals() == nil {
 		return 0, false
 	}
-	return r.snapshot.Leader.Term, slices.ContainsFunc(r.leaders, func(c candidate) bool { return c.conn == conn })
+	return r.snapshot.Leader.Term, isAtConn
 }

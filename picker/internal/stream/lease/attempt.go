@@ -38,6 +38,8 @@ type attempt struct {
 	isReturn bool
 	// hasResponded is true once its member has renewed a lease, or has said that one is gone.
 	hasResponded bool
+	// promoted is when it became the current attempt. It is zero for the first.
+	promoted time.Time
 
 	// firstToSend is the renewal that a return sends first, even if the current attempt has had the response by then. Without it, a
 	// fast follower could leave the leader nothing to respond to. It is nil once it has been sent.

@@ -190,11 +190,38 @@ func TestStreamThatHasLeftTheLeaderReturnsOnlyIfThatOvertakesASlowFollower(t *te
 }
 
 func TestReturnIsDroppedIfTheLeadershipComesBack(t *testing.T) {
+	for _, answersFirst := range []bool{false, true} {
+		withStream(t, gateway, func(f *fixture) {
+			outdated := f.startReturn(f.electOther(), 1)
+			f.elect(f.first.member)
+			if answersFirst {
+				outdated.answer(1)
+			}
+			f.first.answer(1)
+			f.expectOpen(f.first)
+			f.expectAnswers(1)
+		})
+	}
+}
+
+func TestLateResponseCompletesNoReturn(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
-		f.startReturn(f.electOther(), 1)
-		f.elect(f.first.member)
+		late := f.startReturn(f.electOther(), 1)
 		f.first.answer(1)
+		f.sleep(returnTimeout)
+		late.answer(1)
 		f.expectOpen(f.first)
+	})
+}
+
+func TestWaitAtTheLeaderIsNoLagOfTheFollower(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		f.elect(f.first.member)
+		f.renew(0)
+		f.first.answer(0)
+		follower := f.startRace(1, 2)
+		follower.answer(1)
+		f.expectOpen(follower)
 	})
 }
 

@@ -29,6 +29,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/leaselog"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
@@ -114,6 +115,19 @@ func (s *stream) update(change func()) {
 // isHedging reports whether there is a replacement that is no return.
 func (s *stream) isHedging() bool { return s.Replacement != nil && !s.Replacement.isReturn }
 
+// isReturning reports whether there is a return that can still succeed. Its member may have lost the leadership meanwhile.
+func (s *stream) isReturning() bool {
+	next := s.Replacement
+	if next == nil || !next.isReturn || s.returns.hasTimedOut(time.Now()) {
+		return false
+	}
+	if next.stream == nil {
+		return true
+	}
+	_, isAtLeader := next.stream.RenewalLeader()
+	return isAtLeader
+}
+
 // returnIfDue opens a replacement at the leader. It waits until the current attempt has responded, so that a stream with a
 // single renewal does not move, and nor does one that the leader has just refused. It also waits for a renewal, because only a
 // response shows that the leader accepts the stream. A hedge is more urgent, and is left alone.
@@ -130,7 +144,8 @@ func (s *stream) returnIfDue() {
 		return
 	}
 	now, oldest := time.Now(), s.backlog.pending[0]
-	if !s.returns.isDue(now, term, now.Sub(oldest.requested)) {
+	lag := now.Sub(schedule.Later(oldest.requested, s.Current.promoted)) // The wait at an earlier member is not this one's.
+	if !s.returns.isDue(now, term, lag) {
 		return
 	}
 	s.returns.noteReturn(now, term)
@@ -160,6 +175,7 @@ func (s *stream) promoteAndRestartTimer() {
 	reason := s.moveReason()
 	s.planner.Events.Leave(reason)
 	s.Promote()
+	s.Current.promoted = time.Now()
 	s.restartHedgeTimer()
 	// The next response, which would prove the move, can be minutes away. After a refusal, a renewal is already pending.
 	if s.standing() != reopen.Unanswered && reason != events.Token {
@@ -229,13 +245,18 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	answered := shift(&from.sent)
 	from.hasResponded = true
 	isFirst := answered.response == nil
-	if from == s.Replacement {
-		if from.isReturn && !s.returns.succeeds(isFirst) {
-			return
+	switch {
+	case from == s.Current:
+		if s.Current.advice < inflight.Leave && !s.isReturning() {
+			s.DropReplacement()
 		}
-		s.promoteAndRestartTimer()
-	} else if !s.keepsReplacement() {
+	case from.isReturn && !s.isReturning():
 		s.DropReplacement()
+		return
+	case from.isReturn && !s.returns.succeeds(isFirst):
+		return
+	default:
+		s.promoteAndRestartTimer()
 	}
 	if isFirst {
 		s.noteResponse(r)
@@ -244,18 +265,6 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	s.hedgeDelay = minHedgeDelay
 	s.nextPlan = reopen.Plan{}
 	s.restartHedgeTimer()
-}
-
-// keepsReplacement reports whether a replacement is of use although the current attempt responds.
-func (s *stream) keepsReplacement() bool {
-	if s.Current.advice >= inflight.Leave {
-		return true
-	}
-	if s.Replacement == nil || !s.Replacement.isReturn {
-		return false
-	}
-	term, _ := s.Current.stream.RenewalLeader()
-	return term == s.returns.term && !s.returns.hasTimedOut(time.Now())
 }
 
 // onEnd handles an attempt that has failed with err. Unless the caller has to see that error, the stream continues on the
