@@ -97,22 +97,22 @@ func TestManyLeasesOutlastATransferOfTheLeadership(t *testing.T) {
 	})
 }
 
-// Each client renews two leases in turn while the members are out of reach.
+// Each client renews two leases in turn while the members are out of reach. All get a response to each request, in order.
 func TestOnlyClientsThatRepeatRenewalsHaveThemMerged(t *testing.T) {
 	t.Parallel()
 	const requests = 20
 	asKeepAliveOfClientv3 := func(ctx context.Context) context.Context { return asClientv3(clientv3.WithRequireLeader(ctx)) }
 	unchanged := func(ctx context.Context) context.Context { return ctx }
 	for name, tt := range map[string]struct {
-		agent               string
-		metadata            func(context.Context) context.Context
-		forwarded, answered int
+		agent     string
+		metadata  func(context.Context) context.Context
+		forwarded int
 	}{
-		"clientv3":                    {"", asKeepAliveOfClientv3, 2, requests},
-		"jetcd":                       {javaAgent, clientv3.WithRequireLeader, 2, 2},
-		"a stub on clientv3's socket": {"", asClientv3, requests, requests},
-		"another Java client":         {javaAgent, unchanged, requests, requests},
-		"Python":                      {pythonAgent, clientv3.WithRequireLeader, requests, requests},
+		"clientv3":                    {"", asKeepAliveOfClientv3, 2},
+		"jetcd":                       {javaAgent, clientv3.WithRequireLeader, 2},
+		"a stub on clientv3's socket": {"", asClientv3, requests},
+		"another Java client":         {javaAgent, unchanged, requests},
+		"Python":                      {pythonAgent, clientv3.WithRequireLeader, requests},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
@@ -129,7 +129,7 @@ func TestOnlyClientsThatRepeatRenewalsHaveThemMerged(t *testing.T) {
 				time.Sleep(50 * time.Millisecond)
 				setAllClientFaults(t, c, cluster.Fault{})
 				must(t, stream.CloseSend())
-				for i := range tt.answered {
+				for i := range requests {
 					if r, err := stream.Recv(); r.GetID() != leases[i%2] || r.GetTTL() <= 0 {
 						t.Fatalf("response %d is %v (%v), want a renewal of lease %d", i, r, err, leases[i%2])
 					}

@@ -27,23 +27,36 @@ type renewal struct {
 }
 
 // backlog holds what a caller has sent until it has read the response. It has no lock, clock or I/O.
+//
+// clientv3 and jetcd repeat a due renewal twice a second until it is answered. After a stall, the repetitions alone can keep a
+// member busy for longer than the leases last. So a repetition is *merged* into the pending renewal of its lease, and etcd
+// gets only that.
+//
+// A repetition gets a copy of the response, in the order of the requests. clientv3 and jetcd need none, but some callers look
+// like them and count their responses: a stub on their connection, and an older version of our library. That library has at
+// most maxBacklog requests under way. Beyond that number there are no copies, so that a slow client soon gets to the
+// responses that it needs.
 type backlog struct {
-	repetitions repetitions
 	// requests has an entry for each response that the caller is owed, oldest first. Repetitions share their renewal.
 	requests []*renewal
 	// pending holds the renewals without a response, oldest first. etcd responds in that order.
 	pending []*renewal
-	// pendingByLease has the same renewals under their lease IDs. It stays empty with forwardEach.
+	// pendingByLease has the same renewals under their lease IDs. It is nil if requests are not merged.
 	pendingByLease map[int64]*renewal
 	// answered is how many renewals have had a response, and so also the number of pending[0].
 	answered int
 }
 
-func newBacklog(r repetitions) backlog {
-	return backlog{repetitions: r, pendingByLease: make(map[int64]*renewal)}
+// newBacklog merges only the requests of a caller that repeats them. Any other caller may take a response as proof that the
+// lease was alive after its request, which the response to an earlier renewal is not.
+func newBacklog(callerRepeats bool) backlog {
+	if callerRepeats {
+		return backlog{pendingByLease: make(map[int64]*renewal)}
+	}
+	return backlog{}
 }
 
-func (b *backlog) merges() bool { return b.repetitions != forwardEach }
+func (b *backlog) merges() bool { return b.pendingByLease != nil }
 
 // isFull reports whether the caller has to wait before it adds a request.
 func (b *backlog) isFull() bool {
@@ -56,7 +69,7 @@ func (b *backlog) isFull() bool {
 // add takes in a request, which the caller may reuse afterwards.
 func (b *backlog) add(now time.Time, request *pb.LeaseKeepAliveRequest) {
 	if earlier := b.pendingByLease[request.GetID()]; earlier != nil {
-		if b.repetitions == answerEach && len(b.requests) < maxBacklog {
+		if len(b.requests) < maxBacklog {
 			b.requests = append(b.requests, earlier)
 		}
 		return
@@ -97,7 +110,7 @@ func (b *backlog) takeResponse(now time.Time, into *pb.LeaseKeepAliveResponse) b
 	r := shift(&b.requests)
 	into.Reset()
 	proto.Merge(into, r.response)
-	if b.repetitions == answerEach && into.TTL > 0 {
+	if b.merges() && into.TTL > 0 {
 		wait := now.Sub(r.responded).Round(time.Second)
 		into.TTL = max(1, into.TTL-int64(wait/time.Second))
 	}

@@ -23,8 +23,7 @@ func TestRepetitionsAreMergedOnlyWhileTheirRenewalIsPending(t *testing.T) {
 func TestEveryRequestGetsOneResponseInOrder(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		repeated := []repetitions{forwardEach, answerEach}[seed%2]
-		b := newBacklog(repeated)
+		b := newBacklog(seed%2 == 0)
 		var unread []int64
 		for step := 0; step < 300 || len(unread) > 0; step++ {
 			switch action := random.IntN(3); {
@@ -54,17 +53,16 @@ func TestEveryRequestGetsOneResponseInOrder(t *testing.T) {
 func TestBacklogIsBounded(t *testing.T) {
 	const requests = 2 * maxMergedBacklog
 	for name, tt := range map[string]struct {
-		repeated             repetitions
+		merges               bool
 		leases               int
 		taken, pending, owed int
 	}{
-		"no merging":                {forwardEach, 1, maxBacklog, maxBacklog, maxBacklog},
-		"a long stall":              {answerEach, 1000, requests, 1000, maxBacklog},
-		"the same with many leases": {answerEach, 10_000, requests, 10_000, 10_000},
-		"the same without copies":   {answerOnce, 1000, requests, 1000, 1000},
-		"too many leases":           {answerEach, requests, maxMergedBacklog, maxMergedBacklog, maxMergedBacklog},
+		"no merging":                {false, 1, maxBacklog, maxBacklog, maxBacklog},
+		"a long stall":              {true, 1000, requests, 1000, maxBacklog},
+		"the same with many leases": {true, 10_000, requests, 10_000, 10_000},
+		"too many leases":           {true, requests, maxMergedBacklog, maxMergedBacklog, maxMergedBacklog},
 	} {
-		b, taken := newBacklog(tt.repeated), 0
+		b, taken := newBacklog(tt.merges), 0
 		for ; !b.isFull() && taken < requests; taken++ {
 			b.add(time.Time{}, &pb.LeaseKeepAliveRequest{ID: int64(taken % tt.leases)})
 		}
@@ -80,7 +78,7 @@ func TestCopyOfAResponsePromisesOnlyTheRestOfTheTTL(t *testing.T) {
 		ttl, want int64
 		wait      time.Duration
 	}{{60, 60, 400 * time.Millisecond}, {60, 49, 11 * time.Second}, {5, 1, 11 * time.Second}, {0, 0, 11 * time.Second}} {
-		b, now := newBacklog(answerEach), time.Now()
+		b, now := newBacklog(true), time.Now()
 		for _, lease := range []int64{1, 2, 1} {
 			b.add(now, &pb.LeaseKeepAliveRequest{ID: lease})
 		}

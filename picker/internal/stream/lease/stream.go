@@ -9,7 +9,7 @@
 //   - It *returns* to the leader, because it has a renewal to send and is at a follower. The current attempt goes on serving
 //     until the leader has responded, so a leader that refuses the stream costs no renewal.
 //
-// backlog.go holds the renewals, repetitions.go says whose repeated ones are merged, and returns.go when a stream returns.
+// backlog.go holds the renewals and merges their repetitions, and returns.go decides when a stream returns.
 package lease
 
 import (
@@ -69,7 +69,7 @@ type stream struct {
 func Open(ctx context.Context, open send.Opener, client reopen.Client) (grpc.ClientStream, error) {
 	s := &stream{ctx: ctx, open: open, planner: reopen.Planner{Client: client}, hedgeDelay: minHedgeDelay}
 	s.changed.L = &s.mu
-	s.backlog = newBacklog(repetitionsOf(ctx, client))
+	s.backlog = newBacklog(client.RepeatsRenewals())
 	first := s.newAttempt(reopen.First(time.Now()))
 	opened, err := first.open(send.StreamConfig{})
 	if err != nil {

@@ -85,6 +85,14 @@ func (c Client) isRetryOfKeepAlive() bool {
 	return c.kind == Renewals && isClientv3 && !hasDeadline && !c.Events.HasServed()
 }
 
+// RepeatsRenewals recognizes the keepalive stream on which clientv3 or jetcd renews all its leases. Both send a due renewal
+// twice a second until it is answered. Both also require a leader on that stream, which clientv3's KeepAliveOnce, a stub or
+// another Java client does not do by default.
+func (c Client) RepeatsRenewals() bool {
+	isClientv3OrJava := !c.Options.ForGateway() || c.IsClientv3() || send.IsFromJava(c.ctx)
+	return isClientv3OrJava && rpc.LeaderModeOf(c.ctx) == rpc.RequireLeader
+}
+
 // IsClientv3 reports whether the gateway's client is the official one.
 func (c Client) IsClientv3() bool { return compat.IsForwardedClientv3(c.ctx) }
 
