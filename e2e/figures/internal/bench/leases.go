@@ -39,7 +39,6 @@ func Leases(ctx context.Context, c Config) error {
 	if err != nil {
 		return err
 	}
-	c.Parallel = 1 // The runs would compete for the CPU that they measure.
 	if slices.Contains(tables, leaseCPUTable) {
 		err = printLeaseCPU(ctx, c)
 	}
@@ -57,6 +56,10 @@ func printLeaseCPU(ctx context.Context, c Config) error {
 	printHeader(c.Out, 1, "Client", "Leases", "CPU of members", "Relative to the first row", "Most leases lost in a run")
 	var violations []error
 	for _, count := range []int{fewLeases, manyLeases} {
+		c.Parallel = 1
+		if count == fewLeases {
+			c.Parallel = c.Runs // These runs leave the machine almost idle.
+		}
 		runs, err := repeat(ctx, c, func(ctx context.Context, dir string) ([]leaseResult, error) {
 			return runEachLeaseClient(ctx, dir, leaseTrial{etcd: c.Etcd, count: count})
 		})
@@ -104,6 +107,7 @@ func runEachLeaseClient(ctx context.Context, dir string, trial leaseTrial) (resu
 }
 
 func printMostLeases(ctx context.Context, c Config) error {
+	c.Parallel = 1 // The runs would compete for the CPU.
 	printHeader(c.Out, 1, "Client", "Most leases kept, to a factor of two", "In each run")
 	for _, client := range leaseClients {
 		first := mostLeasesTried
