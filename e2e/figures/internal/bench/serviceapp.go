@@ -104,7 +104,19 @@ func (s *service) start(ctx context.Context, f fleet) (err error) {
 		return nil
 	}
 	go repeatAtRandomPhase(ctx, readyInterval, func() { s.countFailure(ctx, s.ready, &s.state.Failed.Ready) })
-	return s.ready(ctx)
+	return s.awaitReady(ctx)
+}
+
+// awaitReady repeats Ready, as a readiness probe does. All services of a process share one thread, which their start can
+// keep busy for longer than Ready waits. The parent process limits the wait.
+func (s *service) awaitReady(ctx context.Context) error {
+	for {
+		err := s.ready(ctx)
+		if err == nil || !clock.Sleep(ctx, getInterval) {
+			return err
+		}
+		log.Print("a service is not ready yet: ", err)
+	}
 }
 
 func (s *service) get(ctx context.Context) error {
