@@ -27,11 +27,13 @@ func hasEqualChances(r load.Record) bool {
 	return kind != habit.Rare && kind != habit.SlowReader
 }
 
-// habitLosses applies [NeverWorse] to the workers of habits. Any loss of the official application can excuse them.
+// habitLosses applies [NeverWorse] to the workers of habits. Any loss of the official application can excuse them. The
+// counted kinds are left to [moreLosses].
 func habitLosses(p load.Play, excepted []Loss) (findings []Finding) {
+	isCompared := func(r load.Record) bool { return isLoss(r, p) && !habit.IsCounted(r.Worker) }
 	p.Apps = map[string][]load.Record{
-		load.Ours:     keep(p.Apps[load.Ours], func(r load.Record) bool { return habit.Adds(r.Worker) && hasEqualChances(r) && isLoss(r, p) }),
-		load.Official: keep(p.Apps[load.Official], func(r load.Record) bool { return isLoss(r, p) }),
+		load.Ours:     keep(p.Apps[load.Ours], func(r load.Record) bool { return habit.Adds(r.Worker) && hasEqualChances(r) && isCompared(r) }),
+		load.Official: keep(p.Apps[load.Official], isCompared),
 	}
 	worse := worseLosses(p, excepted)
 	for _, kind := range slices.Sorted(maps.Keys(worse)) {

@@ -14,6 +14,8 @@ const (
 	silentEndRule  Rule = "silent end"
 	calmLossRule   Rule = "losses without a fault"
 	spreadLossRule Rule = "losses of most clients"
+	moreLossesRule Rule = "more losses"
+	latencyRule    Rule = "latency"
 	progressRule   Rule = "progress"
 	healthRule     Rule = "health"
 	warningRule    Rule = "false warning"
@@ -42,6 +44,8 @@ func Habits(p load.Play, truth habit.Truth, excepted ...Loss) (findings []Findin
 	add(calmLossRule, calmLosses(p, truth)...)
 	findings = append(findings, habitLosses(p, excepted)...)
 	add(spreadLossRule, spreadLosses(p, excepted)...)
+	add(moreLossesRule, moreLosses(p)...)
+	add(latencyRule, slowCalls(p, truth)...)
 	add(progressRule, stuckWorkers(p, truth, slices.Contains(excepted, LostTime))...)
 	add(healthRule, falseHealth(ours, p, truth)...)
 	add(warningRule, falseWarnings(ours, p, truth)...)

@@ -53,16 +53,20 @@ func (a *app) connectCompanions() (err error) {
 	return nil
 }
 
-// openCompanion makes a client that shares nothing with the application's own. Its connections are not recorded.
+// openCompanion makes a client that lasts as long as the application.
 func (a *app) openCompanion() (*clientv3.Client, error) {
-	other := *a
-	other.out = &recorder{emit: func(Record) {}}
-	other.log = cmp.Or(a.log, slog.Default()).With("companion", true) // Clients with the same logger share their checks.
-	cli, err := other.open()
+	cli, err := a.openApart()
 	if err == nil {
 		a.companions.all = append(a.companions.all, cli)
 	}
 	return cli, err
+}
+
+// openApart makes a client that shares nothing with the application's own. Its connections are not recorded.
+func (a *app) openApart() (*clientv3.Client, error) {
+	other := app{Config: a.Config, dial: a.dial, life: a.life, out: &recorder{emit: func(Record) {}}}
+	other.log = cmp.Or(a.log, slog.Default()).With("companion", true) // Clients with the same logger share their checks.
+	return other.open()
 }
 
 // firstCall makes a client connect, which gRPC does only for a call.

@@ -49,3 +49,4 @@ package load
 //   - crowd.go has the additional watches of a Profile.
 //   - phases.go ends the workload, and recovery*.go have the check that follows it.
 //   - habits.go starts the workers of a habit.Set, and stub.go has the stubs, which use package wire.
+//   - heldleases.go, lists.go and latecomers.go have the workers of a large deployment.

@@ -35,11 +35,31 @@ func (a *app) startHabits(workers *sync.WaitGroup) {
 	if a.isAsked() {
 		workers.Go(func() { a.ask(cmp.Or(a.companions.idle, a.cli)) })
 	}
+	a.startScaledHabits(workers)
 	for _, s := range a.companions.stubs {
 		s.start(workers)
 	}
 	if h.LockRPCs && len(a.companions.stubs) == 0 {
 		a.startContenders(workers)
+	}
+}
+
+func (a *app) startScaledHabits(workers *sync.WaitGroup) {
+	h := a.Habits
+	if h.Leases.Count > 0 {
+		a.startHeldLeases(workers)
+	}
+	if h.Lists.Size > 0 {
+		workers.Go(a.listAtFixedRate)
+	}
+	if h.Latecomers.Watches {
+		workers.Go(a.addWatches)
+	}
+	if h.Latecomers.Leases {
+		workers.Go(a.addLeases)
+	}
+	if h.Latecomers.Commands {
+		workers.Go(a.runCommands)
 	}
 }
 

@@ -97,7 +97,7 @@ func (sc Scenario) timeLimit() time.Duration {
 		limit += maxLifeTime
 	}
 	if sc.plan != nil {
-		limit = sc.plan.Timers.Scale(limit) + sc.plan.Rest() + maxReconnectBackoff
+		limit = sc.plan.Timers.Scale(limit) + sc.plan.Rest() + 2*timeForScale(*sc.plan) + maxReconnectBackoff
 	}
 	return limit
 }

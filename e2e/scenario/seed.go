@@ -16,7 +16,7 @@ func fromPlan(seed uint, plan draw.Plan) Scenario {
 	sc := Scenario{
 		Name: fmt.Sprint("seed-", seed), About: plan.String(), plan: &plan, seed: seed, life: plan.Life,
 		Members: plan.Members, Hits: HitsFollower, Act: drawnFaults(plan),
-		After:     3*time.Second + plan.Timers.ExtraElectionTime() + timeForDistance(plan),
+		After:     3*time.Second + plan.Timers.ExtraElectionTime() + timeForDistance(plan) + timeForScale(plan),
 		ShimFlags: []string{"--drain-time", "1h"}, // A drain lasts until it is healed.
 		Grey:      !verdict.CanFailOver(plan), Calm: verdict.NeedsNoFailover(plan),
 	}
@@ -37,8 +37,8 @@ func fromPlan(seed uint, plan draw.Plan) Scenario {
 
 // timeForDistance lets a distant client connect, log in and resume its watches, or get a contended lock.
 func timeForDistance(p draw.Plan) time.Duration {
-	if p.RTT > draw.MaxNearRTT {
-		return 20 * p.RTT
+	if p.IsDistant() {
+		return 20 * p.Trip()
 	}
 	return 0
 }

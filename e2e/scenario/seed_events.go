@@ -84,6 +84,10 @@ func (r *run) eventActs(kind draw.Kind) []Act {
 		return []Act{slowDisks(draw.SlowSync)}
 	case draw.QuorumLost:
 		return []Act{cutAll}
+	case draw.Outage:
+		return []Act{outage}
+	case draw.FullLinks:
+		return []Act{r.fillLinks}
 	}
 	panic("no act for the fault: " + kind)
 }
@@ -111,6 +115,7 @@ func (r *run) impairPath(f cluster.Fault) Act {
 // reach it would be faster than one that does not.
 func (r *run) replaceTarget(ctx context.Context, s *Stage) (func() error, error) {
 	heal, err := replace(failing(r.aimed))(ctx, s)
+	r.setPeerRTTs()
 	return heal, errors.Join(err, s.setRTT(ctx, r.scenario.plan.RTT))
 }
 

@@ -29,6 +29,10 @@ func (r *run) startDrawnApps(ctx context.Context) error {
 			return fmt.Errorf("write the value for the large reads: %w", err)
 		}
 	}
+	if err := r.writeListedKeys(ctx); err != nil {
+		return err
+	}
+	r.setPeerRTTs()
 	if err := r.issueDrawnCerts(); err != nil {
 		return err
 	}
@@ -64,6 +68,7 @@ func (r *run) applyLatent(ctx context.Context) error {
 		return err
 	}
 	clock.Sleep(ctx, time.Second)
+	r.runSteadily(ctx)
 	revision := r.observer.revision()
 	if err := r.applyObstacle(ctx); err != nil {
 		return fmt.Errorf("arrange that %s: %w", plan.Obstacle, err)

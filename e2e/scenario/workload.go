@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -150,7 +149,7 @@ func (r *run) startApp(ctx context.Context, client string) (err error) {
 // slowsCalls reports whether a call can take longer than the pause between two.
 func (sc Scenario) slowsCalls() bool {
 	if sc.plan != nil {
-		return sc.plan.RTT > draw.MaxNearRTT
+		return sc.plan.IsDistant()
 	}
 	return sc.Needs == SlowDisks || sc.Needs == Delays
 }

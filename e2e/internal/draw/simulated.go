@@ -24,6 +24,10 @@ type Simulation struct {
 	Compaction time.Duration // The history that etcd's automatic compaction keeps; 0 turns that off.
 
 	Life Life
+
+	Scaled bool // The seed has the draws of scale.go, and latencies are compared before its faults.
+	Peers  Peers
+	Links  Links
 }
 
 // The kinds of fault that only the simulation draws.
@@ -56,6 +60,7 @@ const (
 func Simulated(seed uint) Plan {
 	p := From(seed)
 	p.Virtual = true
+	p.Scaled = isScaled(seed)
 	p.App.Watches = min(p.App.Watches, maxWatches)
 	if p.Members == 5 && chance(seed, "three for five", 0.5) {
 		p.Members = 3 // Five take more than twice the CPU time.
@@ -63,11 +68,13 @@ func Simulated(seed uint) Plan {
 	rests := choose(seed, "rests", weights[restLength]{noRests: 14, shortRests: 4, longRests: 2})
 	p.drawTokens(seed, rests)
 	p.drawDistances(seed)
+	p.drawPeers(seed)
 	p.drawEvents(seed)
 	p.drawRests(seed, rests)
 	p.drawHabits(seed)
 	p.drawPathFault(seed)
 	p.drawClusterFault(seed)
+	p.drawScale(seed)
 	p.App.TTL = p.leaseTTL()
 	p.drawTimers(seed)
 	p.Habits.Sparse = chance(seed, "sparse calls", 0.85)
@@ -206,7 +213,7 @@ func (p Plan) Rest() time.Duration {
 // OutlivesTokens reports whether there comes a moment at which a member refuses to let the applications' first
 // tokens create all their watches again.
 func (p Plan) OutlivesTokens() bool {
-	forgotten := !p.JWT && (p.Has(RollingRestart, RestartAndLead, Snapshot, Replacement) || p.Members == 1 && p.Has(Restart))
+	forgotten := !p.JWT && (p.Has(RollingRestart, RestartAndLead, Snapshot, Replacement, Outage) || p.Members == 1 && p.Has(Restart))
 	return p.Auth && (p.Rest() >= TokenTTL || p.RevokesTokens() || forgotten)
 }
 

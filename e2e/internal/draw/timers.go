@@ -26,6 +26,7 @@ func (p *Plan) drawTimers(seed uint) {
 		HeartbeatInterval: choose(seed, "heartbeat interval", weights[time.Duration]{250 * ms: 1, 500 * ms: 1, 1000 * ms: 1}),
 	}
 	p.App.TTL = p.Timers.Scale(p.App.TTL)
+	p.Habits.Leases.TTL = p.Timers.Scale(p.Habits.Leases.TTL)
 	for i, f := range p.Faults {
 		if f.Kind.scalesWithTimers() {
 			p.Faults[i].For = p.scaledLength(f.For)
@@ -45,5 +46,5 @@ func (p Plan) scaledLength(unscaled time.Duration) time.Duration {
 
 // scalesWithTimers is false for the events whose length has nothing to do with an election.
 func (k Kind) scalesWithTimers() bool {
-	return !slices.Contains([]Kind{GatewayRestart, NATForgets, NarrowLink, LargePacketsLost, FullDatabase, CorruptAlarm, SlowDisks}, k)
+	return !slices.Contains([]Kind{GatewayRestart, NATForgets, NarrowLink, LargePacketsLost, FullDatabase, CorruptAlarm, SlowDisks, Outage, FullLinks}, k)
 }

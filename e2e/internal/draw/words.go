@@ -12,13 +12,13 @@ func (p Plan) String() string {
 	deployment := list(fmt.Sprint("cluster of ", p.Members), "topology "+string(p.Topology),
 		when(p.TLS, "TLS"), when(p.Auth, "passwords"), when(p.JWT, "JWT"), when(p.Shims, "shims"),
 		when(!p.Timers.AreDefault(), fmt.Sprintf("an election timeout of %v with heartbeats every %v", p.Timers.ElectionTimeout, p.Timers.HeartbeatInterval)),
-		fmt.Sprintf("%d ms RTT", p.RTT.Milliseconds()), string(p.Entry),
+		fmt.Sprintf("%d ms RTT", p.RTT.Milliseconds()), p.Peers.String(), string(p.Entry),
 		when(p.App.CheckInterval > 0, fmt.Sprint("checks every ", p.App.CheckInterval)))
 	application := list(fmt.Sprintf("%d watch%s on one stream", p.App.Watches, when(p.App.Watches > 1, "es")),
 		when(p.App.Prefixes, "prefixes"), when(p.Deletes, "deletes"), when(p.App.PrevKV, "PrevKv"),
 		when(p.ValueSize > 0, fmt.Sprintf("%d kB values with a %d kB receive limit", p.ValueSize/1000, p.App.MaxReceive/1000)),
 		fmt.Sprintf("%g s deadlines", p.App.Deadline.Seconds()),
-		when(p.Habits.Sparse, "fewer calls"), when(p.App.Leases, "leases"), when(p.App.Locks, "locks"), when(p.App.Interceptors, "interceptors"), describeHabits(p.Habits))
+		when(p.Habits.Sparse, "fewer calls"), when(p.App.Leases, "leases"), when(p.App.Locks, "locks"), when(p.App.Interceptors, "interceptors"), describeHabits(p.Habits), p.describeScale())
 	latent := list(string(p.Obstacle), when(p.Compacted, "history is compacted"),
 		when(p.Compaction > 0, fmt.Sprint("automatic compaction keeps ", p.Compaction)), when(p.Lag > 0, fmt.Sprint("a follower lags by ", p.Lag)),
 		when(p.Quiet, "nobody writes during rests"), when(p.Bursts.For > 0, fmt.Sprint("rests have a burst every ", p.Bursts.After)))

@@ -35,6 +35,10 @@ type Set struct {
 	Rare   RareCalls
 	Health Questions
 	Stubs  Stubs
+
+	Leases     HeldLeases
+	Lists      Lists
+	Latecomers Latecomers
 }
 
 // LargeKey is written once, before the applications start.

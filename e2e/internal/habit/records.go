@@ -98,4 +98,4 @@ func IsOnStub(worker string) bool {
 
 // Adds reports whether a habit has added the worker. Such a worker is compared only with its own kind. Otherwise one
 // that is bound to fail, such as a client that cannot log in again, would excuse the losses of all others.
-func Adds(worker string) bool { return slices.Contains(kinds, KindOf(worker)) }
+func Adds(worker string) bool { return slices.Contains(kinds, KindOf(worker)) || IsCounted(worker) }

@@ -9,8 +9,11 @@ import (
 // Truth is what the harness has really done, against which the judge holds what a client reports and loses.
 type Truth struct {
 	Members int
-	RTT     time.Duration // between the clients and the members
+	RTT     time.Duration // from the clients to the members, and from there to the farthest peer
 	Timers  Timers
+
+	// Steady is a time without a fault in which latencies are compared. It is zero if the run has none.
+	Steady Period
 
 	// Disturbed covers every fault and event that can make a call fail or a member look bad.
 	Disturbed []Period

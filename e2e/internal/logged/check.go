@@ -96,7 +96,7 @@ func contains(p habit.Period, moment time.Time) bool { return p.Overlaps(moment,
 // soleIncident returns the fault that is under way at a moment, unless another has only just ended.
 func (t Truth) soleIncident(moment time.Time) (sole verdict.Incident, exists bool) {
 	recent := slices.DeleteFunc(slices.Clone(t.Incidents), func(i verdict.Incident) bool {
-		return !i.Overlaps(moment.Add(-noticeTime-4*t.Plan.RTT), moment)
+		return !i.Overlaps(moment.Add(-noticeTime-4*t.Plan.Trip()), moment)
 	})
 	if len(recent) != 1 {
 		return sole, false
@@ -178,5 +178,5 @@ func (t Truth) mustLogOutage(i verdict.Incident) bool {
 	if t.Plan.Members <= 1 || t.Plan.Rest() != 0 {
 		return false // A client with one member, or one that rests, may make no checks.
 	}
-	return silencesAll(i) && i.Length() >= longFault+10*t.Plan.RTT
+	return silencesAll(i) && i.Length() >= longFault+10*t.Plan.Trip()
 }

@@ -34,13 +34,14 @@ func (log Log) checkRecords(t Truth) []string {
 }
 
 // checkLeases requires a count for each lease that the application has lost. A gateway that restarts forgets the leases.
+// The log also misses a lease that clientv3 gives up before its TTL, because the first renewal has taken too long.
 func (log Log) checkLeases(t Truth) []string {
 	if t.Plan.Has(draw.GatewayRestart) {
 		return nil
 	}
 	lost := make(map[string]bool)
 	for _, r := range t.Play.Apps[load.Ours] {
-		if r.What == load.Lost {
+		if r.What == load.Lost && r.Key != habit.NeverRenewed {
 			lost[r.Value] = true
 		}
 	}

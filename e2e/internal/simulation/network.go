@@ -89,6 +89,9 @@ func (n *Network) Set(from, to string, f cluster.Fault) error {
 	return nil
 }
 
+// SetRTT implements [virtual.Network].
+func (n *Network) SetRTT(a, b string, rtt time.Duration) { n.wires.SetRTT(a, b, rtt) }
+
 // UseFIFO makes all connections from one host to another wait in one queue for a limited bandwidth, instead of taking turns.
 func (n *Network) UseFIFO(from, to string) { n.wires.UseFIFO(from, to) }
 

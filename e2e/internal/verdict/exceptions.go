@@ -135,12 +135,12 @@ func (t trial) wasAtLostLeader(l loss.Loss) bool {
 	}
 	if l.Is(loss.Time) && isOf(l, habit.Mutex) && t.isSeed() {
 		return t.hasFailedCall(l, func(call loss.Loss) bool {
-			endsSoon := l.End.Sub(call.End) <= Patience+tripsOfMutex*t.Plan.RTT
+			endsSoon := l.End.Sub(call.End) <= Patience+tripsOfMutex*t.Plan.Trip()
 			return endsSoon && isOf(call, habit.Mutex) && t.wasAtLostLeader(call)
 		})
 	}
 	if l.Is(loss.Time) && isOf(l, habit.Put, habit.Txn) {
-		return t.Plan.RTT > draw.MaxNearRTT && t.during(l, ofKind(draw.RollingRestart), 0) && t.keptFailing(l, t.wasAtLostLeader)
+		return t.Plan.IsDistant() && t.during(l, ofKind(draw.RollingRestart), 0) && t.keptFailing(l, t.wasAtLostLeader)
 	}
 	return l.Is(loss.Writes, loss.Locks) && !isRefusedToken(l) && t.mayHaveReachedLostLeader(l)
 }
@@ -159,11 +159,11 @@ func (t trial) mayHaveReachedLostLeader(l loss.Loss) bool {
 		return true // It reaches the leader at some point, which then hands over without an outage.
 	}
 	window := checkedWithin
-	if isChecked := !t.Relay && t.Plan.Members != 1 && t.Plan.RTT < checkedBelowRTT; !isChecked {
+	if isChecked := !t.Relay && t.Plan.Members != 1 && t.Plan.Trip() < checkedBelowRTT; !isChecked {
 		window = Patience
 	}
 	return slices.ContainsFunc(t.lossesOfLeader(), func(lost habit.Period) bool {
-		return habit.Period{From: lost.From, To: lost.To.Add(window + t.Plan.RTT)}.Overlaps(l.Begin, l.End)
+		return habit.Period{From: lost.From, To: lost.To.Add(window + t.Plan.Trip())}.Overlaps(l.Begin, l.End)
 	})
 }
 
@@ -210,7 +210,7 @@ func (t trial) wasDroppedInTransfer(l loss.Loss) bool {
 func (t trial) isDroppedWrite(l loss.Loss) bool {
 	isDropped := timedOut(l) || t.Relay && says(l, raft.ErrProposalDropped)
 	return l.Is(loss.Writes, loss.Locks) && isDropped && slices.ContainsFunc(t.Transfers, func(transfer Transfer) bool {
-		return (t.Relay || transfer.Stopping) && transfer.Overlaps(l.Begin, l.Begin.Add(transitTime+t.Plan.RTT))
+		return (t.Relay || transfer.Stopping) && transfer.Overlaps(l.Begin, l.Begin.Add(transitTime+t.Plan.Trip()))
 	})
 }
 
@@ -294,7 +294,7 @@ const tripsOfMutex = 12
 // waitedForDistantRestart covers a mutex that needs a few more round trips, to resume its watch or to log in. Chance
 // decides in which application it meets the restarted follower.
 func (t trial) waitedForDistantRestart(l loss.Loss) bool {
-	isResume := l.Is(loss.Time) && isOf(l, habit.Mutex) && l.End.Sub(l.Begin) <= tripsOfMutex*t.Plan.RTT
+	isResume := l.Is(loss.Time) && isOf(l, habit.Mutex) && l.End.Sub(l.Begin) <= tripsOfMutex*t.Plan.Trip()
 	return isResume && t.during(l, ofKind(draw.RestartAndLead), t.electionTime())
 }
 
@@ -310,7 +310,7 @@ func (t trial) waitedAtLoneSlowLeader(l loss.Loss) bool {
 
 // followsForgottenToken reports whether a member has lost its simple tokens before the loss.
 func (t trial) followsForgottenToken(l loss.Loss) bool {
-	return t.Plan.Auth && !t.Plan.JWT && t.during(l, ofKind(draw.Restart, draw.RestartAndLead, draw.RollingRestart), forever)
+	return t.Plan.Auth && !t.Plan.JWT && t.during(l, ofKind(draw.Restart, draw.RestartAndLead, draw.RollingRestart, draw.Outage), forever)
 }
 
 // tripsWithForgottenToken are the refusal, the login or the search for another member, and the write.
@@ -343,7 +343,7 @@ func (t trial) metForgottenTokenAfterRest(l loss.Loss) bool {
 	}
 	resumed := app[next].Begin
 	const trips = tripsWithForgottenToken + 2 // A worker can make a read with its write.
-	return restedIn(app, habit.Period{From: l.Begin, To: resumed}) > 0 && l.End.Sub(resumed) < trips*t.Plan.RTT
+	return restedIn(app, habit.Period{From: l.Begin, To: resumed}) > 0 && l.End.Sub(resumed) < trips*t.Plan.Trip()
 }
 
 // followsExpiredJWT reports whether the first tokens had run out, which unlike simple ones they do while in use.
@@ -382,7 +382,7 @@ func (t trial) keptFailing(wait loss.Loss, matches func(loss.Loss) bool) bool {
 	}
 	isOneAttempt := func(from, to time.Time) bool {
 		period := habit.Period{From: from, To: to}
-		return period.Length()-restedIn(app, period)-t.allImpairedIn(period) <= Patience+tripsOfMutex*t.Plan.RTT
+		return period.Length()-restedIn(app, period)-t.allImpairedIn(period) <= Patience+tripsOfMutex*t.Plan.Trip()
 	}
 	latest := wait.Begin
 	for _, l := range loss.All(app, t.play) {
@@ -414,7 +414,7 @@ func (t trial) isOvertakenByPasswordReset(l loss.Loss) bool {
 func (t trial) loggedInAfterRoleChange(l loss.Loss) bool {
 	if l.Is(loss.Time) {
 		const trips = tripsWithForgottenToken + 2 // The wait also has the worker's pause, and the read before a transaction.
-		return isOf(l, habit.Put, habit.Txn) && t.Revocation.Overlaps(l.Begin, l.End) && l.End.Sub(l.Begin) <= trips*t.Plan.RTT
+		return isOf(l, habit.Put, habit.Txn) && t.Revocation.Overlaps(l.Begin, l.End) && l.End.Sub(l.Begin) <= trips*t.Plan.Trip()
 	}
 	isTight := t.Plan.App.TTL <= load.LeaseTTL && tripsWithForgottenToken*t.Plan.RTT >= time.Second
 	isOutdated := t.Plan.JWT && t.during(l, ofKind(draw.UsersChange), load.LeaseTTL)
@@ -466,21 +466,21 @@ func (t trial) stoppedDuringCompaction() bool {
 // waitedForAnyMember covers the unary calls of raw stubs. A direct connection fails them at once.
 func (t trial) waitedForAnyMember(l loss.Loss) bool {
 	isUnary := l.Is(loss.Time) && isOf(l, habit.StubGet, habit.StubPut, habit.StubRereader)
-	return isUnary && t.duringRestartOfOnlyMember(l)
+	return isUnary && t.whileAllAreDown(l)
 }
 
-func (t trial) duringRestartOfOnlyMember(l loss.Loss) bool {
-	return t.Plan.Members == 1 && t.during(l, ofKind(draw.Restart), 0)
+func (t trial) whileAllAreDown(l loss.Loss) bool {
+	return t.during(l, ofKind(draw.Outage), 0) || t.Plan.Members == 1 && t.during(l, ofKind(draw.Restart), 0)
 }
 
-// waitedThroughOutage covers the streams of a stub that poses as clientv3 or grpc-java, while the only member is down. Its
+// waitedThroughOutage covers the streams of a stub that poses as clientv3 or grpc-java, while all members are down. Its
 // reference records each failed attempt to open a stream, whereas those clients wait for a connection.
 func (t trial) waitedThroughOutage(l loss.Loss) bool {
 	isKeptWaiting := slices.ContainsFunc(t.Plan.Habits.Stubs.Wire.Headers, func(h wire.Header) bool {
 		return h.Name == rpctypes.MetadataClientAPIVersionKey || strings.HasPrefix(h.Value, "grpc-java")
 	})
 	isWaitingStream := l.Is(loss.Time) && isOf(l, habit.StubWatch, habit.StubLease, habit.StubHasty)
-	return isKeptWaiting && isWaitingStream && t.duringRestartOfOnlyMember(l)
+	return isKeptWaiting && isWaitingStream && t.whileAllAreDown(l)
 }
 
 // wouldHaveDialedAgain covers the stubs whose reference gets past a NAT with its next connection, while the gateway has
@@ -492,7 +492,7 @@ func (t trial) wouldHaveDialedAgain(l loss.Loss) bool {
 		return false
 	}
 	return slices.ContainsFunc(t.Incidents, func(i Incident) bool {
-		replaced := i.From.Add(deadConnectionWait + tripsToReconnect*t.Plan.RTT)
+		replaced := i.From.Add(deadConnectionWait + tripsToReconnect*t.Plan.Trip())
 		return i.Kind == draw.NATForgets && l.End.After(i.From) && l.Begin.Before(replaced)
 	})
 }

@@ -32,6 +32,8 @@ type Facts struct {
 	// Only a seed has these.
 	Plan   draw.Plan
 	Target uint64 // It is the ID of the member that the faults were aimed at.
+	// Steady is when latencies are compared, if the plan is scaled.
+	Steady habit.Period
 	// Revocation is when the permission for one watch was taken away, if the plan has that obstacle.
 	Revocation habit.Period
 	// PacketsDropped are the outages of the client's network that TCP could see. Relays hide them from it.
@@ -132,10 +134,10 @@ func restedIn(app []load.Record, p habit.Period) (sum time.Duration) {
 	return sum
 }
 
-// allImpairedIn is how much of a period no member could serve a client, because all stalled or the client's network was gone.
+// allImpairedIn is how much of a period no member could serve a client, because all stalled or were down, or the client's network was gone.
 func (f Facts) allImpairedIn(p habit.Period) (sum time.Duration) {
 	for _, i := range f.Incidents {
-		if i.Kind == draw.StallAll || i.Kind == draw.NetworkGone {
+		if i.Kind == draw.StallAll || i.Kind == draw.Outage || i.Kind == draw.NetworkGone {
 			sum += i.Within(p).Length()
 		}
 	}

@@ -48,9 +48,9 @@ func (t trial) markDisplaced(app []load.Record) {
 // cleanUpAfter returns when the key of a call that has ended without the lock can be deleted. That takes a round trip,
 // unless a fault holds it up.
 func (t trial) cleanUpAfter(end time.Time) habit.Period {
-	cleanUp := habit.Period{From: end, To: end.Add(transitTime + t.Plan.RTT + t.Plan.Lag)}
+	cleanUp := habit.Period{From: end, To: end.Add(transitTime + t.Plan.Trip() + t.Plan.Lag)}
 	for _, i := range t.Incidents {
-		disturbed := habit.Period{From: i.From, To: i.To.Add(t.electionTime() + t.Plan.RTT)}
+		disturbed := habit.Period{From: i.From, To: i.To.Add(t.electionTime() + t.Plan.Trip())}
 		if disturbed.Overlaps(cleanUp.From, cleanUp.To) && disturbed.To.After(cleanUp.To) {
 			cleanUp.To = disturbed.To
 		}

@@ -26,12 +26,38 @@ const (
 // chanceLosses are judged apart and in spite of their exceptions, which claim that they hit either client as often.
 const chanceLosses Row = "losses that can hit either client"
 
-// rowOf keeps habits apart. One that is bound to fail on a connection of its own would outweigh the standard workload.
-func rowOf(kind loss.Kind, isHabit bool) Row {
-	if isHabit {
-		return Row(kind + " of added workers")
+// part is a part of the workload whose losses are compared by themselves. One that is bound to fail on a connection of its
+// own, or that has thousands of leases, would outweigh the others.
+type part string
+
+const (
+	standardPart part = ""
+	addedPart    part = "added workers"
+)
+
+func partOf(worker string) part {
+	switch {
+	case habit.IsCounted(worker):
+		return part("the " + habit.KindOf(worker))
+	case habit.Adds(worker):
+		return addedPart
 	}
-	return Row(kind)
+	return standardPart
+}
+
+func allParts() []part {
+	parts := []part{standardPart, addedPart}
+	for _, kind := range habit.CountedKinds {
+		parts = append(parts, partOf(kind.Worker(0)))
+	}
+	return parts
+}
+
+func rowOf(kind loss.Kind, of part) Row {
+	if of == standardPart {
+		return Row(kind)
+	}
+	return Row(string(kind) + " of " + string(of))
 }
 
 // Count is how much each client has lost.
@@ -48,7 +74,7 @@ func TallyOf(p load.Play) Tally {
 			if Name(l.Excepted).appliesToEitherClient() {
 				t.count(chanceLosses, client, load.Record{})
 			} else {
-				t.count(rowOf(l.Kind, habit.Adds(l.Worker)), client, l.Record)
+				t.count(rowOf(l.Kind, partOf(l.Worker)), client, l.Record)
 			}
 			if isWriteInElection(l, p) {
 				t.count(writesInElections, client, l.Record)

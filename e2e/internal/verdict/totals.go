@@ -23,9 +23,9 @@ var judgedKinds = []loss.Kind{loss.Reads, loss.Writes, loss.Locks, loss.Watches,
 
 // judgedRows leaves out those of habits and of chance that nobody has had.
 func (t Totals) judgedRows() (rows []Row) {
-	for _, isHabit := range []bool{false, true} {
+	for _, of := range allParts() {
 		for _, kind := range judgedKinds {
-			if row := rowOf(kind, isHabit); !isHabit || t.sum(row) != (Count{}) {
+			if row := rowOf(kind, of); of == standardPart || t.sum(row) != (Count{}) {
 				rows = append(rows, row)
 			}
 		}

@@ -16,7 +16,10 @@ const readyLag = time.Second
 // truth says what the deployment and the faults of a seed really were.
 func (t trial) truth() habit.Truth {
 	plan, p := t.Plan, t.play
-	truth := habit.Truth{Members: plan.Members, RTT: plan.RTT, Timers: plan.Timers, Warnings: JustifiedWarnings(plan), FindsMembersLate: findsMembersLate(plan)}
+	truth := habit.Truth{
+		Members: plan.Members, RTT: plan.Trip(), Timers: plan.Timers, Steady: t.Steady,
+		Warnings: JustifiedWarnings(plan), FindsMembersLate: findsMembersLate(plan),
+	}
 	for _, i := range t.Incidents {
 		disturbed := i.Period
 		// A connection that cannot be made again stays lost, and one that a NAT has forgotten fails only when it is used.
@@ -24,17 +27,20 @@ func (t trial) truth() habit.Truth {
 			disturbed.To = p.Ended
 		}
 		truth.Disturbed = append(truth.Disturbed, disturbed)
-		truth.Impaired = append(truth.Impaired, impairments(i, p)...)
+		truth.Impaired = append(truth.Impaired, impairments(i, plan, p)...)
 	}
 	return truth
 }
 
-func impairments(i Incident, p load.Play) (all []habit.Impairment) {
+func impairments(i Incident, plan draw.Plan, p load.Play) (all []habit.Impairment) {
 	members, period := i.Members, i.Period
 	switch i.Kind {
 	case draw.Stall, draw.StallInTurn, draw.Partition, draw.Snapshot:
 	case draw.StallAll, draw.NetworkGone:
 		members = []uint64{habit.AllMembers}
+	case draw.Outage:
+		members = []uint64{habit.AllMembers}
+		period.To = i.To.Add(-plan.Timers.Scale(2*time.Second) - readyLag) // Its end includes an election.
 	case draw.Restart:
 		period.To = i.To.Add(-readyLag)
 	case draw.Replacement:

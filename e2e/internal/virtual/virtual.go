@@ -24,6 +24,10 @@ type Dial = func(ctx context.Context, address string) (net.Conn, error)
 type Network interface {
 	// Dialer returns the dialer of a host.
 	Dialer(host string) Dial
+	// SetRTT puts two hosts apart, whatever faults their links get.
+	SetRTT(a, b string, rtt time.Duration)
+	// UseFIFO makes all connections from one host to another wait in one queue for a limited bandwidth.
+	UseFIFO(from, to string)
 	// SlowDisk makes each sync of the host's write-ahead log take the given time.
 	SlowDisk(host string, latency time.Duration)
 	// HangDisk makes those syncs wait, or lets them go on.

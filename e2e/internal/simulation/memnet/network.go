@@ -43,6 +43,7 @@ type direction struct{ from, to string }
 // link is one direction between two hosts.
 type link struct {
 	latency   time.Duration
+	distance  time.Duration // See [Network.SetRTT].
 	fault     cluster.Fault
 	busyUntil time.Time // With limited bandwidth, when the link is free again.
 	isFIFO    bool      // See [Network.UseFIFO].
@@ -97,6 +98,14 @@ func (n *Network) Set(from, to string, f cluster.Fault) (changed bool) {
 	}
 	n.announceChange()
 	return true
+}
+
+// SetRTT puts two hosts apart. Unlike the delay of a fault, that outlasts [Network.Set].
+func (n *Network) SetRTT(a, b string, rtt time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.link(a, b).distance = rtt / 2
+	n.link(b, a).distance = rtt / 2
 }
 
 // UseFIFO gives one direction a single queue without a limit, in which a small message waits behind all that other

@@ -46,7 +46,7 @@ func newPipe(l *link, requests bool) *pipe {
 	return p
 }
 
-func (l *link) delay() time.Duration { return l.latency + l.fault.Delay }
+func (l *link) delay() time.Duration { return l.latency + l.distance + l.fault.Delay }
 
 func (p *pipe) wake() {
 	select {

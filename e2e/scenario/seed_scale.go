@@ -1,0 +1,96 @@
+package scenario
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+)
+
+// This file carries out the sizes and distances that a simulated seed draws.
+
+const (
+	// steadyTime gives each worker about ten calls, and lets three new clients start.
+	steadyTime = 4 * time.Second
+	// listedValueSize is far below etcd's limit for a request.
+	listedValueSize = 200_000
+)
+
+// setPeerRTTs puts the members as far apart as the plan says. It has to be repeated for a new member.
+func (r *run) setPeerRTTs() {
+	peers, members := r.scenario.plan.Peers, r.Cluster.Members()
+	if peers == (draw.Peers{}) {
+		return
+	}
+	for i, m := range members {
+		for j, peer := range members[:i] {
+			r.options.simulation.SetRTT(m.Name, peer.Name, peers.Between(i, j))
+		}
+	}
+}
+
+// writeListedKeys makes a list as large as the plan says.
+func (r *run) writeListedKeys(ctx context.Context) error {
+	for left := r.scenario.plan.Habits.Lists.Size; left > 0; left -= listedValueSize {
+		if _, err := r.observer.client.Put(ctx, fmt.Sprint(habit.ListPrefix, left), strings.Repeat(" ", min(left, listedValueSize))); err != nil {
+			return fmt.Errorf("write the keys for the lists: %w", err)
+		}
+	}
+	return nil
+}
+
+// runSteadily gives the judge a time in which to compare latencies.
+func (r *run) runSteadily(ctx context.Context) {
+	plan := r.scenario.plan
+	if !plan.Scaled {
+		return
+	}
+	clock.Sleep(ctx, 4*plan.RTT) // The RTT has only just begun, and the clients have to measure it.
+	began := time.Now()
+	clock.Sleep(ctx, steadyTime+10*plan.Trip())
+	r.facts.Steady = habit.Period{From: began, To: time.Now()}
+}
+
+func outage(ctx context.Context, s *Stage) (func() error, error) {
+	s.hitLeader = true
+	fault.KillAll(s.Cluster)
+	return func() error { return fault.StartAll(ctx, s.Cluster) }, nil
+}
+
+// fillLinks narrows the links from the members to the applications. Each has one queue, so checks wait behind lists.
+func (r *run) fillLinks(ctx context.Context, s *Stage) (heal func() error, err error) {
+	plan := r.scenario.plan
+	narrow := cluster.Fault{Delay: plan.RTT / 2, BitsPerSecond: plan.Bandwidth()}
+	for _, host := range Hosts {
+		for _, m := range s.Cluster.Members() {
+			s.options.simulation.UseFIFO(m.Name, host)
+			err = errors.Join(err, s.Network.Set(m.Name, host, narrow))
+		}
+	}
+	return func() error {
+		err := s.setRTT(ctx, plan.RTT)
+		clock.Sleep(ctx, habit.ListDeadline) // The queues empty before the other workers begin again.
+		return err
+	}, err
+}
+
+// timeForScale is how much longer than usual the applications get to recover from the faults.
+func timeForScale(p draw.Plan) (after time.Duration) {
+	if p.Has(draw.Outage) {
+		after = p.Faults[0].For // gRPC's backoff pauses for less than a client has been failing.
+	}
+	if leases := p.Habits.Leases; leases.Count > 0 {
+		after = max(after, min(leases.TTL, maxWaitForLeases)) // A lease that is no longer renewed is lost only then.
+	}
+	return after
+}
+
+// maxWaitForLeases is the shorter TTL of held leases, with etcd's default timers.
+const maxWaitForLeases = 15 * time.Second
