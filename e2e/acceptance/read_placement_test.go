@@ -124,8 +124,9 @@ func expectFastBursts(t *testing.T, c *cluster.Cluster, cli *clientv3.Client) {
 // All members are busy, so that the client has no reason to leave one before its partition.
 func TestReadsLeaveABusyMemberThatIsPartitioned(t *testing.T) {
 	t.Parallel()
-	// An election takes up to 2 s of the deadline, which leaves less for the round trips.
-	for role, latency := range map[fault.Role]time.Duration{fault.Leader: 500 * time.Millisecond, fault.Follower: 800 * time.Millisecond} {
+	// The manual asks for a deadline of ten times the usual latency.
+	const latency = fixedRateDeadline / 10
+	for _, role := range []fault.Role{fault.Leader, fault.Follower} {
 		t.Run(string(role), func(t *testing.T) {
 			simulateEachDeployment(t, cluster.Config{}, func(t *testing.T, c *cluster.Cluster, connect func() *clientv3.Client) {
 				target, err := role.Member(t.Context(), c)

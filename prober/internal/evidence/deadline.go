@@ -11,9 +11,6 @@ import (
 const (
 	// maxOwnDeadline is the longest deadline that a member's own RTT earns it.
 	maxOwnDeadline = 5 * timing.Deadline
-	// maxVariation limits what the deviations add to the fastest member's RTT. They are large when a cluster has just
-	// become saturated, and the reads at a partitioned member would then miss a deadline of 5 s.
-	maxVariation = 500 * time.Millisecond
 	// The bounds of the time after which a check is cancelled, unless its deadline is later.
 	minCheckTimeout, maxCheckTimeout = timing.ElectionTimeout, timing.Memory
 )
@@ -30,8 +27,7 @@ func (c *Collector) checkDeadline(now time.Time, cluster finding.Cluster, mem *m
 	if c.anyShimIsPresent(now, cluster) {
 		bound = (*rttEstimator).usualBound // Heartbeats would preserve the estimate of a stall.
 	}
-	capped := func(e *rttEstimator) time.Duration { return min(bound(e), max(e.mean, e.latest)+maxVariation) }
-	return max(own, 2*c.fastest(cluster, capped), c.crowdInterval(now))
+	return max(own, 2*c.fastest(cluster, bound), c.crowdInterval(now))
 }
 
 // pingDeadline is that of a check, unless the shim says that the member answers. Heartbeats leave the RTT estimate stale,
