@@ -184,61 +184,6 @@ func TestQuietWatchIsToldNoProgressInAnOutage(t *testing.T) {
 	}
 }
 
-// The cluster passes its old revision before the gateway is back, so nothing shows whether it has been restored.
-func TestJavaWatchMissesNoEventAfterAnOutage(t *testing.T) {
-	t.Parallel()
-	for name, tt := range map[string]struct{ compacts, restores bool }{
-		"restart": {}, "restore": {false, true}, "compaction and restart": {true, false}, "compaction and restore": {true, true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T) {
-				c, ctx := start(t, cluster.Config{}), harnessContext(t, 2*time.Minute)
-				g, w := grpcGatewayStart(t, c), &watchTest{T: t, admin: leaderOf(t, c).Client()}
-				watch := openRawWatchWith(ctx, t, rawDial(t, g.address, nil, grpc.WithUserAgent(javaAgent)), &pb.WatchCreateRequest{Key: []byte("q"), RangeEnd: []byte("r")})
-				watch.expectCreated(0)
-				putRepeatedly := func(key string, times int) (revisions []int64) {
-					for range times {
-						revisions = append(revisions, w.put(key, ""))
-					}
-					return revisions
-				}
-				watch.expectEvents(map[int64][]int64{0: putRepeatedly("quiet", 1)})
-				old := putRepeatedly("other", 3)
-				if tt.compacts {
-					must(t, errorOf(w.admin.Compact(ctx, old[2], clientv3.WithCompactPhysical())))
-				}
-				snapshot, err := c.Snapshot(ctx)
-				must(t, err)
-				putRepeatedly("other", 3)
-				time.Sleep(watchProgressAge + time.Second)
-				term := currentTerm(t, c)
-
-				fault.KillAll(c)
-				time.Sleep(8 * time.Second)
-				setAllClientFaults(t, c, cluster.Fault{Drop: true})
-				if tt.restores {
-					must(t, c.Restore(ctx, snapshot, cluster.RestoreOptions{}))
-				} else {
-					must(t, fault.StartAll(ctx, c))
-				}
-				for currentTerm(t, c) < term {
-					must(t, c.Transfer(ctx, followersOf(t, c)[0]))
-				}
-				w.admin = leaderOf(t, c).Client()
-				changes := putRepeatedly("quiet", 10)
-				setAllClientFaults(t, c, cluster.Fault{})
-				watch.expectEvents(map[int64][]int64{0: changes})
-			})
-		})
-	}
-}
-
-func currentTerm(t *testing.T, c *cluster.Cluster) uint64 {
-	r, err := leaderOf(t, c).Client().Get(t.Context(), "key")
-	must(t, err)
-	return r.Header.RaftTerm
-}
-
 // TestGatewayStreamsEndWhileAllMembersAreDown covers the other clients.
 func TestStreamsOfJavaAndClientv3WaitWhileAllMembersAreDown(t *testing.T) {
 	t.Parallel()

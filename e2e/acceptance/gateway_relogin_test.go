@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // A clientv3 with a fixed token cannot log in, so the gateway still has to find a member that knows it.
@@ -94,4 +95,30 @@ func TestAgedStreamOfClientv3TakesNewWatchesOnlyAfterACrash(t *testing.T) {
 		must(t, create())
 		w.expectEvent(w.events, w.put("quiet", "new"))
 	})
+}
+
+// On a connection of its own, the broken stream would make clientv3 log in before it creates the second watch.
+func TestClientv3AddsAWatchWhileAllMembersRestart(t *testing.T) {
+	t.Parallel()
+	for _, outage := range []time.Duration{2 * time.Second, 10 * time.Second} {
+		t.Run(outage.String(), func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := startWithTokens(t, simpleTokens)
+				w := watchOnFollower(t, c, newOfficialClient(t, gatewayClientConfig(t, c)))
+				w.mustDeliver(w.events, "quiet")
+				time.Sleep(time.Second) // A member repeats the logins that it had not yet written to its database.
+
+				fault.KillAll(c)
+				added := make(chan clientv3.WatchChan, 1)
+				time.AfterFunc(outage/2, func() { added <- w.app.Watch(t.Context(), "new", clientv3.WithCreatedNotify()) })
+				time.Sleep(outage)
+				must(t, fault.StartAll(harnessContext(t, setupTimeout), c))
+
+				second := <-added
+				must(t, new(w.next(second)).Err())
+				w.expectEvent(second, w.put("new", ""))
+				w.expectEvent(w.events, w.put("quiet", "new"))
+			})
+		})
+	}
 }

@@ -194,6 +194,9 @@ func (st *Stream) onProgressReply(r *pb.WatchResponse) {
 		behind := st.needsLaterReply(revision)
 		p.clientReplies++
 		p.clientWaits, p.clientMissed, p.clientReplied, s.deliveredRevision = behind, behind, true, revision
+		for _, sub := range st.active {
+			sub.watch.lastNotified = revision
+		}
 		s.respond(Plain, r)
 	}
 }

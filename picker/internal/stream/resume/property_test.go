@@ -25,7 +25,7 @@ type world struct {
 	revoked map[string]bool // The keys of which no new watch is permitted.
 
 	keptRunning bool // What key reads may assume.
-	rewinds     bool // Each crash is an outage after which the watches are rewound.
+	rewinds     bool // The watches are rewound for each new stream, even while an older one works.
 }
 
 // path is one stream with the member at its end.
@@ -51,6 +51,9 @@ func (w *world) open(lag int64) *path {
 	}}
 	w.paths = append(w.paths, p)
 	w.session.ConfirmWatches()
+	if w.rewinds {
+		w.session.Rewind()
+	}
 	return p
 }
 
@@ -68,9 +71,6 @@ func (w *world) failOver(lag int64) *path {
 	p := w.open(lag)
 	for len(w.paths) > 1 {
 		w.close(w.paths[0])
-	}
-	if w.rewinds {
-		w.session.Rewind()
 	}
 	return p
 }

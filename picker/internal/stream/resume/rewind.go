@@ -1,7 +1,5 @@
 package resume
 
-import "slices"
-
 // Rewind takes each watch back to where its client would resume it by itself. It is for an outage after which the cluster may
 // come back from a snapshot. That cluster can pass our newer revision before we reconnect, and would then look like the old one.
 //
@@ -9,21 +7,16 @@ import "slices"
 // the key changes at 13. Only a watch that resumes from 10 gets that event.
 func (s *Session) Rewind() {
 	for _, w := range s.live() {
-		if w.isAheadOfClient() {
+		if known := max(w.clientsRevision(), w.lastNotified); w.start() > known {
 			w.rewoundFrom = max(w.rewoundFrom, w.start())
-			w.next = w.clientsRevision() + 1
+			w.next = known + 1
 			w.earliestStart = min(w.earliestStart, w.next)
 		}
 	}
 }
 
-// CanRewind reports whether [Session.Rewind] would change anything.
-func (s *Session) CanRewind() bool { return slices.ContainsFunc(s.live(), (*watch).isAheadOfClient) }
-
 // clientsRevision is that of the watch's last event or of its start.
 func (w *watch) clientsRevision() int64 { return max(w.began, w.lastEvent) }
-
-func (w *watch) isAheadOfClient() bool { return w.start() > w.clientsRevision() }
 
 // skipRewoundCompaction lets a rewound watch continue at a compaction revision that it had already passed without an event.
 func (w *watch) skipRewoundCompaction(compacted int64) {

@@ -141,6 +141,8 @@ func (st *Stream) onWatchResponse(sub *subscription, r *pb.WatchResponse) {
 		revision = w.lastEvent
 	} else if revision < max(w.next-1, w.rewoundFrom) {
 		return
+	} else {
+		w.lastNotified = revision
 	}
 	sub.completeThrough(revision)
 	s.deliveredRevision, r.WatchId = max(s.deliveredRevision, revision), w.clientID

@@ -25,8 +25,10 @@ type watch struct {
 	// package is that the client has been given every event of the watch below that revision.
 	next      int64
 	lastEvent int64 // The revision of the latest event that the client has been given, or zero.
-	began     int64 // What start returned when the watch was announced.
-	notBefore int64 // The value of Session.NotBefore at the request, if that has no start revision. Otherwise zero.
+	// lastNotified is the revision of the latest progress notification that the client has asked for and got, or zero.
+	lastNotified int64
+	began        int64 // What start returned when the watch was announced.
+	notBefore    int64 // The value of Session.NotBefore at the request, if that has no start revision. Otherwise zero.
 	// earliestStart is the revision below which events are dropped on every stream. It lies after what the client had seen
 	// before it created the watch, and not before the start of a subscription whose progress the client may have been told.
 	earliestStart int64

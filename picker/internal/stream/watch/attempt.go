@@ -137,6 +137,9 @@ func (a *attempt) run(pause time.Duration, config send.StreamConfig) {
 func (a *attempt) serve(opened *send.Stream) {
 	a.update(func() {
 		a.stream, a.opened, a.owner.latestOpen = opened, time.Now(), opened
+		if a.mayFollowRestore() {
+			a.owner.session.Rewind() // The create requests have not been made yet.
+		}
 		// The first tick comes at a random time, so that streams which were opened together do not tick together. A progress
 		// reply on one of them can then save the others their requests.
 		first := a.state.Tick(a.opened, 0)
@@ -181,6 +184,7 @@ func (a *attempt) awaitRoom() {
 func (a *attempt) deliver(opened *send.Stream, r *pb.WatchResponse) (continues, backlogged bool) {
 	a.update(func() {
 		a.hasResponded = true
+		a.owner.lastResponse = time.Now()
 		switch {
 		case r.GetCreated() && r.GetCanceled(): // The member has rejected a create request.
 			continues = a.onRejection(r)

@@ -147,16 +147,16 @@ func (g *gatewayClient) isForClientToRecreate(r resume.Response) bool {
 	if r.Kind == resume.Rejection {
 		return isForToken || g.stream.planner.IsClientv3()
 	}
-	return isForToken && g.movedWithNewerToken()
+	return isForToken && g.hasMissedLogin()
 }
 
-// movedWithNewerToken reports whether the stream of a client that can log in has failed over with a borrowed token, and so
-// rejects new watches. With a direct connection, that client would have logged in for a new stream, and could create them.
-func (g *gatewayClient) movedWithNewerToken() bool {
+// hasMissedLogin reports whether we have hidden a move from a client that can log in. The stream still has its first token,
+// which a restarted member rejects for a new watch. With a direct connection, that client would have logged in for a new stream.
+func (g *gatewayClient) hasMissedLogin() bool {
 	s := g.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.newest().plan.IsBorrowed() && s.planner.WillLogIn()
+	return s.hasHiddenMove && s.planner.WillLogIn()
 }
 
 // endWithProgress ends the stream after a progress notification for each watch that has advanced. Without those, the client

@@ -20,7 +20,6 @@
 //	attempt.go      the goroutines of one gRPC stream
 //	clientv3.go     what is special if the client is clientv3 in this process
 //	gateway.go      what is special if it is a client of the gateway
-//	outage.go       what becomes of the watches of a Java client while all members are down
 //	token.go        what follows a rejected watch
 //	events.go       why a stream has moved or ended, for its client and the log
 //	shutdown.go     what a stopping gateway tells its clients

@@ -62,6 +62,9 @@ type stream struct {
 	err      error           // Why the stream has ended, or nil.
 
 	halfClosed bool // The client has called CloseSend.
+	// hasHiddenMove is set once a replacement has been opened for the established stream, for another reason than its token.
+	hasHiddenMove bool
+	lastResponse  time.Time // When a member last sent a response, or zero.
 
 	handover.Pair[*attempt]
 	latestOpen    *send.Stream // The gRPC stream that was opened last, which provides the header and the trailer.
@@ -181,6 +184,9 @@ func (s *stream) openReplacement(why purpose, plan reopen.Plan) {
 	s.logReplacement(next)
 	s.DropReplacement()
 	s.Replacement = next
+	if why != forToken && !plan.IsOpening() {
+		s.hasHiddenMove = true
+	}
 	s.client.prepareReplacement()
 	s.Current.state.RequestProgress(next.began) // A reply may advance the watches past a recent compaction.
 	if next.plan.BeginsMove() {
@@ -188,11 +194,14 @@ func (s *stream) openReplacement(why purpose, plan reopen.Plan) {
 	}
 	pause := s.reopenBackoff.NextBackOff()
 	config := send.StreamConfig{
-		Open: s.openNext, Options: s.planner.Options, ReportsOutage: s.mustLearnOfOutage(plan),
+		Open: s.openNext, Options: s.planner.Options, ReportsOutage: !plan.IsOpening() && s.requiresLeader(),
 		Replaces: s.Current.stream, Refusers: plan.Refusers, Elsewhere: why == forStall,
 	}
 	s.running.Go(func() { next.run(pause, config) })
 }
+
+// requiresLeader reports whether the client has asked for an error while the cluster has no leader.
+func (s *stream) requiresLeader() bool { return rpc.LeaderModeOf(s.ctx) == rpc.RequireLeader }
 
 // onEnd handles an attempt that has failed with err. Unless the client has to see that error, the stream continues on the
 // other attempt, or on a new one.
@@ -214,9 +223,6 @@ func (s *stream) onEnd(a *attempt, err error) {
 		s.DropReplacement()
 	case s.Replacement != nil && s.Replacement.stream != nil:
 		s.Promote()
-	case s.waitsThroughOutage(err):
-		s.session.Rewind()
-		s.replaceCurrent(plan)
 	case isForClient || !reopens:
 		s.fail(err)
 	default:
