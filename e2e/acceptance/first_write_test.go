@@ -37,9 +37,6 @@ func TestDistantCommandWithOnePutPaysOneRoundTripAtMost(t *testing.T) {
 					setClientRTT(t, c, rtt)
 					official, ours := timeOnePut(t, c, clientv3.New), timeOnePut(t, c, connectOurs)
 					limit := official + rtt*3/2
-					if config.Auth { // The client can hear of a leader before its first round has confirmed it.
-						limit = max(limit, time.Second+rtt*3/2)
-					}
 					if t.Logf("at %v RTT: %v, and %v with the official client", rtt, ours, official); ours > limit {
 						t.Errorf("want %v at most", limit)
 					}
@@ -47,6 +44,45 @@ func TestDistantCommandWithOnePutPaysOneRoundTripAtMost(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The first rounds of checks miss their deadline, because the client does not know yet how long the members take.
+func TestCommandWithOnePutIsFastWithDistantMembers(t *testing.T) {
+	t.Parallel()
+	for name, cutsFollower := range map[string]bool{"healthy": false, "a follower is cut off": true} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := start(t, cluster.Config{})
+				for _, m := range c.Members() {
+					must(t, c.SetPeerFault(m, cluster.Fault{Delay: 40 * time.Millisecond}))
+				}
+				setClientRTT(t, c, 40*time.Millisecond)
+				official := meanTimeOfOfficialPut(t, c)
+				if cutsFollower {
+					injectFault(t, fault.Cut, c, followersOf(t, c)[0])
+				}
+				var ours time.Duration
+				for range 20 {
+					ours = max(ours, timeOnePut(t, c, connectOurs))
+				}
+				if t.Logf("the slowest took %v, and the official client %v on a healthy cluster", ours, official); ours > 2*official {
+					t.Error("want at most twice as long")
+				}
+			})
+		})
+	}
+}
+
+// meanTimeOfOfficialPut gives each member a turn, because chance decides which one the official client reaches first.
+func meanTimeOfOfficialPut(t *testing.T, c *cluster.Cluster) time.Duration {
+	var sum time.Duration
+	for _, m := range c.Members() {
+		sum += timeOnePut(t, c, func(cfg clientv3.Config) (*clientv3.Client, error) {
+			cfg.Endpoints = []string{m.Endpoint()}
+			return clientv3.New(cfg)
+		})
+	}
+	return sum / time.Duration(len(c.Members()))
 }
 
 // A Put that went to a member before the election was over would never be answered.

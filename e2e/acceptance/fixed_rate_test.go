@@ -32,7 +32,11 @@ type callResults []callResult
 
 // callAtRate starts the operations in turn for the given time, and returns when all calls have ended.
 func callAtRate(cli *clientv3.Client, perSecond int, length time.Duration, ops ...clientv3.Op) callResults {
-	interval := time.Second / time.Duration(perSecond)
+	return callEvery(cli, time.Second/time.Duration(perSecond), length, ops...)
+}
+
+// callEvery is [callAtRate] with the time between two starts.
+func callEvery(cli *clientv3.Client, interval, length time.Duration, ops ...clientv3.Op) callResults {
 	results := make(callResults, length/interval)
 	first := time.Now()
 	var calling sync.WaitGroup

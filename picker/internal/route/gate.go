@@ -74,10 +74,12 @@ type gate struct {
 // pending writes when the partition heals, and they then overwrite newer data. The cases are, in this order:
 //
 //  1. A new client waits for the prober's first round, see [awaitsFirstRound].
-//  2. A leader that is in doubt stays the only member for leaderWait, and gets a write only after passing a check.
-//  3. If no member passes the prober's checks after that time, all are checked, and the first to pass gets the write.
-//  4. A leader that has the best rank gets the writes. This is the normal case.
-//  5. Otherwise the members with the best rank take turns.
+//  2. If that round has judged no member, all are checked, and the first to pass gets the write. The first rounds of a
+//     distant cluster miss their deadline because its RTT is not known yet, which casts no doubt on the leader.
+//  3. A leader that is in doubt stays the only member for leaderWait, and gets a write only after passing a check.
+//  4. If no member passes the prober's checks after that time, all are checked, as in case 2.
+//  5. A leader that has the best rank gets the writes. This is the normal case.
+//  6. Otherwise the members with the best rank take turns.
 //
 // A write that has no time for a check (see [gate.admit]) waits in none of these cases. It goes at once to a member with
 // the best rank. While the leader is suspect, that is a follower, unless the leader commits slowly or has just shown a
@@ -88,9 +90,12 @@ func planGate(r *routes, expiry *schedule.Schedule) gate {
 	if len(r.calls) > 0 {
 		g.best = &r.calls[max(r.leader, 0)]
 	}
+	isStarting := !slices.ContainsFunc(r.all, isJudged)
 	switch doubted, wait := leaderInDoubt(s, r.all); {
-	case s.Leader.ID == 0 && awaitsFirstRound(r, expiry):
+	case (isStarting || s.Leader.ID == 0) && awaitsFirstRound(r, expiry):
 		g.members = nil
+	case isStarting && expiry.WakeIfPending(s.Lost.Add(leaderWait)):
+		g.members, g.racing, g.lastResort = leaderFirst(r.all), true, true
 	case s.Leader.ID != 0 && expiry.WakeIfPending(doubted.Add(wait)):
 		g.members, g.doubted = filter(r.leaders, isJudgedLeader), doubted
 	case leaderMayBeLost(s):
@@ -105,8 +110,7 @@ func planGate(r *routes, expiry *schedule.Schedule) gate {
 
 // awaitsFirstRound reports whether the first writes of a client still wait for the prober's first round, which they do for
 // at most startupWait. The gate's own check is not enough then, because a member of another cluster would pass it too.
-// Members that get no calls anyway are not waited for. A distant client with a password can need the whole wait, from
-// about 150 ms RTT on.
+// Members that get no calls anyway are not waited for. A distant client can need the whole wait.
 func awaitsFirstRound(r *routes, expiry *schedule.Schedule) bool {
 	isUnjudged := func(c candidate) bool { return c.health.State != prober.Healthy }
 	return slices.ContainsFunc(r.calls, isUnjudged) && expiry.WakeIfPending(r.snapshot.Lost.Add(startupWait))
@@ -140,7 +144,9 @@ func leaderInDoubt(s *prober.Snapshot, all []candidate) (since time.Time, wait t
 
 // isJudgedLeader reports whether the leader can be checked, and the prober has given it a state. Before the first round,
 // the leader may have been named only by one member, which could belong to another cluster.
-func isJudgedLeader(c candidate) bool { return c.mayHaveQuorum() && c.health.State != prober.Unknown }
+func isJudgedLeader(c candidate) bool { return c.mayHaveQuorum() && isJudged(c) }
+
+func isJudged(c candidate) bool { return c.health.State != prober.Unknown }
 
 // leaderFirst lists the members to check while none passes the prober's checks: the last known leader, and then the others
 // with the best rank. The prober ejects and readmits nobody without a quorum, so a leader that it shows as failing may have

@@ -71,7 +71,11 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	l.published = balancer.State{ConnectivityState: t.Overall.ConnectivityState, Picker: p}
 	l.publish(l.published)
 	for _, c := range all {
-		l.applyVerdict(c, judge(c, all, wake), c.conn.SampleTraffic(), len(r.local), wake)
+		traffic := c.conn.SampleTraffic()
+		if missesChecks(c.health) {
+			traffic.Pace = r.loadedPace(c)
+		}
+		l.applyVerdict(c, judge(c, all, wake), traffic, len(r.local), wake)
 	}
 	for _, c := range retired {
 		l.retire(c.conn, all, wake)

@@ -2,7 +2,6 @@ package route
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"time"
 
@@ -40,16 +39,7 @@ func (p *picker) chooseForPointRead(now time.Time, among []*candidate) *candidat
 		}
 		among = p.enlist(now, among, latency)
 	}
-	turn := p.turns.pointReads.Add(1)
-	var best *candidate
-	least := int32(math.MaxInt32)
-	for i := range uint32(len(among)) {
-		c := among[(turn+i)%uint32(len(among))]
-		if load := weightedCalls(c); load < least {
-			best, least = c, load
-		}
-	}
-	return best
+	return leastLoaded(among, p.turns.pointReads.Add(1), weightedCalls)
 }
 
 // isFast reports whether the leader's reads take about as long as they would without load. The prober's checks count

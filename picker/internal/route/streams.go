@@ -36,7 +36,11 @@ func (r *routes) chooseForStream(among []candidate, kind rpc.Kind, s *inflight.S
 			return streams - 1
 		}
 	}
-	return leastLoaded(among, rand.Uint32(), load), nil
+	choices := make([]*candidate, len(among))
+	for i := range among {
+		choices[i] = &among[i]
+	}
+	return leastLoaded(choices, rand.Uint32(), load), nil
 }
 
 // leaderForRenewals returns the leader if new keepalive streams belong there, or nil. The leader renews a lease from memory. A
