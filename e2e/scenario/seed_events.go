@@ -115,7 +115,6 @@ func (r *run) impairPath(f cluster.Fault) Act {
 // reach it would be faster than one that does not.
 func (r *run) replaceTarget(ctx context.Context, s *Stage) (func() error, error) {
 	heal, err := replace(failing(r.aimed))(ctx, s)
-	r.setPeerRTTs()
 	return heal, errors.Join(err, s.setRTT(ctx, r.scenario.plan.RTT))
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
 )
 
 // This file carries out the sizes and distances that a simulated seed draws.
@@ -21,17 +22,18 @@ const (
 	steadyTime = 4 * time.Second
 	// listedValueSize is far below etcd's limit for a request.
 	listedValueSize = 200_000
+	// manyLeases can build up a backlog of renewals. Waiting for the loss of fewer is not worth the CPU time.
+	manyLeases = 50
+	// maxWaitForLeases is the shorter TTL of held leases, with etcd's default timers.
+	maxWaitForLeases = 15 * time.Second
 )
 
-// setPeerRTTs puts the members as far apart as the plan says. It has to be repeated for a new member.
-func (r *run) setPeerRTTs() {
-	peers, members := r.scenario.plan.Peers, r.Cluster.Members()
-	if peers == (draw.Peers{}) {
-		return
-	}
-	for i, m := range members {
-		for j, peer := range members[:i] {
-			r.options.simulation.SetRTT(m.Name, peer.Name, peers.Between(i, j))
+// setPeerRTTs puts the members of a simulated seed apart before they start, and also one that may replace another.
+func setPeerRTTs(n virtual.Network, plan draw.Plan) {
+	name := func(index int) string { return fmt.Sprint("m", index+1) } // Package cluster names them so.
+	for i := range plan.Members + 1 {
+		for j := range i {
+			n.SetRTT(name(i), name(j), plan.Peers.Between(i, j))
 		}
 	}
 }
@@ -84,13 +86,11 @@ func (r *run) fillLinks(ctx context.Context, s *Stage) (heal func() error, err e
 // timeForScale is how much longer than usual the applications get to recover from the faults.
 func timeForScale(p draw.Plan) (after time.Duration) {
 	if p.Has(draw.Outage) {
-		after = p.Faults[0].For // gRPC's backoff pauses for less than a client has been failing.
+		after = p.Faults[0].For * 3 / 4 // gRPC's backoff pauses for no longer, with its jitter.
 	}
-	if leases := p.Habits.Leases; leases.Count > 0 {
+	if leases := p.Habits.Leases; leases.Count >= manyLeases {
 		after = max(after, min(leases.TTL, maxWaitForLeases)) // A lease that is no longer renewed is lost only then.
 	}
 	return after
 }
 
-// maxWaitForLeases is the shorter TTL of held leases, with etcd's default timers.
-const maxWaitForLeases = 15 * time.Second

@@ -32,7 +32,6 @@ func (r *run) startDrawnApps(ctx context.Context) error {
 	if err := r.writeListedKeys(ctx); err != nil {
 		return err
 	}
-	r.setPeerRTTs()
 	if err := r.issueDrawnCerts(); err != nil {
 		return err
 	}

@@ -54,6 +54,9 @@ func Setup(ctx context.Context, sc Scenario, o Options) (*Stage, error) {
 		return nil, err
 	}
 	s := &Stage{Network: n, Apps: map[string]*load.App{}, options: o, grpc: sc.GRPC}
+	if sc.plan != nil && sc.plan.Scaled {
+		setPeerRTTs(o.simulation, *sc.plan)
+	}
 	if err := s.startCluster(ctx, sc); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}

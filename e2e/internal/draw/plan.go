@@ -179,6 +179,9 @@ func (p Plan) drawCheckInterval(seed uint) time.Duration {
 // leaseTTL avoids a TTL near the length of the faults. There, the moment of the last renewal would
 // decide which application loses a lease.
 func (p Plan) leaseTTL() time.Duration {
+	if p.Has(FullLinks) {
+		return 3 * load.LeaseTTL // A renewal waits behind a list for up to the list's deadline.
+	}
 	var total time.Duration
 	for _, f := range p.Faults {
 		total += f.For

@@ -149,7 +149,7 @@ func (p *Plan) drawOutage(seed uint) {
 }
 
 // drawFullLinks has the lists run alone, from a client that knows all members. Other calls would take turns from them,
-// and then chance would overload a link of either application.
+// and then chance would overload a link of the official client.
 func (p *Plan) drawFullLinks(seed uint) {
 	p.Links = Links{
 		ListTime: choose(seed, "time of a list", weights[time.Duration]{time.Second: 1, 2 * time.Second: 1, 3 * time.Second: 2}),

@@ -26,6 +26,7 @@ const (
 // The kinds that no record reports as a failure.
 const (
 	Time          Kind = "lost time"
+	Latency       Kind = "slow calls"
 	ExtraProgress Kind = "unrequested progress notifications"
 )
 

@@ -17,7 +17,8 @@ var successes = []load.What{
 	load.Get, load.Put, load.Txn, load.Event, load.Renewed, load.Locked, habit.Transferred, habit.ReadBack, habit.Exchanged,
 }
 
-// Waits returns the long times between two successes of each worker. The last one ends with the run.
+// Waits returns the long times between two successes of each worker. The last one ends with the run. If a worker has had no
+// success before the fault, its first wait begins there, as it does for package judge.
 func Waits(app []load.Record, p load.Play) (all []Loss) {
 	latest := map[string]time.Time{}
 	endWait := func(worker string, at time.Time) {
@@ -27,6 +28,9 @@ func Waits(app []load.Record, p load.Play) (all []Loss) {
 		latest[worker] = at
 	}
 	for _, r := range app {
+		if _, known := latest[r.Worker]; !known && r.End.After(p.Fault) && slices.Contains(successes, r.What) {
+			latest[r.Worker] = p.Fault
+		}
 		// The worker of transactions reads only in order to write.
 		isPreparation := r.What == load.Get && habit.KindOf(r.Worker) == habit.Txn
 		if r.Err == "" && slices.Contains(successes, r.What) && !isPreparation {

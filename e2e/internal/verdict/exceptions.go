@@ -60,6 +60,12 @@ var exceptions = []exception{
 		explanation: "While all followers are draining, every call goes to the leader. If its disk is slow, reads are slower " +
 			"too, and a contended lock can wait up to twice as long as with the official client.",
 	},
+	{
+		name: "lists leave the links no slack", applies: trial.wasQueuedOnFullLink,
+		explanation: "On links that are 90 % full, a check waits behind each list, so the members are ejected in turn. A list " +
+			"that avoids one then queues behind another list, and the links take long to catch up. The gateway does worse " +
+			"than the library, for a reason that is not known.",
+	},
 
 	{name: "the deadline has no room for a login", manual: "A member has restarted and forgotten", applies: trial.hadNoTimeToLogIn},
 	{name: "a call after a rest meets a forgotten token", manual: "A member has restarted and forgotten", applies: trial.metForgottenTokenAfterRest},
@@ -69,6 +75,8 @@ var exceptions = []exception{
 			"The library and the gRPC mode try the other members, but the error can still arrive.",
 	},
 	{name: "a password is set between a login and its call", manual: "Users, roles or passwords have changed", applies: trial.isOvertakenByPasswordReset, eitherClient: true},
+	{name: "roles change between a login and its call", manual: "Users, roles or passwords have changed", applies: trial.isOvertakenByRoleChange, eitherClient: true},
+	{name: "a client that logs in once has an outdated JWT", manual: "Users, roles or passwords have changed", applies: trial.hasOutdatedJWTForGood},
 	{name: "a change of roles costs a login", manual: "Users, roles or passwords have changed", applies: trial.loggedInAfterRoleChange, eitherClient: true},
 	{
 		name: "clientv3 logs in for a watch during an election", applies: trial.isLoginInElection, eitherClient: true,
@@ -96,6 +104,11 @@ var exceptions = []exception{
 		name: "the gateway reopens a stream for a refused watch", applies: trial.waitedForReopenedStream,
 		explanation: "Behind the gateway, a watch of clientv3 that has lost its permission ends at the next failover. The " +
 			"other watches of its stream pause until clientv3 has resumed them, but lose nothing.",
+	},
+	{
+		name: "the gateway lets a member catch up for a new watch", applies: trial.waitedForCatchUpRead,
+		explanation: "A new watch must not report a write that its client has already seen. If the watch's member has not " +
+			"applied that write yet, the gateway first makes a linearizable read there, which shows if the members are far apart.",
 	},
 	{name: "a client of the gateway cannot log in again", manual: "A watch's token has expired behind the gateway", applies: trial.isWatchWithoutLogin},
 	{name: "clientv3 waits for a mutex with an old token", manual: "clientv3 adds a watch to a stream", applies: trial.isLockOnStaleStream, eitherClient: true},
@@ -278,6 +291,9 @@ func (t trial) wasResetBefore(l loss.Loss, outage habit.Period) bool {
 // so the first write after that has to find it out. A prober that relies on shims does not measure the RTT again, and
 // then it takes one write per member.
 func (t trial) metRTTJump(l loss.Loss) bool {
+	if !isOf(l, habit.Rare) {
+		return false
+	}
 	isHurried := func(w loss.Loss) bool {
 		hadNoRoomForCheck := timedOut(w) && w.End.Sub(w.Begin) < 2*t.Plan.RTT
 		return w.Is(loss.Writes) && w.Worker == l.Worker && hadNoRoomForCheck
@@ -285,7 +301,7 @@ func (t trial) metRTTJump(l loss.Loss) bool {
 	earlier := slices.DeleteFunc(loss.All(t.ours(), t.play), func(w loss.Loss) bool { return !isHurried(w) || !w.Begin.Before(l.Begin) })
 	isFirst := len(earlier) == 0 && l.Begin.Before(t.play.Fault)
 	isFirstAtAMember := t.Plan.Shims && len(earlier) < t.Plan.Members
-	return isOf(l, habit.Rare) && isHurried(l) && (isFirst || isFirstAtAMember)
+	return isHurried(l) && (isFirst || isFirstAtAMember)
 }
 
 // tripsOfMutex are those of a contended mutex, and of one resumed watch or login.
@@ -408,6 +424,20 @@ func (t trial) isOvertakenByPasswordReset(l loss.Loss) bool {
 	return l.IsCall() && hasLoggedIn && isRefusedToken(l) && t.during(l, ofKind(draw.PasswordReset), 0)
 }
 
+// isOvertakenByRoleChange covers the call of a stub that is under way while an administrator makes several changes in a row.
+// The stub logs in after the first, and does not repeat the call that the next one overtakes.
+func (t trial) isOvertakenByRoleChange(l loss.Loss) bool {
+	isChanging := t.Revocation.Overlaps(l.Begin, l.End) || t.during(l, ofKind(draw.UsersChange), 0)
+	return habit.IsOnStub(l.Worker) && says(l, rpctypes.ErrAuthOldRevision) && isChanging
+}
+
+// hasOutdatedJWTForGood covers a stub that every member refuses. Its reference is refused too, unless it hangs in an
+// earlier call, as a JSON request in HTTP/1 can.
+func (t trial) hasOutdatedJWTForGood(l loss.Loss) bool {
+	logsInOnce := habit.IsOnStub(l.Worker) && t.Plan.Habits.Stubs.Wire.Usage.Login == wire.LoginOnce
+	return logsInOnce && t.Plan.JWT && t.Plan.RevokesTokens() && says(l, rpctypes.ErrAuthOldRevision)
+}
+
 // loggedInAfterRoleChange covers the wait for a write that was in flight, and a short lease that a stall then keeps from
 // being renewed in time. Chance decides which application has just sent the write or the renewal. The official client can
 // also recover first from an outdated JWT, because it logs in when a stream breaks, and our streams do not break.
@@ -512,6 +542,15 @@ func (t trial) waitedForReopenedStream(l loss.Loss) bool {
 	isRefused := t.Plan.Entry == draw.GRPCGateway && t.Plan.Obstacle == draw.PermissionRevoked
 	isResume := l.Is(loss.Time) && isOf(l, habit.Watch, habit.Mutex) && l.End.Sub(l.Begin) <= Patience+t.resumeTime()
 	return isRefused && isResume && t.during(l, func(i Incident) bool { return len(i.Members) > 0 }, t.resumeTime())
+}
+
+// tripsToCatchUp are those of a linearizable read at a follower, which waits for the batch of reads before it.
+const tripsToCatchUp = 4
+
+// waitedForCatchUpRead covers the latency of a watch's creation. On a connection of its own, that needs no quorum.
+func (t trial) waitedForCatchUpRead(l loss.Loss) bool {
+	createsWatch := l.Is(loss.Latency) && l.What == habit.Exchanged && t.Plan.Entry == draw.GRPCGateway
+	return createsWatch && t.Plan.Peers != (draw.Peers{}) && l.End.Sub(l.Begin) <= tripsToCatchUp*t.Plan.Trip()
 }
 
 // isWatchWithoutLogin covers a watch whose token no other member accepts. It also ends if its client is a clientv3 whose

@@ -26,6 +26,9 @@ func (t trial) markApplication(client string, app []load.Record) []load.Record {
 		if loss.IsProgress(r) {
 			app[i].Excepted = string(t.exceptionFor(client, loss.Loss{Kind: loss.ExtraProgress, Record: r}))
 		}
+		if isTimed := r.Err == "" && r.End.After(r.Begin) && t.Steady.Overlaps(r.Begin, r.End); isTimed {
+			app[i].Excepted = string(t.exceptionFor(client, loss.Loss{Kind: loss.Latency, Record: r}))
+		}
 	}
 	for _, l := range loss.All(app, t.play) {
 		if l.What == load.QuietOpened {

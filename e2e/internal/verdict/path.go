@@ -18,6 +18,12 @@ func (t trial) checkLargeReads() []string {
 	return []string{t.describeFailures(failed)}
 }
 
+// wasQueuedOnFullLink covers a list whose deadline has little room to wait for another one.
+func (t trial) wasQueuedOnFullLink(l loss.Loss) bool {
+	hasNoSlack := t.Plan.Links.Percent >= 90 && 3*t.Plan.Links.ListTime > habit.ListDeadline
+	return hasNoSlack && isOf(l, habit.Lister) && timedOut(l) && t.during(l, ofKind(draw.FullLinks), 0)
+}
+
 // wasSentIntoStall covers a write that went to the leader before its connection was known to have stalled. It may have
 // been applied, so it cannot be sent again.
 func (t trial) wasSentIntoStall(l loss.Loss) bool {

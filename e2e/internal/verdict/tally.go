@@ -142,6 +142,8 @@ func Uses(p load.Play) (uses []Use) {
 			kinds[i] = loss.Time
 		case loss.IsProgress(r):
 			kinds[i] = loss.ExtraProgress
+		case kinds[i] == "":
+			kinds[i] = loss.Latency
 		}
 		uses = addUse(uses, Use{Name(r.Excepted), kinds[i], 1})
 	}

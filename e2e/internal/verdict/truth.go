@@ -7,7 +7,6 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
-	"github.com/quorumwise/quorumwise/prober"
 )
 
 // readyLag is how much later than a client the harness can notice that a restarted member serves.
@@ -52,29 +51,6 @@ func impairments(i Incident, plan draw.Plan, p load.Play) (all []habit.Impairmen
 		all = append(all, habit.Impairment{Member: member, Period: period})
 	}
 	return all
-}
-
-// maxDiscoveryRTT lets the handshake, a login and the member list fit into the 3 s of docs/topologies.md.
-const maxDiscoveryRTT = 500 * time.Millisecond
-
-// JustifiedWarnings returns the causes that are true of the set-up of a seed.
-func JustifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
-	if plan.Members == 1 {
-		causes = append(causes, "single_member", "single_endpoint")
-	}
-	if plan.Obstacle.PreventsConnections() {
-		causes = append(causes, "discovery_failed", "cannot_connect", "members_unreachable")
-	}
-	if plan.Auth && plan.Topology.Shared() && plan.RTT > maxDiscoveryRTT {
-		causes = append(causes, "discovery_failed")
-	}
-	if connectsLate(plan) && plan.Obstacle.PreventsConnections() {
-		causes = append(causes, prober.CauseChecksFail)
-	}
-	if plan.Has(draw.Replacement) {
-		causes = append(causes, prober.CauseLeaderNotListed) // The new member is among no client's endpoints.
-	}
-	return causes
 }
 
 // findsMembersLate holds behind a distant load balancer. Each try to reach a member takes a few round trips, and the

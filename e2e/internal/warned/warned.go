@@ -2,18 +2,9 @@
 // clients, gateways and shims. Each warning is logged when it is raised, so the logs also show those that nobody has
 // asked for.
 //
-// # Known false warnings
-//
-// These take an unusual deployment or several faults together, and calls keep working in each. So the product has no
-// rule for them. They are not excused either, and a new seed that meets one fails:
-//
-//   - A shim that has to log in again just as the leader changes can name the old leader for about 7 s. Clients then
-//     exclude its member, and can warn with mixed_clusters if another member is down.
-//   - A member has moved, and a cluster of one has taken its old address. Until DNS follows the member, a client can
-//     warn with single_member about that other cluster.
-//   - A cluster with passwords has just been restored. An idle client can warn with leader_unknown although its user
-//     may call Status.
-//   - The only member of a cluster has an RTT of 600 ms and a password. The gateway can warn with discovery_failed.
+// Package verdict lists the known false warnings that a seed may have. One more is too rare to be told from news: a shim
+// that has to log in again just as the leader changes can name the old leader for about 7 s. Clients then exclude its
+// member, and can warn with mixed_clusters if another member is down.
 package warned
 
 import (

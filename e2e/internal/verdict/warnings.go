@@ -1,0 +1,58 @@
+package verdict
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// maxDiscoveryRTT lets the handshake, a login and the member list fit into the 3 s of docs/topologies.md.
+const maxDiscoveryRTT = 500 * time.Millisecond
+
+// JustifiedWarnings returns the causes that are true of the set-up of a seed, and those that are known to be false in it.
+func JustifiedWarnings(plan draw.Plan) []prober.Cause {
+	return slices.Concat(trueWarnings(plan), knownFalseWarnings(plan))
+}
+
+func trueWarnings(plan draw.Plan) (causes []prober.Cause) {
+	if plan.Members == 1 {
+		causes = append(causes, "single_member", "single_endpoint")
+	}
+	if plan.Obstacle.PreventsConnections() {
+		causes = append(causes, "discovery_failed", "cannot_connect", "members_unreachable")
+	}
+	if plan.Auth && plan.Topology.Shared() && plan.RTT > maxDiscoveryRTT {
+		causes = append(causes, "discovery_failed")
+	}
+	if connectsLate(plan) && plan.Obstacle.PreventsConnections() {
+		causes = append(causes, prober.CauseChecksFail)
+	}
+	if plan.Has(draw.Replacement) {
+		causes = append(causes, prober.CauseLeaderNotListed) // The new member is among no client's endpoints.
+	}
+	return causes
+}
+
+// knownFalseWarnings take an unusual deployment or several faults together, and calls keep working in each. So the product
+// has no rule for them.
+func knownFalseWarnings(plan draw.Plan) (causes []prober.Cause) {
+	// A member that lags rejects the first token after a restore. An idle client asks for the leader again only after its
+	// warning is due.
+	if plan.Auth && plan.Life.Event == draw.Restore && plan.Habits.Health.Idle {
+		causes = append(causes, prober.CauseLeaderUnknown)
+	}
+	// Until DNS follows a member that has moved, the client can see only the cluster of one at its old address.
+	if plan.Life.Stranger {
+		causes = append(causes, "single_member")
+	}
+	// The gateway's first survey of a distant member does not fit into its time, if it has to log in.
+	isSlowSurvey := plan.Members == 1 && plan.Auth && plan.RTT > maxDiscoveryRTT
+	// If no survey of the only member falls between two outages, discovery takes them for a single long one.
+	joinsOutages := plan.Members == 1 && len(plan.Faults) > 1 && !plan.Timers.AreDefault()
+	if isSlowSurvey || joinsOutages {
+		causes = append(causes, "discovery_failed")
+	}
+	return causes
+}
