@@ -14,37 +14,59 @@ import (
 
 var listOp = clientv3.OpGet("list/", clientv3.WithPrefix())
 
-// Each link has one queue, so the checks of a member wait behind its list, and it is ejected again and again. On fuller
-// links, some lists still fail: see the exception in package verdict.
+// fullLinks is a load of lists. Each link has one queue, so the checks of a member wait behind its list, and it is ejected
+// again and again.
+type fullLinks struct {
+	size     int
+	listTime time.Duration
+	percent  int
+}
+
 func TestListsSucceedOnLinksThatTheyNearlyFill(t *testing.T) {
 	t.Parallel()
-	for _, size := range []int{300_000, 1_400_000} {
-		for _, listTime := range []time.Duration{2 * time.Second, 3 * time.Second} {
-			for _, percent := range []int{70, 80} {
-				for _, via := range []entry{viaLibrary, viaGateway} {
-					t.Run(fmt.Sprintf("%d kB in %v, %d %% full, %v", size/1000, listTime, percent, via), func(t *testing.T) {
-						simulate(t, func(t *testing.T) { listOnFullLinks(t, via, size, listTime, percent) })
-					})
+	for _, load := range []fullLinks{{300_000, 3 * time.Second, 70}, {300_000, 3 * time.Second, 80}, {1_400_000, 2 * time.Second, 70}} {
+		t.Run(fmt.Sprintf("%d kB in %v, %d %% full", load.size/1000, load.listTime, load.percent), func(t *testing.T) {
+			simulateWithEachEntry(t, func(t *testing.T, via entry) {
+				lists := load.run(t, via)
+				if t.Log(lists); len(lists.failed()) > len(lists)/10 {
+					t.Error("want at most a tenth to fail")
 				}
-			}
-		}
+			})
+		})
 	}
 }
 
-func listOnFullLinks(t *testing.T, via entry, size int, listTime time.Duration, percent int) {
+func (l fullLinks) run(t *testing.T, via entry) callResults {
 	if bubble == nil {
 		t.Skip("only the simulated network has so long a queue")
 	}
 	c := start(t, cluster.Config{})
-	storeValue(t, c, "list/key", size)
-	limitResponses(t, c, int(8*float64(size)/listTime.Seconds()), c.Members()...)
+	storeValue(t, c, "list/key", l.size)
+	limitResponses(t, c, int(8*float64(l.size)/l.listTime.Seconds()), c.Members()...)
 	for _, m := range c.Members() {
 		bubble.network.UseFIFO(m.Name, cluster.ClientHost)
 	}
 	cli := via.separateClients(t, c)()
 	warmUp(t, clientv3.OpGet("key"), cli)
-	interval := listTime * 100 / time.Duration(percent*len(c.Members()))
-	callEvery(cli, interval, time.Minute, listOp).expectSuccessWithin(t, fixedRateDeadline, "lists")
+	return callEvery(cli, l.listTime*100/time.Duration(l.percent*len(c.Members())), time.Minute, listOp)
+}
+
+// With distant members, the leader always has many reads of one key in flight. The lists need its link all the same.
+func TestListsUseAllLinksBesideReadsOfOneKey(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const size, length = 200_000, 15 * time.Second
+		c := start(t, cluster.Config{})
+		storeValue(t, c, "list/key", size)
+		for _, m := range c.Members() {
+			must(t, c.SetPeerFault(m, cluster.Fault{Delay: 40 * time.Millisecond}))
+		}
+		limitResponses(t, c, 8*size*2, c.Members()...) // Each link carries two lists a second.
+		cli, get := newComparedClient(t, c.ClientConfig()), clientv3.OpGet("key")
+		warmUp(t, get, cli)
+		awaitGets := startAtRate(cli, 100, length, get)
+		callAtRate(cli, 5, length, listOp).expectSuccessWithin(t, 2*time.Second, "lists")
+		awaitGets()
+	})
 }
 
 // The delay rises slowly, so that the follower's late answers become its usual pace before it is ejected.

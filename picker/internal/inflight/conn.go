@@ -28,6 +28,7 @@ type Conn struct {
 	Incidents atomic.Pointer[incident.Log] // That of the policy, as of the latest step.
 
 	inFlight [rpc.Kinds]atomic.Int32
+	ranges   atomic.Int32                // How many of those calls read a range.
 	socket   atomic.Pointer[dial.Socket] // The newest.
 
 	mu       sync.Mutex // Guards the following.
@@ -73,6 +74,9 @@ func (m *Conn) LastReceived() time.Time {
 func (m *Conn) add(s *send) {
 	c := s.call
 	m.inFlight[c.Kind].Add(1)
+	if c.Ranged {
+		m.ranges.Add(1)
+	}
 	if c.Stream != nil && m.Streams.take() && m.OnUse != nil {
 		m.OnUse()
 	}
@@ -93,6 +97,9 @@ func (m *Conn) add(s *send) {
 
 func (m *Conn) remove(s *send, err error) {
 	m.inFlight[s.call.Kind].Add(-1)
+	if s.call.Ranged {
+		m.ranges.Add(-1)
+	}
 	if s.call.Stream != nil {
 		m.Streams.release()
 	}
@@ -134,6 +141,9 @@ func (m *Conn) Count(of ...rpc.Kind) (n int32) {
 	}
 	return n
 }
+
+// Ranges returns how many reads of ranges are in flight.
+func (m *Conn) Ranges() int32 { return m.ranges.Load() }
 
 // Busy reports whether calls are in flight.
 func (m *Conn) Busy() bool {
