@@ -27,7 +27,7 @@ func watchQuietPrefixWith(connect func(*watchTest) *clientv3.Client) quietWatche
 		w.next(events)
 		return func(revisions []int64) {
 			for len(revisions) > 0 {
-				r := w.next(events)
+				r := w.next(events) // It can be a progress notification.
 				must(w.T, r.Err())
 				for _, ev := range r.Events {
 					if ev.Kv.ModRevision != revisions[0] {
@@ -43,7 +43,7 @@ func watchQuietPrefixWith(connect func(*watchTest) *clientv3.Client) quietWatche
 var quietWatchers = map[string]quietWatcher{
 	"library": watchQuietPrefixWith(func(w *watchTest) *clientv3.Client { return newComparedClient(w.T, w.cluster.ClientConfig()) }),
 	"clientv3 behind the gateway": watchQuietPrefixWith(func(w *watchTest) *clientv3.Client {
-		return newOfficialClient(w.T, grpcGatewayStart(w.T, w.cluster).plainConfig())
+		return newOfficialClient(w.T, gatewayClientConfig(w.T, w.cluster))
 	}),
 	"Java behind the gateway": func(ctx context.Context, w *watchTest) func([]int64) {
 		conn := rawDial(w.T, grpcGatewayStart(w.T, w.cluster).address, nil, grpc.WithUserAgent(javaAgent))
@@ -54,7 +54,7 @@ var quietWatchers = map[string]quietWatcher{
 }
 
 // outageCase is what happens to the cluster's history around an outage.
-type outageCase struct{ compacts, restores bool }
+type outageCase struct{ compacts, restores, passwords bool }
 
 // The cluster passes its old revision before the client is back, so nothing shows whether it has been restored.
 func TestWatchMissesNoEventAfterAnOutage(t *testing.T) {
@@ -72,8 +72,23 @@ func TestWatchMissesNoEventAfterAnOutage(t *testing.T) {
 	}
 }
 
+// The restarted members refuse the token of the stream, so clientv3 has to log in and resume the watch by itself.
+func TestWatchWithAPasswordMissesNoEventAfterAnOutage(t *testing.T) {
+	t.Parallel()
+	cases := map[string]outageCase{
+		"restore": {restores: true, passwords: true}, "compaction and restart": {compacts: true, passwords: true},
+	}
+	for _, client := range []string{"library", "clientv3 behind the gateway"} {
+		for name, tt := range cases {
+			t.Run(fmt.Sprint(client, ", ", name), func(t *testing.T) {
+				simulate(t, func(t *testing.T) { tt.run(t, quietWatchers[client]) })
+			})
+		}
+	}
+}
+
 func (tt outageCase) run(t *testing.T, watch quietWatcher) {
-	c, ctx := start(t, cluster.Config{}), harnessContext(t, 2*time.Minute)
+	c, ctx := start(t, cluster.Config{Auth: tt.passwords}), harnessContext(t, 2*time.Minute)
 	w := &watchTest{T: t, cluster: c, admin: leaderOf(t, c).Client()}
 	expect := watch(ctx, w)
 	expect(w.putRepeatedly("quiet", 1))

@@ -6,6 +6,7 @@ package resume
 // For example, a watch had its last event at 10, and progress replies have taken it to 15. A snapshot of 12 is restored, and
 // the key changes at 13. Only a watch that resumes from 10 gets that event.
 func (s *Session) Rewind() {
+	s.rewoundInTerm = s.history.term
 	for _, w := range s.live() {
 		if known := max(w.clientsRevision(), w.lastNotified); w.start() > known {
 			w.rewoundFrom = max(w.rewoundFrom, w.start())
@@ -13,6 +14,17 @@ func (s *Session) Rewind() {
 			w.earliestStart = min(w.earliestStart, w.next)
 		}
 	}
+}
+
+// nextToReport returns from where the client should resume a watch by itself, as when its token is refused after an outage.
+//
+// The client cannot skip a compaction as we do, so a rewound watch may end there. It is therefore told the revision from before
+// the rewind once the term has risen. Every restart raises the term, whereas a restore makes it start anew.
+func (s *Session) nextToReport(w *watch) int64 {
+	if s.history.term > s.rewoundInTerm {
+		return max(w.next, w.rewoundFrom+1)
+	}
+	return w.next
 }
 
 // clientsRevision is that of the watch's last event or of its start.
