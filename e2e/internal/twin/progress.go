@@ -36,6 +36,9 @@ func (s *side) awaitProgress() {
 	s.awaitQuietStreams()
 	began := time.Now()
 	time.Sleep(progressWait)
+	for _, f := range slices.Clone(s.streams) {
+		s.endIfAtReceiveLimit(f)
+	}
 	for i, f := range s.streams {
 		byWatch := f.periodicSince(began)
 		for _, id := range slices.Sorted(maps.Keys(byWatch)) {

@@ -65,10 +65,7 @@ func (s *side) createWatches(plans []watchPlan) (failure string) {
 		}
 		requests = append(requests, createRequest(r))
 	}
-	if f := s.shared; f != nil && f.hasEnded() && errors.Is(f.err, wire.ErrReceiveLimit) {
-		// The gateway's smaller messages can spare a stream this end. It has to be compared before the IDs on the next stream.
-		s.endStream(f)
-	}
+	s.endIfAtReceiveLimit(s.shared)
 	f, began := s.shared, time.Now()
 	if f != nil && !f.hasEnded() {
 		s.awaitReader(f)
@@ -167,6 +164,14 @@ func (s *side) awaitQuietStreams() {
 		since := time.Now()
 		time.Sleep(quietTime)
 		isBusy = slices.ContainsFunc(s.streams, func(f *followedStream) bool { return f.wasActiveSince(since) })
+	}
+}
+
+// endIfAtReceiveLimit records the end of a stream that has had too large a message. The gateway's smaller messages can spare
+// a stream that end, so it has to be compared before anything that follows from it. The stream may be nil.
+func (s *side) endIfAtReceiveLimit(f *followedStream) {
+	if f != nil && f.hasEnded() && errors.Is(f.err, wire.ErrReceiveLimit) {
+		s.endStream(f)
 	}
 }
 
