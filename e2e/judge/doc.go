@@ -42,6 +42,11 @@
 //     their references do.
 //   - "losses of most clients": Most quorumwise workers of one kind have a loss, and they are more than twice as many
 //     as the references that have one.
+//   - "more losses": A worker that holds many leases, lists at a fixed rate, or keeps starting watches, leases or
+//     clients has over twice as many losses as its reference. For such a worker, this replaces [NeverWorse].
+//   - "latency": In some seconds before the first fault, the slowest tenth of one kind of call takes longer than twice
+//     the time of its references, plus two round trips and 20 ms. The first call of a new client is such a kind. A round
+//     trip leads to a member, and from there to its farthest peer.
 //   - "silent end": The watch of a slow reader is closed without an error, and the watch of its reference is not.
 //   - "progress": A call or stream hangs for 8 s longer than any of its references, or for 1 s longer without a fault.
 //     The references must have been active in both halves of that time. A watch may be silent while the applications
@@ -60,5 +65,6 @@ package judge
 //
 //   - ownwrites.go has "own writes".
 //   - habitlosses.go has "losses without a fault", "losses of most clients" and "silent end".
+//   - counts.go has "more losses", and latency.go has "latency".
 //   - progress.go has "progress".
 //   - reports.go has "health" and "false warning".

@@ -15,6 +15,7 @@ import (
 
 // The plays of these tests last for 200 s. Member 1 is impaired for the 20 s from the fault on.
 const (
+	steadyFrom = -70_000
 	calmBefore = -50_000
 	inFault    = 1000
 	healedAt   = 20_000
@@ -40,6 +41,7 @@ func checkHabits(t *testing.T, cases map[string]habitCase) {
 	for name, c := range cases {
 		fault := habit.Period{From: at(0), To: at(healedAt)}
 		truth := habit.Truth{Members: cmp.Or(c.members, 3), Disturbed: []habit.Period{fault}, Impaired: []habit.Impairment{{Member: 1, Period: fault}}, Warnings: c.justified, FindsMembersLate: c.late, Timers: c.timers}
+		truth.Steady = habit.Period{From: at(steadyFrom), To: at(steadyFrom + 5000)}
 		p := load.Play{Began: at(-endedAt), Fault: at(0), Healed: at(healedAt), Ended: at(endedAt), Apps: map[string]records{load.Ours: c.ours, load.Official: c.official}}
 		findings := Habits(p, truth, c.excepted...)
 		var got []Rule

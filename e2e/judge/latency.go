@@ -33,7 +33,7 @@ func slowCalls(p load.Play, truth habit.Truth) (bad []string) {
 			continue
 		}
 		took, reference := slowestTenth(ours[kind]), slowestTenth(references[kind])
-		if took > 2*reference+2*truth.RTT+latencyMargin {
+		if took > 2*reference+2*(truth.RTT+truth.Lag)+latencyMargin {
 			bad = append(bad, fmt.Sprintf("without a fault, the slowest tenth of %d calls (%s, %s) took %v, and %v with the official client",
 				len(ours[kind]), kind.worker, kind.what, took.Round(time.Millisecond), reference.Round(time.Millisecond)))
 		}

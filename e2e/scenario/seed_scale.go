@@ -18,8 +18,8 @@ import (
 // This file carries out the sizes and distances that a simulated seed draws.
 
 const (
-	// steadyTime gives each worker about ten calls, and lets three new clients start.
-	steadyTime = 4 * time.Second
+	// steadyTime gives each worker about ten calls, and lets two new clients start.
+	steadyTime = 3 * time.Second
 	// listedValueSize is far below etcd's limit for a request.
 	listedValueSize = 200_000
 	// manyLeases can build up a backlog of renewals. Waiting for the loss of fewer is not worth the CPU time.
@@ -56,7 +56,7 @@ func (r *run) runSteadily(ctx context.Context) {
 	}
 	clock.Sleep(ctx, 4*plan.RTT) // The RTT has only just begun, and the clients have to measure it.
 	began := time.Now()
-	clock.Sleep(ctx, steadyTime+10*plan.Trip())
+	clock.Sleep(ctx, steadyTime+5*plan.Trip())
 	r.facts.Steady = habit.Period{From: began, To: time.Now()}
 }
 
@@ -93,4 +93,3 @@ func timeForScale(p draw.Plan) (after time.Duration) {
 	}
 	return after
 }
-

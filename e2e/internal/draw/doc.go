@@ -54,4 +54,16 @@
 //   - In two seeds of five, an event of the cluster's [Life] follows the workload. All members restart, or they are
 //     restored from a snapshot, with or without a revision bump, a new cluster ID and a past. Behind a DNS name, one
 //     member or all can move to a new address, and a member of another cluster can take the old one.
+//
+// # Sizes and distances
+//
+// From seed 1000 on, a simulated seed also draws the following, with the weights in scale.go. Sizes have a logarithmic
+// scale, so that most seeds stay cheap. The few older seeds that CI keeps are exempt.
+//
+//   - The members are 0, 2, 30 or 80 ms apart, and one of them can be 30 or 80 ms farther.
+//   - The application holds 1 to 2,000 leases on one stream, and lists 1 kB to 4 MB every second.
+//   - It keeps adding watches to an open stream, taking leases, or starting clients that write once and exit. So those
+//     also begin during each fault.
+//   - The only fault can be an outage of all members for 2 to 60 s, under the workload.
+//   - Or the only fault is that lists of 1 to 3 s fill the link from each member to 70, 80 or 90 %.
 package draw

@@ -10,6 +10,7 @@ import (
 type Truth struct {
 	Members int
 	RTT     time.Duration // from the clients to the members, and from there to the farthest peer
+	Lag     time.Duration // is added to that at one follower
 	Timers  Timers
 
 	// Steady is a time without a fault in which latencies are compared. It is zero if the run has none.

@@ -71,7 +71,7 @@
 // # Warnings
 //
 // [BlameRule] is broken by any warning in the log of our client, gateway or shims, other than checks_fail and the
-// [JustifiedWarnings] of a seed. No fault excuses one. On real processes, it applies only if QUORUMWISE_CHECK_WARNINGS is set.
+// [JustifiedWarnings] of a seed, which include a few known false ones. No fault excuses one. On real processes, it applies only if QUORUMWISE_CHECK_WARNINGS is set.
 //
 // # The log
 //
@@ -81,8 +81,8 @@
 // # Exceptions
 //
 // An exception is a documented case in which a loss does not count against our client. A loss is a failed call, a lost
-// watch or lease, or a wait of over a second. exceptions.go has the only table of them, so a case that the manual
-// admits and that table lacks is reported as a failure. Each entry names its place in the manual, or explains a rare
+// watch or lease, a wait of over a second, or a slow call without a fault. exceptions.go has the only table of them, so a
+// case that the manual admits and that table lacks is reported as a failure. Each entry names its place in the manual, or explains a rare
 // case itself.
 //
 // An exception drops no record. It sets [load.Record.Excepted], which play.json and the timeline show, so safety is

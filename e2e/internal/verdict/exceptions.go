@@ -106,9 +106,9 @@ var exceptions = []exception{
 			"other watches of its stream pause until clientv3 has resumed them, but lose nothing.",
 	},
 	{
-		name: "the gateway lets a member catch up for a new watch", applies: trial.waitedForCatchUpRead,
-		explanation: "A new watch must not report a write that its client has already seen. If the watch's member has not " +
-			"applied that write yet, the gateway first makes a linearizable read there, which shows if the members are far apart.",
+		name: "the gateway waits for a member to catch up", applies: trial.waitedForCatchUpRead,
+		explanation: "A new watch or a serializable read must not go back behind a write that its client has seen. If the " +
+			"member has not applied that write yet, the gateway makes a linearizable read, which shows if the members are far apart.",
 	},
 	{name: "a client of the gateway cannot log in again", manual: "A watch's token has expired behind the gateway", applies: trial.isWatchWithoutLogin},
 	{name: "clientv3 waits for a mutex with an old token", manual: "clientv3 adds a watch to a stream", applies: trial.isLockOnStaleStream, eitherClient: true},
@@ -547,10 +547,11 @@ func (t trial) waitedForReopenedStream(l loss.Loss) bool {
 // tripsToCatchUp are those of a linearizable read at a follower, which waits for the batch of reads before it.
 const tripsToCatchUp = 4
 
-// waitedForCatchUpRead covers the latency of a watch's creation. On a connection of its own, that needs no quorum.
+// waitedForCatchUpRead covers the latency of the calls that need no quorum on a connection of their own.
 func (t trial) waitedForCatchUpRead(l loss.Loss) bool {
-	createsWatch := l.Is(loss.Latency) && l.What == habit.Exchanged && t.Plan.Entry == draw.GRPCGateway
-	return createsWatch && t.Plan.Peers != (draw.Peers{}) && l.End.Sub(l.Begin) <= tripsToCatchUp*t.Plan.Trip()
+	needsNoQuorum := l.What == habit.Exchanged || l.What == habit.ReadBack && isOf(l, habit.StubRereader)
+	isFarApart := t.Plan.Entry == draw.GRPCGateway && t.Plan.Trip()-t.Plan.RTT > draw.MaxNearRTT
+	return l.Is(loss.Latency) && needsNoQuorum && isFarApart && l.End.Sub(l.Begin) <= tripsToCatchUp*t.Plan.Trip()
 }
 
 // isWatchWithoutLogin covers a watch whose token no other member accepts. It also ends if its client is a clientv3 whose

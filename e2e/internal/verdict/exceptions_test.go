@@ -76,6 +76,14 @@ func stubsPoseAsJava(f *Facts) {
 
 func loginPerCall(f *Facts) { f.Plan.Habits.Stubs.Wire.Usage.Login = wire.LoginPerCall }
 
+func loginOnce(f *Facts) { f.Plan.Habits.Stubs.Wire.Usage.Login = wire.LoginOnce }
+
+func farApart(f *Facts) { f.Plan.Peers.RTT = 80 * time.Millisecond }
+
+func filled(percent int, listTime time.Duration) func(*Facts) {
+	return func(f *Facts) { f.Plan.Links = draw.Links{Percent: percent, ListTime: listTime} }
+}
+
 func revokedInFlight(f *Facts) { f.Revocation = habit.Period{From: at(1.5), To: at(1.5)} }
 
 func thenStalls(f *Facts) {
@@ -239,6 +247,18 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		{"a write is sent before a stall shows", stalled, append([]change{
 			being(loss.Reads), being(loss.Leases), being(loss.Time), between(2.1, 4), between(-1, -0.5), saying(rpctypes.ErrInvalidAuthToken),
 			given(seed(library, draw.LargePacketsLost)), given(seed(library, draw.NarrowLink, atLeader))}, lockRPCs...)},
+		{"lists leave the links no slack", situationOf(seed(library, draw.FullLinks, filled(90, 2*time.Second)), loss.Reads, of(habit.Lister, givenUp)), []change{
+			muchLater, saying(io.EOF), byWorker(habit.Get),
+			given(seed(library, draw.FullLinks, filled(80, 3*time.Second))), given(seed(library, draw.FullLinks, filled(90, time.Second)))}},
+		{"roles change between a login and its call", situationOf(seed(gateway, draw.Stall, revokedInFlight), loss.Writes, of(habit.StubPut, call(rpctypes.ErrAuthOldRevision))), []change{
+			between(2, 3), byWorker(habit.Put), saying(rpctypes.ErrInvalidAuthToken)}},
+		{"a client that logs in once has an outdated JWT", situationOf(seed(gateway, draw.Stall, jwt, revoked, loginOnce), loss.Reads, of(habit.StubHasty, call(rpctypes.ErrAuthOldRevision))), []change{
+			byWorker(habit.Get), saying(rpctypes.ErrInvalidAuthToken), given(seed(gateway, draw.Stall, jwt, revoked)),
+			given(seed(gateway, draw.Stall, revoked, loginOnce)), given(seed(gateway, draw.Stall, jwt, loginOnce))}},
+		{"the gateway waits for a member to catch up", situationOf(seed(gateway, draw.Stall, farApart), loss.Latency,
+			of(habit.LateWatch, load.Record{What: habit.Exchanged, Begin: at(-1), End: at(-0.7)})), []change{
+			between(-1, -0.6), being(loss.Reads), func(s *situation) { s.What = load.Get }, given(seed(gateway, draw.Stall)), given(seed(library, draw.Stall, farApart))}},
+		{"the gateway waits for a member", situationOf(seed(gateway, draw.Outage), loss.Time, wait(habit.StubGet)), []change{muchLater}},
 		{"the scenario declares it", declared, []change{being(loss.Reads), being(loss.Time)}},
 	} {
 		tested[c.want] = true

@@ -10,6 +10,9 @@ import (
 
 // checkLargeReads requires that they avoid a bad path to one member. The official client is no measure, because a third
 // of its calls stay on that path.
+//
+// No seed draws one more limit of this kind. While a watch receives history, its bytes look like those of a large response.
+// They then hold small reads at a partitioned member for about 1.5 s.
 func (t trial) checkLargeReads() []string {
 	failed := slices.DeleteFunc(loss.Unexcepted(t.ours(), t.play), func(l loss.Loss) bool { return !isOf(l, habit.LargeReader) })
 	if len(failed) == 0 {

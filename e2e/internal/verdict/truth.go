@@ -16,7 +16,7 @@ const readyLag = time.Second
 func (t trial) truth() habit.Truth {
 	plan, p := t.Plan, t.play
 	truth := habit.Truth{
-		Members: plan.Members, RTT: plan.Trip(), Timers: plan.Timers, Steady: t.Steady,
+		Members: plan.Members, RTT: plan.Trip(), Lag: plan.Lag, Timers: plan.Timers, Steady: t.Steady,
 		Warnings: JustifiedWarnings(plan), FindsMembersLate: findsMembersLate(plan),
 	}
 	for _, i := range t.Incidents {

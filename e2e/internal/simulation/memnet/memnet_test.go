@@ -111,6 +111,21 @@ func TestDelayAndBandwidthAddUp(t *testing.T) {
 	})
 }
 
+func TestDistanceOutlastsAFault(t *testing.T) {
+	withPair(t, func(p *pair) {
+		p.SetRTT("client", "server", 2*time.Second)
+		p.Set("client", "server", cluster.Fault{Drop: true})
+		p.Set("client", "server", cluster.Fault{})
+		began := time.Now()
+		p.send(p.near, "x")
+		_, err := io.ReadFull(p.far, make([]byte, 1))
+		p.check(err)
+		if took := time.Since(began).Round(10 * time.Millisecond); took != time.Second {
+			p.Errorf("one way took %v, want 1 s", took)
+		}
+	})
+}
+
 func TestALostLargePacketStallsOnlyItsOwnConnection(t *testing.T) {
 	withPair(t, func(p *pair) {
 		p.Set("server", "client", cluster.Fault{DropLarge: true})
