@@ -18,9 +18,12 @@ import (
 // left, ours hopes for one for 7 s before it gives the error that a reference gets at once.
 const answerMargin = 7*time.Second + waitMargin
 
+// leaseKind is that of the standard workers that renew a lease.
+const leaseKind habit.Kind = "lease"
+
 // The kinds of worker that are judged for their progress. The others wait for a lock, for a reader or for nothing.
 var (
-	streamKinds = []habit.Kind{"watch", "lease", habit.StubWatch, habit.StubLease}
+	streamKinds = []habit.Kind{"watch", leaseKind, habit.StubWatch, habit.StubLease}
 	callKinds   = []habit.Kind{
 		"get", "put", "txn", habit.STM, habit.Ordered, habit.Rereader,
 		habit.StubGet, habit.StubPut, habit.StubRereader, habit.StubHasty,
@@ -82,6 +85,10 @@ func stuckWorker(p load.Play, kind habit.Kind, truth habit.Truth, faultsExcepted
 				if margin = answerMargin; faultsExcepted {
 					continue
 				}
+			}
+			if kind == leaseKind {
+				// A renewal falls due at any moment, so the references may have been just in time for a gap between two faults.
+				margin += truth.AllImpairedIn(habit.Period{From: from, To: to})
 			}
 			if longest, known := longestSilence(references, from, to); known && to.Sub(from) > longest+margin {
 				return fmt.Sprintf("%s got neither an answer nor an error for %.1f s from %s, its references for %.1f s at most",

@@ -46,17 +46,14 @@ func (a *app) startHabits(workers *sync.WaitGroup) {
 
 func (a *app) startScaledHabits(workers *sync.WaitGroup) {
 	h := a.Habits
-	if h.Leases.Count > 0 {
-		a.startHeldLeases(workers)
+	if h.Leases.Count > 0 || h.Latecomers.Leases {
+		a.startLeaseHolder(workers)
 	}
 	if h.Lists.Size > 0 {
 		workers.Go(a.listAtFixedRate)
 	}
 	if h.Latecomers.Watches {
 		workers.Go(a.addWatches)
-	}
-	if h.Latecomers.Leases {
-		workers.Go(a.addLeases)
 	}
 	if h.Latecomers.Commands {
 		workers.Go(a.runCommands)

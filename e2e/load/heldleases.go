@@ -18,31 +18,27 @@ const concurrentGrants = 200
 // leaseHolder renews leases on a stream of its own, and records only their grant and their loss.
 type leaseHolder struct {
 	*app
-	worker   string
 	lease    clientv3.Lease
 	renewing sync.WaitGroup
 }
 
-func (a *app) newLeaseHolder(kind habit.Kind) *leaseHolder {
-	return &leaseHolder{app: a, worker: kind.Worker(0), lease: clientv3.NewLease(a.cli)}
-}
-
-// startHeldLeases returns when all of [habit.HeldLeases] have been granted.
-func (a *app) startHeldLeases(workers *sync.WaitGroup) {
-	holder := a.newLeaseHolder(habit.LeaseHolder)
+// startLeaseHolder returns when all of [habit.HeldLeases] have been granted. The leases of [habit.Latecomers] join their
+// stream. Those show a backlog of renewals first, because clientv3 waits only 5 s for the first renewal of a lease.
+func (a *app) startLeaseHolder(workers *sync.WaitGroup) {
+	h := &leaseHolder{app: a, lease: clientv3.NewLease(a.cli)}
 	var grants errgroup.Group
 	grants.SetLimit(concurrentGrants)
 	for range a.Habits.Leases.Count {
-		grants.Go(holder.add)
+		grants.Go(func() error { return h.add(habit.LeaseHolder) })
 	}
 	_ = grants.Wait() // The failures are in the records.
-	workers.Go(holder.holdToTheEnd)
+	workers.Go(h.holdToTheEnd)
 }
 
 // add has a lease granted, and renews it until the workload ends.
-func (h *leaseHolder) add() error {
+func (h *leaseHolder) add(kind habit.Kind) error {
 	var id clientv3.LeaseID
-	err := h.call(Record{Worker: h.worker, What: Granted}, func(ctx context.Context, r *Record) error {
+	err := h.call(Record{Worker: kind.Worker(0), What: Granted}, func(ctx context.Context, r *Record) error {
 		grant, err := h.lease.Grant(ctx, int64(h.Habits.Leases.TTL/time.Second))
 		if err == nil {
 			id = grant.ID
@@ -57,12 +53,12 @@ func (h *leaseHolder) add() error {
 	if err != nil {
 		return err
 	}
-	h.renewing.Go(func() { h.recordLoss(id, renewals) })
+	h.renewing.Go(func() { h.recordLoss(kind, id, renewals) })
 	return nil
 }
 
-func (h *leaseHolder) recordLoss(id clientv3.LeaseID, renewals <-chan *clientv3.LeaseKeepAliveResponse) {
-	lost := Record{Worker: h.worker, What: Lost, Key: habit.NeverRenewed, Value: fmt.Sprintf("%x", id)}
+func (h *leaseHolder) recordLoss(kind habit.Kind, id clientv3.LeaseID, renewals <-chan *clientv3.LeaseKeepAliveResponse) {
+	lost := Record{Worker: kind.Worker(0), What: Lost, Key: habit.NeverRenewed, Value: fmt.Sprintf("%x", id)}
 	for range renewals {
 		lost.Key = ""
 	}
@@ -72,6 +68,9 @@ func (h *leaseHolder) recordLoss(id clientv3.LeaseID, renewals <-chan *clientv3.
 }
 
 func (h *leaseHolder) holdToTheEnd() {
+	for h.Habits.Latecomers.Leases && h.pause(h.stop, untilMultiple(latecomerInterval)) {
+		_ = h.add(habit.LateLease) // A failure is in the records.
+	}
 	<-h.stop.Done()
 	h.renewing.Wait()
 	h.lease.Close()

@@ -44,15 +44,6 @@ func (a *app) addWatch(watcher clientv3.Watcher) error {
 	return created.Err()
 }
 
-// addLeases holds ever more leases.
-func (a *app) addLeases() {
-	holder := a.newLeaseHolder(habit.LateLease)
-	for a.pause(a.stop, untilMultiple(latecomerInterval)) {
-		_ = holder.add() // A failure is in the records.
-	}
-	holder.holdToTheEnd()
-}
-
 // runCommands starts new clients at a fixed rate.
 func (a *app) runCommands() {
 	var running sync.WaitGroup

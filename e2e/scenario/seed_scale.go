@@ -23,9 +23,9 @@ const (
 	// listedValueSize is far below etcd's limit for a request.
 	listedValueSize = 200_000
 	// manyLeases can build up a backlog of renewals. Waiting for the loss of fewer is not worth the CPU time.
-	manyLeases = 50
-	// maxWaitForLeases is the shorter TTL of held leases, with etcd's default timers.
-	maxWaitForLeases = 15 * time.Second
+	manyLeases = 100
+	// timeToLoseLeases lets a lease with the shorter TTL end if it is no longer renewed.
+	timeToLoseLeases = 10 * time.Second
 )
 
 // setPeerRTTs puts the members of a simulated seed apart before they start, and also one that may replace another.
@@ -84,12 +84,13 @@ func (r *run) fillLinks(ctx context.Context, s *Stage) (heal func() error, err e
 }
 
 // timeForScale is how much longer than usual the applications get to recover from the faults.
-func timeForScale(p draw.Plan) (after time.Duration) {
-	if p.Has(draw.Outage) {
-		after = p.Faults[0].For * 3 / 4 // gRPC's backoff pauses for no longer, with its jitter.
+func timeForScale(p draw.Plan) time.Duration {
+	switch {
+	case p.Has(draw.Outage):
+		// gRPC's backoff pauses for less than a client has been failing, and a lease that is not renewed ends about then.
+		return p.Faults[0].For
+	case p.Habits.Leases.Count >= manyLeases:
+		return timeToLoseLeases
 	}
-	if leases := p.Habits.Leases; leases.Count >= manyLeases {
-		after = max(after, min(leases.TTL, maxWaitForLeases)) // A lease that is no longer renewed is lost only then.
-	}
-	return after
+	return 0
 }

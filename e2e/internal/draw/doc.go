@@ -61,9 +61,10 @@
 // scale, so that most seeds stay cheap. The few older seeds that CI keeps are exempt.
 //
 //   - The members are 0, 2, 30 or 80 ms apart, and one of them can be 30 or 80 ms farther.
-//   - The application holds 1 to 2,000 leases on one stream, and lists 1 kB to 4 MB every second.
+//   - The application holds 1 to 2,000 leases on one stream, and lists 1 kB to 4 MB every 1 to 3 s.
 //   - It keeps adding watches to an open stream, taking leases, or starting clients that write once and exit. So those
 //     also begin during each fault.
-//   - The only fault can be an outage of all members for 2 to 60 s, under the workload.
+//   - The only fault can be an outage of all members for 2 to 60 s, under the workload. Such a seed always holds leases and
+//     adds watches and leases.
 //   - Or the only fault is that lists of 1 to 3 s fill the link from each member to 70, 80 or 90 %.
 package draw

@@ -60,6 +60,8 @@ const (
 	maxRestingLeases = 20
 
 	minListSize, maxListSize = 1000, 4_000_000
+	// listedPerSecond saves CPU time, by making large lists rarer.
+	listedPerSecond = 1_500_000
 	// minFillingListSize makes a full link so wide that watches and checks add little to its load.
 	minFillingListSize = 1_000_000
 	fullLinksLength    = 45 * time.Second
@@ -85,6 +87,9 @@ func (p *Plan) drawPeers(seed uint) {
 	if chance(seed, "a farther member", 0.2) {
 		p.Peers.Detour = choose(seed, "detour", weights[time.Duration]{30 * ms: 1, 80 * ms: 1})
 		p.Peers.Farthest = choose(seed, "farthest member", weights[int]{0: 1, 1: 1, 2: 1})
+	}
+	if p.Peers.RTT > MaxNearRTT && chance(seed, "client at another site", 0.6) {
+		p.RTT = max(p.RTT, MaxNearRTT) // A program cannot be near members that are far from each other.
 	}
 	if p.IsDistant() {
 		p.App.Deadline = max(p.App.Deadline, 5*time.Second) // A contended lock takes about a dozen round trips.
@@ -130,22 +135,30 @@ func (p *Plan) drawLists(seed uint) {
 	if p.Habits.LargeReadSize > 0 || !chance(seed, "lists", 0.3) {
 		return
 	}
-	p.Habits.Lists = habit.Lists{Size: logUniform(seed, "list size", minListSize, maxListSize), Every: time.Second}
+	size := logUniform(seed, "list size", minListSize, maxListSize)
 	if p.RTT > MaxNearRTT {
-		// gRPC's first windows are too small for more.
-		p.Habits.Lists.Size = min(p.Habits.Lists.Size, 50_000)
+		size = min(size, 50_000) // gRPC's first windows are too small for more.
 	}
-	if p.Habits.Lists.Size > p.App.MaxReceive/2 {
+	p.Habits.Lists = habit.Lists{Size: size, Every: time.Duration(1+size/listedPerSecond) * time.Second}
+	if size > p.App.MaxReceive/2 {
 		p.App.MaxReceive = 0
 	}
 }
 
+// drawOutage also draws more often what an outage can break: tokens, leases, and what is added meanwhile.
 func (p *Plan) drawOutage(seed uint) {
 	length := logUniform(seed, "length of the outage", minOutage, maxOutage).Round(100 * ms)
 	if length == p.App.Deadline {
 		length += time.Second // Otherwise a few milliseconds would decide which application's calls time out.
 	}
 	p.Faults = []Fault{{Kind: Outage, For: length}}
+	p.Auth = p.Auth || chance(seed, "auth for an outage", 0.3)
+	p.Habits.Latecomers.Watches = true
+	p.Habits.Latecomers.Leases = true
+	// With this TTL, each lease is due for a renewal during or soon after the outage, and can outlast it.
+	p.Habits.Leases = habit.HeldLeases{
+		Count: logUniform(seed, "number of held leases", 1, maxHeldLeases), TTL: 2*length.Round(time.Second) + load.LeaseTTL,
+	}
 }
 
 // drawFullLinks has the lists run alone, from a client that knows all members. Other calls would take turns from them,

@@ -32,7 +32,7 @@ const (
 // Latecomers are what an application begins again and again, and so also during each fault.
 type Latecomers struct {
 	Watches  bool // A watch is added to an open stream.
-	Leases   bool // A lease is granted, and renewed from then on.
+	Leases   bool // A lease is granted, and joins the [HeldLeases].
 	Commands bool // A new client writes once and is closed.
 }
 

@@ -74,3 +74,13 @@ func (t Truth) ImpairedFor(member uint64, at time.Time) (longest time.Duration) 
 	}
 	return longest
 }
+
+// AllImpairedIn returns for how much of a period the whole cluster was impaired.
+func (t Truth) AllImpairedIn(period Period) (sum time.Duration) {
+	for _, i := range t.Impaired {
+		if i.Member == AllMembers {
+			sum += i.Within(period).Length()
+		}
+	}
+	return sum
+}

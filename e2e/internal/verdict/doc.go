@@ -66,7 +66,7 @@
 // [RecoveryRule] applies to every scenario and seed. Within 45 s on the healthy cluster, each watch must deliver or end,
 // and each client must read, write, renew a new lease and take locks. The rule is broken if more of our watches or
 // clients of one kind fail a check than of the official client's, which gets 40 s. It has no exceptions, and does not
-// need equal exposure.
+// need equal exposure. It leaves out one client that cannot be compared (comparableRecovery).
 //
 // # Warnings
 //

@@ -43,8 +43,14 @@ var exceptions = []exception{
 	{name: "etcd drops a write in a leader transfer", manual: "The leader hands over", applies: trial.wasDroppedInTransfer, eitherClient: true},
 	{name: "the leader stalls beyond a lease's TTL", manual: "The leader freezes or defragments", applies: trial.wasRevokedByStalledLeader, evenIfRepeated: true},
 	{name: "the TCP relay reconnects", manual: "The gateway's TCP relay", applies: trial.followsRelayReconnect},
+	{name: "the TCP relay renews at a follower", manual: "One client renews thousands of leases through a follower", applies: trial.wasRenewedAtRelaysFollower},
 	{name: "a connection is reset for an abandoned write", manual: "A write is abandoned during a network outage", applies: trial.followsReset},
 	{name: "a write is sent before a stall shows", manual: "A connection has died silently", applies: trial.wasSentIntoStall},
+	{
+		name: "a new client writes before it has found the members", applies: trial.wroteBeforeDiscovery,
+		explanation: "With a DNS name or a load balancer, the first write takes the only connection, as the official client's " +
+			"does. If that member is partitioned, the write fails at its ejection. The official client's waits for the partition to heal.",
+	},
 	{
 		name: "the RTT has jumped", applies: trial.metRTTJump,
 		explanation: "The client underestimates the check before a write, which then uses up a deadline of under two " +
@@ -76,7 +82,7 @@ var exceptions = []exception{
 	},
 	{name: "a password is set between a login and its call", manual: "Users, roles or passwords have changed", applies: trial.isOvertakenByPasswordReset, eitherClient: true},
 	{name: "roles change between a login and its call", manual: "Users, roles or passwords have changed", applies: trial.isOvertakenByRoleChange, eitherClient: true},
-	{name: "a client that logs in once has an outdated JWT", manual: "Users, roles or passwords have changed", applies: trial.hasOutdatedJWTForGood},
+	{name: "a client that logs in once has lost its token", manual: "Users, roles or passwords have changed", applies: trial.hasLostTokenForGood},
 	{name: "a change of roles costs a login", manual: "Users, roles or passwords have changed", applies: trial.loggedInAfterRoleChange, eitherClient: true},
 	{
 		name: "clientv3 logs in for a watch during an election", applies: trial.isLoginInElection, eitherClient: true,
@@ -112,6 +118,7 @@ var exceptions = []exception{
 	},
 	{name: "a client of the gateway cannot log in again", manual: "A watch's token has expired behind the gateway", applies: trial.isWatchWithoutLogin},
 	{name: "clientv3 waits for a mutex with an old token", manual: "clientv3 adds a watch to a stream", applies: trial.isLockOnStaleStream, eitherClient: true},
+	{name: "clientv3 adds a watch with an old token", manual: "clientv3 adds a watch to a stream", applies: trial.isAddedToStaleStream, eitherClient: true},
 	{name: "clientv3 hides an error from a slow reader", manual: "Whenever a watch ends", applies: trial.isSilentEndBehindGateway, eitherClient: true},
 
 	{
@@ -250,6 +257,14 @@ func (t trial) followsRelayReconnect(l loss.Loss) bool {
 	return l.IsCall() && t.disconnected(l.Begin, l.End)
 }
 
+// wasRenewedAtRelaysFollower covers the held leases if a follower needs over a second to renew them all. The relay's client
+// has one connection, whereas the stream of its reference can be at the leader.
+func (t trial) wasRenewedAtRelaysFollower(l loss.Loss) bool {
+	perRenewal := t.Plan.Trip() - t.Plan.RTT + t.Plan.Lag
+	isSlow := time.Duration(t.Plan.Habits.Leases.Count)*perRenewal > time.Second
+	return t.Relay && isSlow && l.Is(loss.Leases) && isOf(l, habit.LeaseHolder, habit.LateLease)
+}
+
 // cannotResume reports whether a watch has ended for a reason that only its creation meets, or has not come back in time.
 func cannotResume(l loss.Loss) bool {
 	isRefused := isRefusedToken(l) || says(l, rpctypes.ErrCompacted, rpctypes.ErrPermissionDenied, rpctypes.ErrNoLeader)
@@ -285,6 +300,13 @@ func (t trial) wasResetBefore(l loss.Loss, outage habit.Period) bool {
 		// The application does not see the gateway's connections to the members.
 		return t.hasGateway() || t.disconnected(write.End.Add(-recordLag), outage.To)
 	})
+}
+
+// wroteBeforeDiscovery covers the only write of a new client of the library.
+func (t trial) wroteBeforeDiscovery(l loss.Loss) bool {
+	hasOneEndpoint := t.Plan.Topology.Shared() && !t.hasGateway()
+	wasEnded := l.Is(loss.Writes) && strings.Contains(l.Err, "quorumwise: left etcd member")
+	return hasOneEndpoint && wasEnded && isOf(l, habit.Command) && t.during(l, func(i Incident) bool { return len(i.Members) > 0 }, 0)
 }
 
 // metRTTJump covers a write whose deadline has no room for a check. A seed adds its RTT when the clients are running,
@@ -431,11 +453,16 @@ func (t trial) isOvertakenByRoleChange(l loss.Loss) bool {
 	return habit.IsOnStub(l.Worker) && says(l, rpctypes.ErrAuthOldRevision) && isChanging
 }
 
-// hasOutdatedJWTForGood covers a stub that every member refuses. Its reference is refused too, unless it hangs in an
-// earlier call, as a JSON request in HTTP/1 can.
-func (t trial) hasOutdatedJWTForGood(l loss.Loss) bool {
-	logsInOnce := habit.IsOnStub(l.Worker) && t.Plan.Habits.Stubs.Wire.Usage.Login == wire.LoginOnce
-	return logsInOnce && t.Plan.JWT && t.Plan.RevokesTokens() && says(l, rpctypes.ErrAuthOldRevision)
+// hasLostTokenForGood covers a stub that every member refuses, because its JWT is outdated or all members have restarted. Its
+// reference is refused too, unless it has given up sooner or hangs in an earlier call, as a JSON request in HTTP/1 can.
+func (t trial) hasLostTokenForGood(l loss.Loss) bool {
+	if logsInOnce := habit.IsOnStub(l.Worker) && t.Plan.Habits.Stubs.Wire.Usage.Login == wire.LoginOnce; !logsInOnce {
+		return false
+	}
+	if t.Plan.JWT {
+		return t.Plan.RevokesTokens() && says(l, rpctypes.ErrAuthOldRevision)
+	}
+	return t.during(l, ofKind(draw.Outage), forever) && says(l, rpctypes.ErrInvalidAuthToken)
 }
 
 // loggedInAfterRoleChange covers the wait for a write that was in flight, and a short lease that a stall then keeps from
@@ -480,7 +507,7 @@ func (t trial) followsGatewayRestart(l loss.Loss) bool {
 	case showsLostLease(l):
 		first := slices.IndexFunc(t.Incidents, restart)
 		isLongAway := t.Plan.RTT > draw.MaxNearRTT || slices.ContainsFunc(t.Incidents[first+1:], restart)
-		return isLongAway && t.Plan.App.TTL <= load.LeaseTTL && t.during(l, restart, t.Plan.App.TTL)
+		return isLongAway && t.Plan.App.TTL <= load.LeaseTTL && t.during(l, restart, t.Plan.App.TTL+reconnectTime)
 	}
 	return (l.IsCall() || l.Is(loss.Watches) && habit.Adds(l.Worker)) && t.during(l, restart, reconnectTime)
 }
@@ -571,6 +598,13 @@ func (t trial) isLockOnStaleStream(l loss.Loss) bool {
 	// A refused watch has the whole status as its text, and a refused call only the message.
 	isRefusedWatch := l.Is(loss.Locks) && isOf(l, habit.Mutex) && says(l, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision)
 	return isRefusedWatch && t.hasGateway() && t.Plan.OutlivesTokens()
+}
+
+// isAddedToStaleStream applies to a token that has expired or was revoked, where chance decides whose stream has been opened
+// again since. A token that restarted members have forgotten is no excuse, because a restart breaks a direct stream.
+func (t trial) isAddedToStaleStream(l loss.Loss) bool {
+	isStale := t.Plan.Rest() >= draw.TokenTTL || t.Plan.RevokesTokens()
+	return isOf(l, habit.LateWatch) && isRefusedToken(l) && t.hasGateway() && isStale
 }
 
 func (t trial) isSilentEndBehindGateway(l loss.Loss) bool {

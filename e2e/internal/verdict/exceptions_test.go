@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/raft/v3"
 
+	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
@@ -80,6 +81,12 @@ func loginOnce(f *Facts) { f.Plan.Habits.Stubs.Wire.Usage.Login = wire.LoginOnce
 
 func farApart(f *Facts) { f.Plan.Peers.RTT = 80 * time.Millisecond }
 
+func manyLeases(f *Facts) { f.Plan.Habits.Leases.Count = 100 }
+
+func byName(f *Facts) { f.Plan.Topology = cluster.DNS }
+
+func lasts12s(f *Facts) { f.Incidents[0].To = at(12) }
+
 func filled(percent int, listTime time.Duration) func(*Facts) {
 	return func(f *Facts) { f.Plan.Links = draw.Links{Percent: percent, ListTime: listTime} }
 }
@@ -124,6 +131,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	lockRPCs := []change{byRPC(habit.LockRPC, load.Locked), byRPC(habit.Campaign, load.Locked), byRPC(habit.LockRPC, load.Unlocked), byRPC(habit.Campaign, load.Unlocked)}
 	stalled := situationOf(seed(library, draw.LargePacketsLost, atLeader), loss.Writes, givenUp)
 	stalled.play = played(0, 0)
+	stalledAgain := situationOf(seed(library, draw.LargePacketsLost, atLeader, lasts12s), loss.Writes, failure(load.Put, 10, 11, context.DeadlineExceeded))
+	stalledAgain.play = played(0, 0)
 	tested := map[Name]bool{}
 	for _, c := range []struct {
 		want      Name
@@ -252,13 +261,23 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			given(seed(library, draw.FullLinks, filled(80, 3*time.Second))), given(seed(library, draw.FullLinks, filled(90, time.Second)))}},
 		{"roles change between a login and its call", situationOf(seed(gateway, draw.Stall, revokedInFlight), loss.Writes, of(habit.StubPut, call(rpctypes.ErrAuthOldRevision))), []change{
 			between(2, 3), byWorker(habit.Put), saying(rpctypes.ErrInvalidAuthToken)}},
-		{"a client that logs in once has an outdated JWT", situationOf(seed(gateway, draw.Stall, jwt, revoked, loginOnce), loss.Reads, of(habit.StubHasty, call(rpctypes.ErrAuthOldRevision))), []change{
+		{"a client that logs in once has lost its token", situationOf(seed(gateway, draw.Stall, jwt, revoked, loginOnce), loss.Reads, of(habit.StubHasty, call(rpctypes.ErrAuthOldRevision))), []change{
 			byWorker(habit.Get), saying(rpctypes.ErrInvalidAuthToken), given(seed(gateway, draw.Stall, jwt, revoked)),
 			given(seed(gateway, draw.Stall, revoked, loginOnce)), given(seed(gateway, draw.Stall, jwt, loginOnce))}},
 		{"the gateway waits for a member to catch up", situationOf(seed(gateway, draw.Stall, farApart), loss.Latency,
 			of(habit.LateWatch, load.Record{What: habit.Exchanged, Begin: at(-1), End: at(-0.7)})), []change{
 			between(-1, -0.6), being(loss.Reads), func(s *situation) { s.What = load.Get }, given(seed(gateway, draw.Stall)), given(seed(library, draw.Stall, farApart))}},
 		{"the gateway waits for a member", situationOf(seed(gateway, draw.Outage), loss.Time, wait(habit.StubGet)), []change{muchLater}},
+		{"the TCP relay renews at a follower", situationOf(seed(relay, draw.Stall, farApart, manyLeases), loss.Leases, of(habit.LeaseHolder, broken)), []change{
+			byWorker(habit.StubLease), being(loss.Writes), given(seed(relay, draw.Stall, farApart)), given(seed(relay, draw.Stall, manyLeases)),
+			given(seed(gateway, draw.Stall, farApart, manyLeases))}},
+		{"a client that logs in once has lost its token", situationOf(seed(gateway, draw.Outage, passwords, loginOnce), loss.Writes, of(habit.StubLease, call(rpctypes.ErrInvalidAuthToken))), []change{
+			saying(io.EOF), between(-2, -1), given(seed(gateway, draw.Outage, passwords)), given(seed(gateway, draw.Restart, passwords, loginOnce))}},
+		{"clientv3 adds a watch with an old token", situationOf(seed(gateway, draw.PasswordReset, passwords), loss.Reads, of(habit.LateWatch, call(rpctypes.ErrInvalidAuthToken))), []change{
+			saying(io.EOF), byWorker(habit.Get), given(seed(gateway, draw.Outage, passwords)), given(seed(library, draw.PasswordReset, passwords))}},
+		{"a new client writes before it has found the members", situationOf(seed(library, draw.Partition, byName), loss.Writes, of(habit.Command, call(errors.New("quorumwise: left etcd member 1")))), []change{
+			muchLater, saying(io.EOF), byWorker(habit.Put), given(seed(library, draw.Partition)), given(seed(gateway, draw.Partition, byName))}},
+		{"a write is sent before a stall shows", stalledAgain, []change{between(5, 9), between(12.1, 13), given(stalled.Facts)}},
 		{"the scenario declares it", declared, []change{being(loss.Reads), being(loss.Time)}},
 	} {
 		tested[c.want] = true

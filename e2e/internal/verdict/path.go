@@ -2,6 +2,7 @@ package verdict
 
 import (
 	"slices"
+	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
@@ -27,11 +28,16 @@ func (t trial) wasQueuedOnFullLink(l loss.Loss) bool {
 	return hasNoSlack && isOf(l, habit.Lister) && timedOut(l) && t.during(l, ofKind(draw.FullLinks), 0)
 }
 
+// stallRecursAfter is when a stalled connection is replaced. The new one works until its first large packet.
+const stallRecursAfter = 10 * time.Second
+
 // wasSentIntoStall covers a write that went to the leader before its connection was known to have stalled. It may have
 // been applied, so it cannot be sent again.
 func (t trial) wasSentIntoStall(l loss.Loss) bool {
 	return l.Is(loss.Writes, loss.Locks) && !isRefusedToken(l) && slices.ContainsFunc(t.Incidents, func(i Incident) bool {
 		unnoticed := habit.Period{From: i.From, To: i.From.Add(Patience)}
-		return i.Kind == draw.LargePacketsLost && i.HitLeader && unnoticed.Overlaps(l.Begin, l.End)
+		again := habit.Period{From: unnoticed.From.Add(stallRecursAfter), To: unnoticed.To.Add(stallRecursAfter)}.Within(i.Period)
+		isUnnoticed := unnoticed.Overlaps(l.Begin, l.End) || again.Length() > 0 && again.Overlaps(l.Begin, l.End)
+		return i.Kind == draw.LargePacketsLost && i.HitLeader && isUnnoticed
 	})
 }

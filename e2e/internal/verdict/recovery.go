@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/recovery"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -46,6 +47,20 @@ func checkRecovery(results map[string][]load.Record) (findings []string) {
 		}
 	}
 	return findings
+}
+
+// comparableRecovery returns the results without those of our client with rare calls, if that may have a token which etcd
+// holds after a restore. Its calls then hang through the TCP relay as on a direct connection, see docs/calls.md. That depends
+// on when the client has last logged in, and after a rest its reference can have done so at another time.
+func comparableRecovery(results map[string][]load.Record, plan draw.Plan) map[string][]load.Record {
+	mayBeHeld := plan.Entry == draw.Gateway && plan.Auth && !plan.JWT && plan.Life.Event == draw.Restore
+	if !mayBeHeld || plan.Rest() < draw.TokenTTL {
+		return results
+	}
+	isRare := func(r load.Record) bool { return habit.KindOf(r.Worker) == habit.Rare }
+	return map[string][]load.Record{
+		load.Ours: slices.DeleteFunc(slices.Clone(results[load.Ours]), isRare), load.Official: results[load.Official],
+	}
 }
 
 // isAtAnotherCluster reports whether a client reads from a stranger. A session or lock that it gets there is no recovery.

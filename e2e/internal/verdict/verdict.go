@@ -101,7 +101,7 @@ func Judge(p load.Play, want Expectation, facts Facts) Verdict {
 		v.add(LogRule, facts.LogFindings...)
 		v.Doubts = nil
 	}
-	if stuck := checkRecovery(p.Recovery); len(stuck) > 0 {
+	if stuck := checkRecovery(comparableRecovery(p.Recovery, facts.Plan)); len(stuck) > 0 {
 		v.add(RecoveryRule, stuck...)
 		v.Doubts = nil
 	}
