@@ -47,6 +47,12 @@ var exceptions = []exception{
 	{name: "a connection is reset for an abandoned write", manual: "A write is abandoned during a network outage", applies: trial.followsReset},
 	{name: "a write is sent before a stall shows", manual: "A connection has died silently", applies: trial.wasSentIntoStall},
 	{
+		name: "only the requests on a connection are stuck", applies: trial.wasBehindLargeRequest, evenIfRepeated: true,
+		explanation: "A path that loses large packets can stall the requests to the leader, while the small events of a watch " +
+			"still arrive. The connection is then never silent, so calls keep going there. On Linux, the first abandoned " +
+			"write resets it, but the simulation has no kernel.",
+	},
+	{
 		name: "a new client writes before it has found the members", applies: trial.wroteBeforeDiscovery,
 		explanation: "With a DNS name or a load balancer, the first write takes the only connection, as the official client's " +
 			"does. If that member is partitioned, the write fails at its ejection. The official client's waits for the partition to heal.",

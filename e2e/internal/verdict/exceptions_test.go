@@ -87,6 +87,10 @@ func byName(f *Facts) { f.Plan.Topology = cluster.DNS }
 
 func lasts12s(f *Facts) { f.Incidents[0].To = at(12) }
 
+func largeHeaders(f *Facts) {
+	f.Plan.Habits.Stubs.Wire.Headers = []wire.Header{{Name: "x-claims", Value: strings.Repeat("c", 2000)}}
+}
+
 func filled(percent int, listTime time.Duration) func(*Facts) {
 	return func(f *Facts) { f.Plan.Links = draw.Links{Percent: percent, ListTime: listTime} }
 }
@@ -278,6 +282,9 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		{"a new client writes before it has found the members", situationOf(seed(library, draw.Partition, byName), loss.Writes, of(habit.Command, call(errors.New("quorumwise: left etcd member 1")))), []change{
 			muchLater, saying(io.EOF), byWorker(habit.Put), given(seed(library, draw.Partition)), given(seed(gateway, draw.Partition, byName))}},
 		{"a write is sent before a stall shows", stalledAgain, []change{between(5, 9), between(12.1, 13), given(stalled.Facts)}},
+		{"only the requests on a connection are stuck", situationOf(seed(gateway, draw.LargePacketsLost, largeHeaders), loss.Reads, givenUp), []change{
+			muchLater, saying(io.EOF), being(loss.Leases), given(seed(gateway, draw.LargePacketsLost)),
+			given(seed(library, draw.LargePacketsLost, largeHeaders)), given(seed(gateway, draw.NarrowLink, largeHeaders))}},
 		{"the scenario declares it", declared, []change{being(loss.Reads), being(loss.Time)}},
 	} {
 		tested[c.want] = true

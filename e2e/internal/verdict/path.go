@@ -7,6 +7,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+	"github.com/quorumwise/quorumwise/e2e/internal/wire"
 )
 
 // checkLargeReads requires that they avoid a bad path to one member. The official client is no measure, because a third
@@ -40,4 +41,15 @@ func (t trial) wasSentIntoStall(l loss.Loss) bool {
 		isUnnoticed := unnoticed.Overlaps(l.Begin, l.End) || again.Length() > 0 && again.Overlaps(l.Begin, l.End)
 		return i.Kind == draw.LargePacketsLost && i.HitLeader && isUnnoticed
 	})
+}
+
+// largeHeader makes each request of a stub too large for a path that loses large packets.
+const largeHeader = 1000
+
+// wasBehindLargeRequest covers what shares the gateway's connection to the target with the requests of such a stub.
+func (t trial) wasBehindLargeRequest(l loss.Loss) bool {
+	isLarge := func(h wire.Header) bool { return len(h.Value) > largeHeader }
+	hasLargeRequests := t.Plan.Entry == draw.GRPCGateway && slices.ContainsFunc(t.Plan.Habits.Stubs.Wire.Headers, isLarge)
+	isHeldUp := l.IsCall() && timedOut(l) || l.Is(loss.Time)
+	return hasLargeRequests && isHeldUp && t.during(l, ofKind(draw.LargePacketsLost), 0)
 }
