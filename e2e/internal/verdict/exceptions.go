@@ -74,9 +74,9 @@ var exceptions = []exception{
 	},
 	{
 		name: "lists leave the links no slack", applies: trial.wasQueuedOnFullLink,
-		explanation: "On links that are 90 % full, a check waits behind each list, so the members are ejected in turn. A list " +
-			"that avoids one then queues behind another list, and the links take long to catch up. The gateway does worse " +
-			"than the library, for a reason that is not known.",
+		explanation: "On a link that is nearly full, a check waits behind each list, so the members are ejected in turn. A list " +
+			"that avoids one then queues behind another list, and the links take long to catch up. Through the gateway, " +
+			"a quarter of the lists can fail on links that are 90 % full.",
 	},
 
 	{name: "the deadline has no room for a login", manual: "A member has restarted and forgotten", applies: trial.hadNoTimeToLogIn},

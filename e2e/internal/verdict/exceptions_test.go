@@ -137,6 +137,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	stalled.play = played(0, 0)
 	stalledAgain := situationOf(seed(library, draw.LargePacketsLost, atLeader, lasts12s), loss.Writes, failure(load.Put, 10, 11, context.DeadlineExceeded))
 	stalledAgain.play = played(0, 0)
+	failedList, list := of(habit.Lister, givenUp), of(habit.Lister, load.Record{Begin: at(1), End: at(2)})
 	tested := map[Name]bool{}
 	for _, c := range []struct {
 		want      Name
@@ -262,7 +263,9 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			given(seed(library, draw.LargePacketsLost)), given(seed(library, draw.NarrowLink, atLeader))}, lockRPCs...)},
 		{"lists leave the links no slack", situationOf(seed(library, draw.FullLinks, filled(90, 2*time.Second)), loss.Reads, of(habit.Lister, givenUp)), []change{
 			muchLater, saying(io.EOF), byWorker(habit.Get),
-			given(seed(library, draw.FullLinks, filled(80, 3*time.Second))), given(seed(library, draw.FullLinks, filled(90, time.Second)))}},
+			given(seed(library, draw.FullLinks, filled(80, 2*time.Second))), given(seed(library, draw.FullLinks, filled(90, time.Second)))}},
+		{"lists leave the links no slack", situationOf(seed(library, draw.FullLinks, filled(70, 3*time.Second)), loss.Reads, failedList, failedList, list, list, list, list), []change{
+			beside(failedList, list, list, list), given(seed(library, draw.FullLinks, filled(70, 2*time.Second)))}},
 		{"roles change between a login and its call", situationOf(seed(gateway, draw.Stall, revokedInFlight), loss.Writes, of(habit.StubPut, call(rpctypes.ErrAuthOldRevision))), []change{
 			between(2, 3), byWorker(habit.Put), saying(rpctypes.ErrInvalidAuthToken)}},
 		{"a client that logs in once has lost its token", situationOf(seed(gateway, draw.Stall, jwt, revoked, loginOnce), loss.Reads, of(habit.StubHasty, call(rpctypes.ErrAuthOldRevision))), []change{

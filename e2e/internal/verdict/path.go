@@ -23,10 +23,27 @@ func (t trial) checkLargeReads() []string {
 	return []string{t.describeFailures(failed)}
 }
 
-// wasQueuedOnFullLink covers a list whose deadline has little room to wait for another one.
+// wasQueuedOnFullLink covers a list whose deadline has little room to wait for another one. Unless the links are 90 % full,
+// that may happen to only a fifth of the lists.
 func (t trial) wasQueuedOnFullLink(l loss.Loss) bool {
-	hasNoSlack := t.Plan.Links.Percent >= 90 && 3*t.Plan.Links.ListTime > habit.ListDeadline
-	return hasNoSlack && isOf(l, habit.Lister) && timedOut(l) && t.during(l, ofKind(draw.FullLinks), 0)
+	if !isOf(l, habit.Lister) || !timedOut(l) || !t.during(l, ofKind(draw.FullLinks), 0) {
+		return false
+	}
+	links := t.Plan.Links
+	if links.Percent >= 90 {
+		return 3*links.ListTime > habit.ListDeadline
+	}
+	var lists, failed int
+	for _, r := range t.ours() {
+		if habit.KindOf(r.Worker) != habit.Lister || r.Begin.Before(t.play.Fault) {
+			continue
+		}
+		lists++
+		if r.Err != "" {
+			failed++
+		}
+	}
+	return 2*links.ListTime > habit.ListDeadline && 5*failed <= lists
 }
 
 // stallRecursAfter is when a stalled connection is replaced. The new one works until its first large packet.
