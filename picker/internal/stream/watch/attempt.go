@@ -137,9 +137,7 @@ func (a *attempt) run(pause time.Duration, config send.StreamConfig) {
 func (a *attempt) serve(opened *send.Stream) {
 	a.update(func() {
 		a.stream, a.opened, a.owner.latestOpen = opened, time.Now(), opened
-		if a.mayFollowRestore() {
-			a.owner.session.Rewind() // The create requests have not been made yet.
-		}
+		a.owner.rewindAfterOutage(a.opened) // The create requests have not been made yet.
 		// The first tick comes at a random time, so that streams which were opened together do not tick together. A progress
 		// reply on one of them can then save the others their requests.
 		first := a.state.Tick(a.opened, 0)

@@ -35,7 +35,8 @@ const (
 // has no quorum, and then has no new revisions to send.
 //
 // A restore without a revision bump can go unnoticed. The cluster can keep its ID, and pass the old term and revision
-// before the client reconnects, see [attempt.mayFollowRestore]. And a gateway that was stopped meanwhile has nothing to compare.
+// before the client reconnects, see [stream.rewindAfterOutage]. And a gateway that was stopped meanwhile has nothing
+// to compare.
 func (a *attempt) verifyHistory(opened *send.Stream, first *pb.WatchResponse) (done bool) {
 	origin := a.state.Origin()
 	var keptRunning bool
@@ -86,13 +87,15 @@ func (a *attempt) clusterKeptRunning(opened *send.Stream) bool {
 	return since != nil && since.Sub(a.revisionsLearnedSince) < minRestoreTime
 }
 
-// mayFollowRestore reports whether all members may have been down between the stream's last response and the opening of the
-// attempt. The watches are then rewound, because we could not tell a restored cluster that has passed their revisions.
+// rewindAfterOutage rewinds the watches if all members may have been down since the stream's last response. We could not
+// tell a restored cluster that has passed their revisions from the old one.
 //
 // It counts from the last response, and not from the opening of the old gRPC stream, so that a rolling restart rewinds nothing.
-func (a *attempt) mayFollowRestore() bool {
-	runningSince := cmp.Or(a.stream.RunningSince(), &a.opened)
-	return runningSince.Sub(a.owner.lastResponse) >= minRestoreTime
+func (s *stream) rewindAfterOutage(now time.Time) {
+	runningSince := cmp.Or(s.latestOpen.RunningSince(), &now)
+	if runningSince.Sub(s.lastResponse) >= minRestoreTime {
+		s.session.Rewind()
+	}
 }
 
 // readKeys reads the keys of the watches that the member has reported as compacted. The session lets such a watch continue

@@ -55,9 +55,17 @@ func (g *gatewayClient) endAtShutdown() {
 		progress.await(ctx)
 	}
 	// The end of a stream costs both sides far more than a notification, so it must not get ahead of those of other streams.
-	s.update(s.session.ReportProgress)
+	s.update(s.reportLastProgress)
 	time.Sleep(g.stop.deliveryTime())
 	s.update(func() { s.fail(errGatewayStops) })
+}
+
+// reportLastProgress tells the client where to resume. In an outage, that must not be a revision which a restore may undo.
+func (s *stream) reportLastProgress() {
+	if s.Current.stream == nil {
+		s.rewindAfterOutage(time.Now())
+	}
+	s.session.ReportProgress()
 }
 
 // lastProgress is the progress request with which a stream advances its watches before a stop.
