@@ -31,8 +31,9 @@ func (m *machine) advance(now time.Time) output {
 	return out
 }
 
-// admitFirstMajority makes members healthy before the first round has ended, once a majority of the endpoints has passed it
-// and no member disagrees with them. A new client's writes then need not wait for a host that is down.
+// admitFirstMajority makes members healthy before any round has counted, once a majority of the endpoints has shown a quorum
+// and no member disagrees with them. A new client's writes then need not wait for a host that is down. Late answers count
+// too, because the first deadlines know nothing of the cluster's distances.
 //
 // It applies only if every user of the prober has set intervals. The gateway's TCP relay sets none, and so waits for the
 // whole round. It places whole connections, which would otherwise stay away from a preferred member that answers later.
@@ -40,7 +41,7 @@ func (m *machine) admitFirstMajority(now time.Time) {
 	if m.health.HasQuorum() || !m.evidence.FollowsIntervals() {
 		return
 	}
-	for _, i := range m.identity.AgreeingMajority(m.evidence.HasPassed) {
+	for _, i := range m.identity.AgreeingMajority(m.evidence.HasShownQuorum) {
 		if m.health.AdmitNew(now, i) {
 			m.stale = true
 		}

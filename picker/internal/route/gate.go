@@ -74,12 +74,10 @@ type gate struct {
 // pending writes when the partition heals, and they then overwrite newer data. The cases are, in this order:
 //
 //  1. A new client waits for the prober's first round, see [awaitsFirstRound].
-//  2. If that round has judged no member, all are checked, and the first to pass gets the write. The first rounds of a
-//     distant cluster miss their deadline because its RTT is not known yet, which casts no doubt on the leader.
-//  3. A leader that is in doubt stays the only member for leaderWait, and gets a write only after passing a check.
-//  4. If no member passes the prober's checks after that time, all are checked, as in case 2.
-//  5. A leader that has the best rank gets the writes. This is the normal case.
-//  6. Otherwise the members with the best rank take turns.
+//  2. A leader that is in doubt stays the only member for leaderWait, and gets a write only after passing a check.
+//  3. If no member passes the prober's checks after that time, all are checked, and the first to pass gets the write.
+//  4. A leader that has the best rank gets the writes. This is the normal case.
+//  5. Otherwise the members with the best rank take turns.
 //
 // A write that has no time for a check (see [gate.admit]) waits in none of these cases. It goes at once to a member with
 // the best rank. While the leader is suspect, that is a follower, unless the leader commits slowly or has just shown a
@@ -90,12 +88,9 @@ func planGate(r *routes, expiry *schedule.Schedule) gate {
 	if len(r.calls) > 0 {
 		g.best = &r.calls[max(r.leader, 0)]
 	}
-	isStarting := !slices.ContainsFunc(r.all, isJudged)
 	switch doubted, wait := leaderInDoubt(s, r.all); {
-	case (isStarting || s.Leader.ID == 0) && awaitsFirstRound(r, expiry):
+	case s.Leader.ID == 0 && awaitsFirstRound(r, expiry):
 		g.members = nil
-	case isStarting && expiry.WakeIfPending(s.Lost.Add(leaderWait)):
-		g.members, g.racing, g.lastResort = leaderFirst(r.all), true, true
 	case s.Leader.ID != 0 && expiry.WakeIfPending(doubted.Add(wait)):
 		g.members, g.doubted = filter(r.leaders, isJudgedLeader), doubted
 	case leaderMayBeLost(s):
@@ -144,9 +139,7 @@ func leaderInDoubt(s *prober.Snapshot, all []candidate) (since time.Time, wait t
 
 // isJudgedLeader reports whether the leader can be checked, and the prober has given it a state. Before the first round,
 // the leader may have been named only by one member, which could belong to another cluster.
-func isJudgedLeader(c candidate) bool { return c.mayHaveQuorum() && isJudged(c) }
-
-func isJudged(c candidate) bool { return c.health.State != prober.Unknown }
+func isJudgedLeader(c candidate) bool { return c.mayHaveQuorum() && c.health.State != prober.Unknown }
 
 // leaderFirst lists the members to check while none passes the prober's checks: the last known leader, and then the others
 // with the best rank. The prober ejects and readmits nobody without a quorum, so a leader that it shows as failing may have
@@ -210,18 +203,25 @@ func (g *gate) isRecent(e inflight.Evidence, w pendingWrite) bool {
 }
 
 // reliesOnProber reports whether the write goes without a check, and so is protected only by the prober. That is never so
-// while the leader is in doubt. Otherwise it is so in three cases:
+// while [gate.isInDoubt] holds. Otherwise it is so in three cases:
 //
 //   - The client has only one connection, so the write has nowhere else to go.
 //   - The timeout of the write is less than three times the expected latency of a write.
 //   - A check is not cheap, and the prober checks the member often and finds it healthy. If the prober is resting or has
 //     not judged the member yet, it knows nothing current, and even an expensive check is made.
 func (g *gate) reliesOnProber(m *candidate, e inflight.Evidence, w pendingWrite) bool {
-	if !g.doubted.IsZero() {
+	if g.isInDoubt(m, w) {
 		return false
 	}
 	isWorthwhile := g.isCheap(m, e) || g.resting || !m.hasQuorum()
 	return g.unprobed || !isWorthwhile || !w.canAfford(g.writeTime(m, e))
+}
+
+// isInDoubt reports whether the leader is in doubt, and the prober has not found the member healthy while the write was waiting.
+// It does that for a new client of a distant cluster, whose first rounds all miss their deadline.
+func (g *gate) isInDoubt(m *candidate, w pendingWrite) bool {
+	hasJustPassed := m.health.State == prober.Healthy && m.health.Since.After(schedule.Later(g.doubted, w.At))
+	return !g.doubted.IsZero() && !hasJustPassed
 }
 
 // isCheap reports whether a check would add little latency: the round trip is at most cheapCheck, and the member's last

@@ -42,9 +42,10 @@ func (r *round) end() time.Time {
 // InRound reports whether a round is under way.
 func (c *Collector) InRound() bool { return c.round != nil }
 
-// HasPassed reports whether a member has passed the round that is under way.
-func (c *Collector) HasPassed(i int) bool {
-	return c.round != nil && (c.round.turns[i].passed || c.round.turns[i].vouched)
+// HasShownQuorum reports whether a member has passed a check, in time or not, and has missed no round since. A heartbeat that
+// counts in the current round does as well.
+func (c *Collector) HasShownQuorum(i int) bool {
+	return !c.members[i].checks.lastSuccess.IsZero() || c.round != nil && c.round.turns[i].vouched
 }
 
 // StartRound starts a round if one is due, and returns the checks to send.
