@@ -143,7 +143,7 @@ func (st *Stream) OnKeyRead(read KeyRead, r *pb.RangeResponse, keptRunning bool)
 // After a restore, a key can have an older value and so look unchanged too. So unless the cluster has kept running, the mod
 // revision must be exactly that of the watch's last event. A watch never skips more than maxKeyGap revisions.
 func (w *watch) advanceIfUnchanged(modified, revision int64, keptRunning bool) {
-	restored := modified < w.lastEvent || revision-w.next > maxKeyGap
+	restored := modified < w.lastEvent || revision-max(w.next, w.rewoundFrom) > maxKeyGap
 	unchanged := modified == w.lastEvent || (keptRunning && modified < w.next)
 	if unchanged && !restored {
 		w.completeThrough(revision)

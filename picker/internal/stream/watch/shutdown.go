@@ -55,17 +55,9 @@ func (g *gatewayClient) endAtShutdown() {
 		progress.await(ctx)
 	}
 	// The end of a stream costs both sides far more than a notification, so it must not get ahead of those of other streams.
-	s.update(s.reportLastProgress)
+	s.update(progress.report)
 	time.Sleep(g.stop.deliveryTime())
 	s.update(func() { s.fail(errGatewayStops) })
-}
-
-// reportLastProgress tells the client where to resume. In an outage, that must not be a revision which a restore may undo.
-func (s *stream) reportLastProgress() {
-	if s.Current.stream == nil {
-		s.rewindAfterOutage(time.Now())
-	}
-	s.session.ReportProgress()
 }
 
 // lastProgress is the progress request with which a stream advances its watches before a stop.
@@ -92,6 +84,15 @@ func (p *lastProgress) await(ctx context.Context) {
 		send.Sleep(ctx, lastProgressPoll)
 		s.update(func() { mayAdvance = p.isReplyDue() || s.newest() != p.asked }) // A replacement requests progress by itself.
 	}
+}
+
+// report tells the client where to resume. An unanswered request can mean that all members are down, and the revision must
+// then not be one that a restore may undo. Without a request, a member has just answered the read of another stream.
+func (p *lastProgress) report() {
+	if p.isRequested() {
+		p.stream.rewindAfterOutage(time.Now())
+	}
+	p.stream.session.ReportProgress()
 }
 
 // sharedStop is what the streams of a stopping gateway have in common. The zero value is ready for use.

@@ -61,10 +61,9 @@ type stream struct {
 	session  *resume.Session // The watches, and the responses that are queued for the client.
 	err      error           // Why the stream has ended, or nil.
 
-	halfClosed bool // The client has called CloseSend.
-	// hasHiddenMove is set once a replacement has been opened for the established stream, for another reason than its token.
-	hasHiddenMove bool
-	lastResponse  time.Time // When a member last sent a response, or zero.
+	halfClosed   bool      // The client has called CloseSend.
+	hasBroken    bool      // The current attempt has failed at least once since the stream was established.
+	lastResponse time.Time // When a member last sent a response, or zero.
 
 	handover.Pair[*attempt]
 	latestOpen    *send.Stream // The gRPC stream that was opened last, which provides the header and the trailer.
@@ -184,9 +183,6 @@ func (s *stream) openReplacement(why purpose, plan reopen.Plan) {
 	s.logReplacement(next)
 	s.DropReplacement()
 	s.Replacement = next
-	if why != forToken && !plan.IsOpening() {
-		s.hasHiddenMove = true
-	}
 	s.client.prepareReplacement()
 	s.Current.state.RequestProgress(next.began) // A reply may advance the watches past a recent compaction.
 	if next.plan.BeginsMove() {
@@ -209,6 +205,7 @@ func (s *stream) onEnd(a *attempt, err error) {
 	step, plan := a.after(err, a.standing())
 	if a == s.Current {
 		s.planner.Events.Leave(events.BreakReason(err))
+		s.hasBroken = s.hasBroken || !plan.IsOpening()
 	}
 	reopens := step.Retries()
 	isForClient := resumesInClient(err) || rpc.IsNoLeader(err) && !reopens
