@@ -123,7 +123,7 @@ func (log Log) checkOutages(t Truth) (findings []string) {
 		outage := l.outage()
 		logged = append(logged, outage)
 		hasCause := slices.ContainsFunc(t.Incidents, func(i verdict.Incident) bool { return i.Overlaps(outage.From.Add(-t.aftermath()), outage.To) })
-		if !hasCause && outage.From.After(t.Play.Fault) && outage.To.Before(t.Play.Ended) {
+		if !hasCause && !t.mayBeLearningRTT(l) && outage.From.After(t.Play.Fault) && outage.To.Before(t.Play.Ended) {
 			findings = append(findings, "the log has an outage without a fault: "+l.Text)
 		}
 		i, exists := t.soleIncident(outage.From.Add(noticeTime))
@@ -138,6 +138,13 @@ func (log Log) checkOutages(t Truth) (findings []string) {
 		}
 	}
 	return findings
+}
+
+// mayBeLearningRTT reports whether an outage can be a round that a new, distant client has missed, because it had only just
+// discovered the members. That is false, but costs no call.
+func (t Truth) mayBeLearningRTT(outage Line) bool {
+	isNewClient := t.Plan.Habits.Latecomers.Commands && outage.Attrs["companion"] != ""
+	return isNewClient && t.Plan.RTT > draw.MaxNearRTT && outage.outage().Length() < 2*t.Plan.Trip()
 }
 
 // aftermath is how long after a fault its member can still cause an election.

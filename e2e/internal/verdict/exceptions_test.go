@@ -137,6 +137,10 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	stalled.play = played(0, 0)
 	stalledAgain := situationOf(seed(library, draw.LargePacketsLost, atLeader, lasts12s), loss.Writes, failure(load.Put, 10, 11, context.DeadlineExceeded))
 	stalledAgain.play = played(0, 0)
+	stalledPut := func(begin, end float64) load.Record {
+		return of(habit.Put, load.Record{What: load.Put, Begin: at(begin), End: at(end)})
+	}
+	stalledWait := situationOf(seed(library, draw.LargePacketsLost, atLeader, lasts12s), loss.Time, of(habit.Put, load.Record{Begin: at(0), End: at(12)}), stalledPut(0.1, 12))
 	failedList, list := of(habit.Lister, givenUp), of(habit.Lister, load.Record{Begin: at(1), End: at(2)})
 	tested := map[Name]bool{}
 	for _, c := range []struct {
@@ -285,6 +289,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		{"a new client writes before it has found the members", situationOf(seed(library, draw.Partition, byName), loss.Writes, of(habit.Command, call(errors.New("quorumwise: left etcd member 1")))), []change{
 			muchLater, saying(io.EOF), byWorker(habit.Put), given(seed(library, draw.Partition)), given(seed(gateway, draw.Partition, byName))}},
 		{"a write is sent before a stall shows", stalledAgain, []change{between(5, 9), between(12.1, 13), given(stalled.Facts)}},
+		{"a write is sent before a stall shows", stalledWait, []change{beside(stalledPut(3, 12)), beside(stalledPut(0.1, 11)), byWorker(habit.Txn)}},
 		{"only the requests on a connection are stuck", situationOf(seed(gateway, draw.LargePacketsLost, largeHeaders), loss.Reads, givenUp), []change{
 			muchLater, saying(io.EOF), being(loss.Leases), given(seed(gateway, draw.LargePacketsLost)),
 			given(seed(library, draw.LargePacketsLost, largeHeaders)), given(seed(gateway, draw.NarrowLink, largeHeaders))}},

@@ -8,6 +8,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
 	"github.com/quorumwise/quorumwise/e2e/internal/wire"
+	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
 // checkLargeReads requires that they avoid a bad path to one member. The official client is no measure, because a third
@@ -46,16 +47,32 @@ func (t trial) wasQueuedOnFullLink(l loss.Loss) bool {
 	return 2*links.ListTime > habit.ListDeadline && 5*failed <= lists
 }
 
-// stallRecursAfter is when a stalled connection is replaced. The new one works until its first large packet.
-const stallRecursAfter = 10 * time.Second
+const (
+	// stallRecursAfter is when a stalled connection is replaced. The new one works until its first large packet.
+	stallRecursAfter = 10 * time.Second
+	// maxStall is how long the manual lets a stalled connection hold a call.
+	maxStall = 15 * time.Second
+)
 
 // wasSentIntoStall covers a write that went to the leader before its connection was known to have stalled. It may have
-// been applied, so it cannot be sent again.
+// been applied, so it cannot be sent again. With a long deadline, its worker waits instead.
 func (t trial) wasSentIntoStall(l loss.Loss) bool {
-	return l.Is(loss.Writes, loss.Locks) && !isRefusedToken(l) && slices.ContainsFunc(t.Incidents, func(i Incident) bool {
+	if l.Is(loss.Time) {
+		return slices.ContainsFunc(t.ours(), func(r load.Record) bool {
+			endsWait := r.Worker == l.Worker && r.End.Equal(l.End) && (r.What == load.Put || r.What == load.Txn)
+			return endsWait && r.End.Sub(r.Begin) <= maxStall && t.isStallUnnoticed(r.Begin, r.Begin.Add(t.Plan.Trip()))
+		})
+	}
+	return l.Is(loss.Writes, loss.Locks) && !isRefusedToken(l) && t.isStallUnnoticed(l.Begin, l.End)
+}
+
+// isStallUnnoticed reports whether the client can have taken a stalled connection to the leader for sound at some time between
+// two moments.
+func (t trial) isStallUnnoticed(from, to time.Time) bool {
+	return slices.ContainsFunc(t.Incidents, func(i Incident) bool {
 		unnoticed := habit.Period{From: i.From, To: i.From.Add(Patience)}
 		again := habit.Period{From: unnoticed.From.Add(stallRecursAfter), To: unnoticed.To.Add(stallRecursAfter)}.Within(i.Period)
-		isUnnoticed := unnoticed.Overlaps(l.Begin, l.End) || again.Length() > 0 && again.Overlaps(l.Begin, l.End)
+		isUnnoticed := unnoticed.Overlaps(from, to) || again.Length() > 0 && again.Overlaps(from, to)
 		return i.Kind == draw.LargePacketsLost && i.HitLeader && isUnnoticed
 	})
 }

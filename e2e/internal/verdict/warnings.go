@@ -43,6 +43,14 @@ func knownFalseWarnings(plan draw.Plan) (causes []prober.Cause) {
 	if plan.Auth && plan.Life.Event == draw.Restore && plan.Habits.Health.Idle {
 		causes = append(causes, prober.CauseLeaderUnknown)
 	}
+	// A distant client accepts no heartbeat until it knows the RTT, and only a shim can name the leader to a gateway without a user.
+	if plan.Auth && plan.Shims && plan.RTT > maxDiscoveryRTT {
+		causes = append(causes, prober.CauseLeaderUnknown)
+	}
+	// After a restore with new IDs, a shim sees the new ID in the metrics before it has logged in again and learned that ID.
+	if plan.Auth && plan.Shims && plan.Life.Event == draw.Restore && plan.Life.Options.NewClusterID {
+		causes = append(causes, "no_metrics")
+	}
 	// Until DNS follows a member that has moved, the client can see only the cluster of one at its old address.
 	if plan.Life.Stranger {
 		causes = append(causes, "single_member")
