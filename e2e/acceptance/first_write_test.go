@@ -85,6 +85,32 @@ func meanTimeOfOfficialPut(t *testing.T, c *cluster.Cluster) time.Duration {
 	return sum / time.Duration(len(c.Members()))
 }
 
+// A cluster of one answers fastest. The official client's first write goes to any endpoint, so it strays in a third of the runs.
+func TestFirstWritesOfDistantClientsDoNotGatherAtAStranger(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const commands = 90
+		c, other := start(t, cluster.Config{}), start(t, cluster.Config{Members: 1})
+		stranger := leaderOf(t, other)
+		for _, m := range c.Members() {
+			must(t, c.SetPeerFault(m, cluster.Fault{Delay: time.Millisecond}))
+		}
+		setClientRTT(t, c, 150*time.Millisecond)
+		setClientRTT(t, other, 150*time.Millisecond)
+		for range commands {
+			timeOnePut(t, c, func(cfg clientv3.Config) (*clientv3.Client, error) {
+				cfg.Endpoints = []string{cfg.Endpoints[0], cfg.Endpoints[1], stranger.Endpoint()}
+				return connectOurs(cfg)
+			})
+		}
+		r, err := stranger.Client().Get(t.Context(), "key")
+		must(t, err)
+		strayed := r.Header.Revision - 1
+		if t.Logf("%d of %d writes went to the stranger", strayed, commands); strayed > commands*2/3 {
+			t.Error("want about a third at most")
+		}
+	})
+}
+
 // A Put that went to a member before the election was over would never be answered.
 func TestFirstPutOfACommandWaitsForAnElection(t *testing.T) {
 	t.Parallel()

@@ -54,7 +54,10 @@ var quietWatchers = map[string]quietWatcher{
 }
 
 // outageCase is what happens to the cluster's history around an outage.
-type outageCase struct{ compacts, restores, passwords bool }
+type outageCase struct {
+	compacts, restores, passwords bool
+	extraTerms                    uint64 // The cluster comes back with a term that is higher by at least so much.
+}
 
 // The cluster passes its old revision before the client is back, so nothing shows whether it has been restored.
 func TestWatchMissesNoEventAfterAnOutage(t *testing.T) {
@@ -76,7 +79,9 @@ func TestWatchMissesNoEventAfterAnOutage(t *testing.T) {
 func TestWatchWithAPasswordMissesNoEventAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	cases := map[string]outageCase{
-		"restore": {restores: true, passwords: true}, "compaction and restart": {compacts: true, passwords: true},
+		"restore":                {restores: true, passwords: true},
+		"restore and election":   {restores: true, passwords: true, extraTerms: 1},
+		"compaction and restart": {compacts: true, passwords: true},
 	}
 	for _, client := range []string{"library", "clientv3 behind the gateway"} {
 		for name, tt := range cases {
@@ -100,7 +105,7 @@ func (tt outageCase) run(t *testing.T, watch quietWatcher) {
 	must(t, err)
 	w.putRepeatedly("other", 3)
 	time.Sleep(watchProgressAge + time.Second)
-	term := currentTerm(t, c)
+	term := currentTerm(t, c) + tt.extraTerms
 
 	fault.KillAll(c)
 	time.Sleep(2 * time.Second)
@@ -117,6 +122,31 @@ func (tt outageCase) run(t *testing.T, watch quietWatcher) {
 	changes := w.putRepeatedly("quiet", 10)
 	setAllClientFaults(t, c, cluster.Fault{})
 	expect(changes)
+}
+
+// The members vanish without a reset, so the gateway's streams are still open when it stops.
+func TestWatchMissesNoEventIfTheGatewayStopsBeforeARestore(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c, ctx := start(t, cluster.Config{}), harnessContext(t, 5*time.Minute)
+		g, w := grpcGatewayStart(t, c), &watchTest{T: t, cluster: c, admin: leaderOf(t, c).Client()}
+		expect := watchQuietPrefixWith(func(*watchTest) *clientv3.Client { return newOfficialClient(t, g.plainConfig()) })(ctx, w)
+		expect(w.putRepeatedly("quiet", 1))
+		snapshot, err := c.Snapshot(ctx)
+		must(t, err)
+		w.putRepeatedly("other", 3)
+		time.Sleep(watchProgressAge + time.Second)
+
+		setAllClientFaults(t, c, cluster.Fault{Drop: true})
+		fault.KillAll(c)
+		time.Sleep(time.Minute)
+		g.Stop(setupTimeout)
+		must(t, c.Restore(ctx, snapshot, cluster.RestoreOptions{}))
+		w.admin = leaderOf(t, c).Client()
+		changes := w.putRepeatedly("quiet", 10)
+		setAllClientFaults(t, c, cluster.Fault{})
+		grpcGatewayStart(t, c)
+		expect(changes)
+	})
 }
 
 func (w *watchTest) putRepeatedly(key string, times int) (revisions []int64) {
