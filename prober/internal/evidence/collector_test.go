@@ -75,6 +75,7 @@ func TestCheckTime(t *testing.T) {
 		{"a distant leader", [][]time.Duration{{2 * ms}, {80 * ms}}, 1, 80 * ms},
 		{"a leader that has stalled", [][]time.Duration{{3 * ms, 900 * ms, 900 * ms}, {80 * ms}}, 0, 3 * ms},
 		{"a leader without an answer", [][]time.Duration{{80 * ms}, nil}, 1, 80 * ms},
+		{"first answers that an election has held up", [][]time.Duration{nil, {1500 * ms}}, 0, 0},
 		{"no leader", [][]time.Duration{{80 * ms}, {30 * ms}, nil, {50 * ms}}, noLeader, 30 * ms},
 	} {
 		c, cluster := Collector{members: make([]member, len(tt.took))}, finding.Cluster{Members: make([]finding.Member, len(tt.took))}

@@ -79,8 +79,10 @@ func (c *Collector) fastest(cluster finding.Cluster, latency func(*rttEstimator)
 func (c *Collector) CheckTime(cluster finding.Cluster) time.Duration {
 	var least time.Duration
 	for i, found := range cluster.Members {
-		switch took := c.members[i].rtt.bestRecent(); {
+		rtt := &c.members[i].rtt
+		switch took := rtt.bestRecent(); {
 		case took == 0:
+		case took > timing.Deadline && !rtt.known(): // A first answer may have waited for an election.
 		case found.Leads:
 			return took
 		default:
