@@ -73,6 +73,11 @@ var exceptions = []exception{
 			"too, and a contended lock can wait up to twice as long as with the official client.",
 	},
 	{
+		name: "a connection's window has yet to grow", applies: trial.waitedForWindow,
+		explanation: "The first large response on a connection takes a few more round trips. Behind a DNS name or a load " +
+			"balancer, the official client pays that once, and ours once for each member.",
+	},
+	{
 		name: "lists leave the links no slack", applies: trial.wasQueuedOnFullLink,
 		explanation: "On a link that is nearly full, a check waits behind each list, so the members are ejected in turn. A list " +
 			"that avoids one then queues behind another list, and the links take long to catch up. Through the gateway, " +
@@ -241,11 +246,12 @@ func (t trial) isDroppedWrite(l loss.Loss) bool {
 }
 
 // wasRevokedByStalledLeader covers the lease, and the calls that find it gone. A frozen leader revokes overdue leases when
-// it resumes, and one that defragments renews none.
+// it resumes, and one that defragments renews none. If all members were frozen, the official client must have lost leases too.
 func (t trial) wasRevokedByStalledLeader(l loss.Loss) bool {
 	ttl := cmp.Or(t.Plan.App.TTL, load.LeaseTTL)
 	outlastsLease := func(i Incident) bool {
-		return t.Revoked || i.Kind == draw.Stall && i.HitLeader && i.To.Sub(i.From) > ttl
+		freezesLeader := i.Kind == draw.Stall && i.HitLeader || i.Kind == draw.StallAll && l.IsCall()
+		return t.Revoked || freezesLeader && i.Length() > ttl
 	}
 	return showsLostLease(l) && t.during(l, outlastsLease, forever)
 }

@@ -85,6 +85,12 @@ func manyLeases(f *Facts) { f.Plan.Habits.Leases.Count = 100 }
 
 func byName(f *Facts) { f.Plan.Topology = cluster.DNS }
 
+func largeLists(f *Facts) {
+	f.Plan.Habits.Lists = habit.Lists{Size: 1_000_000, Every: time.Second}
+	f.Plan.Members = 3
+	f.Steady = habit.Period{From: at(0), To: at(5)}
+}
+
 func lasts12s(f *Facts) { f.Incidents[0].To = at(12) }
 
 func largeHeaders(f *Facts) {
@@ -290,6 +296,10 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			muchLater, saying(io.EOF), byWorker(habit.Put), given(seed(library, draw.Partition)), given(seed(gateway, draw.Partition, byName))}},
 		{"a write is sent before a stall shows", stalledAgain, []change{between(5, 9), between(12.1, 13), given(stalled.Facts)}},
 		{"a write is sent before a stall shows", stalledWait, []change{beside(stalledPut(3, 12)), beside(stalledPut(0.1, 11)), byWorker(habit.Txn)}},
+		{"the leader stalls beyond a lease's TTL", situationOf(seed(library, draw.StallAll, lasts12s), loss.Locks, of(habit.Mutex, call(rpctypes.ErrLeaseNotFound))), []change{
+			being(loss.Leases), saying(io.EOF), given(seed(library, draw.StallAll, lasts12s, longTTL))}},
+		{"a connection's window has yet to grow", situationOf(seed(library, draw.Stall, byName, distant, largeLists), loss.Latency, list), []change{
+			between(3, 4), between(1, 20), byWorker(habit.Get), given(seed(library, draw.Stall, distant, largeLists)), given(seed(library, draw.Stall, byName, distant))}},
 		{"only the requests on a connection are stuck", situationOf(seed(gateway, draw.LargePacketsLost, largeHeaders), loss.Reads, givenUp), []change{
 			muchLater, saying(io.EOF), being(loss.Leases), given(seed(gateway, draw.LargePacketsLost)),
 			given(seed(library, draw.LargePacketsLost, largeHeaders)), given(seed(gateway, draw.NarrowLink, largeHeaders))}},

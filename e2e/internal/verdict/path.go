@@ -48,6 +48,23 @@ func (t trial) wasQueuedOnFullLink(l loss.Loss) bool {
 }
 
 const (
+	// firstWindow is how much gRPC lets a new connection receive in one round trip.
+	firstWindow = 64 << 10
+	// tripsToGrowWindow are enough for the largest list.
+	tripsToGrowWindow = 10
+)
+
+// waitedForWindow covers the latency of one list for each member, from the time at which the seed has added its RTT.
+func (t trial) waitedForWindow(l loss.Loss) bool {
+	lists := t.Plan.Habits.Lists
+	if !l.Is(loss.Latency) || !isOf(l, habit.Lister) || lists.Size <= firstWindow || !t.Plan.Topology.Shared() {
+		return false
+	}
+	isEarly := l.Begin.Sub(t.Steady.From) < time.Duration(t.Plan.Members)*lists.Every
+	return isEarly && l.End.Sub(l.Begin) <= tripsToGrowWindow*t.Plan.RTT+2*t.Plan.Trip()
+}
+
+const (
 	// stallRecursAfter is when a stalled connection is replaced. The new one works until its first large packet.
 	stallRecursAfter = 10 * time.Second
 	// maxStall is how long the manual lets a stalled connection hold a call.
