@@ -123,26 +123,33 @@ func TestClientv3AddsAWatchWhileAllMembersRestart(t *testing.T) {
 	}
 }
 
-// A direct stream would not have broken in the stalls, so nothing would make clientv3 try its old password.
-func TestRefusedWatchEndsNoOtherAfterAHedge(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		c := startWithTokens(t, simpleTokens)
-		w := watchOnFollower(t, c, newOfficialClient(t, gatewayClientConfig(t, c)))
-		w.mustDeliver(w.events, "quiet")
-		for _, m := range c.Members() {
-			must(t, c.SetClientFault(m, cluster.Fault{Drop: true}))
+// Members have accepted the stream's token since it moved, so a direct client would not try its old password either.
+func TestRefusedWatchEndsNoOtherAfterAnEarlierMove(t *testing.T) {
+	t.Parallel()
+	for name, move := range map[string]func(*watchTest){
+		"crash": func(w *watchTest) { breakStreamsAt(w.T, w.cluster, w.follower.ID()) },
+		"stall": func(w *watchTest) {
+			must(w.T, w.cluster.SetClientFault(w.follower, cluster.Fault{Drop: true}))
 			time.Sleep(700 * time.Millisecond)
-			must(t, c.SetClientFault(m, cluster.Fault{}))
-			time.Sleep(3 * time.Second)
-		}
-		time.Sleep(2 * time.Minute) // The streams are spread over the members again.
-		must(t, errorOf(w.admin.UserChangePassword(t.Context(), cluster.AppUser, "another")))
-		time.Sleep(time.Second)
+			must(w.T, w.cluster.SetClientFault(w.follower, cluster.Fault{}))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := start(t, cluster.Config{Auth: true})
+				w := watchOnFollower(t, c, newOfficialClient(t, gatewayClientConfig(t, c)))
+				w.mustDeliver(w.events, "quiet")
+				move(w)
+				time.Sleep(time.Minute)
+				must(t, errorOf(w.admin.UserChangePassword(t.Context(), cluster.AppUser, "another")))
+				time.Sleep(time.Second)
 
-		refused := w.next(w.app.Watch(t.Context(), "new", clientv3.WithCreatedNotify()))
-		if !isAuthRefusal(fmt.Sprint(refused.Err())) {
-			t.Errorf("the new watch got %v, want etcd's refusal", refused.Err())
-		}
-		w.expectEvent(w.events, w.put("quiet", "new"))
-	})
+				refused := w.next(w.app.Watch(t.Context(), "new", clientv3.WithCreatedNotify()))
+				if !isAuthRefusal(fmt.Sprint(refused.Err())) {
+					t.Errorf("the new watch got %v, want etcd's refusal", refused.Err())
+				}
+				w.expectEvent(w.events, w.put("quiet", "new"))
+			})
+		})
+	}
 }

@@ -54,10 +54,7 @@ var quietWatchers = map[string]quietWatcher{
 }
 
 // outageCase is what happens to the cluster's history around an outage.
-type outageCase struct {
-	compacts, restores, passwords bool
-	extraTerms                    uint64 // The cluster comes back with a term that is higher by at least so much.
-}
+type outageCase struct{ compacts, restores, passwords bool }
 
 // The cluster passes its old revision before the client is back, so nothing shows whether it has been restored.
 func TestWatchMissesNoEventAfterAnOutage(t *testing.T) {
@@ -80,7 +77,6 @@ func TestWatchWithAPasswordMissesNoEventAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	cases := map[string]outageCase{
 		"restore":                {restores: true, passwords: true},
-		"restore and election":   {restores: true, passwords: true, extraTerms: 1},
 		"compaction and restart": {compacts: true, passwords: true},
 	}
 	for _, client := range []string{"library", "clientv3 behind the gateway"} {
@@ -105,7 +101,7 @@ func (tt outageCase) run(t *testing.T, watch quietWatcher) {
 	must(t, err)
 	w.putRepeatedly("other", 3)
 	time.Sleep(watchProgressAge + time.Second)
-	term := currentTerm(t, c) + tt.extraTerms
+	term := currentTerm(t, c)
 
 	fault.KillAll(c)
 	time.Sleep(2 * time.Second)
@@ -146,6 +142,29 @@ func TestWatchMissesNoEventIfTheGatewayStopsBeforeARestore(t *testing.T) {
 		setAllClientFaults(t, c, cluster.Fault{})
 		grpcGatewayStart(t, c)
 		expect(changes)
+	})
+}
+
+// A gateway with one endpoint makes no checks, so only the answers during its stop show that there is no outage.
+func TestRestartOfAGatewayWithOneEndpointRewindsNoWatch(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c, ctx := start(t, cluster.Config{}), harnessContext(t, 2*time.Minute)
+		startGateway := func() *gatewayRun { return gatewayStart(t, c, c.Endpoints()[:1], "--grpc", "--no-discovery") }
+		g, w := startGateway(), &watchTest{T: t, cluster: c, admin: leaderOf(t, c).Client()}
+		var expectations []func([]int64)
+		for range 50 {
+			connect := func(*watchTest) *clientv3.Client { return newOfficialClient(t, g.plainConfig()) }
+			expectations = append(expectations, watchQuietPrefixWith(connect)(ctx, w))
+		}
+		must(t, errorOf(w.admin.Compact(ctx, w.putRepeatedly("other", 5)[4])))
+		time.Sleep(10 * time.Second)
+
+		g.Stop(setupTimeout)
+		startGateway()
+		changes := w.putRepeatedly("quiet", 1)
+		for _, expect := range expectations {
+			expect(changes)
+		}
 	})
 }
 

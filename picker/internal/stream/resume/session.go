@@ -18,14 +18,13 @@ type Session struct {
 	streams   []*Stream        // The open streams, oldest first. Each has a subscription for every watch that has not ended.
 
 	history           Position   // The newest position in any response.
+	rewoundInTerm     uint64     // The raft term of that position at the latest Rewind.
 	deliveredRevision int64      // The highest revision in any event or progress notification for the client.
 	notBefore         int64      // See NotBefore.
 	responses         []Response // The queue for the client.
 	eventBytes        int        // The approximate size of the events in that queue.
 	partSizes         PartSizes  // See SplitResponses.
 	interruptedAt     int64      // See SetInterruptedAt.
-
-	passedEarlier func(Resumption) int64 // See ContinueRewinds. It can be nil.
 }
 
 // Response is a message for the client.
@@ -113,11 +112,13 @@ func (s *Session) ReportProgress() {
 // resume at the revision of a notification rather than after it. They would then get the last event again, or one from
 // before the watch's start.
 func (s *Session) progressOf(w *watch) *pb.WatchResponse {
-	hasAdvanced := w.next > max(w.lastEvent+1, w.request.GetStartRevision())
-	if !hasAdvanced || w.start() > s.history.revision {
+	next := s.nextToReport(w)
+	revision := max(next-1, 1)
+	hasAdvanced := next > max(w.lastEvent+1, w.request.GetStartRevision())
+	if !hasAdvanced || revision > s.history.revision {
 		return nil
 	}
-	return &pb.WatchResponse{Header: s.history.header(w.start()), WatchId: w.clientID}
+	return &pb.WatchResponse{Header: s.history.header(revision), WatchId: w.clientID}
 }
 
 // HasWatches reports whether some watch has not ended, including those that are being created.
@@ -170,7 +171,6 @@ func (s *Session) apply(now time.Time, r *pb.WatchRequest) {
 	case *pb.WatchRequest_CreateRequest:
 		w := newWatch(request.CreateRequest, s.notBefore)
 		w.resumedByClient = s.followsInterruption(request.CreateRequest)
-		s.continueRewind(w)
 		s.pending = append(s.pending, w)
 		for _, st := range s.streams {
 			st.subscribe(w)

@@ -188,6 +188,7 @@ func (a *attempt) deliver(opened *send.Stream, r *pb.WatchResponse) (continues, 
 			continues = a.onRejection(r)
 		case r.GetCreated() && !a.plan.IsAccepted(): // It has created the first watch on this attempt.
 			a.plan.NoteAccepted()
+			a.owner.hasBroken = false
 			a.startVersionCheck(opened, r.GetHeader().GetMemberId())
 			fallthrough
 		default:

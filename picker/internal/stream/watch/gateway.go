@@ -31,10 +31,9 @@ const (
 // gateway cannot log in for it, and the gateway can shut down while the client keeps running. In both cases the stream may
 // have to end. endWithProgress then tells the client from where to resume.
 type gatewayClient struct {
-	stream  *stream
-	caller  send.Caller
-	stop    *sharedStop
-	rewound *rewoundWatches
+	stream *stream
+	caller send.Caller
+	stop   *sharedStop
 	// toldRevision is the newest revision in any response that the client has been given. Only receive uses it.
 	toldRevision int64
 }
@@ -43,11 +42,10 @@ type gatewayClient struct {
 // replacements.
 func (w *Interceptor) openForGateway(ctx context.Context, conn grpc.ClientConnInterface, open, openNext send.Opener, options send.Options) (*stream, error) {
 	s, caller := newStream(ctx, conn, openNext, options), options.Caller
-	g := &gatewayClient{stream: s, caller: caller, stop: &w.stop, rewound: &w.rewound}
+	g := &gatewayClient{stream: s, caller: caller, stop: &w.stop}
 	s.client = g
 	s.session.SplitResponses(g.partSizes())
 	s.session.SetInterruptedAt(caller.InterruptedAt())
-	s.session.ContinueRewinds(w.rewound.passed)
 	if err := s.start(send.StreamConfig{Open: open, Options: options}); err != nil {
 		return nil, err
 	}
@@ -153,8 +151,8 @@ func (g *gatewayClient) isForClientToRecreate(r resume.Response) bool {
 }
 
 // hasMissedLogin reports whether a client that can log in would have done so on a direct connection, for a new stream. That is
-// so if its stream has broken, as in a restart, or has failed over with a borrowed token. Any other move is no reason to end
-// the stream, because its working watches would not outlast a login that fails.
+// so if its token has not been accepted since the stream broke, as in a restart, or since it failed over with a borrowed token.
+// Any other move is no reason to end the stream, because its working watches would not outlast a login that fails.
 func (g *gatewayClient) hasMissedLogin() bool {
 	s := g.stream
 	s.mu.Lock()
@@ -170,6 +168,5 @@ func (g *gatewayClient) endWithProgress(rejection resume.Response) {
 		why = errExpiredToken
 	}
 	g.stream.session.ReportProgress()
-	g.rewound.remember(g.stream.session.Rewound())
 	g.stream.fail(why)
 }

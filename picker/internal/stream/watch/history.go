@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -84,6 +85,18 @@ func (a *attempt) readAtMember(opened *send.Stream, read *pb.RangeRequest) (*pb.
 func (a *attempt) clusterKeptRunning(opened *send.Stream) bool {
 	since := opened.RunningSince()
 	return since != nil && since.Sub(a.revisionsLearnedSince) < minRestoreTime
+}
+
+// rewindAfterOutage rewinds the watches if all members may have been down since the stream's last response. We could not
+// tell a restored cluster that has passed their revisions from the old one.
+//
+// It counts from the last response, and not from the opening of the old gRPC stream. So a rolling restart rewinds only a stream
+// that has received nothing during it.
+func (s *stream) rewindAfterOutage(now time.Time) {
+	runningSince := cmp.Or(s.latestOpen.RunningSince(), &now)
+	if runningSince.Sub(s.lastResponse) >= minRestoreTime {
+		s.session.Rewind()
+	}
 }
 
 // readKeys reads the keys of the watches that the member has reported as compacted. The session lets such a watch continue

@@ -20,7 +20,6 @@
 //	attempt.go      the goroutines of one gRPC stream
 //	clientv3.go     what is special if the client is clientv3 in this process
 //	gateway.go      what is special if it is a client of the gateway
-//	rewind.go       what becomes of the watches after an outage of all members
 //	token.go        what follows a rejected watch
 //	events.go       why a stream has moved or ended, for its client and the log
 //	shutdown.go     what a stopping gateway tells its clients
@@ -49,7 +48,6 @@ import (
 type Interceptor struct {
 	rejections tokenRejections
 	stop       sharedStop
-	rewound    rewoundWatches
 }
 
 // Intercept is the grpc.StreamClientInterceptor for watch streams. The streams of clientv3's Watcher and of the gateway's

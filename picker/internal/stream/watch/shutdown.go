@@ -54,8 +54,11 @@ func (g *gatewayClient) endAtShutdown() {
 	if progress.isRequested() || !search.isKept(ownRevision, read) {
 		progress.await(ctx)
 	}
+	if !search.isAnswered() {
+		s.update(func() { s.rewindAfterOutage(time.Now()) }) // The client must not be told a revision that a restore may undo.
+	}
 	// The end of a stream costs both sides far more than a notification, so it must not get ahead of those of other streams.
-	s.update(progress.report)
+	s.update(s.session.ReportProgress)
 	time.Sleep(g.stop.deliveryTime())
 	s.update(func() { s.fail(errGatewayStops) })
 }
@@ -84,15 +87,6 @@ func (p *lastProgress) await(ctx context.Context) {
 		send.Sleep(ctx, lastProgressPoll)
 		s.update(func() { mayAdvance = p.isReplyDue() || s.newest() != p.asked }) // A replacement requests progress by itself.
 	}
-}
-
-// report tells the client where to resume. An unanswered request can mean that all members are down, and the revision must
-// then not be one that a restore may undo. Without a request, a member has just answered the read of another stream.
-func (p *lastProgress) report() {
-	if p.isRequested() {
-		p.stream.rewindAfterOutage(time.Now())
-	}
-	p.stream.session.ReportProgress()
 }
 
 // sharedStop is what the streams of a stopping gateway have in common. The zero value is ready for use.
@@ -142,6 +136,13 @@ func (c *compactionSearch) isKept(read *pb.RangeRequest, sendRead func(*pb.Range
 	err := sendRead(read)
 	c.record(read.GetRevision(), err)
 	return err == nil
+}
+
+// isAnswered reports whether a member has answered any of the reads, so that there is no outage.
+func (c *compactionSearch) isAnswered() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.oldestKept < math.MaxInt64 || c.newestCompacted > 0 || c.tokenIsRejected
 }
 
 func (c *compactionSearch) lookUp(revision int64) (isKept, isDecided bool) {

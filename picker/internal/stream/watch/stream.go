@@ -62,7 +62,7 @@ type stream struct {
 	err      error           // Why the stream has ended, or nil.
 
 	halfClosed   bool      // The client has called CloseSend.
-	hasBroken    bool      // The current attempt has failed at least once since the stream was established.
+	hasBroken    bool      // The established stream has broken, and no member has created a watch for it since.
 	lastResponse time.Time // When a member last sent a response, or zero.
 
 	handover.Pair[*attempt]
