@@ -76,6 +76,7 @@ func TestCheckTime(t *testing.T) {
 		{"a leader that has stalled", [][]time.Duration{{3 * ms, 900 * ms, 900 * ms}, {80 * ms}}, 0, 3 * ms},
 		{"a leader without an answer", [][]time.Duration{{80 * ms}, nil}, 1, 80 * ms},
 		{"first answers that an election has held up", [][]time.Duration{nil, {1500 * ms}}, 0, 0},
+		{"the first answer of a leader that is far from its peers", [][]time.Duration{{160 * ms}, nil}, 0, 160 * ms},
 		{"no leader", [][]time.Duration{{80 * ms}, {30 * ms}, nil, {50 * ms}}, noLeader, 30 * ms},
 	} {
 		c, cluster := Collector{members: make([]member, len(tt.took))}, finding.Cluster{Members: make([]finding.Member, len(tt.took))}

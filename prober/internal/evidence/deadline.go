@@ -82,7 +82,7 @@ func (c *Collector) CheckTime(cluster finding.Cluster) time.Duration {
 		rtt := &c.members[i].rtt
 		switch took := rtt.bestRecent(); {
 		case took == 0:
-		case took > timing.Deadline && !rtt.known(): // A first answer may have waited for an election.
+		case took > maxOwnDeadline && !rtt.known(): // So late a first answer may have waited for an election.
 		case found.Leads:
 			return took
 		default:
