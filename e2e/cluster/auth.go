@@ -2,8 +2,11 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 // The users of a cluster with [Config.Auth]. AppUser reads and writes all keys, but lacks the root role.
@@ -50,6 +53,9 @@ func addUser(ctx context.Context, cli *clientv3.Client, name, password string) e
 	return err
 }
 
+// loginSpreadTime lets a login reach a member that is far from the voter. Until then, that member refuses the token.
+const loginSpreadTime = 250 * time.Millisecond
+
 // logInAsNewcomer logs in until the member knows the token. It usually joins by a snapshot, which has no tokens.
 func (m *Member) logInAsNewcomer(ctx context.Context, voter *Member) error {
 	return again(ctx, func() error {
@@ -57,6 +63,9 @@ func (m *Member) logInAsNewcomer(ctx context.Context, voter *Member) error {
 			return err
 		}
 		_, err := m.status(ctx, loginTimeout)
+		if err != nil && clock.Sleep(ctx, loginSpreadTime) {
+			_, err = m.status(ctx, loginTimeout)
+		}
 		return err
 	})
 }

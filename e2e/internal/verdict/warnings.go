@@ -29,6 +29,9 @@ func trueWarnings(plan draw.Plan) (causes []prober.Cause) {
 	if connectsLate(plan) && plan.Obstacle.PreventsConnections() {
 		causes = append(causes, prober.CauseChecksFail)
 	}
+	if plan.Life.Stranger {
+		causes = append(causes, "mixed_clusters") // The name leads to both clusters until DNS follows the member.
+	}
 	if plan.Has(draw.Replacement) {
 		causes = append(causes, prober.CauseLeaderNotListed) // The new member is among no client's endpoints.
 	}
@@ -47,9 +50,10 @@ func knownFalseWarnings(plan draw.Plan) (causes []prober.Cause) {
 	if plan.Auth && plan.Shims && plan.RTT > maxDiscoveryRTT {
 		causes = append(causes, prober.CauseLeaderUnknown)
 	}
-	// After a restore with new IDs, a shim sees the new ID in the metrics before it has logged in again and learned that ID.
+	// After a restore with new IDs, a shim keeps the old ones until it has logged in again. They contradict those in the
+	// metrics, and those that a client hears from the members.
 	if plan.Auth && plan.Shims && plan.Life.Event == draw.Restore && plan.Life.Options.NewClusterID {
-		causes = append(causes, "no_metrics")
+		causes = append(causes, "no_metrics", "mixed_clusters")
 	}
 	// Until DNS follows a member that has moved, the client can see only the cluster of one at its old address.
 	if plan.Life.Stranger {
