@@ -303,6 +303,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		{"only the requests on a connection are stuck", situationOf(seed(gateway, draw.LargePacketsLost, largeHeaders), loss.Reads, givenUp), []change{
 			muchLater, saying(io.EOF), being(loss.Leases), given(seed(gateway, draw.LargePacketsLost)),
 			given(seed(library, draw.LargePacketsLost, largeHeaders)), given(seed(gateway, draw.NarrowLink, largeHeaders))}},
+		{"only the requests on a connection are stuck", situationOf(seed(library, draw.LargePacketsLost, manyLeases), loss.Reads, givenUp), []change{
+			muchLater, being(loss.Leases), given(seed(library, draw.LargePacketsLost))}},
 		{"the scenario declares it", declared, []change{being(loss.Reads), being(loss.Time)}},
 	} {
 		tested[c.want] = true

@@ -94,13 +94,18 @@ func (t trial) isStallUnnoticed(from, to time.Time) bool {
 	})
 }
 
-// largeHeader makes each request of a stub too large for a path that loses large packets.
-const largeHeader = 1000
+const (
+	// largeHeader makes each request of a stub too large for a path that loses large packets.
+	largeHeader = 1000
+	// largeBurst is how many renewals together are too large for it.
+	largeBurst = 40
+)
 
-// wasBehindLargeRequest covers what shares the gateway's connection to the target with the requests of such a stub.
+// wasBehindLargeRequest covers what shares the connection to the target with the requests of such a stub, or with such a burst.
 func (t trial) wasBehindLargeRequest(l loss.Loss) bool {
 	isLarge := func(h wire.Header) bool { return len(h.Value) > largeHeader }
-	hasLargeRequests := t.Plan.Entry == draw.GRPCGateway && slices.ContainsFunc(t.Plan.Habits.Stubs.Wire.Headers, isLarge)
+	hasLargeHeaders := t.Plan.Entry == draw.GRPCGateway && slices.ContainsFunc(t.Plan.Habits.Stubs.Wire.Headers, isLarge)
+	hasLargeRequests := hasLargeHeaders || t.Plan.Habits.Leases.Count >= largeBurst
 	isHeldUp := l.IsCall() && timedOut(l) || l.Is(loss.Time)
 	return hasLargeRequests && isHeldUp && t.during(l, ofKind(draw.LargePacketsLost), 0)
 }
