@@ -85,6 +85,7 @@ var exceptions = []exception{
 	},
 
 	{name: "the deadline has no room for a login", manual: "A member has restarted and forgotten", applies: trial.hadNoTimeToLogIn},
+	{name: "a short lease has no room for a login", manual: "A client with a high RTT has to log in again", applies: trial.expiredDuringLogin},
 	{name: "a call after a rest meets a forgotten token", manual: "A member has restarted and forgotten", applies: trial.metForgottenTokenAfterRest},
 	{
 		name: "a member does not know a new token yet", applies: trial.isLoginRace, eitherClient: true,
@@ -373,6 +374,14 @@ func (t trial) hadNoTimeToLogIn(l loss.Loss) bool {
 	return l.Is(loss.Writes) && timedOut(l) && isShort && t.followsForgottenToken(l)
 }
 
+// expiredDuringLogin covers the short leases of a distant client of the gateway. After a rolling restart, every member has to
+// refuse the token of its keepalive stream before the client hears of that and logs in.
+func (t trial) expiredDuringLogin(l loss.Loss) bool {
+	isTight := t.Plan.App.TTL <= load.LeaseTTL && tripsWithForgottenToken*t.Plan.RTT >= time.Second
+	isForgotten := t.followsForgottenToken(l) && t.during(l, ofKind(draw.RollingRestart), load.LeaseTTL)
+	return showsLostLease(l) && !habit.IsCounted(l.Worker) && t.Plan.Entry == draw.GRPCGateway && isTight && isForgotten
+}
+
 func (t trial) waitedForTokenSearch(l loss.Loss) bool {
 	isSearch := l.Is(loss.Time) && l.End.Sub(l.Begin) <= (tripsWithForgottenToken+1)*t.Plan.RTT
 	return isSearch && isOf(l, habit.StubPut, habit.StubRereader) && t.followsForgottenToken(l)
@@ -552,12 +561,14 @@ func (t trial) waitedThroughOutage(l loss.Loss) bool {
 	return isKeptWaiting && isWaitingStream && t.whileAllAreDown(l)
 }
 
-// wouldHaveDialedAgain covers the stubs whose reference gets past a NAT with its next connection, while the gateway has
-// yet to replace its own.
+// wouldHaveDialedAgain covers the stubs and new clients whose reference gets past a NAT with its next connection, while the
+// gateway has yet to replace its own.
 func (t trial) wouldHaveDialedAgain(l loss.Loss) bool {
 	h := t.Plan.Habits.Stubs.Wire
 	dialsOften := h.Version != wire.HTTP2 || h.Connections == wire.ConnectionPerCall
-	if h.API == "" || !dialsOften || !habit.IsOnStub(l.Worker) {
+	isStubThatDials := h.API != "" && dialsOften && habit.IsOnStub(l.Worker)
+	isNewClient := isOf(l, habit.Command) && t.Plan.Entry == draw.GRPCGateway
+	if !isStubThatDials && !isNewClient {
 		return false
 	}
 	return slices.ContainsFunc(t.Incidents, func(i Incident) bool {

@@ -305,6 +305,11 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			given(seed(library, draw.LargePacketsLost, largeHeaders)), given(seed(gateway, draw.NarrowLink, largeHeaders))}},
 		{"only the requests on a connection are stuck", situationOf(seed(library, draw.LargePacketsLost, manyLeases), loss.Reads, givenUp), []change{
 			muchLater, being(loss.Leases), given(seed(library, draw.LargePacketsLost))}},
+		{"a NAT forgets the gateway's connections", situationOf(seed(gateway, draw.NATForgets), loss.Writes, of(habit.Command, givenUp)), []change{
+			muchLater, given(seed(library, draw.NATForgets))}},
+		{"a short lease has no room for a login", situationOf(seed(gateway, draw.RollingRestart, passwords, distant), loss.Leases, broken), []change{
+			muchLater, byWorker(habit.LeaseHolder), given(seed(gateway, draw.RollingRestart, passwords)), given(seed(gateway, draw.RollingRestart, jwt, distant)),
+			given(seed(gateway, draw.RollingRestart, passwords, distant, longTTL)), given(seed(library, draw.RollingRestart, passwords, distant))}},
 		{"the scenario declares it", declared, []change{being(loss.Reads), being(loss.Time)}},
 	} {
 		tested[c.want] = true
