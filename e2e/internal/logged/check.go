@@ -122,7 +122,10 @@ func (log Log) checkOutages(t Truth) (findings []string) {
 	for _, l := range log.With(Outage) {
 		outage := l.outage()
 		logged = append(logged, outage)
-		hasCause := slices.ContainsFunc(t.Incidents, func(i verdict.Incident) bool { return i.Overlaps(outage.From.Add(-t.aftermath()), outage.To) })
+		hasCause := slices.ContainsFunc(t.Incidents, func(i verdict.Incident) bool {
+			isMetLate := i.Kind == draw.NATForgets && i.From.Before(outage.To) // An idle client notices it with its next check.
+			return isMetLate || i.Overlaps(outage.From.Add(-t.aftermath()), outage.To)
+		})
 		if !hasCause && !t.mayBeLearningRTT(l) && outage.From.After(t.Play.Fault) && outage.To.Before(t.Play.Ended) {
 			findings = append(findings, "the log has an outage without a fault: "+l.Text)
 		}

@@ -374,12 +374,18 @@ func (t trial) hadNoTimeToLogIn(l loss.Loss) bool {
 	return l.Is(loss.Writes) && timedOut(l) && isShort && t.followsForgottenToken(l)
 }
 
-// expiredDuringLogin covers the short leases of a distant client of the gateway. After a rolling restart, every member has to
-// refuse the token of its keepalive stream before the client hears of that and logs in.
+// expiredDuringLogin covers the leases of a distant client of the gateway that have little time left. Once all members have
+// restarted, each has to refuse the token of its keepalive stream before the client hears of that and logs in.
 func (t trial) expiredDuringLogin(l loss.Loss) bool {
-	isTight := t.Plan.App.TTL <= load.LeaseTTL && tripsWithForgottenToken*t.Plan.RTT >= time.Second
-	isForgotten := t.followsForgottenToken(l) && t.during(l, ofKind(draw.RollingRestart), load.LeaseTTL)
-	return showsLostLease(l) && !habit.IsCounted(l.Worker) && t.Plan.Entry == draw.GRPCGateway && isTight && isForgotten
+	loginTime := time.Duration(t.Plan.Members+tripsWithForgottenToken) * t.Plan.RTT
+	isSlow := t.Plan.Entry == draw.GRPCGateway && tripsWithForgottenToken*t.Plan.RTT >= time.Second
+	if !isSlow || !showsLostLease(l) || !t.followsForgottenToken(l) {
+		return false
+	}
+	if habit.IsCounted(l.Worker) {
+		return t.during(l, ofKind(draw.Outage), reconnectTime+loginTime)
+	}
+	return t.Plan.App.TTL <= load.LeaseTTL && t.during(l, ofKind(draw.RollingRestart), load.LeaseTTL)
 }
 
 func (t trial) waitedForTokenSearch(l loss.Loss) bool {

@@ -310,6 +310,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		{"a short lease has no room for a login", situationOf(seed(gateway, draw.RollingRestart, passwords, distant), loss.Leases, broken), []change{
 			muchLater, byWorker(habit.LeaseHolder), given(seed(gateway, draw.RollingRestart, passwords)), given(seed(gateway, draw.RollingRestart, jwt, distant)),
 			given(seed(gateway, draw.RollingRestart, passwords, distant, longTTL)), given(seed(library, draw.RollingRestart, passwords, distant))}},
+		{"a short lease has no room for a login", situationOf(seed(gateway, draw.Outage, passwords, distant), loss.Leases, of(habit.LateLease, broken)), []change{
+			muchLater, given(seed(gateway, draw.Outage, passwords)), given(seed(gateway, draw.Outage, distant))}},
 		{"the scenario declares it", declared, []change{being(loss.Reads), being(loss.Time)}},
 	} {
 		tested[c.want] = true
