@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -41,7 +42,7 @@ func (log Log) checkLeases(t Truth) []string {
 	}
 	lost := make(map[string]bool)
 	for _, r := range t.Play.Apps[load.Ours] {
-		if r.What == load.Lost && r.Key != habit.NeverRenewed {
+		if r.What == load.Lost && r.Key != habit.NeverRenewed && !t.mayHaveRacedItsRenewal(r) {
 			lost[r.Value] = true
 		}
 	}
@@ -49,6 +50,14 @@ func (log Log) checkLeases(t Truth) []string {
 		return []string{fmt.Sprintf("the log counts %d lost leases, but the application has lost %d", counted, len(lost))}
 	}
 	return nil
+}
+
+// mayHaveRacedItsRenewal reports whether one of many leases was given up just as etcd came back. Its renewal can be answered
+// at the same moment, and the log then takes the lease for alive.
+func (t Truth) mayHaveRacedItsRenewal(lost load.Record) bool {
+	return habit.IsCounted(lost.Worker) && slices.ContainsFunc(t.Incidents, func(i verdict.Incident) bool {
+		return contains(habit.Period{From: i.To, To: i.To.Add(t.aftermath())}, lost.End)
+	})
 }
 
 // checkRefusals requires a count for each call that etcd has refused under an alarm.
