@@ -58,6 +58,12 @@ var exceptions = []exception{
 			"does. If that member is partitioned, the write fails at its ejection. The official client's waits for the partition to heal.",
 	},
 	{
+		name: "a write is given up at a member that only stalls", applies: trial.wasGivenUpInStall,
+		explanation: "A write ends about a second after its member is ejected, where the official client's waits. That can hit " +
+			"a write that a drained leader has left to a follower. It can also hit the leader in a stall of all members, if " +
+			"they are so far apart that the followers' shims report it later.",
+	},
+	{
 		name: "the RTT has jumped", applies: trial.metRTTJump,
 		explanation: "The client underestimates the check before a write, which then uses up a deadline of under two " +
 			"round trips. With shims, that can happen again at each new leader.",
@@ -81,7 +87,8 @@ var exceptions = []exception{
 		name: "lists leave the links no slack", applies: trial.wasQueuedOnFullLink,
 		explanation: "On a link that is nearly full, a check waits behind each list, so the members are ejected in turn. A list " +
 			"that avoids one then queues behind another list, and the links take long to catch up. Through the gateway, " +
-			"a quarter of the lists can fail on links that are 90 % full.",
+			"a quarter of the lists can fail on links that are 90 % full. Beside a watch, up to half of the lists of " +
+			"several megabytes can fail on links that are 70 % full.",
 	},
 
 	{name: "the deadline has no room for a login", manual: "A member has restarted and forgotten", applies: trial.hadNoTimeToLogIn},
@@ -168,13 +175,21 @@ func (t trial) wasAtLostLeader(l loss.Loss) bool {
 	if l.Is(loss.Time) && isOf(l, habit.Mutex) && t.isSeed() {
 		return t.hasFailedCall(l, func(call loss.Loss) bool {
 			endsSoon := l.End.Sub(call.End) <= Patience+tripsOfMutex*t.Plan.Trip()
-			return endsSoon && isOf(call, habit.Mutex) && t.wasAtLostLeader(call)
+			return (endsSoon || t.waitedForKeyOfLostSession(l)) && isOf(call, habit.Mutex) && t.wasAtLostLeader(call)
 		})
 	}
 	if l.Is(loss.Time) && isOf(l, habit.Put, habit.Txn) {
 		return t.Plan.IsDistant() && t.during(l, ofKind(draw.RollingRestart), 0) && t.keptFailing(l, t.wasAtLostLeader)
 	}
 	return l.Is(loss.Writes, loss.Locks) && !isRefusedToken(l) && t.mayHaveReachedLostLeader(l)
+}
+
+// waitedForKeyOfLostSession reports whether a wait has ended within a TTL of the quorum's return. A failed Lock can be applied
+// that late, and its key then stays until its lease expires.
+func (t trial) waitedForKeyOfLostSession(wait loss.Loss) bool {
+	end := wait
+	end.Begin = end.End
+	return t.during(end, ofKind(draw.QuorumLost), t.electionTime()+t.Plan.App.TTL+Patience)
 }
 
 // leaderWasLost is false for a leader that only stalls, and so will answer. In a named scenario it can be lost to the clients alone.
@@ -320,6 +335,16 @@ func (t trial) wroteBeforeDiscovery(l loss.Loss) bool {
 	hasOneEndpoint := t.Plan.Topology.Shared() && !t.hasGateway()
 	wasEnded := l.Is(loss.Writes) && strings.Contains(l.Err, "quorumwise: left etcd member")
 	return hasOneEndpoint && wasEnded && isOf(l, habit.Command) && t.during(l, func(i Incident) bool { return len(i.Members) > 0 }, 0)
+}
+
+// wasGivenUpInStall covers the writes and locks that we have ended at an ejected member.
+func (t trial) wasGivenUpInStall(l loss.Loss) bool {
+	if !l.Is(loss.Writes, loss.Locks) || !strings.Contains(l.Err, "quorumwise: left etcd member") {
+		return false
+	}
+	followsDrain := t.during(l, ofKind(draw.Drain), Patience) && t.during(l, ofKind(draw.Stall, draw.StallInTurn), 0)
+	shimsAreLate := t.Plan.Shims && t.Plan.Peers.RTT > draw.MaxNearRTT && t.during(l, ofKind(draw.StallAll), 0)
+	return followsDrain || shimsAreLate
 }
 
 // metRTTJump covers a write whose deadline has no room for a check. A seed adds its RTT when the clients are running,

@@ -91,6 +91,10 @@ func largeLists(f *Facts) {
 	f.Steady = habit.Period{From: at(0), To: at(5)}
 }
 
+func hugeLists(f *Facts) { f.Plan.Habits.Lists.Size = 2 * hugeList }
+
+func withShims(f *Facts) { f.Plan.Shims = true }
+
 func lasts12s(f *Facts) { f.Incidents[0].To = at(12) }
 
 func largeHeaders(f *Facts) {
@@ -147,6 +151,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		return of(habit.Put, load.Record{What: load.Put, Begin: at(begin), End: at(end)})
 	}
 	stalledWait := situationOf(seed(library, draw.LargePacketsLost, atLeader, lasts12s), loss.Time, of(habit.Put, load.Record{Begin: at(0), End: at(12)}), stalledPut(0.1, 12))
+	leftMember := call(errors.New("quorumwise: left etcd member 1"))
 	failedList, list := of(habit.Lister, givenUp), of(habit.Lister, load.Record{Begin: at(1), End: at(2)})
 	tested := map[Name]bool{}
 	for _, c := range []struct {
@@ -312,6 +317,12 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			given(seed(gateway, draw.RollingRestart, passwords, distant, longTTL)), given(seed(library, draw.RollingRestart, passwords, distant))}},
 		{"a short lease has no room for a login", situationOf(seed(gateway, draw.Outage, passwords, distant), loss.Leases, of(habit.LateLease, broken)), []change{
 			muchLater, given(seed(gateway, draw.Outage, passwords)), given(seed(gateway, draw.Outage, distant))}},
+		{"a write is given up at a member that only stalls", situationOf(seed(library, draw.StallAll, farApart, withShims), loss.Writes, leftMember), []change{
+			muchLater, saying(io.EOF), being(loss.Reads), given(seed(library, draw.StallAll, farApart)), given(seed(library, draw.StallAll, withShims))}},
+		{"a write is given up at a member that only stalls", situationOf(seed(library, draw.Drain, thenStalls), loss.Writes, leftMember), []change{
+			given(seed(library, draw.Drain)), given(seed(library, draw.Stall))}},
+		{"lists leave the links no slack", situationOf(seed(library, draw.FullLinks, filled(70, 3*time.Second), hugeLists), loss.Reads, failedList, failedList, list), []change{
+			beside(failedList), given(seed(library, draw.FullLinks, filled(70, 2*time.Second), hugeLists))}},
 		{"the scenario declares it", declared, []change{being(loss.Reads), being(loss.Time)}},
 	} {
 		tested[c.want] = true

@@ -24,8 +24,11 @@ func (t trial) checkLargeReads() []string {
 	return []string{t.describeFailures(failed)}
 }
 
-// wasQueuedOnFullLink covers a list whose deadline has little room to wait for another one. Unless the links are 90 % full,
-// that may happen to only a fifth of the lists.
+// hugeList is the size from which a client with a watch can lose most lists on a link that has little slack.
+const hugeList = 2_000_000
+
+// wasQueuedOnFullLink covers a list whose deadline has little room to wait for another one. Unless the links are 90 % full
+// or the lists are huge, that may happen to only a fifth of the lists.
 func (t trial) wasQueuedOnFullLink(l loss.Loss) bool {
 	if !isOf(l, habit.Lister) || !timedOut(l) || !t.during(l, ofKind(draw.FullLinks), 0) {
 		return false
@@ -44,7 +47,8 @@ func (t trial) wasQueuedOnFullLink(l loss.Loss) bool {
 			failed++
 		}
 	}
-	return 2*links.ListTime > habit.ListDeadline && 5*failed <= lists
+	isHuge := t.Plan.Habits.Lists.Size > hugeList
+	return 2*links.ListTime > habit.ListDeadline && (5*failed <= lists || isHuge && 3*failed <= 2*lists)
 }
 
 const (

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/prober"
+	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
 // maxDiscoveryRTT lets the handshake, a login and the member list fit into the 3 s of docs/topologies.md.
@@ -28,6 +29,9 @@ func trueWarnings(plan draw.Plan) (causes []prober.Cause) {
 	}
 	if connectsLate(plan) && plan.Obstacle.PreventsConnections() {
 		causes = append(causes, prober.CauseChecksFail)
+	}
+	if plan.Has(draw.Outage) && plan.Topology.Shared() && plan.Faults[0].For > warn.RestartTime {
+		causes = append(causes, "discovery_failed")
 	}
 	if plan.Life.Stranger {
 		causes = append(causes, "mixed_clusters") // The name leads to both clusters until DNS follows the member.
