@@ -625,8 +625,9 @@ func (t trial) waitedForReopenedStream(l loss.Loss) bool {
 	return isRefused && isResume && t.during(l, func(i Incident) bool { return len(i.Members) > 0 }, t.resumeTime())
 }
 
-// tripsToCatchUp are those of a linearizable read at a follower, which waits for the batch of reads before it.
-const tripsToCatchUp = 4
+// tripsToCatchUp are those of a linearizable read at a follower, which waits for the batch of reads before it, and then
+// for the write to be applied.
+const tripsToCatchUp = 6
 
 // waitedForCatchUpRead covers the latency of the calls that need no quorum on a connection of their own.
 func (t trial) waitedForCatchUpRead(l loss.Loss) bool {

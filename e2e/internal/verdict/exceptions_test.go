@@ -288,7 +288,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			given(seed(gateway, draw.Stall, revoked, loginOnce)), given(seed(gateway, draw.Stall, jwt, loginOnce))}},
 		{"the gateway waits for a member to catch up", situationOf(seed(gateway, draw.Stall, farApart), loss.Latency,
 			of(habit.LateWatch, load.Record{What: habit.Exchanged, Begin: at(-1), End: at(-0.7)})), []change{
-			between(-1, -0.6), being(loss.Reads), func(s *situation) { s.What = load.Get }, given(seed(gateway, draw.Stall)), given(seed(library, draw.Stall, farApart))}},
+			between(-1, -0.5), being(loss.Reads), func(s *situation) { s.What = load.Get }, given(seed(gateway, draw.Stall)), given(seed(library, draw.Stall, farApart))}},
 		{"the gateway waits for a member", situationOf(seed(gateway, draw.Outage), loss.Time, wait(habit.StubGet)), []change{muchLater}},
 		{"the TCP relay renews at a follower", situationOf(seed(relay, draw.Stall, farApart, manyLeases), loss.Leases, of(habit.LeaseHolder, broken)), []change{
 			byWorker(habit.StubLease), being(loss.Writes), given(seed(relay, draw.Stall, farApart)), given(seed(relay, draw.Stall, manyLeases)),
