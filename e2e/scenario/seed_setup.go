@@ -43,7 +43,8 @@ func (r *run) issueDrawnCerts() (err error) {
 	plan, commonName := r.scenario.plan, r.commonName()
 	switch {
 	case plan.Obstacle == draw.CertificateExpired:
-		const timeToConnect = 4 * time.Second
+		const quorumsToStart = 400 // Each login and each first write of a worker needs one.
+		timeToConnect := 4*time.Second + quorumsToStart*(plan.Trip()-plan.RTT)
 		r.certsExpire = time.Now().Add(timeToConnect)
 		r.certs, err = r.Cluster.IssueExpiringCert(commonName, timeToConnect)
 	case plan.TLS:
