@@ -126,7 +126,8 @@ func (log Log) checkOutages(t Truth) (findings []string) {
 			isMetLate := i.Kind == draw.NATForgets && i.From.Before(outage.To) // An idle client notices it with its next check.
 			return isMetLate || i.Overlaps(outage.From.Add(-t.aftermath()), outage.To)
 		})
-		if !hasCause && !t.mayBeLearningRTT(l) && outage.From.After(t.Play.Fault) && outage.To.Before(t.Play.Ended) {
+		isInWorkload := outage.From.After(t.Play.Fault) && outage.To.Before(t.Play.Ended)
+		if isInWorkload && !hasCause && !t.mayBeLearningRTT(l) {
 			findings = append(findings, "the log has an outage without a fault: "+l.Text)
 		}
 		i, exists := t.soleIncident(outage.From.Add(noticeTime))

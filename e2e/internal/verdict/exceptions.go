@@ -175,7 +175,8 @@ func (t trial) wasAtLostLeader(l loss.Loss) bool {
 	if l.Is(loss.Time) && isOf(l, habit.Mutex) && t.isSeed() {
 		return t.hasFailedCall(l, func(call loss.Loss) bool {
 			endsSoon := l.End.Sub(call.End) <= Patience+tripsOfMutex*t.Plan.Trip()
-			return (endsSoon || t.waitedForKeyOfLostSession(l)) && isOf(call, habit.Mutex) && t.wasAtLostLeader(call)
+			explainsWait := endsSoon || t.waitedForKeyOfLostSession(l)
+			return explainsWait && isOf(call, habit.Mutex) && t.wasAtLostLeader(call)
 		})
 	}
 	if l.Is(loss.Time) && isOf(l, habit.Put, habit.Txn) {
@@ -266,7 +267,9 @@ func (t trial) isDroppedWrite(l loss.Loss) bool {
 func (t trial) wasRevokedByStalledLeader(l loss.Loss) bool {
 	ttl := cmp.Or(t.Plan.App.TTL, load.LeaseTTL)
 	outlastsLease := func(i Incident) bool {
-		freezesLeader := i.Kind == draw.Stall && i.HitLeader || i.Kind == draw.StallAll && l.IsCall()
+		stallsLeader := i.Kind == draw.Stall && i.HitLeader
+		isCallInStallOfAll := i.Kind == draw.StallAll && l.IsCall()
+		freezesLeader := stallsLeader || isCallInStallOfAll
 		return t.Revoked || freezesLeader && i.Length() > ttl
 	}
 	return showsLostLease(l) && t.during(l, outlastsLease, forever)

@@ -47,8 +47,11 @@ func (t trial) wasQueuedOnFullLink(l loss.Loss) bool {
 			failed++
 		}
 	}
-	isHuge := t.Plan.Habits.Lists.Size > hugeList
-	return 2*links.ListTime > habit.ListDeadline && (5*failed <= lists || isHuge && 3*failed <= 2*lists)
+	mayFail := lists / 5
+	if t.Plan.Habits.Lists.Size > hugeList {
+		mayFail = 2 * lists / 3
+	}
+	return 2*links.ListTime > habit.ListDeadline && failed <= mayFail
 }
 
 const (
@@ -61,7 +64,9 @@ const (
 // waitedForWindow covers the latency of one list for each member, from the time at which the seed has added its RTT.
 func (t trial) waitedForWindow(l loss.Loss) bool {
 	lists := t.Plan.Habits.Lists
-	if !l.Is(loss.Latency) || !isOf(l, habit.Lister) || lists.Size <= firstWindow || !t.Plan.Topology.Shared() {
+	isSlowList := l.Is(loss.Latency) && isOf(l, habit.Lister)
+	needsLargerWindows := lists.Size > firstWindow && t.Plan.Topology.Shared()
+	if !isSlowList || !needsLargerWindows {
 		return false
 	}
 	isEarly := l.Begin.Sub(t.Steady.From) < time.Duration(t.Plan.Members)*lists.Every
@@ -80,7 +85,8 @@ const (
 func (t trial) wasSentIntoStall(l loss.Loss) bool {
 	if l.Is(loss.Time) {
 		return slices.ContainsFunc(t.ours(), func(r load.Record) bool {
-			endsWait := r.Worker == l.Worker && r.End.Equal(l.End) && (r.What == load.Put || r.What == load.Txn)
+			isWrite := r.What == load.Put || r.What == load.Txn
+			endsWait := isWrite && r.Worker == l.Worker && r.End.Equal(l.End)
 			return endsWait && r.End.Sub(r.Begin) <= maxStall && t.isStallUnnoticed(r.Begin, r.Begin.Add(t.Plan.Trip()))
 		})
 	}
