@@ -144,11 +144,23 @@ func (log Log) checkOutages(t Truth) (findings []string) {
 	return findings
 }
 
-// mayBeLearningRTT reports whether an outage can be a round that a new, distant client has missed, because it had only just
-// discovered the members. That is false, but costs no call.
-func (t Truth) mayBeLearningRTT(outage Line) bool {
-	isNewClient := t.Plan.Habits.Latecomers.Commands && outage.Attrs["companion"] != ""
-	return isNewClient && t.Plan.RTT > draw.MaxNearRTT && outage.outage().Length() < 2*t.Plan.Trip()
+// tripsToDiscover are enough to find the members behind a load balancer, and tripsToConnect to get their first answers.
+const tripsToDiscover, tripsToConnect = 20, 8
+
+// mayBeLearningRTT reports whether an outage can be the rounds that a distant client or gateway has missed, because it had only
+// just started and discovered the members. That is false, but costs no call.
+func (t Truth) mayBeLearningRTT(line Line) bool {
+	if t.Plan.RTT <= draw.MaxNearRTT {
+		return false
+	}
+	outage, trip := line.outage(), t.Plan.Trip()
+	if isNewClient := t.Plan.Habits.Latecomers.Commands && line.Attrs["companion"] != ""; isNewClient {
+		return outage.Length() < 2*trip
+	}
+	followsRestart := slices.ContainsFunc(t.Incidents, func(i verdict.Incident) bool {
+		return i.Kind == draw.GatewayRestart && i.Overlaps(outage.From.Add(-tripsToDiscover*trip), outage.From)
+	})
+	return followsRestart && outage.Length() < tripsToConnect*trip
 }
 
 // aftermath is how long after a fault its member can still cause an election.

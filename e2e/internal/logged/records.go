@@ -35,14 +35,13 @@ func (log Log) checkRecords(t Truth) []string {
 }
 
 // checkLeases requires a count for each lease that the application has lost. A gateway that restarts forgets the leases.
-// The log also misses a lease that clientv3 gives up before its TTL, because the first renewal has taken too long.
 func (log Log) checkLeases(t Truth) []string {
 	if t.Plan.Has(draw.GatewayRestart) {
 		return nil
 	}
 	lost := make(map[string]bool)
 	for _, r := range t.Play.Apps[load.Ours] {
-		if r.What == load.Lost && r.Key != habit.NeverRenewed && !t.mayHaveRacedItsRenewal(r) {
+		if r.What == load.Lost && !t.mayBeUncounted(r) {
 			lost[r.Value] = true
 		}
 	}
@@ -50,6 +49,24 @@ func (log Log) checkLeases(t Truth) []string {
 		return []string{fmt.Sprintf("the log counts %d lost leases, but the application has lost %d", counted, len(lost))}
 	}
 	return nil
+}
+
+// mayBeUncounted reports whether the log can miss the loss of a lease. That includes a lease that clientv3 gives up before
+// its TTL, because the first renewal has taken too long.
+func (t Truth) mayBeUncounted(lost load.Record) bool {
+	return lost.Key == habit.NeverRenewed || t.mayHaveRacedItsRenewal(lost) || t.mayHaveBeenRevokedEarly(lost)
+}
+
+// repetitionInterval is how long clientv3 waits for the response to a renewal before it sends another.
+const repetitionInterval = 500 * time.Millisecond
+
+// mayHaveBeenRevokedEarly reports whether the lease belonged to a session, whose renewals were slow enough to be repeated.
+// The response to a repetition has its wait deducted from the TTL in whole seconds, so clientv3 can give the lease up half a
+// second early. The session then revokes a lease that is still alive, which the log takes for an orderly end.
+func (t Truth) mayHaveBeenRevokedEarly(lost load.Record) bool {
+	isSession := slices.Contains([]habit.Kind{habit.Mutex, habit.LockRPC, habit.Campaign}, habit.KindOf(lost.Worker))
+	renewalsAreSlow := t.Plan.RTT > repetitionInterval || t.Plan.Has(draw.SlowDisks)
+	return isSession && renewalsAreSlow
 }
 
 // mayHaveRacedItsRenewal reports whether one of many leases was given up just as etcd came back. Its renewal can be answered
@@ -86,11 +103,13 @@ func (log Log) checkAllClears(t Truth) (findings []string) {
 }
 
 // checkCallsInOutages looks for a call that needs a quorum, and has begun and succeeded within a logged outage.
+// The outage begins with a check, which a distant member can miss although a near one still serves a call.
 func (log Log) checkCallsInOutages(t Truth) (findings []string) {
 	for _, l := range log.With(Outage) {
 		outage := l.outage()
+		from, to := outage.From.Add(rounding+t.Plan.Trip()), outage.To.Add(-rounding)
 		served := t.calls(func(r load.Record) bool {
-			return r.Err == "" && r.Begin.After(outage.From.Add(rounding)) && r.End.Before(outage.To.Add(-rounding))
+			return r.Err == "" && r.Begin.After(from) && r.End.Before(to)
 		})
 		if len(served) > 0 {
 			findings = append(findings, fmt.Sprintf("%d calls, such as one of %s, have succeeded during: %s", len(served), served[0].Worker, l.Text))

@@ -44,6 +44,7 @@ var exceptions = []exception{
 	{name: "the leader stalls beyond a lease's TTL", manual: "The leader freezes or defragments", applies: trial.wasRevokedByStalledLeader, evenIfRepeated: true},
 	{name: "the TCP relay reconnects", manual: "The gateway's TCP relay", applies: trial.followsRelayReconnect},
 	{name: "the TCP relay renews at a follower", manual: "One client renews thousands of leases through a follower", applies: trial.wasRenewedAtRelaysFollower},
+	{name: "an outage precedes a lease's first renewal", manual: "An outage begins just after a lease is granted", applies: trial.missedItsFirstRenewal, eitherClient: true},
 	{name: "a connection is reset for an abandoned write", manual: "A write is abandoned during a network outage", applies: trial.followsReset},
 	{name: "a write is sent before a stall shows", manual: "A connection has died silently", applies: trial.wasSentIntoStall},
 	{
@@ -294,6 +295,13 @@ func (t trial) wasRenewedAtRelaysFollower(l loss.Loss) bool {
 	perRenewal := t.Plan.Trip() - t.Plan.RTT + t.Plan.Lag
 	isSlow := time.Duration(t.Plan.Habits.Leases.Count)*perRenewal > time.Second
 	return t.Relay && isSlow && l.Is(loss.Leases) && isOf(l, habit.LeaseHolder, habit.LateLease)
+}
+
+// missedItsFirstRenewal covers a lease that clientv3 gives up while no member can serve it. clientv3 sends renewals twice a
+// second, so chance decides whether the first one of a new lease is ahead of the fault.
+func (t trial) missedItsFirstRenewal(l loss.Loss) bool {
+	isNeverRenewed := l.Is(loss.Leases) && l.Key == habit.NeverRenewed
+	return isNeverRenewed && t.during(l, impairsAll, 0)
 }
 
 // cannotResume reports whether a watch has ended for a reason that only its creation meets, or has not come back in time.
@@ -621,10 +629,12 @@ func (t trial) isFinalProgress(l loss.Loss) bool {
 	return l.Is(loss.ExtraProgress) && t.Plan.Entry == draw.GRPCGateway && (t.Plan.OutlivesTokens() || restartsCompacted)
 }
 
-// waitedForReopenedStream covers a watch that clientv3 resumes within its time after the refusal of another.
+// waitedForReopenedStream covers a watch that clientv3 resumes within its time after the refusal of another. That time
+// begins when a member is back.
 func (t trial) waitedForReopenedStream(l loss.Loss) bool {
 	isRefused := t.Plan.Entry == draw.GRPCGateway && t.Plan.Obstacle == draw.PermissionRevoked
-	isResume := l.Is(loss.Time) && isOf(l, habit.Watch, habit.Mutex) && l.End.Sub(l.Begin) <= Patience+t.resumeTime()
+	wait := habit.Period{From: l.Begin, To: l.End}
+	isResume := l.Is(loss.Time) && isOf(l, habit.Watch, habit.Mutex) && wait.Length()-t.allImpairedIn(wait) <= Patience+t.resumeTime()
 	return isRefused && isResume && t.during(l, func(i Incident) bool { return len(i.Members) > 0 }, t.resumeTime())
 }
 

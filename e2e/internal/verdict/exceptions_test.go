@@ -133,6 +133,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	unknownToken := of(habit.StubWatch, failure(load.Event, 2, 2, rpctypes.ErrInvalidAuthToken))
 	staleStream := of(habit.Mutex, failure(load.Locked, 1, 2, rpctypes.ErrGRPCInvalidAuthToken))
 	lastInTheRun := of(habit.Mutex, failure(load.Locked, 6, 7, rpctypes.ErrGRPCInvalidAuthToken))
+	neverRenewed := of(habit.LateLease, load.Record{What: load.Lost, Key: habit.NeverRenewed, Begin: at(5), End: at(5)})
 	rest := load.Record{Worker: "client", What: habit.Rested, Begin: at(2), End: at(20)}
 	putAfterRest := of(habit.Put, load.Record{What: load.Put, Begin: at(20), End: at(21.8)})
 	declared := situationOf(Facts{}, loss.Locks, broken)
@@ -290,6 +291,10 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			of(habit.LateWatch, load.Record{What: habit.Exchanged, Begin: at(-1), End: at(-0.7)})), []change{
 			between(-1, -0.5), being(loss.Reads), func(s *situation) { s.What = load.Get }, given(seed(gateway, draw.Stall)), given(seed(library, draw.Stall, farApart))}},
 		{"the gateway waits for a member", situationOf(seed(gateway, draw.Outage), loss.Time, wait(habit.StubGet)), []change{muchLater}},
+		{"the gateway reopens a stream for a refused watch", situationOf(seed(gateway, draw.Outage, revoked), loss.Time, of(habit.Watch, load.Record{Begin: at(0), End: at(8)})), []change{
+			between(0, 11), given(seed(gateway, draw.Stall, revoked))}},
+		{"an outage precedes a lease's first renewal", situationOf(seed(library, draw.StallAll), loss.Leases, neverRenewed), []change{
+			between(7, 7), func(s *situation) { s.Key = "" }, given(seed(library, draw.Stall))}},
 		{"the TCP relay renews at a follower", situationOf(seed(relay, draw.Stall, farApart, manyLeases), loss.Leases, of(habit.LeaseHolder, broken)), []change{
 			byWorker(habit.StubLease), being(loss.Writes), given(seed(relay, draw.Stall, farApart)), given(seed(relay, draw.Stall, manyLeases)),
 			given(seed(gateway, draw.Stall, farApart, manyLeases))}},

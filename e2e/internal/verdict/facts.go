@@ -134,10 +134,15 @@ func restedIn(app []load.Record, p habit.Period) (sum time.Duration) {
 	return sum
 }
 
-// allImpairedIn is how much of a period no member could serve a client, because all stalled or were down, or the client's network was gone.
+// impairsAll reports whether no member can serve a client, because all stall or are down, or the client's network is gone.
+func impairsAll(i Incident) bool {
+	return i.Kind == draw.StallAll || i.Kind == draw.Outage || i.Kind == draw.NetworkGone
+}
+
+// allImpairedIn is how much of a period no member could serve a client.
 func (f Facts) allImpairedIn(p habit.Period) (sum time.Duration) {
 	for _, i := range f.Incidents {
-		if i.Kind == draw.StallAll || i.Kind == draw.Outage || i.Kind == draw.NetworkGone {
+		if impairsAll(i) {
 			sum += i.Within(p).Length()
 		}
 	}
