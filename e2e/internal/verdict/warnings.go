@@ -56,7 +56,8 @@ func knownFalseWarnings(plan draw.Plan) (causes []prober.Cause) {
 	}
 	// After a restore with new IDs, a shim keeps the old ones until it has logged in again. They contradict those in the
 	// metrics, and those that a client hears from the members.
-	if plan.Auth && plan.Shims && plan.Life.Event == draw.Restore && plan.Life.Options.NewClusterID {
+	getsNewIDs := plan.Life.Event == draw.Restore && plan.Life.Options.NewClusterID
+	if getsNewIDs && plan.Auth && plan.Shims {
 		causes = append(causes, "no_metrics", "mixed_clusters")
 	}
 	// Until DNS follows a member that has moved, the client can see only the cluster of one at its old address.
