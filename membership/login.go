@@ -24,6 +24,7 @@ const (
 type Login struct {
 	mu             sync.Mutex
 	user, password string
+	source         PasswordSource // If it is set, it takes the place of password.
 	token          string
 	waitingSince   time.Time // When the token was first sent after the latest answer to it.
 	adopted        bool
@@ -48,6 +49,7 @@ func (l *Login) Adopt(user, password, token string) {
 	defer l.mu.Unlock()
 	l.user, l.password, l.token, l.err = user, password, token, nil
 	l.adopted, l.waitingSince = true, time.Time{}
+	l.source = nil
 }
 
 // HasCredentials reports whether l has a token, or a user name with which to obtain one.
@@ -130,11 +132,19 @@ func (l *Login) obtainToken(ctx context.Context, conn grpc.ClientConnInterface) 
 // attempt outlives the deadline of the call that needs it, and ends at the latest when conn is closed. Otherwise a busy
 // member would pay for one bcrypt after another, and each result would be thrown away.
 func (l *Login) attempt(ctx context.Context, conn grpc.ClientConnInterface, request *pb.AuthenticateRequest, done chan struct{}) {
-	defer close(done)
+	source := l.passwordSource()
+	if source != nil {
+		request.Password = source.Password()
+	}
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
 	resp, err := pb.NewAuthClient(conn).Authenticate(ctx, request)
 	l.endAttempt(time.Now(), resp.GetToken(), err)
+	close(done)
+	// This comes last, because the source may write to a log that blocks.
+	if source != nil && is(err, rpctypes.ErrGRPCAuthFailed) {
+		source.Rejected()
+	}
 }
 
 // beginAttempt returns a request if the caller is to log in, and the channel of the attempt that is now in flight.

@@ -77,7 +77,7 @@ func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
 // member if one no longer knows a token. A gRPC health check for the empty service name returns SERVING if any member does.
 func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.DialOption {
 	forwarding := send.Options{Caller: send.UnknownCaller{}, Leases: &send.GeneratedLeases{}}
-	options := c.bind(&binding{logs: newLoggers(logger), credentials: login.Credentials{User: user, Password: password}, options: forwarding})
+	options := c.bind(&binding{logs: newLoggers(logger), credentials: login.OfUser(user, password, c.PasswordSource), options: forwarding})
 	tokens := &tokenrefresh.Refresher{}
 	return append(options, grpc.WithDefaultCallOptions(forwarding),
 		grpc.WithChainUnaryInterceptor(conns.CheckServing, tokens.Unary), grpc.WithChainStreamInterceptor(tokens.Stream))

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc/serviceconfig"
 
+	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/picker/internal/compat"
 	"github.com/quorumwise/quorumwise/picker/internal/login"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
@@ -35,6 +36,9 @@ type Config struct {
 	// CheckInterval is how often a healthy member that carries a stream is checked while no call is late. Zero means two
 	// to four times a second, depending on the channel's calls. [prober.ValidateCheckInterval] has the valid range.
 	CheckInterval time.Duration `json:"checkInterval,omitempty"`
+	// PasswordSource takes the place of the password that is given to [Config.BindProxy], and is asked before each login.
+	// Set it before you call that method, because it is not part of the JSON form.
+	PasswordSource membership.PasswordSource `json:"-"`
 	// Binding refers to the logger and credentials that were given to [Config.Bind] or [Config.BindProxy]. Only those
 	// methods should set it. Zero means that there are none.
 	Binding uint64 `json:"binding,omitempty"`

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
+	"github.com/quorumwise/quorumwise/membership"
 )
 
 // Config configures [Serve]. Set at least EtcdEndpoint and Listen. Errors and logs refer to a field by the
@@ -26,6 +27,8 @@ type Config struct {
 	User string
 	// Password is the password of User.
 	Password string
+	// PasswordSource is asked for the password before each login. If it is set, Password is not used.
+	PasswordSource membership.PasswordSource
 
 	// Listen is a comma-separated list of host:port addresses on which to serve the health protocol. Clients look for
 	// the shim on port 2378. An empty value means a free port on all interfaces. Serve fails if it cannot listen on the

@@ -47,7 +47,7 @@ func dialRemote(cfg Config) (*remote, error) {
 		r.peerTLS = cfg.Server
 	}
 	if cfg.User != "" {
-		r.login = membership.NewLogin(cfg.User, cfg.Password)
+		r.login = membership.NewLogin(cfg.User, cfg.Password).WithPasswordSource(cfg.PasswordSource)
 	}
 
 	metrics := member

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
+	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 )
@@ -69,6 +70,8 @@ type Config struct {
 	User string
 	// Password is the password of User.
 	Password string
+	// PasswordSource is asked for the password before each login. If it is set, Password is not used.
+	PasswordSource membership.PasswordSource
 
 	// Prefer selects the member for a new relayed connection. The default is [Any].
 	Prefer Prefer

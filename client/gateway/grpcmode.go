@@ -104,7 +104,10 @@ func resolverState(given seeds.List) (state resolver.State) {
 // newChannel has no credentials per call, so a forwarded call can carry no token but its caller's. Its
 // flow-control windows are static, so a stream that its client does not read takes a fixed amount of memory.
 func (m *grpcMode) newChannel() (*grpc.ClientConn, error) {
-	policy := picker.Config{Discovery: m.config.discoveryMode(), StallTolerance: m.config.StallTolerance, CheckInterval: m.config.CheckInterval}
+	policy := picker.Config{
+		Discovery: m.config.discoveryMode(), StallTolerance: m.config.StallTolerance, CheckInterval: m.config.CheckInterval,
+		PasswordSource: m.config.PasswordSource,
+	}
 	options := policy.BindProxy(m.parts.log, m.config.User, m.config.Password)
 	serviceConfig, err := json.Marshal(map[string][]map[string]picker.Config{"loadBalancingConfig": {{picker.Name: policy}}})
 	if err != nil {

@@ -25,7 +25,7 @@ func (m *relayMode) run(ctx context.Context, given seeds.List, newSeeds <-chan s
 	}
 	var login *membership.Login
 	if m.config.User != "" {
-		login = membership.NewLogin(m.config.User, m.config.Password)
+		login = membership.NewLogin(m.config.User, m.config.Password).WithPasswordSource(m.config.PasswordSource)
 	}
 	identity := fmt.Sprintf("gateway %p", m) // It shares no prober or discovery with others, because the dialer is its own.
 	probed := given.Endpoints()

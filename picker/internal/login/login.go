@@ -28,7 +28,21 @@ import (
 const firstLoginWait = time.Second
 
 // Credentials are a user with a password, or a fixed token.
-type Credentials struct{ User, Password, Token string }
+type Credentials struct {
+	User, Password, Token string
+	// source is nil if the password is fixed. It is a pointer because Credentials are part of a map's key, and the
+	// application's type need not be comparable.
+	source *membership.PasswordSource
+}
+
+// OfUser returns the credentials of a user. The source may be nil.
+func OfUser(user, password string, source membership.PasswordSource) Credentials {
+	c := Credentials{User: user, Password: password}
+	if source != nil {
+		c.source = &source
+	}
+	return c
+}
 
 // shareKey is equal for the channels that may share one login. Sharing the login also lets them share one prober.
 type shareKey struct {
@@ -47,7 +61,11 @@ func (k shareKey) withEndpoints(endpoints []prober.Endpoint) shareKey {
 
 // login returns the login that all channels with this key share, and creates it for the first of them.
 func (k shareKey) login() Login {
-	shared := sharedLogins.LoadOrStore(k, membership.NewLogin(k.User, k.Password))
+	created := membership.NewLogin(k.User, k.Password)
+	if k.source != nil {
+		created.WithPasswordSource(*k.source)
+	}
+	shared := sharedLogins.LoadOrStore(k, created)
 	if k.Token != "" {
 		shared.Adopt("", "", k.Token)
 	}

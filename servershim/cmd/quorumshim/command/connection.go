@@ -49,7 +49,7 @@ func (c *connectionFlags) resolve(cmd *cobra.Command) (err error) {
 		// etcd would log the password as part of an unknown user's name.
 		return errors.New("--user contains a password, and --password-file is set too: give only the name in --user")
 	case c.passwordFile != "":
-		c.password, err = readPasswordFile(cmd, c.passwordFile)
+		err = c.usePasswordFile(cmd)
 	case strings.HasPrefix(c.user, ":"):
 		return errors.New("--user: the name before the colon is empty: want name:password")
 	case strings.Contains(c.user, ":"):
@@ -58,4 +58,14 @@ func (c *connectionFlags) resolve(cmd *cobra.Command) (err error) {
 		c.password, err = promptForPassword(cmd, c.user)
 	}
 	return err
+}
+
+func (c *connectionFlags) usePasswordFile(cmd *cobra.Command) (err error) {
+	if c.password, err = readPasswordFile(c.passwordFile); err != nil {
+		return fmt.Errorf("--password-file: %w", err)
+	}
+	if strings.TrimSpace(c.password) != c.password {
+		warn(cmd, "the line in "+c.passwordFile+" begins or ends with white space, which counts as part of the password")
+	}
+	return nil
 }

@@ -50,7 +50,9 @@ a load balancer, the relay needs --cluster to fail over.
 
 If one DNS name stands for the cluster, the gateway finds the members behind it. If etcd has authentication
 enabled, give --user, which is only for the gateway's own checks. The log and /health say when failover
-cannot work, and why.`,
+cannot work, and why.
+
+SIGHUP stops the gateway like SIGTERM. Certificates and the password file are read again without a signal.`,
 		Example: `  quorumshim gateway --grpc --endpoints a:2379,b:2379,c:2379
   quorumshim gateway --grpc --endpoints etcd.default.svc:2379 --user gateway --password-file password.txt
   quorumshim gateway --endpoints https://127.0.0.1:2379 --cluster --prefer first --cacert ca.pem --cert client.pem --key client.key`,
@@ -137,6 +139,7 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	c.User, c.Password, c.DialTimeout = o.connection.user, o.connection.password, o.connection.dialTimeout
+	c.PasswordSource = o.connection.passwordSource(log)
 	// Registering fails only if another gateway of this process already reports the version.
 	if build := buildinfo.Gauge("quorumwise_gateway_build_info"); prometheus.Register(build) == nil {
 		defer prometheus.Unregister(build)

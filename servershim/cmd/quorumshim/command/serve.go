@@ -45,6 +45,7 @@ alarms. The user needs no role, except root for --handover and --move-slow-leade
 
 After SIGTERM the shim reports the member as draining for --drain-time, so that clients move away.
 Stop the shim first, and etcd after it has exited. A second SIGTERM stops it immediately.
+SIGHUP stops the shim like SIGTERM. Certificates and the password file are read again without a signal.
 
 With --handover, the leader's shim first transfers the leadership, so that no write is dropped when etcd
 stops. Use 'always' if etcd stops whenever the shim does, as in a pod. With 'announced', the shim does so
@@ -138,7 +139,7 @@ func (o *serveOptions) complete(cmd *cobra.Command) (err error) {
 		return errors.New("--client-cert-auth needs --trusted-ca-file to verify certificates with")
 	}
 	err = o.connection.resolve(cmd)
-	c.User, c.Password = o.connection.user, o.connection.password
+	c.User, c.Password, c.PasswordSource = o.connection.user, o.connection.password, o.connection.passwordSource(c.Logger)
 	if errors.Is(err, errNoPassword) {
 		// Quorum checks need no login, so the shim is still useful.
 		c.Logger.Warn("--user has no password: give --password-file", "user", c.User)
