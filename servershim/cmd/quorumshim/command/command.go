@@ -38,12 +38,17 @@ const (
 
 // Run runs the command with args, which exclude the program's name, and returns its exit code. That is 0 for
 // success and 3 for bad input; the help of status and drain lists their other codes. SIGINT or SIGTERM stops the
-// command gracefully, and a second signal terminates the process.
+// command gracefully, and a second signal terminates the process. SIGHUP also stops a shim or a gateway gracefully, unless
+// the process was started with that signal ignored.
 func Run(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	return execute(ctx, newCommand(), args)
+	root := newCommand()
+	if isService(root, args) {
+		defer onHangup(stop)()
+	}
+	return execute(ctx, root, args)
 }
 
 // execute runs root, reports its error and returns the exit code.
