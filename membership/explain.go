@@ -31,9 +31,17 @@ var causes = []struct{ text, means string }{
 	{"tls: no application protocol", notEtcd},
 	{"code = Unimplemented", notEtcd},
 	{"looked like an HTTP/1.1 header", notEtcd},
-	{"unexpected HTTP status code", notEtcd},
+	{unexpectedStatus + ": 502", proxyWithoutMember},
+	{unexpectedStatus + ": 503", proxyWithoutMember},
+	{unexpectedStatus + ": 504", proxyWithoutMember},
+	{unexpectedStatus, notEtcd},
 	{"failed to unmarshal", notEtcd},
 }
+
+// unexpectedStatus is how gRPC begins to describe an HTTP response that has no gRPC status.
+const unexpectedStatus = "unexpected HTTP status code received from server"
+
+const proxyWithoutMember = "a proxy answers, but its member does not"
 
 // These explanations also set a field of [Diagnosis].
 const (

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"io"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -72,6 +73,23 @@ func TestFailedHandshakesKeepTheirTexts(t *testing.T) {
 		got.Failure = Failure{}
 		if got != tt.want || !strings.Contains(Explain(err), tt.explained) {
 			t.Errorf("%v is diagnosed as %+v and explained as %q; want %+v and %q", err, got, Explain(err), tt.want, tt.explained)
+		}
+	}
+}
+
+func TestProxyWithoutItsMemberIsNotTakenForAnotherServer(t *testing.T) {
+	for code, want := range map[int]string{
+		http.StatusBadGateway: proxyWithoutMember, http.StatusServiceUnavailable: proxyWithoutMember,
+		http.StatusGatewayTimeout: proxyWithoutMember, http.StatusForbidden: notEtcd,
+	} {
+		proxy := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "", code) }))
+		proxy.Config.Protocols = new(http.Protocols)
+		proxy.Config.Protocols.SetUnencryptedHTTP2(true)
+		proxy.Start()
+		err := connectionError(t, proxy.Listener, insecure.NewCredentials(), time.Minute)
+		proxy.Close()
+		if Explain(err) != want || Diagnose(err).NotEtcd != (want == notEtcd) {
+			t.Errorf("%v is diagnosed as %+v, want %q", err, Diagnose(err), want)
 		}
 	}
 }

@@ -1,0 +1,99 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+)
+
+// http2Proxy is a program that ends HTTP/2 connections before one member, with its default limit of streams.
+type http2Proxy struct {
+	args   []string // The configuration file follows them.
+	config string   // It is formatted with the proxy's address and the member's.
+	limit  int
+}
+
+var http2Proxies = map[string]http2Proxy{
+	"nginx": {
+		args:  []string{"-e", "stderr", "-p", ".", "-c"},
+		limit: 128,
+		config: `daemon off; master_process off; pid nginx.pid; events {}
+			http {
+				access_log off;
+				client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
+				server { listen %s http2; location / { grpc_pass %s; } }
+			}`,
+	},
+	"haproxy": {
+		args:  []string{"-db", "-f"},
+		limit: 100,
+		config: `listen etcd
+			mode http
+			retries 0
+			timeout connect 1s
+			timeout client 1h
+			timeout server 1h
+			bind %s proto h2
+			server member %s proto h2
+			`,
+	},
+}
+
+// start returns the address of a new proxy for a member.
+func (p http2Proxy) start(t *testing.T, program string, c *cluster.Cluster, m *cluster.Member) string {
+	address, err := c.Network().Listen("proxy-"+m.Name, cluster.ClientPort)
+	must(t, err)
+	dir := t.TempDir()
+	file := filepath.Join(dir, "proxy.conf")
+	must(t, os.WriteFile(file, fmt.Appendf(nil, p.config+"\n", address, addressOf(m)), 0o600))
+	cmd := exec.Command(program, append(p.args, file)...)
+	cmd.Dir = dir
+	process, err := cluster.Spawn(cmd, filepath.Join(dir, "log"))
+	must(t, err)
+	t.Cleanup(process.Kill)
+	eventually(t, setupTimeout, program+" listens", func() bool {
+		conn, err := net.Dial("tcp", address)
+		return err == nil && conn.Close() == nil
+	})
+	return address
+}
+
+func TestGatewayExplainsHTTP2Proxies(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	for program, proxy := range http2Proxies {
+		t.Run(program, func(t *testing.T) {
+			if _, err := exec.LookPath(program); err != nil {
+				t.Skip(err)
+			}
+			c := start(t, cluster.Config{})
+			var endpoints []string
+			for _, m := range c.Members() {
+				endpoints = append(endpoints, proxy.start(t, program, c, m))
+			}
+			g := gatewayStart(t, c, endpoints, "--grpc")
+			g.awaitHealthy()
+
+			conn, ctx := rawDial(t, g.address, nil), harnessContext(t, setupTimeout)
+			openWatchStreams(ctx, t, conn, 2*proxy.limit)
+			g.awaitWarning("stream_limit")
+			g.await("/health", fmt.Sprint("allows ", proxy.limit, " on a connection, so calls will hang if one member is lost"), 1)
+			must(t, rawPut(ctx, conn, "other"))
+			conn.Close()
+
+			followersOf(t, c)[0].Etcd().Kill()
+			g.await("/health", "a proxy answers, but its member does not", 1)
+			if strings.Contains(g.Output(), "is not etcd") {
+				t.Error("the log says that the proxy is not etcd")
+			}
+		})
+	}
+}
