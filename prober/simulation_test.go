@@ -314,7 +314,7 @@ func (s *simulation) roster(asked *simMember) membership.Roster {
 	list := membership.Roster{Cluster: s.cluster}
 	for _, name := range slices.Sorted(maps.Keys(s.members)) {
 		if member := s.members[name]; !member.is[removed] {
-			list.Members = append(list.Members, membership.Member{ID: member.id, ClientURLs: []string{"http://" + name}})
+			list.Members = append(list.Members, membership.Member{ID: member.id, Learner: member.is[learner], ClientURLs: []string{"http://" + name}})
 		}
 	}
 	return list

@@ -6,7 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumwise/quorumwise/prober/internal/finding"
 	"github.com/quorumwise/quorumwise/prober/internal/health"
+	"github.com/quorumwise/quorumwise/prober/internal/identity"
 	"github.com/quorumwise/quorumwise/prober/internal/timing"
 	"github.com/quorumwise/quorumwise/prober/warn"
 )
@@ -27,7 +29,7 @@ type Warning struct {
 type Cause string
 
 // A prober reports these causes once they have lasted for 2 s, or for 40 s if a restart of members can explain them. It
-// also reports CauseMixedClusters and CauseProxy of package discovery.
+// also reports CauseMixedClusters, CauseProxy, CauseSingleMember and CauseSingleEndpoint of package discovery.
 const (
 	// CauseChecksFail means that no member has passed a quorum check for about 5 s, so there is no member to fail over
 	// to. Either the cluster has lost its quorum, or this process cannot reach it. In the second case, check the
@@ -49,8 +51,10 @@ const (
 
 // These have the values that package discovery exports.
 const (
-	causeMixedClusters Cause = "mixed_clusters"
-	causeProxy         Cause = "grpc_proxy"
+	causeMixedClusters  Cause = "mixed_clusters"
+	causeProxy          Cause = "grpc_proxy"
+	causeSingleMember   Cause = "single_member"
+	causeSingleEndpoint Cause = "single_endpoint"
 )
 
 // warningDelay is how long a cause must last before it is reported. Several arise briefly while a client starts.
@@ -59,7 +63,10 @@ const warningDelay = 2 * time.Second
 // updateWarnings notes which causes have begun or ended, and marks the snapshot as stale if that changes its warnings. It
 // belongs to every step, because a cause can begin or become due between rounds, which can be 20 s apart.
 func (m *machine) updateWarnings(now time.Time) {
-	byCause := []*Warning{m.checksFail(now), m.proxied(now), m.leaderNotListed(), m.leaderUnknown(), m.mixedClusters(), m.sameMember(), m.unknownUser(now)}
+	byCause := []*Warning{
+		m.checksFail(now), m.proxied(now), m.leaderNotListed(), m.leaderUnknown(), m.mixedClusters(), m.sameMember(), m.lastMember(),
+		m.unknownUser(now),
+	}
 	var findings []warn.Finding[Warning]
 	for _, w := range byCause {
 		if w != nil {
@@ -78,6 +85,8 @@ func (m *machine) findingOf(w Warning) warn.Finding[Warning] {
 		f.Subject = m.identity.Leader().ID.String()
 	case w.Cause == CauseSameMember: // Load balancers can be down to one ready member.
 		f.Subject = m.identity.Describe(0).ID.String()
+	case w.Cause == causeSingleEndpoint: // The replacement of a member may be about to start at its address.
+		f.Subject = "removed members"
 	case w.Cause == causeMixedClusters && !m.identity.Abstains():
 		// A stranger can have a member's old address, and a shim that has to log in again names the old leader. The
 		// wait risks nothing, because the minority is excluded and logged at once.
@@ -125,6 +134,44 @@ func (m *machine) sameMember() *Warning {
 		Detail: fmt.Sprintf("all endpoints lead to member %v, so there is none to fail over to", m.identity.Describe(0).ID),
 		Remedy: "list one endpoint for each member",
 	}
+}
+
+// lastMember is for a list of endpoints whose other members have left the cluster. Discovery warns of a single endpoint.
+func (m *machine) lastMember() *Warning {
+	if len(m.members) < 2 {
+		return nil
+	}
+	if m.showsOneVoter() {
+		return &Warning{
+			Cause:  causeSingleMember,
+			Detail: "the cluster has one voting member, so there is none to fail over to",
+			Remedy: "run three or five members",
+		}
+	}
+	remaining := 0
+	for i := range m.members {
+		if m.identity.Describe(i).Exclusion.Cause != identity.Removed {
+			remaining++
+		}
+	}
+	if remaining != 1 {
+		return nil
+	}
+	return &Warning{
+		Cause:  causeSingleEndpoint,
+		Detail: "the members at all endpoints but one have been removed from the cluster, so there is none to fail over to",
+		Remedy: "list the current members, or turn on discovery (client.WithDiscovery, or --cluster for the gateway)",
+	}
+}
+
+// showsOneVoter reports whether the member list has one voter. The list can be 30 s old, so a second healthy member overrules it.
+func (m *machine) showsOneVoter() bool {
+	voter := m.identity.OnlyVoter()
+	isOtherVoter := func(i int) bool {
+		id := m.identity.Describe(i).ID
+		return id != voter && id != 0 && m.found(i).Votes && m.found(i).State == finding.Healthy
+	}
+	return voter != 0 && !m.anyMember(isOtherVoter)
 }
 
 func (m *machine) leaderUnknown() *Warning {

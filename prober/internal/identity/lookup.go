@@ -67,8 +67,11 @@ func (t *Tracker) lookUpLearners(now time.Time) {
 //
 // The first call is made when the ejected member's next check is due. The pauses then grow from minListInterval to
 // maxListInterval. [roster.showsRemoval] decides whether the list excludes the member.
+//
+// A list with one voter is also fetched again, because no check would show that the cluster has grown at other addresses.
 func (t *Tracker) lookUpMembers(now time.Time, round finding.Round, verdicts []finding.Verdict) {
-	source, due := -1, false
+	source := -1
+	due := t.roster.onlyVoter() != 0 && now.Sub(t.roster.lastRequest) >= maxListInterval
 	for i, v := range verdicts {
 		switch {
 		case t.members[i].exclusion.Cause != NotExcluded:

@@ -34,6 +34,24 @@ func (r *roster) showsRemoval(id membership.ID, verdict finding.Verdict) bool {
 	return !slices.ContainsFunc(r.members, func(listed membership.Member) bool { return listed.ID == id })
 }
 
+// onlyVoter returns the ID of the cluster's voting member if the list has exactly one, and otherwise zero.
+func (r *roster) onlyVoter() (id membership.ID) {
+	for _, listed := range r.members {
+		if listed.Learner {
+			continue
+		}
+		if id != 0 {
+			return 0
+		}
+		id = listed.ID
+	}
+	return id
+}
+
+// OnlyVoter returns the ID of the cluster's only voting member. It is zero if the latest member list has several, or if
+// none has been fetched.
+func (t *Tracker) OnlyVoter() membership.ID { return t.roster.onlyVoter() }
+
 // UnlistedURLs returns the client URLs of the cluster's members that are not among the endpoints.
 func (t *Tracker) UnlistedURLs() (urls []string) {
 	for _, listed := range t.roster.members {
