@@ -24,7 +24,8 @@ type Cause = prober.Cause
 // These are the causes that a client can report.
 const (
 	// CauseSingleEndpoint means that the only endpoint leads to one member, or that discovery is off for it, so there
-	// is no member to fail over to. List every member, or use [WithDiscovery].
+	// is no member to fail over to. It also means that the members at all other endpoints have been removed from the
+	// cluster. List every member, or use [WithDiscovery].
 	CauseSingleEndpoint Cause = "single_endpoint"
 	// CauseSingleMember means that the cluster has only one voting member.
 	CauseSingleMember Cause = "single_member"
@@ -54,7 +55,8 @@ const (
 	// CauseCannotConnect means that a member passes its quorum checks, but the client cannot open a connection to it
 	// for calls, as after the client's certificate has expired.
 	CauseCannotConnect Cause = "cannot_connect"
-	// CauseStreamLimit means that a TLS connection has reached etcd's limit of concurrent streams, so new calls wait.
+	// CauseStreamLimit means that a TLS connection has reached the limit of concurrent streams of etcd or a proxy, so new
+	// calls wait, or that it would reach the limit after the loss of one member.
 	CauseStreamLimit Cause = "stream_limit"
 	// CausePolicyReplaced means that a dial option after [DialOptions] has replaced the load-balancing policy, which
 	// turns failover off.

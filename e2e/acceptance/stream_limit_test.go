@@ -5,7 +5,7 @@ package acceptance
 import (
 	"context"
 	"fmt"
-	"slices"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -51,28 +51,30 @@ func TestGRPCGatewayWarnsOfTheStreamLimit(t *testing.T) {
 					_, err := pb.NewWatchClient(conn).Watch(ctx)
 					must(t, err)
 				}
-				g.awaitWarning("stream_limit")
 				g.await("/health", fmt.Sprint("all ", streamLimit, " streams"), 1)
+				g.await("/metrics", `quorumwise_gateway_unprotected{cause="stream_limit"} 1`, 1)
+				expectCount(t, "lines about a full connection", strings.Count(g.Output(), "so further calls hang"), 1)
 				g.await("/health", "--max-concurrent-streams", 1)
 			})
 		})
 	}
 }
 
-func TestClientWarnsWhenItReachesTheStreamLimit(t *testing.T) {
+func TestClientWarnsWhenTwoMembersWouldReachTheStreamLimit(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		cli := newClient(t, startWithStreamLimit(t, true).ClientConfig())
-		warns := func() bool {
-			return slices.ContainsFunc(client.Warnings(cli), func(w client.Warning) bool { return w.Cause == "stream_limit" })
-		}
-		ctx := harnessContext(t, setupTimeout)
+		a := startIncidentApp(t, startWithStreamLimit(t, true), throughLibrary, slog.LevelInfo)
+		cli, ctx := a.cli, t.Context()
+		warns := func() bool { return a.warns(client.CauseStreamLimit) }
 		time.Sleep(time.Second)
-		openWatchStreams(ctx, t, cli.ActiveConnection(), 3*(streamLimit-1))
-		if time.Sleep(time.Second); warns() {
-			t.Fatal("there is a warning while every connection has a free stream")
+		openWatchStreams(ctx, t, cli.ActiveConnection(), 2*streamLimit-1)
+		if time.Sleep(time.Minute); warns() {
+			t.Fatal("there is a warning while two members would have a free stream")
 		}
-		openWatchStreams(ctx, t, cli.ActiveConnection(), 3)
-		eventually(t, time.Second, "the client warns", warns)
+		openWatchStreams(ctx, t, cli.ActiveConnection(), 1)
+		time.Sleep(3 * time.Second) // Asking for the warnings would wake the policy.
+		if !strings.Contains(a.output(), "so calls will hang if one member is lost") || !warns() {
+			t.Errorf("the client does not warn:\n%s", a.output())
+		}
 	})
 }
 
@@ -82,7 +84,8 @@ func TestWarningOfTheStreamLimitLastsAsLongAsTheStreams(t *testing.T) {
 		conn := rawDial(t, g.address, nil)
 		openWatchStreams(t.Context(), t, conn, 3*streamLimit)
 		time.Sleep(time.Minute)
-		g.awaitWarning("stream_limit")
+		g.await("/health", "warning stream_limit: ", 1)
+		expectCount(t, "ends of the warning", strings.Count(g.Output(), "warning resolved"), 0)
 		conn.Close()
 		g.await("/health", "stream_limit", 0)
 	})

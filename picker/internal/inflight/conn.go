@@ -17,7 +17,7 @@ import (
 // lead to one etcd member.
 type Conn struct {
 	Address string
-	OnUse   func() // It is called for a new [Use], a new term or the last stream, and must not block. It may be nil.
+	OnUse   func() // It is called for a new [Use], a new term or a shortage of streams, and must not block. It may be nil.
 
 	Quorum    Quorum
 	Changes   Changes

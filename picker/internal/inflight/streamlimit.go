@@ -18,11 +18,8 @@ type StreamLimit struct {
 	held  atomic.Int64 // It includes the streams that wait.
 }
 
-// Reached returns the limit, and whether no stream is left for another call.
-func (l *StreamLimit) Reached() (limit int64, reached bool) {
-	limit = l.limit.Load()
-	return limit, limit > 0 && l.held.Load() >= limit
-}
+// Usage returns how many streams are in use, and the limit, which is zero if there is none.
+func (l *StreamLimit) Usage() (held, limit int64) { return l.held.Load(), l.limit.Load() }
 
 // IsHalfUsed reports whether there is a limit, and at least half of the streams are in use.
 func (l *StreamLimit) IsHalfUsed() bool {
@@ -30,8 +27,11 @@ func (l *StreamLimit) IsHalfUsed() bool {
 	return limit > 0 && 2*l.held.Load() >= limit
 }
 
-// take reports whether the stream was the last one.
-func (l *StreamLimit) take() bool { return l.held.Add(1) == l.limit.Load() }
+// take reports whether the stream has made the connection half used or full.
+func (l *StreamLimit) take() bool {
+	held, limit := l.held.Add(1), l.limit.Load()
+	return held == limit || held == (limit+1)/2
+}
 
 func (l *StreamLimit) release() { l.held.Add(-1) }
 

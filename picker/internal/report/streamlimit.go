@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorumwise/quorumwise/picker/internal/conns"
@@ -11,38 +12,119 @@ import (
 	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
-// causeStreamLimit means that a connection has as many HTTP/2 streams as its member allows. gRPC then lets further calls
-// wait without any error, and the member stays healthy because the checks have a connection of their own.
+// causeStreamLimit means that a connection has as many HTTP/2 streams as its member or a proxy allows, or would have after
+// the loss of one member. gRPC then lets further calls wait without any error, and the member stays healthy because the
+// checks have a connection of their own.
 const causeStreamLimit prober.Cause = "stream_limit"
 
-// streamLimitLinger is how long the warning stays after a full connection was last seen. Without it, the warning would
-// disappear each time that the streams move to a new connection, which they then fill too.
-const streamLimitLinger = 10 * time.Second
+const streamLimitRemedy = "raise the limit of concurrent HTTP/2 streams in a proxy before the members (nginx: http2_max_concurrent_streams, " +
+	"HAProxy: tune.h2.max-concurrent-streams) or in etcd (--max-concurrent-streams, or an upgrade if it is older than 3.4.20 or 3.5.5); " +
+	"until then, divide the streams between more gateways or clients"
+
+const (
+	// streamLimitLinger is how long a warning stays after its shortage was last seen. Without it, the warning would
+	// disappear each time that the streams move to a new connection, which they then fill too.
+	streamLimitLinger = 10 * time.Second
+	// streamCountInterval is how often the streams are counted while a connection is half used. Below that, the other
+	// connections have room for its streams.
+	streamCountInterval = time.Second
+)
+
+// streamUsage is that of one connection.
+type streamUsage struct {
+	address     string
+	held, limit int64 // A limit of zero means none.
+}
+
+func (u streamUsage) isFull() bool     { return u.limit > 0 && u.held >= u.limit }
+func (u streamUsage) isHalfUsed() bool { return u.limit > 0 && 2*u.held >= u.limit }
+
+// streamUsageOf leaves out the members that cannot take the streams of another, such as learners and removed members. One
+// that is ejected or drains is the lost member that the warning reckons with.
+func streamUsageOf(statuses []conns.Status, snapshot *prober.Snapshot) (usages []streamUsage) {
+	for _, status := range statuses {
+		held, limit := status.Conn.Streams.Usage()
+		i := conns.IndexOfMember(snapshot.Members, status.Endpoint)
+		isUnusable := status.Member == prober.Excluded && i >= 0 && !snapshot.Members[i].Draining
+		if held > 0 || !isUnusable {
+			usages = append(usages, streamUsage{address: status.Endpoint.Address, held: held, limit: limit})
+		}
+	}
+	return usages
+}
 
 // streamShortage is the state of the warning [causeStreamLimit].
 type streamShortage struct {
-	warning  prober.Warning // It is for the first connection that was found full, or is empty.
-	lastSeen time.Time      // When any connection was last found full.
+	full, tight lingeringWarning
+	// tightSince is since when the loss of one member would fill the others. It is zero while it would not.
+	tightSince time.Time
 }
 
-// observe returns the warning from when a connection has no free stream until streamLimitLinger afterwards.
-func (s *streamShortage) observe(statuses []conns.Status, wake *schedule.Schedule) []warn.Finding[prober.Warning] {
-	for _, status := range statuses {
-		if limit, reached := status.Conn.Streams.Reached(); reached {
-			s.lastSeen, s.warning = wake.Now, cmp.Or(s.warning, streamLimitWarning(status.Endpoint.Address, limit))
-		}
+// observe returns the warning for a full connection, followed by that for a lack of reserve. Each is logged when it begins.
+func (s *streamShortage) observe(usages []streamUsage, wake *schedule.Schedule) []warn.Finding[prober.Warning] {
+	if slices.ContainsFunc(usages, streamUsage.isHalfUsed) {
+		wake.WakeIfPending(wake.Now.Add(streamCountInterval))
 	}
-	if wake.WakeIfPending(s.lastSeen.Add(streamLimitLinger)) {
-		return warn.Certain(s.warning)
+	if i := slices.IndexFunc(usages, streamUsage.isFull); i >= 0 {
+		s.full.renew(wake.Now, fullWarning(usages[i]))
 	}
-	s.warning = prober.Warning{}
-	return nil
+	s.observeReserve(wake.Now, usages)
+	return append(s.full.findings("full", wake), s.tight.findings("no reserve", wake)...)
 }
 
-func streamLimitWarning(address string, limit int64) prober.Warning {
+// observeReserve wants two counts that agree, because a stream that is moving counts at two members.
+func (s *streamShortage) observeReserve(now time.Time, usages []streamUsage) {
+	var total int64
+	for _, u := range usages {
+		total += u.held
+	}
+	survivors := int64(len(usages) - 1)
+	wouldBeFull := func(u streamUsage) bool { return u.limit > 0 && total >= survivors*u.limit }
+	i := slices.IndexFunc(usages, wouldBeFull)
+	if i < 0 || survivors == 0 {
+		s.tightSince = time.Time{}
+		return
+	}
+	s.tightSince = cmp.Or(s.tightSince, now)
+	if now.Sub(s.tightSince) >= streamCountInterval {
+		s.tight.renew(now, tightWarning(usages[i], total))
+	}
+}
+
+// lingeringWarning keeps the wording with which it began, and lasts until streamLimitLinger after it was last renewed.
+type lingeringWarning struct {
+	warning  prober.Warning
+	lastSeen time.Time
+}
+
+func (l *lingeringWarning) renew(now time.Time, w prober.Warning) {
+	if now.Sub(l.lastSeen) >= streamLimitLinger {
+		l.warning = w
+	}
+	l.lastSeen = now
+}
+
+func (l *lingeringWarning) findings(key string, wake *schedule.Schedule) []warn.Finding[prober.Warning] {
+	if !wake.WakeIfPending(l.lastSeen.Add(streamLimitLinger)) {
+		return nil
+	}
+	return []warn.Finding[prober.Warning]{{Warning: l.warning, Key: key}}
+}
+
+func fullWarning(u streamUsage) prober.Warning {
 	return prober.Warning{
-		Cause:  causeStreamLimit,
-		Detail: fmt.Sprintf("watches, leases and locks use all %d streams that the member at %s allows on a connection, so further calls hang", limit, address),
-		Remedy: "raise etcd's --max-concurrent-streams, or upgrade etcd if it is older than 3.4.20 or 3.5.5; until then, divide the streams between more gateways or clients",
+		Cause: causeStreamLimit,
+		Detail: fmt.Sprintf("watches, leases and locks use all %d streams that the member or proxy at %s allows on a connection, so further calls hang",
+			u.limit, u.address),
+		Remedy: streamLimitRemedy,
+	}
+}
+
+func tightWarning(u streamUsage, total int64) prober.Warning {
+	return prober.Warning{
+		Cause: causeStreamLimit,
+		Detail: fmt.Sprintf("watches, leases and locks use %d streams, and the member or proxy at %s allows %d on a connection, so calls will hang if one member is lost",
+			total, u.address, u.limit),
+		Remedy: streamLimitRemedy,
 	}
 }

@@ -1,0 +1,72 @@
+package report
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumwise/quorumwise/picker/internal/conns"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
+	"github.com/quorumwise/quorumwise/prober"
+)
+
+// count shows the shortage connections with these numbers of streams and a limit of 100. It returns the keys of its findings.
+func (s *streamShortage) count(second int, held ...int64) string {
+	var usages []streamUsage
+	for _, n := range held {
+		usages = append(usages, streamUsage{held: n, limit: 100})
+	}
+	var keys []string
+	for _, f := range s.observe(usages, new(schedule.New(time.Unix(int64(second), 0)))) {
+		keys = append(keys, f.Key)
+	}
+	return strings.Join(keys, ", ")
+}
+
+func TestWarningComesWhenTheLossOfOneMemberWouldFillTheOthers(t *testing.T) {
+	for _, tt := range []struct {
+		held []int64
+		want string
+	}{
+		{[]int64{67, 66, 66}, ""},
+		{[]int64{67, 67, 66}, "no reserve"},
+		{[]int64{100, 100, 0}, "full, no reserve"},
+		{[]int64{100, 0, 0}, "full"},
+		{[]int64{80, 80, 80, 80, 79}, ""},
+		{[]int64{80, 80, 80, 80, 80}, "no reserve"},
+		{[]int64{99}, ""},
+		{[]int64{100}, "full"},
+	} {
+		var s streamShortage
+		s.count(0, tt.held...)
+		if got := s.count(1, tt.held...); got != tt.want {
+			t.Errorf("%v: got %q, want %q", tt.held, got, tt.want)
+		}
+	}
+}
+
+func TestMovingStreamsCauseNoWarning(t *testing.T) {
+	var s streamShortage
+	for second, held := range [][]int64{{50, 50, 50}, {50, 75, 75}, {0, 75, 75}, {50, 75, 75}} {
+		if got := s.count(second, held...); got != "" {
+			t.Errorf("%v: got %q", held, got)
+		}
+	}
+}
+
+func TestOnlyMembersThatCanTakeStreamsAreAReserve(t *testing.T) {
+	snapshot := &prober.Snapshot{Members: []prober.Member{
+		{Endpoint: "ejected", State: prober.Unhealthy},
+		{Endpoint: "draining", State: prober.Excluded, Draining: true},
+		{Endpoint: "removed", State: prober.Excluded, NotInCluster: true},
+		{Endpoint: "learner", State: prober.Excluded},
+	}}
+	var statuses []conns.Status
+	for _, m := range snapshot.Members {
+		statuses = append(statuses, conns.Status{Conn: &inflight.Conn{}, Endpoint: prober.Endpoint{Address: m.Endpoint}, Member: m.State})
+	}
+	if got := streamUsageOf(statuses, snapshot); len(got) != 2 || got[0].address != "ejected" || got[1].address != "draining" {
+		t.Errorf("got %v, want the ejected and the draining member", got)
+	}
+}
