@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
@@ -82,6 +83,22 @@ func TestLogCountsALeaseWhoseRenewalsWaitForALogin(t *testing.T) {
 	})
 }
 
+func TestSessionThatIsLeftToExpireAndClosedCausesNoLine(t *testing.T) {
+	simulateEachLog(t, cluster.Config{}, func(t *testing.T, a *incidentApp) {
+		session := a.newSession()
+		time.Sleep(sessionTTL)
+		session.Orphan()
+		time.Sleep(2 * sessionTTL)
+		if err := session.Close(); !errors.Is(err, rpctypes.ErrLeaseNotFound) {
+			t.Fatalf("got %v, want the lease to be gone", err)
+		}
+		time.Sleep(30 * time.Second)
+		if log := a.log(); len(log) > 0 {
+			t.Errorf("the log has %d lines", len(log))
+		}
+	})
+}
+
 func init() { roles["hold-session"] = holdSession }
 
 // holdSession takes an [incidentEntry] and endpoints. Like many programs, it exits when it has lost its session.
@@ -104,6 +121,10 @@ func holdSession() {
 	time.Sleep(time.Second)
 	fmt.Println("the session runs")
 	<-session.Done()
+	if incidentEntry(os.Args[1]) == throughGateway {
+		// Only a write with the lease tells a gateway that its client has not given the session up on purpose.
+		_, _ = cli.Put(context.Background(), "status", "", clientv3.WithLease(session.Lease()))
+	}
 }
 
 // It needs real time, because only the kernel can stop a program.

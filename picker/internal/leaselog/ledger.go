@@ -151,7 +151,7 @@ func (l *ledger) onRevoked(now time.Time, id ID) {
 	}
 }
 
-// onNotFound takes in that a call has used a lease that is gone. A gateway has no other sign that its client was stopped.
+// onNotFound takes in that a write has used a lease that is gone. A gateway has no other sign that its client was stopped.
 func (l *ledger) onNotFound(id ID) {
 	if e := l.leases[id]; e != nil && e.isRenewed {
 		l.lose(e, Expired, 0)

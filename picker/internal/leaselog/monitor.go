@@ -49,7 +49,7 @@ func (m *Monitor) OnRevocation(id ID) {
 // OnRevoked takes in a revocation that has succeeded.
 func (m *Monitor) OnRevoked(id ID) { m.update(func(now time.Time) { m.ledger.onRevoked(now, id) }) }
 
-// OnNotFound takes in that etcd has refused a call because its lease is gone.
+// OnNotFound takes in that etcd has refused a write because its lease is gone.
 func (m *Monitor) OnNotFound(id ID) { m.update(func(time.Time) { m.ledger.onNotFound(id) }) }
 
 // OnBlocked takes in that no renewal can be sent since the given time. A keepalive stream has broken or finds no member,

@@ -72,7 +72,8 @@ func (u *unaryCall) noteForLeases(c *inflight.Call, err error) {
 	case c.Kind == rpc.Login && (rpc.EndsLikeAContext(err) || status.Code(err) == codes.Unavailable):
 		c.Leases().OnBlocked(u.began)
 	case u.options.ForGateway() && rpctypes.Error(err) == rpctypes.ErrLeaseNotFound:
-		c.Leases().OnNotFound(leaseOf(u.req))
+		// A revocation is left out. Programs also close a session whose lease they have let expire on purpose.
+		c.Leases().OnNotFound(leaselog.ID(firstPut(u.req).GetLease()))
 	}
 }
 
@@ -89,14 +90,6 @@ func firstPut(request message) *pb.PutRequest {
 		}
 	}
 	return nil
-}
-
-// leaseOf returns the lease that a request uses, or zero.
-func leaseOf(request message) leaselog.ID {
-	if revocation, isRevocation := request.(*pb.LeaseRevokeRequest); isRevocation {
-		return leaselog.ID(revocation.GetID())
-	}
-	return leaselog.ID(firstPut(request).GetLease())
 }
 
 func (u *unaryCall) noteLossOrWait(ctx context.Context, c *inflight.Call, r result, took time.Duration) {
