@@ -61,7 +61,7 @@ func TestLogTellsSlowDisksFromAnOutage(t *testing.T) {
 		const length = 40 * time.Second
 		a.callWithSlowDisks(700*time.Millisecond, length, a.cluster.Members()...)
 		expectAbout(t, a.lastSummary(), "slow_for", length*3/4, length*5/4)
-		onlyLine(t, a.log(), logged.Slowness)
+		expectAttr(t, onlyLine(t, a.log(), logged.Slowness), "remedy", "the leader", "disks of the followers", "CPU limit")
 		a.expectNoOutage()
 	})
 }

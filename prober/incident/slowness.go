@@ -114,6 +114,6 @@ func slownessLine(leader string) line {
 		attrs = append(attrs, slog.String("leader", leader))
 	}
 	attrs = append(attrs, slog.String("remedy",
-		"every member waits for the leader, so check its disk and load first, and then the other members' and the network's latency"))
+		"check the disk and load of the leader, the disks of the followers, the network's latency, and whether this process is at its CPU limit"))
 	return line{slog.LevelWarn, membersSlow, "etcd has a quorum, but its members answer slowly", attrs}
 }
