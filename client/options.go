@@ -60,6 +60,9 @@ func WithoutDiscovery() Option { return func(s *settings) { s.Discovery = discov
 // incident. The default is [slog.Default]; clientv3.Config.Logger gets only clientv3's own messages. A handler that
 // blocks delays no call.
 //
+// A given logger also gets the members that are found and healthy at the start. The default logger gets those lines only at
+// debug level, so a client on a healthy cluster prints nothing.
+//
 // Clients of one process with the same endpoints, credentials and options share their quorum checks. To keep that
 // saving, give them all the same *slog.Logger.
 func WithLogger(logger *slog.Logger) Option { return func(s *settings) { s.logger = logger } }

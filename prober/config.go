@@ -51,7 +51,7 @@ type Config struct {
 	// prober needs either a Login or a shim to learn who the leader is. Nil means no credentials.
 	Login *membership.Login
 	// Logger receives state changes, warnings and the summaries of incidents. The default is [slog.Default]. A handler
-	// that blocks delays no check.
+	// that blocks delays no check. If Logger is nil, the first pass of each member is only a debug message.
 	Logger *slog.Logger
 	// StallTolerance is how long a member may fail checks that another one passes before it becomes [Unhealthy].
 	// Zero means [DefaultStallTolerance]. Values below 200 ms act as 200 ms.

@@ -74,6 +74,8 @@ type transition struct {
 	// minor is the beginning or end of a suspicion, which is common under load, or of an outage, which is logged
 	// once for all members. A member's first pass is never minor.
 	minor bool
+	// expected is a member's first pass, unless the log has already had a line about that member.
+	expected bool
 }
 
 // event is something that the I/O loop has observed about one member.

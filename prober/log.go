@@ -10,12 +10,13 @@ import (
 
 // This file logs the changes of state. Package incident sums up what they have cost.
 
-func (out output) log(ctx context.Context, logger *slog.Logger) {
+// log writes the lines of one step. expectedLevel is the level for those that every start has.
+func (out output) log(ctx context.Context, logger *slog.Logger, expectedLevel slog.Level) {
 	if out.recovered {
 		logger.InfoContext(ctx, "quorumwise: etcd has a quorum again", "event", "quorum_regained")
 	}
 	for _, t := range out.transitions {
-		logger.Log(ctx, t.level(), t.message(), "endpoint", t.to.Endpoint, "member", t.to.ID, "reason", t.to.Reason,
+		logger.Log(ctx, t.level(expectedLevel), t.message(), "endpoint", t.to.Endpoint, "member", t.to.ID, "reason", t.to.Reason,
 			"event", "member_"+string(t.to.State))
 	}
 	out.warnings.Log(logger, "quorumwise: ")
@@ -28,10 +29,12 @@ func (t transition) message() string {
 	return "quorumwise: etcd member is " + string(t.to.State)
 }
 
-func (t transition) level() slog.Level {
+func (t transition) level(expectedLevel slog.Level) slog.Level {
 	switch {
 	case t.minor:
 		return slog.LevelDebug
+	case t.expected:
+		return expectedLevel
 	case t.to.State == Healthy:
 		return slog.LevelInfo
 	}

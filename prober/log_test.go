@@ -25,7 +25,7 @@ func (s *simulation) logAfter(changes string, d time.Duration) (lines []string) 
 	}
 	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{ReplaceAttr: brief}))
 	for _, out := range record.outputs {
-		out.log(s.t.Context(), logger)
+		out.log(s.t.Context(), logger, slog.LevelInfo)
 	}
 	return slices.Collect(strings.Lines(log.String()))
 }

@@ -31,10 +31,11 @@ type machine struct {
 
 // member is one endpoint.
 type member struct {
-	endpoint   Endpoint
-	serial     serial
-	emitted    Member // As the latest snapshot showed it.
-	wasHealthy bool   // It has been logged as healthy, so the end of a suspicion or an outage need not say that again.
+	endpoint    Endpoint
+	serial      serial
+	emitted     Member // As the latest snapshot showed it.
+	wasHealthy  bool   // It has been logged as healthy, so the end of a suspicion or an outage need not say that again.
+	wasReported bool   // A change of its state has had a line that was not minor.
 }
 
 func newMachine(now time.Time, c Config) *machine {

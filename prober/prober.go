@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/prober/incident"
+	"github.com/quorumwise/quorumwise/prober/internal/startup"
 	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
@@ -136,7 +137,8 @@ func (p *Prober) run(ctx context.Context) {
 		latest, _ := p.Snapshot()
 		p.incidents.Observe(viewOf(latest, stall))
 		out.transitions = flapping.damp(out.transitions, latest.Members, p.incidents.SeesSlowness())
-		out.log(ctx, p.incidents.Logger()) // After the view, so that an ejection has the ID of the incident that it begins.
+		// This follows the view, so that an ejection has the ID of the incident that it begins.
+		out.log(ctx, p.incidents.Logger(), startup.LogLevel(p.config.Logger))
 		wait := time.Until(out.wakeAt)
 		due := time.Now().Add(max(wait, 0))
 		timer.Reset(wait)

@@ -132,7 +132,9 @@ func (m *machine) emitSnapshot(now time.Time, out *output) {
 			healthyAgain := shown.State == Healthy && m.members[i].wasHealthy
 			returned := healthyAgain && (before == Suspect || out.recovered)
 			minor := shown.State == Suspect || forgotten || returned
-			out.transitions = append(out.transitions, transition{to: shown, minor: minor})
+			expected := shown.State == Healthy && !m.members[i].wasReported
+			out.transitions = append(out.transitions, transition{to: shown, minor: minor, expected: expected})
+			m.members[i].wasReported = m.members[i].wasReported || !minor
 		}
 		m.members[i].emitted = shown
 		m.members[i].wasHealthy = m.members[i].wasHealthy || shown.State == Healthy

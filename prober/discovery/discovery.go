@@ -53,7 +53,8 @@ type Config struct {
 	Identity string
 	// Login authenticates the MemberList call if etcd requires that. Nil means no credentials.
 	Login *membership.Login
-	// Logger receives each warning and each change of members once. Nil is [slog.Default].
+	// Logger receives each warning and each change of members once. Nil is [slog.Default], which gets the first
+	// members only as a debug message.
 	Logger *slog.Logger
 	// LookupHost resolves the host names in Endpoints. If it is nil, [net.DefaultResolver] is used, but only if Dial
 	// returns TCP connections, because the local DNS does not apply to names behind a tunnel.

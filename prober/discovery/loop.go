@@ -12,6 +12,7 @@ import (
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/incident"
+	"github.com/quorumwise/quorumwise/prober/internal/startup"
 	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
@@ -25,6 +26,8 @@ type loop struct {
 	refresh   chan struct{}
 	search    chan membership.ID          // a leader to which the plan has no route
 	published atomic.Pointer[publication] // written only by run
+
+	hasFoundMembers bool // used only by run
 }
 
 // publication is an immutable state of a loop.
@@ -91,6 +94,17 @@ func (l *loop) logFirstFailure(found *findings) {
 		"event", "discovery_retries")
 }
 
+// logMembers says that the members have changed. Finding them for the first time is part of every start.
+func (l *loop) logMembers(next *Result) {
+	level := slog.LevelInfo
+	if !l.hasFoundMembers {
+		level = startup.LogLevel(l.config.Logger)
+	}
+	l.hasFoundMembers = true
+	l.logger.Log(context.Background(), level, "quorumwise: discovered etcd members",
+		"endpoints", describe(l.config.Endpoints), "members", describe(next.Endpoints), "event", "members_discovered")
+}
+
 // publish puts the findings on the board, logs what is new, and wakes the users if the result has changed.
 func (l *loop) publish(now time.Time, p plan, suspected *board, findings []finding) {
 	old, changes := l.published.Load(), suspected.Update(now, findings...)
@@ -103,8 +117,7 @@ func (l *loop) publish(now time.Time, p plan, suspected *board, findings []findi
 		l.logger.Warn("quorumwise: discovery skipped an address", "detail", note.Detail, "event", "address_skipped")
 	}
 	if !slices.Equal(old.result.Endpoints, next.result.Endpoints) {
-		l.logger.Info("quorumwise: discovered etcd members", "endpoints", describe(l.config.Endpoints), "members", describe(next.result.Endpoints),
-			"event", "members_discovered")
+		l.logMembers(next.result)
 	}
 	changes.Raised, changes.Ended = slices.DeleteFunc(changes.Raised, isNote), slices.DeleteFunc(changes.Ended, isNote)
 	changes.Log(l.logger, "quorumwise: ")
