@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"log/slog"
 	"slices"
 
 	"github.com/quorumwise/quorumwise/client"
@@ -11,6 +12,6 @@ import (
 
 func init() {
 	clientv3.ConfigHook = func(cfg *clientv3.Config) {
-		cfg.DialOptions = slices.Concat(cfg.DialOptions, client.DialOptions())
+		cfg.DialOptions = slices.Concat(cfg.DialOptions, client.DialOptions(client.WithLogger(slog.Default())))
 	}
 }

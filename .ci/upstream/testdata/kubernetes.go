@@ -5,6 +5,7 @@ package testserver
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/url"
 	"os"
@@ -37,10 +38,10 @@ func newClient(t testing.TB, cfg clientv3.Config) (k *kubernetes.Client, err err
 		cfg.Endpoints = []string{"http://" + address} // Without the scheme, the empty cfg.TLS would turn TLS on.
 		return kubernetes.New(cfg)
 	case "dialoptions":
-		cfg.DialOptions = append(cfg.DialOptions, client.DialOptions()...)
+		cfg.DialOptions = append(cfg.DialOptions, client.DialOptions(client.WithLogger(slog.Default()))...)
 		return kubernetes.New(cfg)
 	case "new":
-		cli, err := client.New(cfg)
+		cli, err := client.New(cfg, client.WithLogger(slog.Default()))
 		if err != nil {
 			return nil, err
 		}
