@@ -18,7 +18,7 @@ long_tests+='|^TestClientThatIsAskedRegularlyIsCurrent$|^TestLoadBalancersAreFou
 long_tests+='|^TestBadAnswersCauseBoundedWork$|^TestMissingLeaderIsFoundSoonAfterDNSHasIt$|^TestWritesWhileShimsAreWrong$'
 
 # No other step can use what is compiled for the race detector, and its reports need no debug information.
-race_flags=(-race -gcflags=all=-dwarf=false -vet=off -count=1 -short -tags acceptance)
+race_flags=(-race -gcflags=all=-dwarf=false -vet=off -count=1 -short -tags acceptance -exec "$top/.ci/lib/repeat_after_crash")
 
 # concurrent_packages PATTERN... prints those of the packages that the race detector has to test.
 concurrent_packages() {
