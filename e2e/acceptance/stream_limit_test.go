@@ -90,3 +90,23 @@ func TestWarningOfTheStreamLimitLastsAsLongAsTheStreams(t *testing.T) {
 		g.await("/health", "stream_limit", 0)
 	})
 }
+
+// The shared endpoint has a connection of its own, which is no fourth member.
+func TestGatewayBehindOneEndpointWarnsOfTheStreamLimitInTime(t *testing.T) {
+	t.Parallel()
+	for _, topology := range []cluster.Topology{cluster.DNS, cluster.Balancer} {
+		t.Run(string(topology), func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				const limit = 20
+				g := grpcGatewayStart(t, start(t, cluster.Config{Topology: topology, EtcdFlags: []string{fmt.Sprint("--max-concurrent-streams=", limit)}}))
+				time.Sleep(5 * time.Second)
+				conn := rawDial(t, g.address, nil)
+				openWatchStreams(t.Context(), t, conn, 2*limit-1)
+				time.Sleep(5 * time.Second)
+				expectCount(t, "warnings", strings.Count(g.Output(), "stream_limit"), 0)
+				openWatchStreams(t.Context(), t, conn, 1)
+				g.await("/health", "will hang if one member is lost", 1)
+			})
+		})
+	}
+}

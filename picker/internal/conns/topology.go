@@ -64,6 +64,7 @@ type Status struct {
 	Conn     *inflight.Conn // It identifies the slot, also across reconnects.
 	Endpoint prober.Endpoint
 	Member   prober.State // The state that the prober gives the member at Endpoint.
+	Fallback bool         // The slot is a shared endpoint that gets calls only if the members behind it cannot.
 	Ready    bool         // The slot has a connection.
 	Working  bool         // That connection is also verified, and is not unresponsive.
 	Err      error        // Why the latest attempt to connect has failed. It is nil unless the slot is in that state.
@@ -74,7 +75,7 @@ func (set *Set) Statuses(snapshot *prober.Snapshot) []Status {
 	all := make([]Status, len(set.slots))
 	for i, s := range set.slots {
 		all[i] = Status{
-			Conn: s.conn, Endpoint: s.endpoint, Member: s.health(snapshot).State,
+			Conn: s.conn, Endpoint: s.endpoint, Member: s.health(snapshot).State, Fallback: s.origin == originFallback,
 			Ready: s.isReady(), Working: s.isWorking(set.adoption.cluster),
 		}
 		if s.state.ConnectivityState == connectivity.TransientFailure {

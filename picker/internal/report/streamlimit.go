@@ -39,18 +39,32 @@ type streamUsage struct {
 func (u streamUsage) isFull() bool     { return u.limit > 0 && u.held >= u.limit }
 func (u streamUsage) isHalfUsed() bool { return u.limit > 0 && 2*u.held >= u.limit }
 
-// streamUsageOf leaves out the members that cannot take the streams of another, such as learners and removed members. One
-// that is ejected or drains is the lost member that the warning reckons with.
+// streamUsageOf leaves out the unused connections that would not take the streams of a lost member.
 func streamUsageOf(statuses []conns.Status, snapshot *prober.Snapshot) (usages []streamUsage) {
 	for _, status := range statuses {
 		held, limit := status.Conn.Streams.Usage()
-		i := conns.IndexOfMember(snapshot.Members, status.Endpoint)
-		isUnusable := status.Member == prober.Excluded && i >= 0 && !snapshot.Members[i].Draining
-		if held > 0 || !isUnusable {
+		if held > 0 || isReserve(status, snapshot) {
 			usages = append(usages, streamUsage{address: status.Endpoint.Address, held: held, limit: limit})
 		}
 	}
 	return usages
+}
+
+// isReserve reports whether a connection has a member of its own that can take streams. One that is ejected or drains
+// counts too, because it is the lost member that the warning reckons with.
+func isReserve(status conns.Status, snapshot *prober.Snapshot) bool {
+	i := conns.IndexOfMember(snapshot.Members, status.Endpoint)
+	if i < 0 || status.Fallback {
+		return false
+	}
+	member := snapshot.Members[i]
+	switch member.State {
+	case prober.Excluded:
+		return member.Draining
+	case prober.Unhealthy:
+		return member.ID != 0 // One that has never answered may have been removed long ago.
+	}
+	return true
 }
 
 // streamShortage is the state of the warning [causeStreamLimit].

@@ -57,7 +57,8 @@ func TestMovingStreamsCauseNoWarning(t *testing.T) {
 
 func TestOnlyMembersThatCanTakeStreamsAreAReserve(t *testing.T) {
 	snapshot := &prober.Snapshot{Members: []prober.Member{
-		{Endpoint: "ejected", State: prober.Unhealthy},
+		{Endpoint: "ejected", State: prober.Unhealthy, ID: 1},
+		{Endpoint: "never reached", State: prober.Unhealthy},
 		{Endpoint: "draining", State: prober.Excluded, Draining: true},
 		{Endpoint: "removed", State: prober.Excluded, NotInCluster: true},
 		{Endpoint: "learner", State: prober.Excluded},
@@ -66,6 +67,7 @@ func TestOnlyMembersThatCanTakeStreamsAreAReserve(t *testing.T) {
 	for _, m := range snapshot.Members {
 		statuses = append(statuses, conns.Status{Conn: &inflight.Conn{}, Endpoint: prober.Endpoint{Address: m.Endpoint}, Member: m.State})
 	}
+	statuses = append(statuses, conns.Status{Conn: &inflight.Conn{}, Endpoint: statuses[0].Endpoint, Fallback: true})
 	if got := streamUsageOf(statuses, snapshot); len(got) != 2 || got[0].address != "ejected" || got[1].address != "draining" {
 		t.Errorf("got %v, want the ejected and the draining member", got)
 	}
