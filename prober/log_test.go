@@ -61,6 +61,14 @@ func TestOutageHidesOnlyTheLogLinesThatItExplains(t *testing.T) {
 			{"all down", long, []string{outage}},
 			{"all not down; b learner", short, []string{recovery, is("b", Excluded), resolved}},
 		},
+		"the only voter stops": {
+			{"b,c down; b,c,d,e removed", long, []string{is("b", Unhealthy), is("c", Unhealthy), is("b", Excluded), is("c", Excluded), "one voting member"}},
+			{"a down", long, []string{outage}},
+		},
+		"the only member that is still an endpoint stops": {
+			{"b,c down; b,c removed; d not removed", time.Minute, []string{is("b", Unhealthy), is("c", Unhealthy), is("b", Excluded), is("c", Excluded), "only one endpoint"}},
+			{"a down", long, []string{unknown("a"), outage}},
+		},
 		"the members become unknown without an outage": {
 			{"endpoints a b; a,b balancing", short, []string{unknown("a"), unknown("b")}},
 		},

@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorumwise/quorumwise/prober/internal/finding"
 	"github.com/quorumwise/quorumwise/prober/internal/health"
-	"github.com/quorumwise/quorumwise/prober/internal/identity"
 	"github.com/quorumwise/quorumwise/prober/internal/timing"
 	"github.com/quorumwise/quorumwise/prober/warn"
 )
@@ -80,7 +79,10 @@ func (m *machine) updateWarnings(now time.Time) {
 // findingOf says how long a current cause has to last, which depends on whether a restart can explain it.
 func (m *machine) findingOf(w Warning) warn.Finding[Warning] {
 	f := warn.Finding[Warning]{Warning: w, Wait: warn.RestartTime}
+	restsOnMemberList := w.Cause == causeSingleMember || w.Cause == causeSingleEndpoint
 	switch {
+	case restsOnMemberList && m.emitted.reportsOutage(): // The list cannot be fetched, so it may no longer be true.
+		f.Wait = warn.Undecided
 	case w.Cause == CauseLeaderNotListed: // A Service omits a leader that stops, and DNS one that has just started.
 		f.Subject = m.identity.Leader().ID.String()
 	case w.Cause == CauseSameMember: // Load balancers can be down to one ready member.
@@ -150,7 +152,8 @@ func (m *machine) lastMember() *Warning {
 	}
 	remaining := 0
 	for i := range m.members {
-		if m.identity.Describe(i).Exclusion.Cause != identity.Removed {
+		isGone := m.found(i).State != finding.Healthy && m.identity.IsUnlisted(i)
+		if !isGone {
 			remaining++
 		}
 	}
@@ -159,7 +162,7 @@ func (m *machine) lastMember() *Warning {
 	}
 	return &Warning{
 		Cause:  causeSingleEndpoint,
-		Detail: "the members at all endpoints but one have been removed from the cluster, so there is none to fail over to",
+		Detail: "only one endpoint answers, and the others are not in the cluster's member list, so there is no member to fail over to",
 		Remedy: "list the current members, or turn on discovery (client.WithDiscovery, or --cluster for the gateway)",
 	}
 }

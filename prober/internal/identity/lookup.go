@@ -68,13 +68,13 @@ func (t *Tracker) lookUpLearners(now time.Time) {
 // The first call is made when the ejected member's next check is due. The pauses then grow from minListInterval to
 // maxListInterval. [roster.showsRemoval] decides whether the list excludes the member.
 //
-// A list with one voter is also fetched again, because no check would show that the cluster has grown at other addresses.
+// The calls go on after a removal, because no check would show that the cluster shrinks or grows at other addresses.
 func (t *Tracker) lookUpMembers(now time.Time, round finding.Round, verdicts []finding.Verdict) {
-	source := -1
-	due := t.roster.onlyVoter() != 0 && now.Sub(t.roster.lastRequest) >= maxListInterval
+	source, due := -1, false
 	for i, v := range verdicts {
+		cause := t.members[i].exclusion.Cause
 		switch {
-		case t.members[i].exclusion.Cause != NotExcluded:
+		case cause != NotExcluded && cause != Removed:
 		case v.State == finding.Healthy && source < 0:
 			source = i
 		case v.State == finding.Unhealthy && now.Sub(v.Ejected) >= round.Results[i].CheckInterval:

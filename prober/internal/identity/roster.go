@@ -34,9 +34,10 @@ func (r *roster) showsRemoval(id membership.ID, verdict finding.Verdict) bool {
 	return !slices.ContainsFunc(r.members, func(listed membership.Member) bool { return listed.ID == id })
 }
 
-// onlyVoter returns the ID of the cluster's voting member if the list has exactly one, and otherwise zero.
-func (r *roster) onlyVoter() (id membership.ID) {
-	for _, listed := range r.members {
+// OnlyVoter returns the ID of the cluster's only voting member. It is zero if the latest member list has several, or if
+// none has been fetched.
+func (t *Tracker) OnlyVoter() (id membership.ID) {
+	for _, listed := range t.roster.members {
 		if listed.Learner {
 			continue
 		}
@@ -48,9 +49,10 @@ func (r *roster) onlyVoter() (id membership.ID) {
 	return id
 }
 
-// OnlyVoter returns the ID of the cluster's only voting member. It is zero if the latest member list has several, or if
-// none has been fetched.
-func (t *Tracker) OnlyVoter() membership.ID { return t.roster.onlyVoter() }
+// IsUnlisted reports whether a member list has been fetched, and has neither the ID nor the address of an endpoint.
+func (t *Tracker) IsUnlisted(i int) bool {
+	return len(t.roster.members) > 0 && !slices.ContainsFunc(t.roster.members, t.members[i].matches)
+}
 
 // UnlistedURLs returns the client URLs of the cluster's members that are not among the endpoints.
 func (t *Tracker) UnlistedURLs() (urls []string) {
