@@ -26,6 +26,8 @@ func onHangup(stop func()) (release func()) {
 	signal.Notify(hangups, syscall.SIGHUP)
 	go func() {
 		for range hangups {
+			// The log may go to a pipe whose reader has ended with the terminal. Its next line would then end the process.
+			signal.Ignore(syscall.SIGPIPE)
 			stop()
 		}
 	}()

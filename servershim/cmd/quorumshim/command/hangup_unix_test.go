@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -73,6 +74,17 @@ func TestHangupStopsTheGatewayGracefully(t *testing.T) {
 	c.send(syscall.SIGHUP)
 	c.expectEnd("exit status 0")
 	says(t, c.log, "stopping")
+}
+
+func TestHangupThatEndsTheReaderOfTheLogIsGracefulToo(t *testing.T) {
+	pipe := filepath.Join(t.TempDir(), "log")
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	// grep ends at the first match, and the subshell then tells the test.
+	c := startGatewayChild(t, "(grep -q listening '"+pipe+"'; echo listening >&2) & exec 2>'"+pipe+"'")
+	c.send(syscall.SIGHUP)
+	c.expectEnd("exit status 0")
 }
 
 func TestIgnoredHangupStopsNothing(t *testing.T) {
