@@ -34,18 +34,16 @@ const (
 type streamUsage struct {
 	address     string
 	held, limit int64 // A limit of zero means none.
+	isReserve   bool  // See [isReserve].
 }
 
 func (u streamUsage) isFull() bool     { return u.limit > 0 && u.held >= u.limit }
 func (u streamUsage) isHalfUsed() bool { return u.limit > 0 && 2*u.held >= u.limit }
 
-// streamUsageOf leaves out the unused connections that would not take the streams of a lost member.
 func streamUsageOf(statuses []conns.Status, snapshot *prober.Snapshot) (usages []streamUsage) {
 	for _, status := range statuses {
 		held, limit := status.Conn.Streams.Usage()
-		if held > 0 || isReserve(status, snapshot) {
-			usages = append(usages, streamUsage{address: status.Endpoint.Address, held: held, limit: limit})
-		}
+		usages = append(usages, streamUsage{address: status.Endpoint.Address, held: held, limit: limit, isReserve: isReserve(status, snapshot)})
 	}
 	return usages
 }
@@ -88,12 +86,15 @@ func (s *streamShortage) observe(usages []streamUsage, wake *schedule.Schedule) 
 
 // observeReserve wants two counts that agree, because a stream that is moving counts at two members.
 func (s *streamShortage) observeReserve(now time.Time, usages []streamUsage) {
-	var total int64
+	var total, members int64
 	for _, u := range usages {
 		total += u.held
+		if u.isReserve {
+			members++
+		}
 	}
-	survivors := int64(len(usages) - 1)
-	wouldBeFull := func(u streamUsage) bool { return u.limit > 0 && total >= survivors*u.limit }
+	survivors := members - 1
+	wouldBeFull := func(u streamUsage) bool { return u.isReserve && u.limit > 0 && total >= survivors*u.limit }
 	i := slices.IndexFunc(usages, wouldBeFull)
 	if i < 0 || survivors == 0 {
 		s.tightSince = time.Time{}

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +16,7 @@ import (
 func (s *streamShortage) count(second int, held ...int64) string {
 	var usages []streamUsage
 	for _, n := range held {
-		usages = append(usages, streamUsage{held: n, limit: 100})
+		usages = append(usages, streamUsage{held: n, limit: 100, isReserve: true})
 	}
 	var keys []string
 	for _, f := range s.observe(usages, new(schedule.New(time.Unix(int64(second), 0)))) {
@@ -68,7 +69,8 @@ func TestOnlyMembersThatCanTakeStreamsAreAReserve(t *testing.T) {
 		statuses = append(statuses, conns.Status{Conn: &inflight.Conn{}, Endpoint: prober.Endpoint{Address: m.Endpoint}, Member: m.State})
 	}
 	statuses = append(statuses, conns.Status{Conn: &inflight.Conn{}, Endpoint: statuses[0].Endpoint, Fallback: true})
-	if got := streamUsageOf(statuses, snapshot); len(got) != 2 || got[0].address != "ejected" || got[1].address != "draining" {
+	got := slices.DeleteFunc(streamUsageOf(statuses, snapshot), func(u streamUsage) bool { return !u.isReserve })
+	if len(got) != 2 || got[0].address != "ejected" || got[1].address != "draining" {
 		t.Errorf("got %v, want the ejected and the draining member", got)
 	}
 }
