@@ -24,8 +24,8 @@ type Cause = prober.Cause
 // These are the causes that a client can report.
 const (
 	// CauseSingleEndpoint means that the only endpoint leads to one member, or that discovery is off for it, so there
-	// is no member to fail over to. It also means that the members at all other endpoints have been removed from the
-	// cluster. List every member, or use [WithDiscovery].
+	// is no member to fail over to. It also means that all endpoints but one fail, and are not in the cluster's
+	// member list. List every member, or use [WithDiscovery].
 	CauseSingleEndpoint Cause = "single_endpoint"
 	// CauseSingleMember means that the cluster has only one voting member.
 	CauseSingleMember Cause = "single_member"

@@ -138,7 +138,7 @@ func (m *machine) sameMember() *Warning {
 	}
 }
 
-// lastMember is for a list of endpoints whose other members have left the cluster. Discovery warns of a single endpoint.
+// lastMember is for a list of endpoints of which only one is still in the cluster. Discovery warns of a single endpoint.
 func (m *machine) lastMember() *Warning {
 	if len(m.members) < 2 {
 		return nil

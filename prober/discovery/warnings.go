@@ -15,7 +15,7 @@ import (
 const (
 	// CauseSingleEndpoint means that there is one endpoint, and that only one member answers there or discovery is
 	// [Off]. There is thus no member to fail over to. List every member, or use the mode [Always]
-	// (client.WithDiscovery). A prober also reports it if the members at all endpoints but one have been removed.
+	// (client.WithDiscovery). A prober also reports it if all endpoints but one fail, and are not in the member list.
 	CauseSingleEndpoint prober.Cause = "single_endpoint"
 	// CauseSingleMember means that the cluster has only one voting member, so there is no member to fail over to. Run
 	// three or five members.

@@ -68,9 +68,10 @@ func (t *Tracker) lookUpLearners(now time.Time) {
 // The first call is made when the ejected member's next check is due. The pauses then grow from minListInterval to
 // maxListInterval. [roster.showsRemoval] decides whether the list excludes the member.
 //
-// The calls go on after a removal, because no check would show that the cluster shrinks or grows at other addresses.
+// The calls go on after a removal, and while the list has one voter, because the warnings of a last member rest on the list.
 func (t *Tracker) lookUpMembers(now time.Time, round finding.Round, verdicts []finding.Verdict) {
-	source, due := -1, false
+	source := -1
+	due := t.OnlyVoter() != 0 && now.Sub(t.roster.lastRequest) >= maxListInterval
 	for i, v := range verdicts {
 		cause := t.members[i].exclusion.Cause
 		switch {

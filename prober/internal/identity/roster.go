@@ -49,9 +49,17 @@ func (t *Tracker) OnlyVoter() (id membership.ID) {
 	return id
 }
 
-// IsUnlisted reports whether a member list has been fetched, and has neither the ID nor the address of an endpoint.
+// IsUnlisted reports whether the member list shows that an endpoint does not belong to the cluster.
+//
+// An endpoint that has never answered has only its address to go by. That says nothing if the members advertise other
+// names than the endpoints have, so some member must be listed under the address of its endpoint.
 func (t *Tracker) IsUnlisted(i int) bool {
-	return len(t.roster.members) > 0 && !slices.ContainsFunc(t.roster.members, t.members[i].matches)
+	mem, list := t.members[i], t.roster.members
+	if mem.facts.id != 0 {
+		return len(list) > 0 && !slices.ContainsFunc(list, mem.hasID)
+	}
+	isListedByAddress := func(other *member) bool { return slices.ContainsFunc(list, other.hasAddress) }
+	return t.anyMember(isListedByAddress) && !isListedByAddress(mem)
 }
 
 // UnlistedURLs returns the client URLs of the cluster's members that are not among the endpoints.
@@ -66,6 +74,11 @@ func (t *Tracker) UnlistedURLs() (urls []string) {
 
 // matches compares addresses too, because the ID of a member that we have never reached is not known.
 func (mem *member) matches(listed membership.Member) bool {
-	isAddress := func(url string) bool { return endpoint.DialAddress(url) == mem.address }
-	return mem.facts.id == listed.ID || slices.ContainsFunc(listed.ClientURLs, isAddress)
+	return mem.hasID(listed) || mem.hasAddress(listed)
+}
+
+func (mem *member) hasID(listed membership.Member) bool { return mem.facts.id == listed.ID }
+
+func (mem *member) hasAddress(listed membership.Member) bool {
+	return slices.ContainsFunc(listed.ClientURLs, func(url string) bool { return endpoint.DialAddress(url) == mem.address })
 }
