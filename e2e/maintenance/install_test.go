@@ -5,13 +5,13 @@ package maintenance
 import (
 	"strings"
 
-	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/manual"
 )
 
 const (
-	gatewaySettings = "/etc/quorumshim-gateway.env"
-	secondGateway   = "127.0.0.1:23792"
+	gatewaySettings  = "/etc/quorumshim-gateway.env"
+	shimPasswordFile = "/etc/quorumshim/password"
+	secondGateway    = "127.0.0.1:23792"
 
 	listActiveUnits  = "systemctl list-units --no-legend --plain 'quorumshim*'"
 	listEnabledUnits = "find /etc/systemd/system -type l -name 'quorumshim*'"
@@ -33,18 +33,19 @@ func (s *site) install() {
 		h.expect(listActiveUnits+"; "+listEnabledUnits, "")
 	}
 	for _, m := range s.members {
-		s.installShim(m)
+		s.installShim(m, firstPassword)
 	}
 	s.installGateways(s.app)
 	s.settle()
 }
 
-func (s *site) installShim(m *host) {
+// installShim uses the password only in a secure site.
+func (s *site) installShim(m *host, password string) {
 	m.follow("test -e /etc/quorumshim.env || sudo install -m 600 /usr/share/doc/quorumshim/servershim/deploy/quorumshim.env /etc")
 	if s.setup == secure {
 		// Every line of the example is uncommented, so that one which sets no flag is logged.
-		m.run(`sed -i 's/^#QUORUMSHIM/QUORUMSHIM/; s,CACERT=,&/etc/quorumshim/ca.pem,; s/USER=shim/USER=root/; s/PASSWORD=/&` +
-			cluster.RootPassword + `/' /etc/quorumshim.env`)
+		m.run(`sed -i 's/^#QUORUMSHIM/QUORUMSHIM/; s,CACERT=,&/etc/quorumshim/ca.pem,' /etc/quorumshim.env`)
+		m.run("echo " + password + " | install -m 600 -o etcd /dev/stdin " + shimPasswordFile)
 	}
 	m.follow("sudo systemctl enable --now quorumshim")
 	m.await("curl -fs 127.0.0.1:9378/metrics")
@@ -67,9 +68,13 @@ func (s *site) installGateways(h *host) {
 	}
 }
 
+// secureGateway uses the drop-in that the manual of earlier releases had, which must keep working.
 func (s *site) secureGateway(h *host) {
-	h.appendTo(gatewaySettings, "QUORUMSHIM_USER="+cluster.AppUser, "QUORUMSHIM_PASSWORD="+cluster.AppPassword)
-	h.follow("cd /usr/share/doc/quorumshim    # or the archive's directory")
+	h.appendTo(gatewaySettings, "QUORUMSHIM_USER=gateway", "QUORUMSHIM_PASSWORD="+firstPassword)
+	h.run(`cd /usr/share/doc/quorumshim
+		install -D -m 644 servershim/deploy/quorumshim-gateway.tls.conf /etc/systemd/system/quorumshim-gateway.service.d/tls.conf
+		systemctl daemon-reload
+		systemctl restart quorumshim-gateway`)
 	h.run("cd /etc/systemd/system; cp -r quorumshim-gateway.service.d quorumshim-gateway@.service.d")
 }
 

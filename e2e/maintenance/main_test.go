@@ -1,8 +1,8 @@
 //go:build acceptance && linux
 
 // Package maintenance is for contributors, and tests what operators do every week, on Debian hosts with a live systemd:
-// installing, restarting, rebooting, upgrading and removing. Run it with ".ci/run maintenance", which builds the files
-// that it needs.
+// installing, changing passwords, certificates and members, restarting, rebooting, upgrading and removing. Run it with
+// ".ci/run maintenance", which builds the files that it needs.
 //
 // Each host is a container of systemd-nspawn in a network namespace of package cluster (host_test.go). A site has three
 // hosts with etcd and one for applications (site_test.go). The tests install the deb with the manual's commands

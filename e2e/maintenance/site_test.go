@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +30,12 @@ const (
 	secure setup = "secure" // The etcd of go.mod in Debian's unit, with TLS and passwords.
 )
 
+// These are for a secure site. firstPassword is that of the users gateway and shim.
+const (
+	rootLogin     = cluster.RootUser + ":" + cluster.RootPassword
+	firstPassword = "first-password"
+)
+
 // site is an etcd cluster on the hosts a, b and c, as the manual calls them, and the host app. It begins without quorumwise.
 type site struct {
 	t       *testing.T
@@ -36,8 +43,9 @@ type site struct {
 	network cluster.Network
 	members []*host
 	app     *host
-	certs   cluster.Certs // It is zero in a plain site.
-	gateway string        // The address of the first gateway on each host that has one.
+	ca      *testcert.Pair // It is nil in a plain site.
+	certs   cluster.Certs  // It is zero in a plain site.
+	gateway string         // The address of the first gateway on each host that has one.
 }
 
 func newSite(t *testing.T, setup setup) *site {
@@ -80,7 +88,8 @@ func (s *site) url(address string) string {
 func (s *site) issueCertificates() {
 	ca, err := testcert.Issue(testcert.Request{CommonName: "ca"})
 	must(s.t, err)
-	names := []string{"127.0.0.1"}
+	s.ca = ca
+	names := []string{"127.0.0.1", "d"} // The last is that of a spare host.
 	for _, m := range s.members {
 		names = append(names, m.name, m.ip)
 	}
@@ -90,29 +99,57 @@ func (s *site) issueCertificates() {
 	s.certs = cluster.Certs{CA: filepath.Join(dir, "ca.pem"), Cert: filepath.Join(dir, "server.pem"), Key: filepath.Join(dir, "server.key")}
 	for file, content := range map[string][]byte{s.certs.CA: ca.CertPEM, s.certs.Cert: server.CertPEM, s.certs.Key: server.KeyPEM} {
 		must(s.t, os.WriteFile(file, content, 0o600))
-		for _, h := range s.hosts() {
-			h.appendTo("/etc/quorumshim/"+filepath.Base(file), string(content))
-		}
 	}
 	for _, h := range s.hosts() {
-		h.run("chown etcd /etc/quorumshim/*; chmod 600 /etc/quorumshim/*")
+		s.copyCertificates(h)
 	}
+}
+
+func (s *site) copyCertificates(h *host) {
+	for _, file := range []string{s.certs.CA, s.certs.Cert, s.certs.Key} {
+		content, err := os.ReadFile(file)
+		must(s.t, err)
+		h.appendTo("/etc/quorumshim/"+filepath.Base(file), string(content))
+	}
+	h.run("chown etcd /etc/quorumshim/*; chmod 600 /etc/quorumshim/*")
+}
+
+// addHost boots another host of a secure site, which is no member yet.
+func (s *site) addHost(name string) *host {
+	added := newHost(s.t, s.network, name)
+	added.boot()
+	added.appendTo("/etc/hosts", "127.0.0.1 localhost", added.ip+" "+added.name)
+	for _, other := range s.hosts() {
+		added.appendTo("/etc/hosts", other.ip+" "+other.name)
+		other.appendTo("/etc/hosts", added.ip+" "+added.name)
+	}
+	s.copyCertificates(added)
+	return added
+}
+
+// startMember does not wait for etcd, which needs the other members to start.
+func (s *site) startMember(m *host) {
+	var peers []string
+	for _, peer := range s.members {
+		peers = append(peers, peer.name+"=http://"+peer.name+":2380")
+	}
+	m.appendTo("/etc/default/etcd",
+		"ETCD_NAME="+m.name,
+		"ETCD_LISTEN_CLIENT_URLS="+s.url("0.0.0.0:2379"),
+		"ETCD_ADVERTISE_CLIENT_URLS="+s.url(m.name+":2379"),
+		"ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380",
+		"ETCD_INITIAL_ADVERTISE_PEER_URLS=http://"+m.name+":2380",
+		"ETCD_INITIAL_CLUSTER="+strings.Join(peers, ","))
+	if s.setup == secure {
+		m.appendTo("/etc/default/etcd", "ETCD_CERT_FILE=/etc/quorumshim/server.pem", "ETCD_KEY_FILE=/etc/quorumshim/server.key")
+		m.run("ln -sf " + currentEtcd.onHost() + " /usr/bin/etcd")
+	}
+	m.run("systemctl enable --now --no-block etcd")
 }
 
 func (s *site) startEtcd() {
 	for _, m := range s.members {
-		m.appendTo("/etc/default/etcd",
-			"ETCD_NAME="+m.name,
-			"ETCD_LISTEN_CLIENT_URLS="+s.url("0.0.0.0:2379"),
-			"ETCD_ADVERTISE_CLIENT_URLS="+s.url(m.name+":2379"),
-			"ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380",
-			"ETCD_INITIAL_ADVERTISE_PEER_URLS=http://"+m.name+":2380",
-			"ETCD_INITIAL_CLUSTER=a=http://a:2380,b=http://b:2380,c=http://c:2380")
-		if s.setup == secure {
-			m.appendTo("/etc/default/etcd", "ETCD_CERT_FILE=/etc/quorumshim/server.pem", "ETCD_KEY_FILE=/etc/quorumshim/server.key")
-			m.run("ln -sf " + currentEtcd.onHost() + " /usr/bin/etcd")
-		}
-		m.run("systemctl enable --now --no-block etcd")
+		s.startMember(m)
 	}
 	for _, m := range s.members {
 		m.await("systemctl is-active etcd")
@@ -127,14 +164,19 @@ func (s *site) enablePasswords() {
 		etcdctl role add all
 		etcdctl role grant-permission all --prefix readwrite ''
 		etcdctl user grant-role %[2]s all
-		etcdctl auth enable`, cluster.RootPassword, cluster.AppUser, cluster.AppPassword))
+		etcdctl user add gateway:%[4]s
+		etcdctl user add shim:%[4]s
+		etcdctl role add root
+		etcdctl user grant-role root root
+		etcdctl user grant-role shim root
+		etcdctl auth enable`, cluster.RootPassword, cluster.AppUser, cluster.AppPassword, firstPassword))
 }
 
 // adminFlags let etcdctl and quorumshim act as root.
 func (s *site) adminFlags(address string) string {
 	flags := " --endpoints " + s.url(address)
 	if s.setup == secure {
-		flags += " --cacert /etc/quorumshim/ca.pem --user root:" + cluster.RootPassword
+		flags += " --cacert /etc/quorumshim/ca.pem --user " + rootLogin
 	}
 	return flags
 }
