@@ -55,7 +55,7 @@ func TestStartOnAHealthyClusterIsLoggedOnlyToAGivenLogger(t *testing.T) {
 				}
 				defer cli.Close()
 				client.Changes(t.Context(), cli)
-				time.Sleep(time.Minute)
+				time.Sleep(5 * time.Second)
 				start := lines.take()
 				text := strings.Join(start, "")
 				if strings.Count(text, "member_healthy") != tt.healthy || len(start) != tt.healthy+tt.discovered {
@@ -63,9 +63,9 @@ func TestStartOnAHealthyClusterIsLoggedOnlyToAGivenLogger(t *testing.T) {
 				}
 
 				n.Set(func() { n.Members[2].Lost = true })
-				time.Sleep(time.Minute)
+				time.Sleep(5 * time.Second)
 				n.Set(func() { n.Members[2].Lost = false })
-				time.Sleep(time.Minute)
+				time.Sleep(5 * time.Second)
 				if text := strings.Join(lines.take(), ""); !strings.Contains(text, "member_unhealthy") || !strings.Contains(text, "member_healthy") {
 					t.Errorf("want the loss of a member and its return:\n%s", text)
 				}

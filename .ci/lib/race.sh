@@ -8,7 +8,7 @@ export CGO_ENABLED=1
 too_slow='e2e/(acceptance|maintenance|partition|pods|programs|internal/leaderloss)'
 # These packages and tests start no goroutine, so the race detector would add nothing to the step "test".
 sequential='e2e/(judge|report|scenario|internal/(draw|verdict))|picker/internal/(recipe|stream/resume)'
-sequential_tests='^TestRules$|^TestOverloadEjectsNobodyAtAClientWithoutCalls$'
+sequential_tests='^TestRules$|^TestOutageHidesOnlyTheLogLinesThatItExplains$|^TestOverloadEjectsNobodyAtAClientWithoutCalls$'
 # These tests of client, prober and discovery repeat the same checks for a long virtual time.
 long_tests='^TestTheSecondLossIsFoundAsSoonAsTheFirst$|^TestLongOutage$|^TestChangesTellOfMembersLeaderAndWarnings$'
 long_tests+='|^TestFirstQuestionAfterARestWaitsForOneRound$|^TestMemberThatStopsWhileAnotherRecoversIsNotBlamedOnTheNetwork$'
