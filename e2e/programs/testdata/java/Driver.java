@@ -12,6 +12,7 @@ import java.util.Scanner;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Supplier;
 
 /** Uses jetcd as a test tells it to. driver_test.go describes the commands and the output. */
@@ -20,6 +21,7 @@ record Driver(Client client) {
     /** A waiter's lease outlasts the test without renewals. */
     private static final long WAITER_TTL_SECONDS = 600;
     private static final Executor AFTER_PAUSE = CompletableFuture.delayedExecutor(100, TimeUnit.MILLISECONDS);
+    private static final Executor AFTER_LONG_SILENCE = CompletableFuture.delayedExecutor(10, TimeUnit.SECONDS);
 
     public static void main(String[] args) throws Exception {
         Driver driver = new Driver(Etcd.connect(args[0], args[1], args[2].split(",")));
@@ -63,9 +65,11 @@ record Driver(Client client) {
     /** jetcd resumes a watch after most errors. When it completes one instead, this watches again from the present. */
     private void watch(ByteSequence key, long revision, boolean requireLeader) {
         WatchOption option = WatchOption.builder().withRevision(revision).withRequireLeader(requireLeader).withCreateNotify(true).build();
-        client.getWatchClient().watch(key, option, new Watch.Listener() {
+        AtomicBoolean isAnswered = new AtomicBoolean();
+        Watch.Watcher watcher = client.getWatchClient().watch(key, option, new Watch.Listener() {
             @Override public void onNext(WatchResponse response) {
-                if (response.isCreatedNotify()) {
+                boolean isFirst = !isAnswered.getAndSet(true);
+                if (isFirst || response.isCreatedNotify()) {
                     System.out.println("created");
                 }
                 printEvents(response);
@@ -76,6 +80,13 @@ record Driver(Client client) {
             @Override public void onCompleted() {
                 System.out.println("completed");
                 watch(key, 0, requireLeader);
+            }
+        });
+        // jetcd 0.7.7 sends the request before it listens, so on a busy machine it can drop the notice of the creation.
+        // The answer to a progress request then shows that the watch exists.
+        AFTER_LONG_SILENCE.execute(() -> {
+            if (!isAnswered.get()) {
+                watcher.requestProgress();
             }
         });
     }
