@@ -49,7 +49,7 @@ const (
 var allowedDifferences = []allowedDifference{
 	{
 		name: "the lock RPCs take more round trips",
-		page: "calls.md", line: "A call can take up to three more round trips",
+		page: "calls.md", line: "A call usually takes as many round trips as with etcd, or one more. At worst it takes three more.",
 		applies: func(p pair) bool { return p.isLockRPC() && p.isLateByAtMost(2) },
 	},
 	{
@@ -139,7 +139,7 @@ var allowedDifferences = []allowedDifference{
 	},
 	{
 		name: "a JSON stream does not act under the member's certificate",
-		page: "gateway.md", line: "A JSON stream without a token is rejected, where etcd with TLS may run it under the name in its own certificate.",
+		page: "gateway.md", line: "With passwords, a JSON stream always needs a token. A member with TLS can accept such a stream without one",
 		applies: func(p pair) bool {
 			isAnonymous := p.habits.API == wire.JSON && p.tls != noTLS && p.ours.lacksToken
 			return isAnonymous && p.isAbout(pb.Maintenance_Snapshot_FullMethodName) && p.ours.text == rpctypes.ErrUserEmpty.Error()
