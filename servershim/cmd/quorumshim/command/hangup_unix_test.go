@@ -81,8 +81,9 @@ func TestHangupThatEndsTheReaderOfTheLogIsGracefulToo(t *testing.T) {
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	// grep ends at the first match, and the subshell then tells the test.
-	c := startGatewayChild(t, "(grep -q listening '"+pipe+"'; echo listening >&2) & exec 2>'"+pipe+"'")
+	// grep ends at the first match, and the subshell then tells the test. It waits for the last line of the start, which
+	// says that the fake has no member list. Any line between its end and the signal would end the process.
+	c := startGatewayChild(t, "(grep -q discovery_failed '"+pipe+"'; echo listening >&2) & exec 2>'"+pipe+"'")
 	c.send(syscall.SIGHUP)
 	c.expectEnd("exit status 0")
 }
