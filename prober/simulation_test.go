@@ -112,10 +112,15 @@ func (s *simulation) start(c Config) {
 // change applies one line of a script.
 func (s *simulation) change(words []string) {
 	switch words[0] {
-	case "endpoints":
+	case "endpoints": // A plus sign marks one that discovery has added, as in: endpoints a +b
 		var endpoints []Endpoint
-		for _, name := range words[1:] {
-			endpoints = append(endpoints, Endpoint{Address: name})
+		for _, word := range words[1:] {
+			name, isDiscovered := strings.CutPrefix(word, "+")
+			endpoint := Endpoint{Address: name}
+			if isDiscovered {
+				endpoint.Cluster = s.cluster
+			}
+			endpoints = append(endpoints, endpoint)
 		}
 		s.machine.setEndpoints(endpoints)
 		s.wakeAt = s.now

@@ -89,6 +89,10 @@ func (m *machine) findingOf(w Warning) warn.Finding[Warning] {
 		f.Subject = m.identity.Describe(0).ID.String()
 	case w.Cause == causeSingleEndpoint: // The replacement of a member may be about to start at its address.
 		f.Subject = "removed members"
+	case w.Cause == causeSingleMember && m.anyMember(m.isDiscovered):
+		// Discovery looks again within the wait. It usually drops the removed members and gives this warning itself, and
+		// the log should have the warning only once.
+		f.Subject = "discovered members"
 	case w.Cause == causeMixedClusters && !m.identity.Abstains():
 		// A stranger can have a member's old address, and a shim that has to log in again names the old leader. The
 		// wait risks nothing, because the minority is excluded and logged at once.
@@ -98,6 +102,9 @@ func (m *machine) findingOf(w Warning) warn.Finding[Warning] {
 	}
 	return f
 }
+
+// isDiscovered reports whether discovery has added an endpoint. Only then does the endpoint name its cluster.
+func (m *machine) isDiscovered(i int) bool { return m.members[i].endpoint.Cluster != 0 }
 
 // firstWording returns a warning as it was raised, so that a detail such as a term causes no new snapshots.
 func (m *machine) firstWording(w Warning) Warning {
