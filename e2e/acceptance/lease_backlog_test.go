@@ -25,16 +25,34 @@ func startNearCluster(t *testing.T, cfg cluster.Config) *cluster.Cluster {
 	return c
 }
 
-// The gateway places two streams on different members if it knows no leader, so one of them is at a follower.
+// restartAllWithLeaderOutOfReach is like restartAllAfter, but the clients can then reach only the followers.
+func restartAllWithLeaderOutOfReach(t *testing.T, c *cluster.Cluster, outage time.Duration) {
+	setAllClientFaults(t, c, cluster.Fault{Drop: true})
+	restartAllAfter(t, c, outage)
+	for _, follower := range followersOf(t, c) {
+		must(t, c.SetClientFault(follower, cluster.Fault{}))
+	}
+}
+
+// Renewals can pile up only at a follower. If the gateway knows no leader, chance decides whether a stream returns to one,
+// so the last case leaves it no other member.
 func TestManyLeasesOutlastAnOutageBehindTheGateway(t *testing.T) {
 	t.Parallel()
-	for name, knowsLeader := range map[string]bool{"known leader": true, "unknown leader": false} {
+	for name, tt := range map[string]struct {
+		knowsLeader bool
+		restart     func(*testing.T, *cluster.Cluster, time.Duration)
+		outage      time.Duration
+	}{
+		"known leader":   {true, restartAllAfter, 25 * time.Second},
+		"unknown leader": {false, restartAllAfter, 25 * time.Second},
+		"only followers": {true, restartAllWithLeaderOutOfReach, 35 * time.Second},
+	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
-				const count, ttl, outage = 1000, time.Minute, 25 * time.Second
+				const count, ttl = 1000, time.Minute
 				var c *cluster.Cluster
 				var open func() *clientv3.Client
-				if knowsLeader {
+				if tt.knowsLeader {
 					c = startNearCluster(t, cluster.Config{})
 					open = viaGateway.opener(t, c)
 				} else {
@@ -44,7 +62,7 @@ func TestManyLeasesOutlastAnOutageBehindTheGateway(t *testing.T) {
 				holders := []*leaseHolder{holdLeases(t, open(), count, ttl), holdLeases(t, open(), count, ttl)}
 				time.Sleep(ttl / 6)
 
-				restartAllAfter(t, c, outage)
+				tt.restart(t, c, tt.outage)
 				for _, h := range holders {
 					h.add(1, ttl)
 				}
