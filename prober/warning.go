@@ -81,8 +81,9 @@ func (m *machine) findingOf(w Warning) warn.Finding[Warning] {
 	f := warn.Finding[Warning]{Warning: w, Wait: warn.RestartTime}
 	restsOnMemberList := w.Cause == causeSingleMember || w.Cause == causeSingleEndpoint
 	switch {
-	case restsOnMemberList && m.emitted.reportsOutage(): // The list cannot be fetched, so it may no longer be true.
-		f.Wait = warn.Undecided
+	case restsOnMemberList && m.emitted.reportsOutage():
+		// The list cannot be fetched, so it may no longer be true. The wait begins again after the outage.
+		f.Subject, f.Wait = "an outage", warn.Undecided
 	case w.Cause == CauseLeaderNotListed: // A Service omits a leader that stops, and DNS one that has just started.
 		f.Subject = m.identity.Leader().ID.String()
 	case w.Cause == CauseSameMember: // Load balancers can be down to one ready member.
@@ -146,8 +147,9 @@ func (m *machine) sameMember() *Warning {
 }
 
 // lastMember is for a list of endpoints of which only one is still in the cluster. Discovery warns of a single endpoint.
+// Endpoints that all lead to one member, as load balancers can, have the warnings of discovery and of [machine.sameMember].
 func (m *machine) lastMember() *Warning {
-	if len(m.members) < 2 {
+	if len(m.members) < 2 || m.sameMember() != nil {
 		return nil
 	}
 	if m.showsOneVoter() {

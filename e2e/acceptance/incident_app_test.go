@@ -81,9 +81,14 @@ func simulateEachLog(t *testing.T, cfg cluster.Config, test func(*testing.T, *in
 }
 
 func startIncidentApp(t *testing.T, c *cluster.Cluster, entry incidentEntry, level slog.Level) *incidentApp {
+	return startIncidentAppAt(t, c, entry, level, c.Endpoints())
+}
+
+// startIncidentAppAt gives the library or the gateway other endpoints than those of the cluster's topology.
+func startIncidentAppAt(t *testing.T, c *cluster.Cluster, entry incidentEntry, level slog.Level, endpoints []string) *incidentApp {
 	a := &incidentApp{t: t, cluster: c}
 	cfg := c.ClientConfig()
-	cfg.Logger = zap.NewNop()
+	cfg.Logger, cfg.Endpoints = zap.NewNop(), endpoints
 	flags := []string{"--log-level", level.String()}
 	switch entry {
 	case throughLibrary:
@@ -96,7 +101,7 @@ func startIncidentApp(t *testing.T, c *cluster.Cluster, entry incidentEntry, lev
 	case throughGateway:
 		flags = append(flags, "--grpc")
 	}
-	a.gateway = gatewayStart(t, c, c.Endpoints(), flags...)
+	a.gateway = gatewayStart(t, c, endpoints, flags...)
 	a.gateway.awaitHealthy()
 	cfg.Endpoints = []string{c.URL(a.gateway.address)}
 	a.cli = newOfficialClient(t, cfg)

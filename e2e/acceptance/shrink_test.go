@@ -5,6 +5,7 @@ package acceptance
 import (
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -14,17 +15,21 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
-// A client of one DNS name follows the members. One that lists them keeps its three endpoints.
+// A client of a DNS name or of load balancers follows the members. One that lists them keeps its three endpoints.
 func TestClusterThatShrinksToOneMemberCausesAWarning(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		entry    incidentEntry
 		topology cluster.Topology
-	}{{throughLibrary, cluster.List}, {throughGateway, cluster.List}, {throughLibrary, cluster.DNS}} {
+	}{{throughLibrary, cluster.List}, {throughGateway, cluster.List}, {throughLibrary, cluster.DNS}, {throughLibrary, cluster.Balancer}} {
 		t.Run(fmt.Sprintf("%s,%s", tt.entry, tt.topology), func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
 				c := start(t, cluster.Config{Topology: tt.topology})
-				a := startIncidentApp(t, c, tt.entry, slog.LevelInfo)
+				endpoints := c.Endpoints()
+				if tt.topology == cluster.Balancer {
+					endpoints = append(endpoints, secondNameOf(c, endpoints[0])) // The prober then has a list too.
+				}
+				a := startIncidentAppAt(t, c, tt.entry, slog.LevelInfo, endpoints)
 				defer func() { t.Logf("the log is:\n%s", a.output()) }()
 				a.watch(t.Context(), 1)
 				time.Sleep(5 * time.Second)
@@ -52,6 +57,14 @@ func TestClusterThatShrinksToOneMemberCausesAWarning(t *testing.T) {
 			})
 		})
 	}
+}
+
+// secondNameOf returns another endpoint that leads to the same address.
+func secondNameOf(c *cluster.Cluster, endpoint string) string {
+	const name = "second-balancer.test"
+	address := netip.MustParseAddrPort(strings.TrimPrefix(endpoint, "http://"))
+	cluster.SetRecords(name, address.Addr())
+	return c.URL(fmt.Sprintf("%s:%d", name, address.Port()))
 }
 
 func (a *incidentApp) warns(cause client.Cause) bool {
