@@ -2,6 +2,7 @@ package verdict
 
 import (
 	"cmp"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -57,6 +58,11 @@ var exceptions = []exception{
 		name: "a new client writes before it has found the members", applies: trial.wroteBeforeDiscovery,
 		explanation: "With a DNS name or a load balancer, the first write takes the only connection, as the official client's " +
 			"does. If that member is partitioned, the write fails at its ejection. The official client's waits for the partition to heal.",
+	},
+	{
+		name: "a new client writes at a follower that crashes", applies: trial.wroteFirstAtCrashedFollower, eitherClient: true,
+		explanation: "A distant client sends its first write before it knows the leader, so any member can get it, as with the " +
+			"official client. Ours is sent after a check, and chance decides whose write is in flight when a follower crashes.",
 	},
 	{
 		name: "a write is given up at a member that only stalls", applies: trial.wasGivenUpInStall,
@@ -346,6 +352,17 @@ func (t trial) wroteBeforeDiscovery(l loss.Loss) bool {
 	hasOneEndpoint := t.Plan.Topology.Shared() && !t.hasGateway()
 	wasEnded := l.Is(loss.Writes) && strings.Contains(l.Err, "quorumwise: left etcd member")
 	return hasOneEndpoint && wasEnded && isOf(l, habit.Command) && t.during(l, func(i Incident) bool { return len(i.Members) > 0 }, 0)
+}
+
+// wroteFirstAtCrashedFollower covers the only write of a distant new client of the library, if a follower's connection has
+// closed under it. The gateway already knows the leader when such a client arrives.
+func (t trial) wroteFirstAtCrashedFollower(l loss.Loss) bool {
+	isDistantLibrary := t.Plan.RTT > draw.MaxNearRTT && !t.hasGateway()
+	wasCutOff := l.Is(loss.Writes) && isOf(l, habit.Command) && says(l, io.EOF)
+	killsFollower := func(i Incident) bool {
+		return ofKind(draw.Restart, draw.RestartAndLead, draw.Replacement)(i) && !i.HitLeader
+	}
+	return isDistantLibrary && wasCutOff && t.during(l, killsFollower, 0)
 }
 
 // wasGivenUpInStall covers the writes and locks that we have ended at an ejected member.

@@ -304,6 +304,9 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			saying(io.EOF), byWorker(habit.Get), given(seed(gateway, draw.Outage, passwords)), given(seed(library, draw.PasswordReset, passwords))}},
 		{"a new client writes before it has found the members", situationOf(seed(library, draw.Partition, byName), loss.Writes, of(habit.Command, call(errors.New("quorumwise: left etcd member 1")))), []change{
 			muchLater, saying(io.EOF), byWorker(habit.Put), given(seed(library, draw.Partition)), given(seed(gateway, draw.Partition, byName))}},
+		{"a new client writes at a follower that crashes", situationOf(seed(library, draw.Restart, distant), loss.Writes, of(habit.Command, broken)), []change{
+			muchLater, saying(context.DeadlineExceeded), byWorker(habit.Put), given(seed(library, draw.Restart)),
+			given(seed(gateway, draw.Restart, distant)), given(seed(library, draw.Partition, distant))}},
 		{"a write is sent before a stall shows", stalledAgain, []change{between(5, 9), between(12.1, 13), given(stalled.Facts)}},
 		{"a write is sent before a stall shows", stalledWait, []change{beside(stalledPut(3, 12)), beside(stalledPut(0.1, 11)), byWorker(habit.Txn)}},
 		{"the leader stalls beyond a lease's TTL", situationOf(seed(library, draw.StallAll, lasts12s), loss.Locks, of(habit.Mutex, call(rpctypes.ErrLeaseNotFound))), []change{
