@@ -307,6 +307,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 		{"a new client writes at a follower that crashes", situationOf(seed(library, draw.Restart, distant), loss.Writes, of(habit.Command, broken)), []change{
 			muchLater, saying(context.DeadlineExceeded), byWorker(habit.Put), given(seed(library, draw.Restart)),
 			given(seed(gateway, draw.Restart, distant)), given(seed(library, draw.Partition, distant))}},
+		{"a new client writes at a follower that crashes", situationOf(seed(library, draw.Restart, distant), loss.Writes, of(habit.Command, failure(load.Put, 4, 5, io.EOF))), []change{
+			given(seed(library, draw.Restart, distant, atLeader))}},
 		{"a write is sent before a stall shows", stalledAgain, []change{between(5, 9), between(12.1, 13), given(stalled.Facts)}},
 		{"a write is sent before a stall shows", stalledWait, []change{beside(stalledPut(3, 12)), beside(stalledPut(0.1, 11)), byWorker(habit.Txn)}},
 		{"the leader stalls beyond a lease's TTL", situationOf(seed(library, draw.StallAll, lasts12s), loss.Locks, of(habit.Mutex, call(rpctypes.ErrLeaseNotFound))), []change{
