@@ -35,18 +35,26 @@ func readPasswordFile(path string) (string, error) {
 	return lines[0], nil
 }
 
-// rejectionLogInterval is the least time between two lines about a rejected password, which is tried every 10 s.
-const rejectionLogInterval = time.Minute
+const (
+	// rejectionLogInterval is the least time between two lines about a rejected password, which is tried every 10 s.
+	rejectionLogInterval = time.Minute
+	// readTimeout is how long a login waits for the file, which can be on a network file system that hangs.
+	readTimeout = time.Second
+)
 
 // passwordFile is a [membership.PasswordSource] that reads --password-file for each login, so that a new password needs no restart.
 type passwordFile struct {
-	path       string
+	path string
+	read func(path string) (string, error) // It is [rereadPasswordFile], except in tests.
+
 	log        *slog.Logger
+	logging    sync.Mutex // It is held while a rejection is being logged.
 	rejections rate.Sometimes
 
-	mu      sync.Mutex // Guards the following fields.
-	last    string     // The latest password that could be read.
-	readErr error      // Why the latest read has failed, or nil.
+	mu      sync.Mutex    // Guards the following fields.
+	last    string        // The latest password that could be read.
+	readErr error         // Why the latest read has failed, or nil.
+	reading chan struct{} // It is closed when the read in flight ends, and is nil if there is none.
 }
 
 // passwordSource returns nil unless resolve has read the password from a file.
@@ -54,24 +62,57 @@ func (c *connectionFlags) passwordSource(log *slog.Logger) membership.PasswordSo
 	if c.passwordFile == "" || c.user == "" {
 		return nil
 	}
-	return &passwordFile{path: c.passwordFile, log: log, rejections: rate.Sometimes{Interval: rejectionLogInterval}, last: c.password}
+	return &passwordFile{
+		path: c.passwordFile, read: rereadPasswordFile, last: c.password,
+		log: log, rejections: rate.Sometimes{Interval: rejectionLogInterval},
+	}
 }
 
 // Password falls back to the last password, because the file may be in the middle of being replaced, or may have been
 // removed on purpose after the start.
 func (f *passwordFile) Password() string {
-	password, err := f.reread()
+	read := f.startRead()
+	select {
+	case <-read:
+	case <-time.After(readTimeout):
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.reading == read {
+		f.readErr = fmt.Errorf("reading %s takes over %v", f.path, readTimeout)
+	}
+	return f.last
+}
+
+// startRead returns a channel that is closed when the file has been read. A read cannot be cancelled, so there is only one
+// at a time.
+func (f *passwordFile) startRead() <-chan struct{} {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.reading == nil {
+		f.reading = make(chan struct{})
+		go func() { f.endRead(f.read(f.path)) }()
+	}
+	return f.reading
+}
+
+func (f *passwordFile) endRead(password string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.readErr = err
 	if err == nil {
 		f.last = password
 	}
-	return f.last
+	close(f.reading)
+	f.reading = nil
 }
 
-// Rejected names the file in the log.
+// Rejected names the file in the log. While the log blocks, further rejections are dropped instead of piling up.
 func (f *passwordFile) Rejected() {
+	if !f.logging.TryLock() {
+		return
+	}
+	defer f.logging.Unlock()
 	f.mu.Lock()
 	readErr := f.readErr
 	f.mu.Unlock()
@@ -86,10 +127,11 @@ func (f *passwordFile) Rejected() {
 	})
 }
 
-// reread leaves pipes and terminals alone. They have given their content at the start, and another read could wait forever.
-func (f *passwordFile) reread() (string, error) {
-	if info, err := os.Stat(f.path); err == nil && !info.Mode().IsRegular() {
-		return "", fmt.Errorf("%s is not a regular file", f.path)
+// rereadPasswordFile leaves pipes and terminals alone. They have given their content at the start, and another read could
+// wait forever.
+func rereadPasswordFile(path string) (string, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return "", fmt.Errorf("%s is not a regular file", path)
 	}
-	return readPasswordFile(f.path)
+	return readPasswordFile(path)
 }

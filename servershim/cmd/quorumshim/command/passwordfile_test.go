@@ -1,17 +1,26 @@
 package command
 
 import (
+	"io"
 	"log/slog"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"golang.org/x/time/rate"
 )
 
 func TestPasswordFileIsReadForEachLogin(t *testing.T) {
+	// In virtual time, a busy machine cannot make a read time out.
+	synctest.Test(t, testPasswordFileIsReadForEachLogin)
+}
+
+func testPasswordFileIsReadForEachLogin(t *testing.T) {
 	path := tempFile(t, "password", "first\n")
-	source := &passwordFile{path: path, last: "first", rejections: rate.Sometimes{Every: 1}}
+	source := &passwordFile{path: path, read: rereadPasswordFile, last: "first", rejections: rate.Sometimes{Every: 1}}
 	write := func(text string) func() error {
 		return func() error { return os.WriteFile(path, []byte(text), 0o600) }
 	}
@@ -45,5 +54,56 @@ func TestPasswordFileIsReadForEachLogin(t *testing.T) {
 		if !strings.Contains(log.String(), "password_file=") || hasDetail != (step.problem != "") || !strings.Contains(detail, step.problem) {
 			t.Errorf("want the file and the problem %q: %s", step.problem, log)
 		}
+	}
+}
+
+func TestLoginsDoNotWaitForAPasswordFileThatHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var reads atomic.Int32
+		mended, log := make(chan struct{}), new(output)
+		source := &passwordFile{path: "password", last: "old", log: slog.New(slog.NewTextHandler(log, nil))}
+		source.read = func(string) (string, error) {
+			reads.Add(1)
+			<-mended
+			return "new", nil
+		}
+		for range 100 {
+			began := time.Now()
+			if got := source.Password(); got != "old" || time.Since(began) != readTimeout {
+				t.Errorf("got %q after %v, want the last password after %v", got, time.Since(began), readTimeout)
+			}
+		}
+		if n := reads.Load(); n != 1 {
+			t.Errorf("%d reads hang, want 1", n)
+		}
+		source.Rejected()
+		if want := "reading password takes over 1s"; !strings.Contains(log.String(), want) {
+			t.Errorf("the log lacks %q: %s", want, log)
+		}
+		close(mended)
+		if got := source.Password(); got != "new" {
+			t.Errorf("got %q, want the new password once the file can be read", got)
+		}
+	})
+}
+
+func TestRejectionsDoNotPileUpBehindABlockedLog(t *testing.T) {
+	reader, writer := io.Pipe()
+	defer reader.Close()
+	source := &passwordFile{log: slog.New(slog.NewTextHandler(writer, nil)), rejections: rate.Sometimes{Every: 1}}
+	go source.Rejected()
+	// The rest of that line stays unread.
+	if _, err := reader.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+	returned := make(chan struct{})
+	go func() {
+		source.Rejected()
+		close(returned)
+	}()
+	select {
+	case <-returned:
+	case <-time.After(time.Minute):
+		t.Error("a second rejection waits for the log")
 	}
 }
