@@ -25,6 +25,9 @@ const (
 	// streamLimitLinger is how long a warning stays after its shortage was last seen. Without it, the warning would
 	// disappear each time that the streams move to a new connection, which they then fill too.
 	streamLimitLinger = 10 * time.Second
+	// recurringLinger replaces it for a lack of reserve that has come back within this time. That lack hinders no call, so a
+	// load can cross the threshold all day, and each crossing would be logged.
+	recurringLinger = 5 * time.Minute
 	// streamCountInterval is how often the streams are counted while a connection is half used. Below that, the other
 	// connections have room for its streams.
 	streamCountInterval = time.Second
@@ -70,6 +73,8 @@ type streamShortage struct {
 	full, tight lingeringWarning
 	// tightSince is since when the loss of one member would fill the others. It is zero while it would not.
 	tightSince time.Time
+	// isRecurring says that the latest warning of that has begun soon after the end of the one before.
+	isRecurring bool
 }
 
 // observe returns the warning for a full connection, followed by that for a lack of reserve. Each is logged when it begins.
@@ -78,7 +83,7 @@ func (s *streamShortage) observe(usages []streamUsage, wake *schedule.Schedule) 
 		wake.WakeIfPending(wake.Now.Add(streamCountInterval))
 	}
 	if i := slices.IndexFunc(usages, streamUsage.isFull); i >= 0 {
-		s.full.renew(wake.Now, fullWarning(usages[i]))
+		s.full.renew(wake.Now, streamLimitLinger, fullWarning(usages[i]))
 	}
 	s.observeReserve(wake.Now, usages)
 	return append(s.full.findings("full", wake), s.tight.findings("no reserve", wake)...)
@@ -102,25 +107,38 @@ func (s *streamShortage) observeReserve(now time.Time, usages []streamUsage) {
 	}
 	s.tightSince = cmp.Or(s.tightSince, now)
 	if now.Sub(s.tightSince) >= streamCountInterval {
-		s.tight.renew(now, tightWarning(usages[i], total))
+		s.renewTight(now, tightWarning(usages[i], total))
 	}
 }
 
-// lingeringWarning keeps the wording with which it began, and lasts until streamLimitLinger after it was last renewed.
-type lingeringWarning struct {
-	warning  prober.Warning
-	lastSeen time.Time
+func (s *streamShortage) renewTight(now time.Time, w prober.Warning) {
+	if s.tight.hasEnded(now) {
+		s.isRecurring = now.Sub(s.tight.ends) < recurringLinger
+	}
+	linger := streamLimitLinger
+	if s.isRecurring {
+		linger = recurringLinger
+	}
+	s.tight.renew(now, linger, w)
 }
 
-func (l *lingeringWarning) renew(now time.Time, w prober.Warning) {
-	if now.Sub(l.lastSeen) >= streamLimitLinger {
+// lingeringWarning keeps the wording with which it began, for as long as it is renewed before it ends.
+type lingeringWarning struct {
+	warning prober.Warning
+	ends    time.Time
+}
+
+func (l *lingeringWarning) hasEnded(now time.Time) bool { return !now.Before(l.ends) }
+
+func (l *lingeringWarning) renew(now time.Time, linger time.Duration, w prober.Warning) {
+	if l.hasEnded(now) {
 		l.warning = w
 	}
-	l.lastSeen = now
+	l.ends = now.Add(linger)
 }
 
 func (l *lingeringWarning) findings(key string, wake *schedule.Schedule) []warn.Finding[prober.Warning] {
-	if !wake.WakeIfPending(l.lastSeen.Add(streamLimitLinger)) {
+	if !wake.WakeIfPending(l.ends) {
 		return nil
 	}
 	return []warn.Finding[prober.Warning]{{Warning: l.warning, Key: key}}

@@ -56,6 +56,32 @@ func TestMovingStreamsCauseNoWarning(t *testing.T) {
 	}
 }
 
+func TestWarningThatComesBackOutlastsTheDipsOfItsLoad(t *testing.T) {
+	const period, burst, pause = 15, 3, 3600 // These are seconds.
+	var s streamShortage
+	second, isRaised := 0, false
+	// play returns the seconds at which the warning has begun or ended, counted from the first burst.
+	play := func(bursts int) (changes []int) {
+		for i := range period*bursts + pause {
+			held := int64(50)
+			if i < period*bursts && i%period < burst {
+				held = 70
+			}
+			if warns := s.count(second, held, held, held) != ""; warns != isRaised {
+				changes, isRaised = append(changes, i), warns
+			}
+			second++
+		}
+		return changes
+	}
+	if got, want := play(400), []int{1, 12, 16, 399*period + 2 + 300}; !slices.Equal(got, want) {
+		t.Errorf("in 400 bursts, the warning has changed %d times, first at %v, want at %v", len(got), got[:min(len(got), 6)], want)
+	}
+	if got, want := play(1), []int{1, 12}; !slices.Equal(got, want) {
+		t.Errorf("in a single burst an hour later, the warning has changed at %v, want at %v", got, want)
+	}
+}
+
 func TestOnlyMembersThatCanTakeStreamsAreAReserve(t *testing.T) {
 	snapshot := &prober.Snapshot{Members: []prober.Member{
 		{Endpoint: "ejected", State: prober.Unhealthy, ID: 1},
