@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -38,7 +39,7 @@ func readPasswordFile(path string) (string, error) {
 const (
 	// rejectionLogInterval is the least time between two lines about a rejected password, which is tried every 10 s.
 	rejectionLogInterval = time.Minute
-	// readTimeout is how long a login waits for the file, which can be on a network file system that hangs.
+	// readTimeout is how long logins wait for one read of the file, which can be on a network file system that hangs.
 	readTimeout = time.Second
 )
 
@@ -51,10 +52,10 @@ type passwordFile struct {
 	logging    sync.Mutex // It is held while a rejection is being logged.
 	rejections rate.Sometimes
 
-	mu      sync.Mutex    // Guards the following fields.
-	last    string        // The latest password that could be read.
-	readErr error         // Why the latest read has failed, or nil.
-	reading chan struct{} // It is closed when the read in flight ends, and is nil if there is none.
+	mu       sync.Mutex      // Guards the following fields.
+	last     string          // The latest password that could be read.
+	reading  context.Context // That of the read in flight, or nil. See [passwordFile.startRead].
+	fallback error           // Why the latest login has got the last password instead of the file's, or nil.
 }
 
 // passwordSource returns nil unless resolve has read the password from a file.
@@ -72,39 +73,40 @@ func (c *connectionFlags) passwordSource(log *slog.Logger) membership.PasswordSo
 // removed on purpose after the start.
 func (f *passwordFile) Password() string {
 	read := f.startRead()
-	select {
-	case <-read:
-	case <-time.After(readTimeout):
-	}
+	<-read.Done()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.reading == read {
-		f.readErr = fmt.Errorf("reading %s takes over %v", f.path, readTimeout)
+	f.fallback = context.Cause(read)
+	if errors.Is(f.fallback, context.Canceled) {
+		f.fallback = nil
 	}
 	return f.last
 }
 
-// startRead returns a channel that is closed when the file has been read. A read cannot be cancelled, so there is only one
-// at a time.
-func (f *passwordFile) startRead() <-chan struct{} {
+// startRead returns a context that ends with the read, or after readTimeout. Its cause is the read's error, or
+// [context.Canceled] after a success. A read cannot be interrupted, so logins share the one in flight, and its deadline.
+func (f *passwordFile) startRead() context.Context {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.reading == nil {
-		f.reading = make(chan struct{})
-		go func() { f.endRead(f.read(f.path)) }()
+	if f.reading != nil {
+		return f.reading
 	}
-	return f.reading
-}
-
-func (f *passwordFile) endRead(password string, err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.readErr = err
-	if err == nil {
-		f.last = password
-	}
-	close(f.reading)
-	f.reading = nil
+	tooSlow := fmt.Errorf("reading %s takes over %v", f.path, readTimeout)
+	ctx, end := context.WithCancelCause(context.Background())
+	timeout := time.AfterFunc(readTimeout, func() { end(tooSlow) })
+	f.reading = ctx
+	go func() {
+		defer timeout.Stop()
+		password, err := f.read(f.path)
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if err == nil {
+			f.last = password
+		}
+		f.reading = nil
+		end(err)
+	}()
+	return ctx
 }
 
 // Rejected names the file in the log. While the log blocks, further rejections are dropped instead of piling up.
@@ -114,11 +116,11 @@ func (f *passwordFile) Rejected() {
 	}
 	defer f.logging.Unlock()
 	f.mu.Lock()
-	readErr := f.readErr
+	fallback := f.fallback
 	f.mu.Unlock()
 	attrs := []slog.Attr{slog.String("password_file", f.path)}
-	if readErr != nil {
-		attrs = append(attrs, slog.String("detail", "the last password was used, because the file is unusable: "+readErr.Error()))
+	if fallback != nil {
+		attrs = append(attrs, slog.String("detail", "the last password was used, because the file is unusable: "+fallback.Error()))
 	}
 	attrs = append(attrs, slog.String("remedy", "write the current password of --user into that file, which is read for each login"),
 		slog.String("event", "login_failed"))

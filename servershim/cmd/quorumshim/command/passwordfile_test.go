@@ -67,20 +67,24 @@ func TestLoginsDoNotWaitForAPasswordFileThatHangs(t *testing.T) {
 			<-mended
 			return "new", nil
 		}
+		began := time.Now()
 		for range 100 {
-			began := time.Now()
-			if got := source.Password(); got != "old" || time.Since(began) != readTimeout {
-				t.Errorf("got %q after %v, want the last password after %v", got, time.Since(began), readTimeout)
+			if got := source.Password(); got != "old" {
+				t.Errorf("got %q, want the last password", got)
 			}
+		}
+		if waited := time.Since(began); waited != readTimeout {
+			t.Errorf("the logins have waited %v in all, want %v", waited, readTimeout)
 		}
 		if n := reads.Load(); n != 1 {
 			t.Errorf("%d reads hang, want 1", n)
 		}
-		source.Rejected()
+		close(mended)
+		synctest.Wait()
+		source.Rejected() // This is about the last login, for which the read has ended too late.
 		if want := "reading password takes over 1s"; !strings.Contains(log.String(), want) {
 			t.Errorf("the log lacks %q: %s", want, log)
 		}
-		close(mended)
 		if got := source.Password(); got != "new" {
 			t.Errorf("got %q, want the new password once the file can be read", got)
 		}
