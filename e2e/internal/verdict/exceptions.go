@@ -86,6 +86,12 @@ var exceptions = []exception{
 			"too, and a contended lock can wait up to twice as long as with the official client.",
 	},
 	{
+		name: "reads spread to followers with slow disks", applies: trial.readAtSlowFollowers,
+		explanation: "While all disks are slow, the leader looks loaded, so reads also go to followers, which answer later still. " +
+			"They can wait up to twice as long as those of an official client whose only connection happens to be at the " +
+			"leader, and a list can miss its deadline. An official client at a follower waits longer, and loses as many lists.",
+	},
+	{
 		name: "a connection's window has yet to grow", applies: trial.waitedForWindow,
 		explanation: "The first large response on a connection takes a few more round trips. Behind a DNS name or a load " +
 			"balancer, the official client pays that once, and ours once for each member.",
@@ -410,6 +416,20 @@ func (t trial) waitedAtLoneSlowLeader(l loss.Loss) bool {
 	}
 	official := judge.LongestWait(t.waits(load.Official, t.play.Fault), string(habit.Mutex))
 	return l.End.Sub(l.Begin) <= 2*official.For
+}
+
+// readAtSlowFollowers covers the waits of the workers that read one key, and the lists that time out, if their reference is
+// connected to the leader alone.
+func (t trial) readAtSlowFollowers(l loss.Loss) bool {
+	isReferenceAtLeader := t.Plan.Topology.Shared() && t.Plan.TargetLeads
+	if !isReferenceAtLeader || t.Relay || !t.during(l, ofKind(draw.SlowDisks), 0) {
+		return false
+	}
+	if !l.Is(loss.Time) {
+		return isOf(l, habit.Lister) && timedOut(l)
+	}
+	official := judge.LongestWait(t.waits(load.Official, t.play.Fault), "")
+	return isOf(l, habit.Get, habit.Txn) && l.End.Sub(l.Begin) <= 2*official.For
 }
 
 // followsForgottenToken reports whether a member has lost its simple tokens before the loss.

@@ -85,6 +85,8 @@ func manyLeases(f *Facts) { f.Plan.Habits.Leases.Count = 100 }
 
 func byName(f *Facts) { f.Plan.Topology = cluster.DNS }
 
+func targetLeads(f *Facts) { f.Plan.TargetLeads = true }
+
 func largeLists(f *Facts) {
 	f.Plan.Habits.Lists = habit.Lists{Size: 1_000_000, Every: time.Second}
 	f.Plan.Members = 3
@@ -143,6 +145,8 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	}
 	loneLeader := situationOf(Facts{}, loss.Time, of(habit.Mutex, load.Record{Begin: at(0), End: at(6)}))
 	loneLeader.FollowersDrain, loneLeader.play = true, with(played(0, 0), nil, records{officialTurn(-1), officialTurn(4), officialTurn(7)})
+	slowRead := situationOf(seed(library, draw.SlowDisks, byName, targetLeads), loss.Time, of(habit.Get, load.Record{Begin: at(0), End: at(5)}))
+	slowRead.play = played(5, 3)
 	lockRPCs := []change{byRPC(habit.LockRPC, load.Locked), byRPC(habit.Campaign, load.Locked), byRPC(habit.LockRPC, load.Unlocked), byRPC(habit.Campaign, load.Unlocked)}
 	stalled := situationOf(seed(library, draw.LargePacketsLost, atLeader), loss.Writes, givenUp)
 	stalled.play = played(0, 0)
@@ -309,6 +313,12 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			given(seed(gateway, draw.Restart, distant)), given(seed(library, draw.Partition, distant))}},
 		{"a new client writes at a follower that crashes", situationOf(seed(library, draw.Restart, distant), loss.Writes, of(habit.Command, failure(load.Put, 4, 5, io.EOF))), []change{
 			given(seed(library, draw.Restart, distant, atLeader))}},
+		{"reads spread to followers with slow disks", slowRead, []change{
+			between(0, 6.5), between(20, 22), being(loss.Reads), byWorker(habit.Put), given(seed(library, draw.SlowDisks, byName)),
+			given(seed(library, draw.SlowDisks, targetLeads)), given(seed(relay, draw.SlowDisks, byName, targetLeads)),
+			given(seed(library, draw.Stall, byName, targetLeads))}},
+		{"reads spread to followers with slow disks", situationOf(slowRead.Facts, loss.Reads, failedList), []change{
+			muchLater, saying(io.EOF), byWorker(habit.Get), given(seed(library, draw.SlowDisks, byName))}},
 		{"a write is sent before a stall shows", stalledAgain, []change{between(5, 9), between(12.1, 13), given(stalled.Facts)}},
 		{"a write is sent before a stall shows", stalledWait, []change{beside(stalledPut(3, 12)), beside(stalledPut(0.1, 11)), byWorker(habit.Txn)}},
 		{"the leader stalls beyond a lease's TTL", situationOf(seed(library, draw.StallAll, lasts12s), loss.Locks, of(habit.Mutex, call(rpctypes.ErrLeaseNotFound))), []change{
