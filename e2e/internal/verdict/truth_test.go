@@ -84,3 +84,23 @@ func TestOnlyALateSearchBehindADistantBalancerMayMissMembersWithoutAFault(t *tes
 		}
 	}
 }
+
+func TestOnlyALateLoginAfterARestoreMayLeaveTheLeaderUnknown(t *testing.T) {
+	for name, c := range map[string]struct {
+		change    func(*draw.Plan)
+		justified bool
+	}{
+		"an outage precedes the restore of distant members": {func(*draw.Plan) {}, true},
+		"the members are near each other":                   {func(p *draw.Plan) { p.Peers.RTT = 0 }, false},
+		"there was no outage":                               {func(p *draw.Plan) { p.Faults[0].Kind = draw.Stall }, false},
+		"there is no restore":                               {func(p *draw.Plan) { p.Life = draw.Life{} }, false},
+		"there are no passwords":                            {func(p *draw.Plan) { p.Auth = false }, false},
+	} {
+		plan := draw.Plan{Members: 3, Auth: true, Faults: []draw.Fault{{Kind: draw.Outage}}}
+		plan.Peers.RTT, plan.Life.Event = 80*time.Millisecond, draw.Restore
+		c.change(&plan)
+		if got := slices.Contains(JustifiedWarnings(plan), prober.CauseLeaderUnknown); got != c.justified {
+			t.Errorf("%s: the warning is justified: %t, want %t", name, got, c.justified)
+		}
+	}
+}
