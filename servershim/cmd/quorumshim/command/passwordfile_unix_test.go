@@ -4,17 +4,18 @@ package command
 
 import (
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 )
 
 // Opening a named pipe that has no writer would wait forever.
 func TestPasswordIsNotReadFromAPipeAgain(t *testing.T) {
-	source := &passwordFile{path: filepath.Join(t.TempDir(), "pipe"), last: "first"}
-	if err := syscall.Mkfifo(source.path, 0o600); err != nil {
+	pipe := filepath.Join(t.TempDir(), "pipe")
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if password := source.Password(); password != "first" {
-		t.Errorf("got %q, want the password of the start", password)
+	if _, err := rereadPasswordFile(pipe); err == nil || !strings.Contains(err.Error(), "is not a regular file") {
+		t.Errorf("got the error %v, want the pipe to be left alone", err)
 	}
 }
