@@ -461,9 +461,20 @@ func (t trial) expiredDuringLogin(l loss.Loss) bool {
 	return t.Plan.App.TTL <= load.LeaseTTL && t.during(l, ofKind(draw.RollingRestart), load.LeaseTTL)
 }
 
+// waitedForTokenSearch covers the round trips of one write, and the worker's pause. A granted lease ends no wait, so the
+// wait of a worker that reads it back has that read too.
 func (t trial) waitedForTokenSearch(l loss.Loss) bool {
-	isSearch := l.Is(loss.Time) && l.End.Sub(l.Begin) <= (tripsWithForgottenToken+1)*t.Plan.RTT
-	return isSearch && isOf(l, habit.StubPut, habit.StubRereader) && t.followsForgottenToken(l)
+	if !l.Is(loss.Time) || !isOf(l, habit.StubPut, habit.StubRereader) || !t.followsForgottenToken(l) {
+		return false
+	}
+	trips := time.Duration(tripsWithForgottenToken + 1)
+	hasGranted := slices.ContainsFunc(t.play.Apps[t.loser], func(r load.Record) bool {
+		return r.What == load.Granted && r.Worker == l.Worker && r.End.After(l.Begin) && r.End.Before(l.End)
+	})
+	if hasGranted {
+		trips++
+	}
+	return l.End.Sub(l.Begin) <= trips*t.Plan.RTT
 }
 
 // metForgottenTokenAfterRest covers the round trips of a worker's first call since the leader has restarted in a rest. The

@@ -260,6 +260,9 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 			given(seed(gateway, draw.RestartAndLead, passwords)), given(seed(gateway, draw.RestartAndLead, jwt, distant))}},
 		{"the gateway looks for a member that knows the token", situationOf(seed(gateway, draw.RestartAndLead, passwords, distant), loss.Time, wait(habit.StubPut)), []change{
 			between(1, 4), byWorker(habit.Put), given(seed(gateway, draw.RestartAndLead, distant))}},
+		{"the gateway looks for a member that knows the token", situationOf(seed(gateway, draw.RestartAndLead, passwords, distant), loss.Time,
+			of(habit.StubRereader, load.Record{Begin: at(1), End: at(3.7)}), of(habit.StubRereader, load.Record{What: load.Granted, Begin: at(1.3), End: at(3.1)})), []change{
+			beside(), between(1, 5)}},
 		{"the gateway hands a stream over", situationOf(seed(gateway, draw.PasswordReset, passwords), loss.ExtraProgress, load.Record{}), []change{
 			given(seed(gateway, draw.Stall, passwords)), given(seed(library, draw.PasswordReset, passwords))}},
 		{"the gateway hands a stream over", situationOf(seed(gateway, draw.GatewayRestart, compacted), loss.ExtraProgress, load.Record{}), []change{
