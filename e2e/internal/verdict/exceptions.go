@@ -468,13 +468,18 @@ func (t trial) waitedForTokenSearch(l loss.Loss) bool {
 		return false
 	}
 	trips := time.Duration(tripsWithForgottenToken + 1)
-	hasGranted := slices.ContainsFunc(t.play.Apps[t.loser], func(r load.Record) bool {
-		return r.What == load.Granted && r.Worker == l.Worker && r.End.After(l.Begin) && r.End.Before(l.End)
-	})
-	if hasGranted {
+	if t.wasGrantedLeaseIn(l) {
 		trips++
 	}
 	return l.End.Sub(l.Begin) <= trips*t.Plan.RTT
+}
+
+// wasGrantedLeaseIn reports whether the worker of a wait has got a lease during it.
+func (t trial) wasGrantedLeaseIn(wait loss.Loss) bool {
+	return slices.ContainsFunc(t.play.Apps[t.loser], func(r load.Record) bool {
+		endsInWait := r.End.After(wait.Begin) && r.End.Before(wait.End)
+		return r.What == load.Granted && r.Worker == wait.Worker && endsInWait
+	})
 }
 
 // metForgottenTokenAfterRest covers the round trips of a worker's first call since the leader has restarted in a rest. The

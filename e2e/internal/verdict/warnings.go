@@ -48,7 +48,8 @@ func knownFalseWarnings(plan draw.Plan) (causes []prober.Cause) {
 	// A member that lags rejects the first token after a restore. An idle client asks for the leader again only after its
 	// warning is due. So can a busy one whose members are far apart, if its logins still back off from an earlier outage.
 	logsInLate := plan.Has(draw.Outage) && plan.Peers.RTT > draw.MaxNearRTT
-	if plan.Auth && plan.Life.Event == draw.Restore && (plan.Habits.Health.Idle || logsInLate) {
+	restoreVoidsTokens := plan.Auth && plan.Life.Event == draw.Restore
+	if restoreVoidsTokens && (plan.Habits.Health.Idle || logsInLate) {
 		causes = append(causes, prober.CauseLeaderUnknown)
 	}
 	// A distant client accepts no heartbeat until it knows the RTT, and only a shim can name the leader to a gateway without a user.
