@@ -1,7 +1,7 @@
 package main
 
 // These tests list what scripts written for the releases eba8bf5, 00099d6, a1c0de1, 30de249, 0fda215, 31e6106, 59650d0,
-// 1394029, 91dcebe, 067d3fc and 5796fea rely on. Entries may be added, but never changed or removed.
+// 1394029, 91dcebe, 067d3fc, 5796fea and 1f32b3f rely on. Entries may be added, but never changed or removed.
 
 import (
 	"encoding/json"

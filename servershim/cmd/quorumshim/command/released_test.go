@@ -1,7 +1,7 @@
 package command
 
 // These tests list what scripts, dashboards and health checkers written for the releases eba8bf5,
-// 00099d6, a1c0de1, 30de249, 0fda215, 31e6106, 59650d0, 1394029, 91dcebe, 067d3fc and 5796fea rely on.
+// 00099d6, a1c0de1, 30de249, 0fda215, 31e6106, 59650d0, 1394029, 91dcebe, 067d3fc, 5796fea and 1f32b3f rely on.
 // Entries may be added, but never changed or removed.
 // `.ci/run api` checks the Go API. The tests that need real time are in released_acceptance_test.go.
 
