@@ -46,8 +46,8 @@ type attempt struct {
 	firstToSend *renewal
 	// nextToSend is the lowest number of a renewal that it may still have to send.
 	nextToSend int
-	// sent holds the renewals that it has sent and had no response to, oldest first. The other attempt may have had one.
-	sent []*renewal
+	// sent holds the renewals that it has sent and had no response to. The other attempt may have had one.
+	sent sentRenewals
 }
 
 func (s *stream) newAttempt(plan reopen.Plan) *attempt {
@@ -138,7 +138,7 @@ func (a *attempt) nextRenewal() *pb.LeaseKeepAliveRequest {
 		if r := cmp.Or(a.firstToSend, s.backlog.pendingFrom(a.nextToSend)); r != nil {
 			a.firstToSend = nil
 			a.nextToSend = r.number + 1
-			a.sent = append(a.sent, r)
+			a.sent.add(time.Now(), r)
 			return r.request
 		}
 		if s.halfClosed {

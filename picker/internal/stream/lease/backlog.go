@@ -17,6 +17,10 @@ const (
 	maxMergedBacklog = 1 << 16
 )
 
+// maxRepetitionGap is how long after its latest repetition a caller still counts as repeating a renewal. It allows for one
+// that is late.
+const maxRepetitionGap = 2 * minSilence
+
 // renewal is one request to etcd.
 type renewal struct {
 	number    int // Renewals are numbered from zero, in the order in which the caller has asked for them.
@@ -24,7 +28,19 @@ type renewal struct {
 	requested time.Time
 	response  *pb.LeaseKeepAliveResponse // It is nil while the renewal is pending.
 	responded time.Time
+
+	// isMerged is true if it stands for a repetition, which etcd has not seen.
+	isMerged bool
+	// repeated is when the caller has last repeated it, or zero.
+	repeated time.Time
+	// lastRepetition is the number of that repetition in [backlog.requests], or noResponse.
+	lastRepetition int
+	// silence is for how long the response to a merged renewal may have been held up on its way, see [sentRenewals].
+	silence time.Duration
 }
+
+// noResponse is the number of a repetition that is owed no response.
+const noResponse = -1
 
 // backlog holds what a caller has sent until it has read the response. It has no lock, clock or I/O.
 //
@@ -36,9 +52,15 @@ type renewal struct {
 // like them and count their responses: a stub on their connection, and an older version of our library. That library has at
 // most maxBacklog requests under way. Beyond that number there are no copies, so that a slow client soon gets to the
 // responses that it needs.
+//
+// On the caller's own connection, the repetitions would go on renewing the lease while the responses are held up. Here a late
+// response is *stale*: the TTL has been running since etcd got the first request. [backlog.ttlOf] keeps the caller from
+// outliving its lease, and [backlog.renewIfStale] keeps the lease from expiring sooner than it would there.
 type backlog struct {
 	// requests has an entry for each response that the caller is owed, oldest first. Repetitions share their renewal.
 	requests []*renewal
+	// taken is how many responses the caller has taken, and so also the number of requests[0].
+	taken int
 	// pending holds the renewals without a response, oldest first. etcd responds in that order.
 	pending []*renewal
 	// pendingByLease has the same renewals under their lease IDs. It is nil if requests are not merged.
@@ -69,17 +91,31 @@ func (b *backlog) isFull() bool {
 // add takes in a request, which the caller may reuse afterwards.
 func (b *backlog) add(now time.Time, request *pb.LeaseKeepAliveRequest) {
 	if earlier := b.pendingByLease[request.GetID()]; earlier != nil {
-		if len(b.requests) < maxBacklog {
-			b.requests = append(b.requests, earlier)
-		}
+		b.merge(now, earlier)
 		return
 	}
-	r := &renewal{number: b.answered + len(b.pending), request: proto.CloneOf(request), requested: now}
+	b.requests = append(b.requests, b.newRenewal(now, proto.CloneOf(request)))
+}
+
+// merge takes in a repetition of a pending renewal.
+func (b *backlog) merge(now time.Time, r *renewal) {
+	r.isMerged = true
+	r.repeated = now
+	r.lastRepetition = noResponse
+	if len(b.requests) < maxBacklog {
+		r.lastRepetition = b.taken + len(b.requests)
+		b.requests = append(b.requests, r)
+	}
+}
+
+// newRenewal adds a pending renewal, which the caller has to give a place in b.requests.
+func (b *backlog) newRenewal(now time.Time, request *pb.LeaseKeepAliveRequest) *renewal {
+	r := &renewal{number: b.answered + len(b.pending), request: request, requested: now}
 	b.pending = append(b.pending, r)
-	b.requests = append(b.requests, r)
 	if b.merges() {
 		b.pendingByLease[request.GetID()] = r
 	}
+	return r
 }
 
 // pendingFrom returns the oldest pending renewal that has at least the given number, or nil.
@@ -90,35 +126,65 @@ func (b *backlog) pendingFrom(number int) *renewal {
 	return nil
 }
 
-// answer gives the oldest pending renewal its response.
-func (b *backlog) answer(now time.Time, response *pb.LeaseKeepAliveResponse) {
+// answer gives the oldest pending renewal its response, for which it has waited through that much silence.
+func (b *backlog) answer(now time.Time, response *pb.LeaseKeepAliveResponse, silence time.Duration) {
 	r := shift(&b.pending)
 	r.response = response
 	r.responded = now
+	if r.isMerged {
+		r.silence = silence
+	}
 	delete(b.pendingByLease, r.request.GetID())
 	b.answered++
 }
 
-// takeResponse copies the response to the caller's oldest request, and reports false if there is none yet.
+// renewIfStale turns the last repetition of a renewal that has just had a stale response into a renewal of its own. So a
+// stall costs etcd two renewals for each lease, however long it lasts.
 //
-// The copy for a repetition has waited for the responses to all requests before it. clientv3 counts the TTL from when it gets
-// a response, so the wait is deducted. Otherwise a session could outlast its lease. A TTL of zero would mean that it is gone.
+// A caller that has stopped repeating no longer wants the lease, and the responses to its later requests must not wait for that.
+func (b *backlog) renewIfStale(now time.Time, r *renewal) {
+	isStale := r.silence >= minSilence && r.response.GetTTL() > 0
+	if !isStale || now.Sub(r.repeated) > maxRepetitionGap {
+		return
+	}
+	again := b.newRenewal(now, r.request)
+	again.isMerged = true
+	if r.lastRepetition == noResponse {
+		b.requests = append(b.requests, again)
+	} else {
+		b.requests[r.lastRepetition-b.taken] = again
+	}
+}
+
+// ttlOf returns the TTL to give the caller for a renewal that has had its response.
+//
+// clientv3 counts the TTL from when it gets a response, so the age of the response is deducted. Otherwise a session could
+// outlast its lease. The age is the silence, and the wait for the responses to all earlier requests. The result is at least a
+// second, because zero would mean that the lease is gone.
+func (b *backlog) ttlOf(now time.Time, r *renewal) int64 {
+	ttl := r.response.GetTTL()
+	if !b.merges() || ttl <= 0 {
+		return ttl
+	}
+	age := r.silence + now.Sub(r.responded)
+	return max(1, ttl-int64(age.Round(time.Second)/time.Second))
+}
+
+// takeResponse copies the response to the caller's oldest request, and reports false if there is none yet.
 func (b *backlog) takeResponse(now time.Time, into *pb.LeaseKeepAliveResponse) bool {
 	if len(b.requests) == 0 || b.requests[0].response == nil {
 		return false
 	}
 	r := shift(&b.requests)
+	b.taken++
 	into.Reset()
 	proto.Merge(into, r.response)
-	if b.merges() && into.TTL > 0 {
-		wait := now.Sub(r.responded).Round(time.Second)
-		into.TTL = max(1, into.TTL-int64(wait/time.Second))
-	}
+	into.TTL = b.ttlOf(now, r)
 	return true
 }
 
-// shift removes the first renewal of a queue. It clears the entry, so that the array of a long queue keeps no old responses.
-func shift(queue *[]*renewal) *renewal {
+// shift removes the first entry of a queue. It clears that, so that the array of a long queue keeps no old responses.
+func shift[T renewal | sentRenewal](queue *[]*T) *T {
 	first := (*queue)[0]
 	(*queue)[0] = nil
 	*queue = (*queue)[1:]

@@ -31,7 +31,7 @@ func TestEveryRequestGetsOneResponseInOrder(t *testing.T) {
 				unread = append(unread, random.Int64N(5))
 				b.add(time.Time{}, &pb.LeaseKeepAliveRequest{ID: unread[len(unread)-1]})
 			case action == 1 && len(b.pending) > 0:
-				b.answer(time.Time{}, &pb.LeaseKeepAliveResponse{ID: b.pendingFrom(0).request.ID})
+				b.answer(time.Time{}, &pb.LeaseKeepAliveResponse{ID: b.pendingFrom(0).request.ID}, 0)
 			default:
 				if r := new(pb.LeaseKeepAliveResponse); b.takeResponse(time.Time{}, r) {
 					if r.ID != unread[0] {
@@ -83,10 +83,10 @@ func TestCopyOfAResponsePromisesOnlyTheRestOfTheTTL(t *testing.T) {
 			b.add(now, &pb.LeaseKeepAliveRequest{ID: lease})
 		}
 		var first, second, copied pb.LeaseKeepAliveResponse
-		b.answer(now, &pb.LeaseKeepAliveResponse{ID: 1, TTL: tt.ttl})
+		b.answer(now, &pb.LeaseKeepAliveResponse{ID: 1, TTL: tt.ttl}, 0)
 		b.takeResponse(now, &first)
 		now = now.Add(tt.wait)
-		b.answer(now, &pb.LeaseKeepAliveResponse{ID: 2, TTL: tt.ttl})
+		b.answer(now, &pb.LeaseKeepAliveResponse{ID: 2, TTL: tt.ttl}, 0)
 		b.takeResponse(now, &second)
 		if !b.takeResponse(now, &copied) || first.TTL != tt.ttl || second.TTL != tt.ttl || copied.TTL != tt.want {
 			t.Errorf("%+v: the TTLs are %d, %d and %d", tt, first.TTL, second.TTL, copied.TTL)

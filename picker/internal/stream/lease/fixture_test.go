@@ -41,6 +41,7 @@ type fakeChannel struct {
 	rerouted chan struct{} // It is closed when the picker is replaced.
 	refusal  error         // What opening a stream fails with, or nil.
 	refused  int           // How often it has.
+	openTime time.Duration // How long it takes to open a stream.
 	streams  []*fakeStream // All that were opened, oldest first.
 }
 
@@ -55,6 +56,19 @@ func (c *fakeChannel) refuse(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.refusal = err
+}
+
+func (c *fakeChannel) openSlowly(d time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.openTime = d
+}
+
+func (c *fakeChannel) awaitOpenTime() {
+	c.mu.Lock()
+	d := c.openTime
+	c.mu.Unlock()
+	time.Sleep(d)
 }
 
 func (c *fakeChannel) refusedStreams() int {
@@ -81,6 +95,7 @@ func (c *fakeChannel) pick(ctx context.Context) (balancer.PickResult, error) {
 }
 
 func (c *fakeChannel) open(ctx context.Context) (grpc.ClientStream, error) {
+	c.awaitOpenTime()
 	picked, err := c.pick(ctx)
 	if err != nil {
 		return nil, err
@@ -96,6 +111,9 @@ func (c *fakeChannel) open(ctx context.Context) (grpc.ClientStream, error) {
 	c.streams = append(c.streams, s)
 	return s, nil
 }
+
+// fakeTTL is that of every lease, in seconds.
+const fakeTTL = 10
 
 // fakeStream is a gRPC stream on which the test plays the member.
 type fakeStream struct {
@@ -133,7 +151,8 @@ func (s *fakeStream) isHalfClosed() bool {
 func (s *fakeStream) RecvMsg(m any) error {
 	select {
 	case id := <-s.answers:
-		m.(*pb.LeaseKeepAliveResponse).ID = id
+		r := m.(*pb.LeaseKeepAliveResponse)
+		r.ID, r.TTL = id, fakeTTL
 		return nil
 	case err := <-s.failure:
 		return err

@@ -9,7 +9,8 @@
 //   - It *returns* to the leader, because it has a renewal to send and is at a follower. The current attempt goes on serving
 //     until the leader has responded, so a leader that refuses the stream costs no renewal.
 //
-// backlog.go holds the renewals and merges their repetitions, and returns.go decides when a stream returns.
+// backlog.go holds the renewals and merges their repetitions, silence.go measures how old a response can be, and returns.go
+// decides when a stream returns.
 package lease
 
 import (
@@ -197,9 +198,9 @@ func (s *stream) moveReason() incident.Reason {
 }
 
 // noteResponse reports that the attempt works, and whether the lease lives.
-func (s *stream) noteResponse(r *pb.LeaseKeepAliveResponse) {
+func (s *stream) noteResponse(lease, ttl int64) {
 	s.planner.Events.Arrive(s.Current.stream.Attempt(), 0)
-	s.leases.OnResponse(leaselog.ID(r.GetID()), r.GetTTL(), s.owner)
+	s.leases.OnResponse(leaselog.ID(lease), ttl, s.owner)
 }
 
 // noteEnd reports the end of the stream, and what that means for its leases.
@@ -239,10 +240,11 @@ func (s *stream) onHedgeTimer() {
 // onResponse keeps the attempt that has delivered a response, and queues that for the caller unless the other attempt was
 // faster. Both send the pending renewals in order, so a renewal that is still pending is the oldest one.
 func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
-	if len(from.sent) == 0 {
+	if from.sent.isEmpty() {
 		return // No member responds without a request.
 	}
-	answered := shift(&from.sent)
+	now := time.Now()
+	answered, silence := from.sent.takeAnswered(now)
 	from.hasResponded = true
 	isFirst := answered.response == nil
 	switch {
@@ -259,8 +261,11 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 		s.promoteAndRestartTimer()
 	}
 	if isFirst {
-		s.noteResponse(r)
-		s.backlog.answer(time.Now(), r)
+		s.backlog.answer(now, r, silence)
+		s.noteResponse(answered.request.GetID(), s.backlog.ttlOf(now, answered))
+		if !s.halfClosed { // Otherwise the member takes no further renewal.
+			s.backlog.renewIfStale(now, answered)
+		}
 	}
 	s.hedgeDelay = minHedgeDelay
 	s.nextPlan = reopen.Plan{}

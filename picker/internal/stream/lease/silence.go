@@ -1,0 +1,50 @@
+package lease
+
+import (
+	"time"
+
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
+)
+
+// minSilence is the shortest time without a response that counts as a silence. It is the interval at which clients repeat
+// a renewal, so a response on their own connection can be that old too.
+const minSilence = 500 * time.Millisecond
+
+// sentRenewals holds the renewals that one attempt has sent and had no response to, oldest first. It has no lock, clock or I/O.
+//
+// It measures for how long each response may have been held up after etcd had renewed the lease. Only the *silences* of the
+// attempt count, in which it owes a response and none arrives. While responses keep coming, a renewal waits in its member's
+// queue, and the TTL has not begun yet.
+type sentRenewals struct {
+	queue        []*sentRenewal
+	lastResponse time.Time
+}
+
+type sentRenewal struct {
+	renewal *renewal
+	sent    time.Time
+	silence time.Duration // How much of its wait has been in silences that have ended.
+}
+
+func (s *sentRenewals) isEmpty() bool { return len(s.queue) == 0 }
+
+func (s *sentRenewals) add(now time.Time, r *renewal) {
+	s.queue = append(s.queue, &sentRenewal{renewal: r, sent: now})
+}
+
+// takeAnswered removes the renewal to which a response belongs, and returns how long it has waited in silences.
+func (s *sentRenewals) takeAnswered(now time.Time) (_ *renewal, silence time.Duration) {
+	if s.silentFor(now, s.queue[0]) >= minSilence {
+		for _, waiting := range s.queue {
+			waiting.silence += s.silentFor(now, waiting)
+		}
+	}
+	s.lastResponse = now
+	answered := shift(&s.queue)
+	return answered.renewal, answered.silence
+}
+
+// silentFor returns how long a renewal has waited since the latest response.
+func (s *sentRenewals) silentFor(now time.Time, r *sentRenewal) time.Duration {
+	return now.Sub(schedule.Later(s.lastResponse, r.sent))
+}
