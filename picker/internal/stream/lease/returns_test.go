@@ -90,6 +90,21 @@ func TestFollowerServesUntilTheLeaderRespondsAndNoResponseComesTwice(t *testing.
 	})
 }
 
+// The next renewal can be later than returnTimeout, so a stream at a fast follower might otherwise never return.
+func TestReturnIsSentARenewalThatTheFollowerHasAnsweredMeanwhile(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		f.electOther()
+		f.channel.openSlowly(time.Millisecond)
+		f.renew(1)
+		f.first.answer(1)
+		leader := f.expectNewStreamAfter(time.Millisecond)
+		f.expectSent(leader, 1)
+		leader.answer(1)
+		f.expectOpen(leader)
+		f.expectAnswers(1)
+	})
+}
+
 func TestRefusedReturnCostsNoRenewalAndBacksOff(t *testing.T) {
 	for _, openedBy := range []caller{officialClient, gateway} {
 		withStream(t, openedBy, func(f *fixture) {

@@ -1,6 +1,10 @@
 package resume
 
-import "testing"
+import (
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
 
 func TestKeyReadBridgesACompactionAfterALongRewind(t *testing.T) {
 	w, watch := quietWorld()
@@ -15,6 +19,31 @@ func TestKeyReadBridgesACompactionAfterALongRewind(t *testing.T) {
 	w.failOver(0)
 	if w.settle(); watch.compacted {
 		t.Error("the watch has ended as compacted")
+	}
+}
+
+// The client would resume from there by itself. An older revision only costs a scan of the history, and may be compacted.
+func TestRewindStopsAtTheProgressThatTheClientHasAskedFor(t *testing.T) {
+	for name, tell := range map[string]func(*world){
+		"a notification": func(w *world) { w.paths[0].notify() },
+		"a reply":        func(w *world) { w.client.requestProgress() },
+	} {
+		w := newWorld()
+		w.client.watch(&pb.WatchCreateRequest{Key: []byte("k"), ProgressNotify: true})
+		w.paths[0].OnReliableVersion()
+		w.settle()
+		w.put("k", "x", "x")
+		w.settle()
+		tell(w)
+		w.settle()
+		told := w.store.revision
+		w.put("x", "x")
+		w.tick()
+		w.settle()
+		w.session.Rewind()
+		if got := w.session.live()[0].start(); got != told {
+			t.Errorf("%s: the watch resumes from %d, want %d", name, got, told)
+		}
 	}
 }
 
