@@ -15,6 +15,10 @@ const RequestTimeout = 7 * time.Second
 // IsNoLeader reports whether a member has refused a call that requires a leader.
 func IsNoLeader(err error) bool { return rpctypes.Error(err) == rpctypes.ErrNoLeader }
 
+// IsNotPrimary reports whether a member has refused a renewal because it takes itself for the leader but cannot confirm that,
+// as when its disk stalls. etcd means the client to try another member. The error is not in rpctypes, and has the code Unknown.
+func IsNotPrimary(err error) bool { return rpctypes.ErrorDesc(err) == "not a primary lessor" }
+
 // IsTransient reports whether another attempt may succeed. ErrNoLeader is left to the caller, who
 // asked for it with clientv3.WithRequireLeader.
 func IsTransient(err error) bool {

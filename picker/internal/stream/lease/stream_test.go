@@ -309,6 +309,24 @@ func TestRefusedNewStreamTriesEachMemberOnce(t *testing.T) {
 	}
 }
 
+func TestRenewalThatIsRefusedAsNotPrimaryTriesEachMemberOnce(t *testing.T) {
+	for _, openedBy := range []caller{officialClient, gateway} {
+		withStream(t, openedBy, func(f *fixture) {
+			notPrimary := status.Error(codes.Unknown, "not a primary lessor")
+			refusers := map[*fakeMember]bool{}
+			f.renew(1)
+			for range f.members {
+				refusers[f.newest().member] = true
+				f.expectSent(f.newest(), 1)
+				f.newest().fail(notPrimary)
+			}
+			if f.expectEnd(notPrimary); len(refusers) != len(f.members) {
+				f.Errorf("%d members were tried, want all three", len(refusers))
+			}
+		})
+	}
+}
+
 func TestCancellationEndsAStreamThatIsBeingReopened(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
 		f.channel.refuse(errBroken)

@@ -116,7 +116,7 @@ func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 	switch {
 	case rpc.IsNoLeader(f.Err):
 		return p.afterNoLeader(now, failed, f)
-	case f.Err == ErrOldTerm:
+	case f.Err == ErrOldTerm, rpc.IsNotPrimary(f.Err), failed.isOpening && isFinalAtLearner(f.Err):
 		return tryOtherMember(failed, f)
 	case p.isLeftToClientv3() && failed.isOpening && faultOf(f.Err) == token.Unknown:
 		// This member may lag behind the login that clientv3 has just made. KeepAliveOnce would return the error.
@@ -133,6 +133,10 @@ func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 	}
 	return p.afterRefusal(now, failed, f)
 }
+
+// isFinalAtLearner reports whether a learner has refused a stream in a way that nothing else retries. A new client does not know
+// the learners yet. etcd 3.5 refuses as Unavailable, and a stream then goes on trying, as it must while the only voter restarts.
+func isFinalAtLearner(err error) bool { return rpc.IsFromLearner(err) && !send.CanReopen(err) }
 
 // afterNoLeader lets a moving stream wait for an election. A new stream does not wait, but tries the other members, because
 // this refusal can be an idle client's first sign of a partition.

@@ -72,6 +72,8 @@ func TestWhatFollowsAFailure(t *testing.T) {
 	healthy, outage := fakeMember{}, fakeMember{inOutage: true}
 	broken, denied := status.Error(codes.Unavailable, "reset"), Rejection(rpctypes.ErrGRPCPermissionDenied.Error())
 	unknown, outdated, noLeader := rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision, rpctypes.ErrGRPCNoLeader
+	learner := rpctypes.ErrGRPCNotSupportedForLearner
+	oldLearner := status.Error(codes.Unavailable, rpctypes.ErrorDesc(learner))
 	for name, tt := range map[string]struct {
 		caller  send.Caller
 		failure Failure
@@ -84,6 +86,9 @@ func TestWhatFollowsAFailure(t *testing.T) {
 		"no leader in a move":                   {library, Failure{noLeader, Allowed, outage}, history{6, 0, 0, GiveUp}},
 		"no leader for long":                    {library, Failure{noLeader, Allowed, healthy}, history{6, 0, 0, GiveUp}},
 		"the same with a check interval":        {library, Failure{noLeader, Allowed, fakeMember{hasCheckInterval: true}}, history{8, 0, 0, GiveUp}},
+		"a learner for a new stream":            {library, Failure{learner, Unanswered, healthy}, history{3, 0, 0, GiveUp}},
+		"a learner in a move":                   {library, Failure{learner, Allowed, healthy}, history{1, 0, 0, GiveUp}},
+		"a learner of etcd 3.5":                 {gateway, Failure{oldLearner, Unanswered, healthy}, history{endless, 0, 0, RetryLater}},
 		"an old term":                           {gateway, Failure{ErrOldTerm, Unanswered, healthy}, history{3, 0, 0, GiveUp}},
 		"an unknown token":                      {gateway, Failure{unknown, Allowed, healthy}, history{3, 0, 0, AwaitLogin}},
 		"an unknown token after a login":        {afterLogin, Failure{unknown, Allowed, healthy}, history{6, 0, 3, AwaitLogin}},
