@@ -68,10 +68,10 @@ func (t *Tracker) lookUpLearners(now time.Time) {
 // The first call is made when the ejected member's next check is due. The pauses then grow from minListInterval to
 // maxListInterval. [roster.showsRemoval] decides whether the list excludes the member.
 //
-// The calls go on after a removal, and while the list has one voter, because the warnings of a last member rest on the list.
+// The calls go on after a removal, and while there may be only one voter, because the warnings of a last member rest on the list.
 func (t *Tracker) lookUpMembers(now time.Time, round finding.Round, verdicts []finding.Verdict) {
 	source := -1
-	due := t.OnlyVoter() != 0 && now.Sub(t.roster.lastRequest) >= maxListInterval
+	due := t.mayHaveOneVoter() && now.Sub(t.roster.lastRequest) >= maxListInterval
 	for i, v := range verdicts {
 		cause := t.members[i].exclusion.Cause
 		switch {
@@ -87,6 +87,18 @@ func (t *Tracker) lookUpMembers(now time.Time, round finding.Round, verdicts []f
 		t.roster.lastRequest = now
 		t.news.Lookups = append(t.news.Lookups, Lookup{Member: source, Question: AskMembers})
 	}
+}
+
+// mayHaveOneVoter reports whether the latest member list has one voter, or all endpoints but one are learners. A learner gets
+// no checks, so it is never ejected.
+func (t *Tracker) mayHaveOneVoter() bool {
+	learners := 0
+	for _, mem := range t.members {
+		if mem.facts.learner {
+			learners++
+		}
+	}
+	return t.OnlyVoter() != 0 || learners > 0 && learners == len(t.members)-1
 }
 
 // rollCall is what has come of asking a member who it is.

@@ -1,0 +1,55 @@
+//go:build acceptance
+
+package acceptance
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumwise/quorumwise/client"
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+)
+
+// A new client does not know yet which member is a learner, so its first stream can go there.
+func TestFirstWatchOfAClientThatListsALearnerFailsOver(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		must(t, errorOf(c.Add(harnessContext(t, setupTimeout), true)))
+		setAllClientFaults(t, c, cluster.Fault{Delay: time.Millisecond})
+		watches := make(failures, 100)
+		for i := range watches {
+			cli := newClient(t, c.ClientConfig(), client.WithLogger(slog.New(slog.DiscardHandler)))
+			watches[i] = within(t.Context(), 5*time.Second, func(ctx context.Context) error {
+				r := <-cli.Watch(ctx, "key", clientv3.WithCreatedNotify())
+				if r.Err() == nil && !r.Created {
+					return errors.New("the watch was not created")
+				}
+				return r.Err()
+			})
+			cli.Close()
+		}
+		watches.expectNone(t, "watches")
+	})
+}
+
+func TestOnlyVoterBesideALearnerCausesAWarning(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := start(t, cluster.Config{Members: 1})
+		learner, err := c.Add(harnessContext(t, setupTimeout), true)
+		must(t, err)
+		a := &incidentApp{t: t}
+		if via == viaGateway {
+			a.gateway = gatewayStart(t, c, c.Endpoints(), "--grpc")
+		} else {
+			a.cli = newClient(t, c.ClientConfig())
+		}
+		eventually(t, time.Minute, "there is a warning", func() bool { return a.warns(client.CauseSingleMember) })
+		must(t, c.Promote(t.Context(), learner))
+		eventually(t, time.Minute, "the warning ends", func() bool { return !a.warns(client.CauseSingleMember) })
+	})
+}
