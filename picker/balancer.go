@@ -135,7 +135,7 @@ func (p *policy) run() {
 			conns.SendClosingWrites(routing.TakeClosingWrites())
 			return
 		case <-routing.Checked():
-			routing.WakeWrites()
+			routing.WakeCalls()
 			continue
 		case <-p.wake:
 		case <-v.snapshotOutdated:

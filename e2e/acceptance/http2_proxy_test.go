@@ -85,7 +85,7 @@ func TestGatewayExplainsHTTP2Proxies(t *testing.T) {
 			conn, ctx := rawDial(t, g.address, nil), harnessContext(t, setupTimeout)
 			openWatchStreams(ctx, t, conn, 2*proxy.limit)
 			g.awaitWarning("stream_limit")
-			g.await("/health", fmt.Sprint("allows ", proxy.limit, " on a connection, so calls will hang if one member is lost"), 1)
+			g.await("/health", fmt.Sprint("allows ", proxy.limit, " on a connection, so further streams wait if one member is lost"), 1)
 			must(t, rawPut(ctx, conn, "other"))
 			conn.Close()
 

@@ -7,18 +7,26 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // streamLimit is that of etcd 3.4.16 with TLS.
 const streamLimit = 250
+
+// spareStreams of each connection are kept for calls, and streamCap is the rest.
+const spareStreams, streamCap = 2, streamLimit - spareStreams
 
 // startWithStreamLimit gives the limit to the built-in etcd. One from -watch-etcd has to have it by itself.
 func startWithStreamLimit(t *testing.T, secure bool) *cluster.Cluster {
@@ -51,9 +59,9 @@ func TestGRPCGatewayWarnsOfTheStreamLimit(t *testing.T) {
 					_, err := pb.NewWatchClient(conn).Watch(ctx)
 					must(t, err)
 				}
-				g.await("/health", fmt.Sprint("all ", streamLimit, " streams"), 1)
+				g.await("/health", fmt.Sprint(streamCap, " of the ", streamLimit, " streams"), 1)
 				g.await("/metrics", `quorumwise_gateway_unprotected{cause="stream_limit"} 1`, 1)
-				expectCount(t, "lines about a full connection", strings.Count(g.Output(), "so further calls hang"), 1)
+				expectCount(t, "lines about a full connection", strings.Count(g.Output(), "unless another member has room"), 1)
 				g.await("/health", "--max-concurrent-streams", 1)
 			})
 		})
@@ -66,13 +74,13 @@ func TestClientWarnsWhenTwoMembersWouldReachTheStreamLimit(t *testing.T) {
 		cli, ctx := a.cli, t.Context()
 		warns := func() bool { return a.warns(client.CauseStreamLimit) }
 		time.Sleep(time.Second)
-		openWatchStreams(ctx, t, cli.ActiveConnection(), 2*streamLimit-1)
+		openWatchStreams(ctx, t, cli.ActiveConnection(), 2*streamCap-1)
 		if time.Sleep(time.Minute); warns() {
 			t.Fatal("there is a warning while two members would have a free stream")
 		}
 		openWatchStreams(ctx, t, cli.ActiveConnection(), 1)
 		time.Sleep(3 * time.Second) // Asking for the warnings would wake the policy.
-		if !strings.Contains(a.output(), "so calls will hang if one member is lost") || !warns() {
+		if !strings.Contains(a.output(), "so further streams wait if one member is lost") || !warns() {
 			t.Errorf("the client does not warn:\n%s", a.output())
 		}
 	})
@@ -82,7 +90,7 @@ func TestWarningOfTheStreamLimitLastsAsLongAsTheStreams(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		g := grpcGatewayStart(t, startWithStreamLimit(t, false))
 		conn := rawDial(t, g.address, nil)
-		openWatchStreams(t.Context(), t, conn, 3*streamLimit)
+		openWatchStreams(t.Context(), t, conn, 3*streamCap)
 		time.Sleep(time.Minute)
 		g.await("/health", "warning stream_limit: ", 1)
 		expectCount(t, "ends of the warning", strings.Count(g.Output(), "warning resolved"), 0)
@@ -101,12 +109,118 @@ func TestGatewayBehindOneEndpointWarnsOfTheStreamLimitInTime(t *testing.T) {
 				g := grpcGatewayStart(t, start(t, cluster.Config{Topology: topology, EtcdFlags: []string{fmt.Sprint("--max-concurrent-streams=", limit)}}))
 				time.Sleep(5 * time.Second)
 				conn := rawDial(t, g.address, nil)
-				openWatchStreams(t.Context(), t, conn, 2*limit-1)
+				openWatchStreams(t.Context(), t, conn, 2*(limit-spareStreams)-1)
 				time.Sleep(5 * time.Second)
 				expectCount(t, "warnings", strings.Count(g.Output(), "stream_limit"), 0)
 				openWatchStreams(t.Context(), t, conn, 1)
-				g.await("/health", "will hang if one member is lost", 1)
+				g.await("/health", "wait if one member is lost", 1)
 			})
 		})
 	}
+}
+
+func startWithLimitOf(t *testing.T, streams int) *cluster.Cluster {
+	return start(t, cluster.Config{EtcdFlags: []string{fmt.Sprint("--max-concurrent-streams=", streams)}})
+}
+
+// countEvents opens a watch of "key" without waiting for its stream.
+func countEvents(ctx context.Context, cli *clientv3.Client, events *atomic.Int64) {
+	go func() {
+		for r := range cli.Watch(ctx, "key", clientv3.WithRev(1)) {
+			events.Add(int64(len(r.Events)))
+		}
+	}()
+}
+
+func putWithin5s(ctx context.Context, cli *clientv3.Client) error {
+	return within(ctx, 5*time.Second, func(ctx context.Context) error { return errorOf(cli.Put(ctx, "key", "")) })
+}
+
+// The watches would just fit into two connections, and each partition moves a part of them.
+func TestMovingWatchesFillNoConnection(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const limit, watches, faults, rtt = 25, 49, 15, 80 * time.Millisecond
+		c := startWithLimitOf(t, limit)
+		cfg := grpcGatewayStart(t, c).plainConfig()
+		writer := newOfficialClient(t, cfg)
+		var events atomic.Int64
+		for range watches {
+			countEvents(t.Context(), newOfficialClient(t, cfg), &events)
+		}
+		setPeerRTT(t, c, rtt)
+		for i := range faults {
+			heal := injectFault(t, fault.Cut, c, c.Members()[i%3])
+			time.Sleep(20 * time.Second)
+			if err := putWithin5s(t.Context(), writer); err != nil {
+				t.Fatalf("in fault %d, a write has failed: %v", i+1, err)
+			}
+			heal()
+			setPeerRTT(t, c, rtt)
+			time.Sleep(time.Minute)
+			if err := putWithin5s(t.Context(), writer); err != nil {
+				t.Fatalf("a minute after fault %d, a write has failed: %v", i+1, err)
+			}
+		}
+		time.Sleep(2 * time.Second)
+		expectCount(t, "events", int(events.Load()), watches*2*faults)
+	})
+}
+
+func TestWritesWorkWhileStreamsWaitForRoom(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const limit, count = 100, 200
+		g := grpcGatewayStart(t, startWithLimitOf(t, limit))
+		var clients []*clientv3.Client
+		var events atomic.Int64
+		for range count {
+			cli := newOfficialClient(t, g.plainConfig())
+			clients = append(clients, cli)
+			countEvents(t.Context(), cli, &events)
+			must(t, within(t.Context(), 5*time.Second, func(ctx context.Context) error {
+				lease, err := cli.Grant(ctx, 60)
+				if err != nil {
+					return fmt.Errorf("the grant of client %d has failed: %w", len(clients), err)
+				}
+				return errorOf(concurrency.NewSession(cli, concurrency.WithLease(lease.ID)))
+			}))
+		}
+		time.Sleep(20 * time.Second)
+		var writing errgroup.Group
+		for _, cli := range clients {
+			writing.Go(func() error { return putWithin5s(t.Context(), cli) })
+		}
+		must(t, writing.Wait())
+		g.await("/health", "so further streams wait unless", 1)
+		g.await("/metrics", `quorumwise_gateway_unprotected{cause="stream_limit"} 1`, 1)
+		expectCount(t, "lines that blame the network", strings.Count(g.Output(), "connection_replaced"), 0)
+
+		// The streams of the later clients have waited, and get the room of the earlier ones.
+		time.Sleep(time.Second)
+		served := events.Load() / count
+		for _, cli := range clients[:count/2] {
+			cli.Close()
+		}
+		time.Sleep(time.Second)
+		if all := events.Load() / count; served == count || all != count {
+			t.Errorf("%d of %d watches have had their events at first, and %d after others have ended", served, count, all)
+		}
+	})
+}
+
+// Each call is a stream. They take turns within the limit, and none waits for a timer.
+func TestBurstOfSingleRenewalsPassesALowLimitOfStreams(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const limit, calls = 10, 500
+		c := startWithLimitOf(t, limit)
+		cli := newOfficialClient(t, grpcGatewayStart(t, c).plainConfig())
+		lease, err := cli.Grant(t.Context(), 60)
+		must(t, err)
+		setAllClientFaults(t, c, cluster.Fault{Delay: 5 * time.Millisecond})
+		ctx := harnessContext(t, 2*time.Second)
+		var renewing errgroup.Group
+		for range calls {
+			renewing.Go(func() error { return errorOf(cli.KeepAliveOnce(ctx, lease.ID)) })
+		}
+		must(t, renewing.Wait())
+	})
 }

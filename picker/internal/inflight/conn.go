@@ -100,8 +100,8 @@ func (m *Conn) remove(s *send, err error) {
 	if s.call.Ranged {
 		m.ranges.Add(-1)
 	}
-	if s.call.Stream != nil {
-		m.Streams.release()
+	if s.call.Stream != nil && m.Streams.release() && s.placed.Policy != nil {
+		s.placed.Policy.NoteRoom()
 	}
 	now := time.Now()
 	m.mu.Lock()

@@ -8,6 +8,22 @@ import (
 	"golang.org/x/net/http2"
 )
 
+const (
+	// spareStreams is how many of a connection's streams are kept for unary calls, checks and pings. With two, a write that
+	// waits for long still leaves one for a ping.
+	spareStreams = 2
+	// minLimitWithSpares is the lowest limit that can do without them.
+	minLimitWithSpares = 8
+)
+
+// StreamCap returns how many lasting streams, such as those of watches, a connection with the limit may have.
+func StreamCap(limit int64) int64 {
+	if limit < minLimitWithSpares {
+		return limit
+	}
+	return limit - spareStreams
+}
+
 // StreamLimit compares the streams of a connection with the number of HTTP/2 streams that its member allows.
 // gRPC tells neither that number, nor that a call waits for a free stream.
 type StreamLimit struct {
@@ -27,13 +43,17 @@ func (l *StreamLimit) IsHalfUsed() bool {
 	return limit > 0 && 2*l.held.Load() >= limit
 }
 
-// take reports whether the stream has made the connection half used or full.
-func (l *StreamLimit) take() bool {
-	held, limit := l.held.Add(1), l.limit.Load()
-	return held == limit || held == (limit+1)/2
+// HasRoom reports whether the connection is below its [StreamCap]. If it keeps no spare streams, gRPC does the waiting.
+func (l *StreamLimit) HasRoom() bool {
+	limit := l.limit.Load()
+	return limit < minLimitWithSpares || l.held.Load() < StreamCap(limit)
 }
 
-func (l *StreamLimit) release() { l.held.Add(-1) }
+// take reports whether the stream has made the connection half used.
+func (l *StreamLimit) take() bool { return l.held.Add(1) == (l.limit.Load()+1)/2 }
+
+// release reports whether the end of the stream has given the connection room again.
+func (l *StreamLimit) release() bool { return l.held.Add(-1) == StreamCap(l.limit.Load())-1 }
 
 // Observe returns a connection that notes the limit, which is in a server's first frame. It takes the result of
 // the handshake.

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/picker/internal/conns"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
-// causeStreamLimit means that a connection has as many HTTP/2 streams as its member or a proxy allows, or would have after
-// the loss of one member. gRPC then lets further calls wait without any error, and the member stays healthy because the
-// checks have a connection of their own.
+// causeStreamLimit means that a connection has reached its [inflight.StreamCap], or would after the loss of one member. Once
+// all have, further streams wait without any error. The members stay healthy, because the checks have connections of their own.
 const causeStreamLimit prober.Cause = "stream_limit"
 
 const streamLimitRemedy = "raise the limit of concurrent HTTP/2 streams in a proxy before the members (nginx: http2_max_concurrent_streams, " +
@@ -40,7 +40,8 @@ type streamUsage struct {
 	isReserve   bool  // See [isReserve].
 }
 
-func (u streamUsage) isFull() bool     { return u.limit > 0 && u.held >= u.limit }
+func (u streamUsage) capacity() int64  { return inflight.StreamCap(u.limit) }
+func (u streamUsage) isFull() bool     { return u.limit > 0 && u.held >= u.capacity() }
 func (u streamUsage) isHalfUsed() bool { return u.limit > 0 && 2*u.held >= u.limit }
 
 func streamUsageOf(statuses []conns.Status, snapshot *prober.Snapshot) (usages []streamUsage) {
@@ -99,7 +100,7 @@ func (s *streamShortage) observeReserve(now time.Time, usages []streamUsage) {
 		}
 	}
 	survivors := members - 1
-	wouldBeFull := func(u streamUsage) bool { return u.isReserve && u.limit > 0 && total >= survivors*u.limit }
+	wouldBeFull := func(u streamUsage) bool { return u.isReserve && u.limit > 0 && total >= survivors*u.capacity() }
 	i := slices.IndexFunc(usages, wouldBeFull)
 	if i < 0 || survivors == 0 {
 		s.tightSince = time.Time{}
@@ -144,11 +145,19 @@ func (l *lingeringWarning) findings(key string, wake *schedule.Schedule) []warn.
 	return []warn.Finding[prober.Warning]{{Warning: l.warning, Key: key}}
 }
 
+// consequence says what happens if the connections are full.
+func (u streamUsage) consequence() string {
+	if u.capacity() == u.limit {
+		return "further streams wait and calls hang"
+	}
+	return "further streams wait"
+}
+
 func fullWarning(u streamUsage) prober.Warning {
 	return prober.Warning{
 		Cause: causeStreamLimit,
-		Detail: fmt.Sprintf("watches, leases and locks use all %d streams that the member or proxy at %s allows on a connection, so further calls hang",
-			u.limit, u.address),
+		Detail: fmt.Sprintf("watches, leases and locks use %d of the %d streams that the member or proxy at %s allows on a connection, so %s unless another member has room",
+			u.capacity(), u.limit, u.address, u.consequence()),
 		Remedy: streamLimitRemedy,
 	}
 }
@@ -156,8 +165,8 @@ func fullWarning(u streamUsage) prober.Warning {
 func tightWarning(u streamUsage, total int64) prober.Warning {
 	return prober.Warning{
 		Cause: causeStreamLimit,
-		Detail: fmt.Sprintf("watches, leases and locks use %d streams, and the member or proxy at %s allows %d on a connection, so calls will hang if one member is lost",
-			total, u.address, u.limit),
+		Detail: fmt.Sprintf("watches, leases and locks use %d streams, and the member or proxy at %s allows %d on a connection, so %s if one member is lost",
+			total, u.address, u.limit, u.consequence()),
 		Remedy: streamLimitRemedy,
 	}
 }

@@ -30,14 +30,14 @@ func TestWarningComesWhenTheLossOfOneMemberWouldFillTheOthers(t *testing.T) {
 		held []int64
 		want string
 	}{
-		{[]int64{67, 66, 66}, ""},
-		{[]int64{67, 67, 66}, "no reserve"},
-		{[]int64{100, 100, 0}, "full, no reserve"},
-		{[]int64{100, 0, 0}, "full"},
-		{[]int64{80, 80, 80, 80, 79}, ""},
-		{[]int64{80, 80, 80, 80, 80}, "no reserve"},
-		{[]int64{99}, ""},
-		{[]int64{100}, "full"},
+		{[]int64{65, 65, 65}, ""},
+		{[]int64{66, 65, 65}, "no reserve"},
+		{[]int64{98, 98, 0}, "full, no reserve"},
+		{[]int64{98, 0, 0}, "full"},
+		{[]int64{79, 78, 78, 78, 78}, ""},
+		{[]int64{79, 79, 78, 78, 78}, "no reserve"},
+		{[]int64{97}, ""},
+		{[]int64{98}, "full"},
 	} {
 		var s streamShortage
 		s.count(0, tt.held...)

@@ -37,7 +37,7 @@ func newChecker(check Check) *checker {
 }
 
 // request starts a check of the member, unless one that began within checkSharedFor is still in flight. Writes that wait at
-// the same time thus share one check. Its end wakes them without a step of the policy, see [Loop.WakeWrites].
+// the same time thus share one check. Its end wakes them without a step of the policy, see [Loop.WakeCalls].
 //
 // leaderChanged reports whether the leader has changed since m was described.
 func (k *checker) request(now time.Time, m *candidate, mode rpc.LeaderMode, leaderChanged func() bool) {

@@ -50,6 +50,7 @@ func NewLoop(publish func(balancer.State), check Check) *Loop {
 		spreading: spreading{jitter: rand.N(spreadJitter)},
 		shared:    newShared(),
 	}
+	l.shared.wake = l.checker.announce
 	l.shared.order.wake = l.checker.announce
 	return l
 }
@@ -83,11 +84,12 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	return wake.Next
 }
 
-// Checked announces that a check has ended or that a waiting write is due, which calls for [Loop.WakeWrites].
+// Checked announces that a check has ended, that a waiting write is due or that a connection has room for a stream again.
+// That calls for [Loop.WakeCalls].
 func (l *Loop) Checked() <-chan struct{} { return l.checker.ended }
 
-// WakeWrites has gRPC pick the waiting calls again. Unlike a step, it costs nothing for each open stream.
-func (l *Loop) WakeWrites() { l.publish(l.published) }
+// WakeCalls has gRPC pick the waiting calls again. Unlike a step, it costs nothing for each open stream.
+func (l *Loop) WakeCalls() { l.publish(l.published) }
 
 // noteRetired returns the connections that have left the topology, and records when they did.
 func (l *Loop) noteRetired(now time.Time, all []candidate) (retired []candidate) {

@@ -3,6 +3,7 @@ package route
 import (
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +31,12 @@ type shared struct {
 	leases    *leaselog.Monitor
 
 	closingWrites inflight.ClosingWrites
+
+	// placing is held from the choice of a member for a lasting stream until the stream counts there. Streams that are
+	// opened at the same time would otherwise take the spare ones.
+	placing sync.Mutex
+	// wake has gRPC pick the waiting calls again, see [Loop.WakeCalls].
+	wake func()
 }
 
 // newShared starts the turns at random, so that the first calls of many clients spread too.
@@ -70,6 +77,9 @@ func (s *shared) SeesQuorumAtInterval() bool {
 func (s *shared) RenewalLeader(conn *inflight.Conn) (term uint64, isAtConn bool) {
 	return s.latest.Load().renewalLeader(conn)
 }
+
+// NoteRoom implements [inflight.Policy].
+func (s *shared) NoteRoom() { s.wake() }
 
 // RunningSince implements [inflight.Policy].
 func (s *shared) RunningSince() *time.Time { return runningSince(s.latest.Load().all) }

@@ -1,0 +1,112 @@
+package route
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"sync"
+	"testing"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc/balancer"
+
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+)
+
+// prefaceConn is a connection on which only the server's settings can be read.
+type prefaceConn struct {
+	net.Conn
+	preface bytes.Buffer
+}
+
+func (c *prefaceConn) Read(p []byte) (int, error) { return c.preface.Read(p) }
+
+// limitedPicker has three healthy members that announce these limits of streams. The first is the leader.
+func limitedPicker(t *testing.T, limits [3]uint32) *picker {
+	p := pickerOf("*H H H")
+	p.wake = func() {}
+	for i, limit := range limits {
+		conn := &prefaceConn{}
+		if err := http2.NewFramer(&conn.preface, nil).WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: limit}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := io.ReadAll(p.all[i].conn.Streams.Observe(conn, true)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return p
+}
+
+func openStream(p *picker, kind rpc.Kind) (balancer.PickResult, error) {
+	return p.Pick(balancer.PickInfo{Ctx: callOf(context.Background(), rpc.Request{Kind: kind})})
+}
+
+// fill opens 100 streams at once, and returns how many each member has.
+func fill(p *picker, kind rpc.Kind) (held [3]int64) {
+	var opening sync.WaitGroup
+	for range 100 {
+		opening.Go(func() { _, _ = openStream(p, kind) })
+	}
+	opening.Wait()
+	for i := range held {
+		held[i], _ = p.all[i].conn.Streams.Usage()
+	}
+	return held
+}
+
+func TestLastingStreamsLeaveTwoForCalls(t *testing.T) {
+	for _, kind := range []rpc.Kind{rpc.Watch, rpc.Keepalive, rpc.OfMethod(rpc.ObserveMethod).Kind} {
+		p := limitedPicker(t, [3]uint32{8, 20, 30})
+		p.local = p.calls[:1] // The nearest member cannot take all watches.
+		if got, want := fill(p, kind), [3]int64{6, 18, 28}; got != want {
+			t.Errorf("kind %d: the members have %v streams, want %v", kind, got, want)
+		}
+		if _, err := openStream(p, kind); err != balancer.ErrNoSubConnAvailable {
+			t.Errorf("kind %d: a further stream gets %v, but should wait", kind, err)
+		}
+		if _, err := openStream(p, rpc.Download); err != nil {
+			t.Errorf("kind %d: a download gets %v", kind, err)
+		}
+	}
+}
+
+func TestLowLimitKeepsNoSpareStreams(t *testing.T) {
+	if got := fill(limitedPicker(t, [3]uint32{7, 7, 7}), rpc.Watch); got[0]+got[1]+got[2] != 100 {
+		t.Errorf("the members have %v streams, want all 100", got)
+	}
+}
+
+func TestOnlyAStreamThatLeavesAFullConnectionWakesTheOthers(t *testing.T) {
+	p, wakes := limitedPicker(t, [3]uint32{10, 10, 10}), 0
+	p.wake = func() { wakes++ }
+	var streams []balancer.PickResult
+	for range 3 * 8 {
+		s, err := openStream(p, rpc.Watch)
+		if err != nil {
+			t.Fatal(err)
+		}
+		streams = append(streams, s)
+	}
+	for _, s := range streams {
+		s.Done(balancer.DoneInfo{})
+	}
+	if wakes != 3 {
+		t.Errorf("the waiting streams were woken %d times, want once for each connection", wakes)
+	}
+}
+
+func TestRefuserGetsAStreamOnlyIfNoOtherMemberHasRoom(t *testing.T) {
+	p := limitedPicker(t, [3]uint32{100, 10, 20})
+	c := callOf(t.Context(), rpc.Request{Kind: rpc.Keepalive})
+	c.Refusers = inflight.Refusers{p.all[0].conn}
+	for range 8 + 18 + 1 {
+		if _, err := p.Pick(balancer.PickInfo{Ctx: c}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if held, _ := p.all[0].conn.Streams.Usage(); held != 1 {
+		t.Errorf("the refuser has %d streams, want only the last", held)
+	}
+}
