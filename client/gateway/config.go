@@ -122,6 +122,9 @@ type GRPCConfig struct {
 	// the member list on the gateway. The value "auto" stands for the URL of the listener, which must then be bound to
 	// one IP address. Several URLs, separated by commas, let those clients fail over between gateways. By default, the
 	// member list is not changed.
+	//
+	// A job that defragments each listed URL would reach only one member. So if this is set and the cluster has several
+	// members, the gateway refuses a Defragment for five minutes after a successful one.
 	AdvertiseClientURL string
 	// MaxRequestBytes is the size of the largest request that the gateway accepts. The default is 16 MiB.
 	MaxRequestBytes int

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/defrag"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/jsonapi"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/mux"
@@ -73,11 +74,15 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 	}
 	m.sockets, m.closeSockets = context.WithCancel(context.Background())
 	maxRequestBytes := cmp.Or(c.GRPC.MaxRequestBytes, defaultMaxRequestBytes)
+	var guard *defrag.Guard
+	if c.GRPC.AdvertiseClientURL != "" {
+		guard = defrag.NewGuard(p.log, func() int { return p.views.latest.Load().distinctMembers() })
+	}
 	m.calls = forward.NewServer(forward.Config{
-		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Log: p.log,
+		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Log: p.log, Defrag: guard,
 		AdvertiseURLs: c.GRPC.advertisedURLs(), OnPlainMemberList: func() { m.sawPlainMemberList.Store(true) },
 	})
-	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC, PrefersMember: c.Prefer == First || c.Prefer == Leader}
+	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC, PrefersMember: c.Prefer == First || c.Prefer == Leader, Defrag: guard}
 	m.http = newHTTPServer(address, m.calls, p.relay, api, func(r *http.Request) error {
 		if dependsOnRelay(r) {
 			m.needsRelay.Store(true)

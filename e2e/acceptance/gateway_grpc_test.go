@@ -75,7 +75,8 @@ func jsonCall(ctx context.Context, address string, config *tls.Config, token, pa
 	if token != "" {
 		request.Header.Set("Authorization", token)
 	}
-	transport := &http.Transport{TLSClientConfig: config.Clone(), ForceAttemptHTTP2: true, DisableKeepAlives: true}
+	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return dialTCP(ctx, address) }
+	transport := &http.Transport{DialContext: dial, TLSClientConfig: config.Clone(), ForceAttemptHTTP2: true, DisableKeepAlives: true}
 	response, err := transport.RoundTrip(request)
 	if err != nil {
 		return "", err

@@ -6,6 +6,7 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -20,6 +21,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/defrag"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 	"github.com/quorumwise/quorumwise/prober/incident"
 )
@@ -54,6 +56,8 @@ type Config struct {
 	AdvertiseURLs []string
 	// OnPlainMemberList is called when a client has been told the members' own URLs.
 	OnPlainMemberList func()
+	// Defrag is nil unless AdvertiseURLs is set.
+	Defrag *defrag.Guard
 
 	// NewServer sets these.
 	work   *pending.Work
@@ -98,6 +102,8 @@ func (c *Config) forward(s grpc.ServerStream, name string, m *method) error {
 	switch {
 	case name == pb.Cluster_MemberList_FullMethodName:
 		return c.forwardMemberList(ctx, s)
+	case name == pb.Maintenance_Defragment_FullMethodName && c.Defrag.Applies():
+		return c.forwardDefragment(ctx, s)
 	case name == pb.Auth_Authenticate_FullMethodName:
 		return c.forwardLogin(ctx, s, client.logins.Load())
 	case name == healthpb.Health_Check_FullMethodName:
@@ -121,12 +127,35 @@ func (c *Config) forwardUnary(ctx context.Context, s grpc.ServerStream, name str
 }
 
 func (c *Config) invoke(ctx context.Context, s grpc.ServerStream, name string, request, response message) error {
-	if err := s.RecvMsg(request); err == io.EOF {
-		return status.Error(codes.Internal, "quorumwise: the call has no request message")
-	} else if err != nil {
+	if err := receiveRequest(s, request); err != nil {
 		return err
 	}
 	return c.Channel.Invoke(ctx, name, request, response, c.callerOf(ctx))
+}
+
+func receiveRequest(s grpc.ServerStream, request message) error {
+	err := s.RecvMsg(request)
+	if err == io.EOF {
+		return status.Error(codes.Internal, "quorumwise: the call has no request message")
+	}
+	return err
+}
+
+// forwardDefragment passes the call on, unless the guard refuses it.
+func (c *Config) forwardDefragment(ctx context.Context, s grpc.ServerStream) error {
+	request, response := &rawRequest{}, &rawResponse{}
+	if err := receiveRequest(s, request); err != nil {
+		return err
+	}
+	var failure error
+	refusal := c.Defrag.Do(ctx, connectionOf(ctx).remote.String(), func() bool {
+		failure = c.Channel.Invoke(ctx, pb.Maintenance_Defragment_FullMethodName, request, response, c.callerOf(ctx))
+		return failure == nil
+	})
+	if err := cmp.Or(refusal, failure); err != nil {
+		return err
+	}
+	return c.send(s, response)
 }
 
 // forwardLogin notes the result, but not the password.
@@ -150,6 +179,7 @@ func (c *Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) err
 		c.OnPlainMemberList()
 		return s.SendMsg(list)
 	}
+	c.Defrag.NoteMemberList(len(list.GetMembers()))
 	for _, member := range list.GetMembers() {
 		if len(member.GetClientURLs()) > 0 { // A member that has not started has none.
 			member.ClientURLs = c.AdvertiseURLs

@@ -38,15 +38,17 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/defrag"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 )
 
 // Config says where requests go.
 type Config struct {
 	Channel         grpc.ClientConnInterface
-	MaxRequestBytes int          // The limit of Channel, for a request in the protobuf encoding.
-	ToMember        http.Handler // It passes a request to a member as it is.
-	PrefersMember   bool         // The user has chosen which member ToMember takes, so that one gets Status, Defragment and the like.
+	MaxRequestBytes int           // The limit of Channel, for a request in the protobuf encoding.
+	ToMember        http.Handler  // It passes a request to a member as it is.
+	PrefersMember   bool          // The user has chosen which member ToMember takes, so that one gets Status, Defragment and the like.
+	Defrag          *defrag.Guard // It is the guard of Channel, and can be nil.
 
 	// Members returns the endpoints of the members, the healthiest first. Dial connects to one for HTTP/1.1.
 	Members func() []string
@@ -59,6 +61,7 @@ type Config struct {
 type Handler struct {
 	toMember        http.Handler
 	prefersMember   bool
+	defrag          *defrag.Guard
 	maxMessageBytes int
 	access          *accessCache
 	routes          map[dialect]*runtime.ServeMux
@@ -68,7 +71,7 @@ type Handler struct {
 // New returns a handler that has to be closed.
 func New(c Config) *Handler {
 	h := &Handler{
-		toMember: c.ToMember, prefersMember: c.PrefersMember, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
+		toMember: c.ToMember, prefersMember: c.PrefersMember, defrag: c.Defrag, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
 		access: newAccessCache(accessProber{c.Members, c.Dial, c.HasGRPC}.probe), routes: make(map[dialect]*runtime.ServeMux),
 		budget: semaphore.NewWeighted(budgetBytes),
 	}
@@ -126,6 +129,10 @@ func (h *Handler) routeOf(r *http.Request) (path string, isTranslated bool) {
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	path, isTranslated := h.routeOf(r)
+	if !isTranslated && path == defragmentPath && r.Method == http.MethodPost && h.defrag.Applies() {
+		h.relayDefragment(w, r)
+		return
+	}
 	if !isTranslated {
 		h.toMember.ServeHTTP(w, r)
 		return
