@@ -167,6 +167,11 @@ func (b *backlog) ttlOf(now time.Time, r *renewal) int64 {
 		return ttl
 	}
 	age := r.silence + now.Sub(r.responded)
+	if r.isMerged && r.repeated.IsZero() {
+		// This renewal is from renewIfStale, and no further one follows. With a high RTT, a short lease needs each whole
+		// second for its caller's next request.
+		age = age.Truncate(time.Second)
+	}
 	return max(1, ttl-int64(age.Round(time.Second)/time.Second))
 }
 

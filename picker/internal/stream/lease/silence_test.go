@@ -51,6 +51,20 @@ func TestStaleResponseLosesItsAgeAndTheLastRepetitionIsSent(t *testing.T) {
 	})
 }
 
+func TestRenewalAfterAStaleResponseLosesOnlyWholeSeconds(t *testing.T) {
+	for silence, want := range map[time.Duration]int64{900 * time.Millisecond: 10, 2900 * time.Millisecond: 8} {
+		withLoneStream(t, func(f *fixture) {
+			f.repeatFor(time.Second, 1)
+			f.first.answer(1)
+			f.expectTTLs(9)
+			f.sleep(silence)
+			f.first.answer(1)
+			f.expectTTLs(want)
+			f.expectSent(f.first, 1, 1)
+		})
+	}
+}
+
 func TestRenewalThatOnlyQueuesIsNotStale(t *testing.T) {
 	withLoneStream(t, func(f *fixture) {
 		f.renew(1, 2, 3, 4)
