@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"net"
+	"runtime"
 	"sync"
 	"testing"
 
@@ -23,11 +24,20 @@ type prefaceConn struct {
 
 func (c *prefaceConn) Read(p []byte) (int, error) { return c.preface.Read(p) }
 
+// yielding is the picker of a member. It lets other streams be picked before this one counts.
+type yielding struct{}
+
+func (yielding) Pick(balancer.PickInfo) (balancer.PickResult, error) {
+	runtime.Gosched()
+	return balancer.PickResult{}, nil
+}
+
 // limitedPicker has three healthy members that announce these limits of streams. The first is the leader.
 func limitedPicker(t *testing.T, limits [3]uint32) *picker {
 	p := pickerOf("*H H H")
 	p.wake = func() {}
 	for i, limit := range limits {
+		p.calls[i].picker = yielding{}
 		conn := &prefaceConn{}
 		if err := http2.NewFramer(&conn.preface, nil).WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: limit}); err != nil {
 			t.Fatal(err)

@@ -237,7 +237,7 @@ func (w *heldUpWorld) play(seed uint64, random *rand.Rand) {
 }
 
 func TestNoResponsePromisesOverASecondMoreThanEtcdHas(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range uint64(400) {
 		withStream(t, keepAliveLoop, func(f *fixture) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			if takesHedges := seed%2 == 0; !takesHedges {
