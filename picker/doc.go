@@ -88,7 +88,7 @@ package picker
 //
 // The interceptors and Pick run in the caller's goroutine. An interceptor gives each call a context that the policy can
 // cancel, and Pick links the call into the list of its connection. Pick reads immutable routes. It locks only the record of
-// one connection, and the queue of writes while some are waiting.
+// one connection, the queue of writes while some are waiting, and for a lasting stream the choice of its member.
 //
 // Each watch or keepalive stream has one lock, which the policy takes to advise it, and its own goroutines for
 // everything that blocks.

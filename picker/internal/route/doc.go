@@ -10,6 +10,7 @@
 //	eject.go       when calls are ended; slow.go has what a slow leader keeps, and spread.go when watches return
 //	busy.go        which reads a member keeps although its checks are late
 //	newest.go      which reads follow the newest revision; refusal.go has where a call goes whose token was refused
+//	room.go        where a stream goes, or that it waits, if a connection has reached its limit of streams
 //	routes.go      which members get which calls
 //	candidate.go   how members are ranked
 //
