@@ -6,12 +6,11 @@
 package defrag
 
 import (
-	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -31,14 +30,14 @@ type Guard struct {
 	// listedMembers is the length of the latest member list. It covers a gateway that has the address of only one member.
 	listedMembers atomic.Int64
 
-	turn   *semaphore.Weighted // The Defragment in flight holds it.
-	window window              // Only the holder of turn uses it.
+	mu     sync.Mutex // Guards window.
+	window window
 }
 
 // NewGuard returns the guard of a gateway that advertises its own URL. The log must not block. knownMembers returns how
 // many members the gateway has found at its endpoints.
 func NewGuard(log *slog.Logger, knownMembers func() int) *Guard {
-	return &Guard{log: log, knownMembers: knownMembers, turn: semaphore.NewWeighted(1)}
+	return &Guard{log: log, knownMembers: knownMembers}
 }
 
 // NoteMemberList records that a client has been told of so many members.
@@ -53,24 +52,40 @@ func (g *Guard) Applies() bool {
 	return g != nil && (g.listedMembers.Load() > 1 || g.knownMembers() > 1)
 }
 
-// Do calls defragment, which reports whether it has succeeded, or returns a gRPC status that says why it was not called.
-// It is for calls to which the guard [Guard.Applies]. The request must have been read, so that a client which never
-// completes one holds up no other.
+// Do calls defragment, which reports whether it has succeeded. It is for calls to which the guard [Guard.Applies]. If it returns
+// a gRPC status, the client has to get that instead of the member's response.
 //
-// A concurrent call waits for the result of the one in flight, as it would at the member. Refusing it at once would
-// also refuse a retry that overtakes the cancellation of its first attempt.
-func (g *Guard) Do(ctx context.Context, client string, defragment func() (hasSucceeded bool)) error {
-	if err := g.turn.Acquire(ctx, 1); err != nil {
-		return status.FromContextError(err).Err()
-	}
-	defer g.turn.Release(1)
-	if g.window.refuses(time.Now()) {
+// Concurrent calls do not wait for each other, because the first can be stuck at a lost member. They all run, and only the first
+// success is passed on.
+func (g *Guard) Do(client string, defragment func() (hasSucceeded bool)) error {
+	if g.isInWindow() {
 		return errRepeated
 	}
-	if defragment() {
-		g.window.noteSuccess(time.Now())
-		// The window limits this line to one in repeatWindow.
-		g.log.Warn("a Defragment has reached only one member", "client", client, "remedy", remedy, "event", "defragment_one_member")
+	if !defragment() {
+		return nil
 	}
+	if !g.openWindow() {
+		return errRepeated
+	}
+	// The window limits this line to one in repeatWindow.
+	g.log.Warn("a Defragment has reached only one member", "client", client, "remedy", remedy, "event", "defragment_one_member")
 	return nil
+}
+
+func (g *Guard) isInWindow() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.window.refuses(time.Now())
+}
+
+// openWindow reports false if another Defragment has opened it meanwhile.
+func (g *Guard) openWindow() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := time.Now()
+	if g.window.refuses(now) {
+		return false
+	}
+	g.window.noteSuccess(now)
+	return true
 }

@@ -1,35 +1,17 @@
 package defrag
 
 import (
-	"context"
 	"errors"
 	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
-
-// longRun is how long a large database takes.
-const longRun = 2 * repeatWindow
 
 func newTestGuard() (*Guard, *strings.Builder) {
 	var log strings.Builder
 	return NewGuard(slog.New(slog.NewTextHandler(&log, nil)), func() int { return 3 }), &log
-}
-
-func succeed() bool { return true }
-
-// startLongRun returns when a Defragment is in flight that ends after longRun.
-func startLongRun(ctx context.Context, g *Guard, succeeds bool) {
-	go g.Do(ctx, "client", func() bool {
-		time.Sleep(longRun)
-		return succeeds
-	})
-	synctest.Wait()
 }
 
 func TestRefusalsNeitherProlongTheWindowNorAreLogged(t *testing.T) {
@@ -37,7 +19,7 @@ func TestRefusalsNeitherProlongTheWindowNorAreLogged(t *testing.T) {
 		g, log := newTestGuard()
 		for minute := range 11 {
 			var isSent bool
-			err := g.Do(t.Context(), "client", func() bool {
+			err := g.Do("client", func() bool {
 				isSent = true
 				return true
 			})
@@ -52,31 +34,34 @@ func TestRefusalsNeitherProlongTheWindowNorAreLogged(t *testing.T) {
 	})
 }
 
-func TestConcurrentCallIsRefusedOnlyIfTheFirstSucceeds(t *testing.T) {
-	for firstSucceeds, want := range map[bool]error{true: errRepeated, false: nil} {
-		synctest.Test(t, func(t *testing.T) {
-			g, log := newTestGuard()
-			startLongRun(t.Context(), g, firstSucceeds)
-			if err := g.Do(t.Context(), "client", succeed); !errors.Is(err, want) {
-				t.Errorf("after a first call whose success is %t, the second got %v, want %v", firstSucceeds, err, want)
+func TestOnlyTheFirstSuccessOfConcurrentCallsIsPassedOn(t *testing.T) {
+	for otherSucceeds, want := range map[bool]error{true: errRepeated, false: nil} {
+		g, log := newTestGuard()
+		err := g.Do("client", func() bool {
+			if err := g.Do("client", func() bool { return otherSucceeds }); err != nil {
+				t.Errorf("the call that ends first got %v", err)
 			}
-			if lines := strings.Count(log.String(), "\n"); lines != 1 {
-				t.Errorf("want one line for the one success, got:\n%s", log)
-			}
+			return true
 		})
+		if !errors.Is(err, want) {
+			t.Errorf("after another call whose success is %t, a call got %v, want %v", otherSucceeds, err, want)
+		}
+		if lines := strings.Count(log.String(), "\n"); lines != 1 {
+			t.Errorf("want one line for the one success, got:\n%s", log)
+		}
 	}
 }
 
-func TestWaitingCallEndsAtItsDeadline(t *testing.T) {
+func TestWindowOpensAtTheEndOfALongRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := newTestGuard()
-		startLongRun(t.Context(), g, true)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := g.Do(ctx, "client", succeed); status.Code(err) != codes.DeadlineExceeded {
-			t.Errorf("got %v, want DeadlineExceeded", err)
+		runLong := func() bool {
+			time.Sleep(2 * repeatWindow)
+			return true
 		}
-		time.Sleep(longRun)
+		if first, second := g.Do("client", runLong), g.Do("client", runLong); first != nil || !errors.Is(second, errRepeated) {
+			t.Errorf("the calls got %v and %v, want a success and the refusal", first, second)
+		}
 	})
 }
 

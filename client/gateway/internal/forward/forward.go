@@ -148,7 +148,7 @@ func (c *Config) forwardDefragment(ctx context.Context, s grpc.ServerStream) err
 		return err
 	}
 	var failure error
-	refusal := c.Defrag.Do(ctx, connectionOf(ctx).remote.String(), func() bool {
+	refusal := c.Defrag.Do(connectionOf(ctx).remote.String(), func() bool {
 		failure = c.Channel.Invoke(ctx, pb.Maintenance_Defragment_FullMethodName, request, response, c.callerOf(ctx))
 		return failure == nil
 	})

@@ -1,6 +1,8 @@
 package jsonapi
 
 import (
+	"bytes"
+	"maps"
 	"net/http"
 
 	"google.golang.org/grpc/status"
@@ -17,27 +19,32 @@ func (h *Handler) relayDefragment(w http.ResponseWriter, r *http.Request) {
 		body.refuse(d, err)
 		return
 	}
-	refusal := h.defrag.Do(r.Context(), r.RemoteAddr, func() bool {
-		response := &statusRecorder{ResponseWriter: w}
+	response := &heldResponse{header: make(http.Header), code: http.StatusOK}
+	refusal := h.defrag.Do(r.RemoteAddr, func() bool {
 		h.toMember.ServeHTTP(response, body.replay())
 		return response.code == http.StatusOK
 	})
 	if refusal != nil {
 		d.writeError(w, status.Convert(refusal))
+		return
 	}
+	maps.Copy(w.Header(), response.header)
+	w.WriteHeader(response.code)
+	_, _ = response.body.WriteTo(w) // The client has gone if that fails.
 }
 
-// statusRecorder notes the final status of a relayed response.
-type statusRecorder struct {
-	http.ResponseWriter
-	code int
+// heldResponse keeps the small response to a Defragment until the guard has decided whether the client gets it.
+type heldResponse struct {
+	header http.Header
+	code   int
+	body   bytes.Buffer
 }
+
+// Header implements http.ResponseWriter.
+func (h *heldResponse) Header() http.Header { return h.header }
 
 // WriteHeader implements http.ResponseWriter.
-func (s *statusRecorder) WriteHeader(code int) {
-	s.code = code
-	s.ResponseWriter.WriteHeader(code)
-}
+func (h *heldResponse) WriteHeader(code int) { h.code = code }
 
-// Unwrap lets an http.ResponseController flush the response.
-func (s *statusRecorder) Unwrap() http.ResponseWriter { return s.ResponseWriter }
+// Write implements http.ResponseWriter.
+func (h *heldResponse) Write(p []byte) (int, error) { return h.body.Write(p) }
