@@ -3,7 +3,6 @@
 package acceptance
 
 import (
-	"context"
 	"errors"
 	"log/slog"
 	"testing"
@@ -17,24 +16,33 @@ import (
 
 // A new client does not know yet which member is a learner, so its first stream can go there.
 func TestFirstWatchOfAClientThatListsALearnerFailsOver(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		c := start(t, cluster.Config{})
-		must(t, errorOf(c.Add(harnessContext(t, setupTimeout), true)))
-		setAllClientFaults(t, c, cluster.Fault{Delay: time.Millisecond})
-		watches := make(failures, 100)
-		for i := range watches {
-			cli := newClient(t, c.ClientConfig(), client.WithLogger(slog.New(slog.DiscardHandler)))
-			watches[i] = within(t.Context(), 5*time.Second, func(ctx context.Context) error {
-				r := <-cli.Watch(ctx, "key", clientv3.WithCreatedNotify())
-				if r.Err() == nil && !r.Created {
-					return errors.New("the watch was not created")
+	t.Parallel()
+	for name, toVoters := range map[string]time.Duration{"equally near": time.Millisecond, "distant voters": 40 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := start(t, cluster.Config{})
+				learner, err := c.Add(harnessContext(t, setupTimeout), true)
+				must(t, err)
+				setAllClientFaults(t, c, cluster.Fault{Delay: toVoters})
+				must(t, c.SetClientFault(learner, cluster.Fault{Delay: time.Millisecond}))
+				watches := make(failures, 100)
+				for i := range watches {
+					watches[i] = watchWithNewClient(t, c)
 				}
-				return r.Err()
+				watches.expectNone(t, "watches")
 			})
-			cli.Close()
-		}
-		watches.expectNone(t, "watches")
-	})
+		})
+	}
+}
+
+func watchWithNewClient(t *testing.T, c *cluster.Cluster) error {
+	cli := newClient(t, c.ClientConfig(), client.WithLogger(slog.New(slog.DiscardHandler)))
+	defer cli.Close()
+	r := <-cli.Watch(harnessContext(t, 5*time.Second), "key", clientv3.WithCreatedNotify())
+	if r.Err() == nil && !r.Created {
+		return errors.New("the watch was not created")
+	}
+	return r.Err()
 }
 
 func TestOnlyVoterBesideALearnerCausesAWarning(t *testing.T) {

@@ -281,7 +281,7 @@ func (s *stream) onEnd(a *attempt, err error) {
 	if a == s.Current {
 		a.brokenBy = events.BreakReason(err)
 	}
-	if step == reopen.RetryNow || step == reopen.TellClient {
+	if step == reopen.RetryNow || step == reopen.TellClient || step.Retries() && plan.IsOpening() {
 		s.nextPlan = plan
 	}
 	isComplete := a == s.Current && err == io.EOF && len(s.backlog.pending) == 0

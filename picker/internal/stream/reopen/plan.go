@@ -21,6 +21,8 @@ type Plan struct {
 
 	isOpening bool // The attempt opens the stream for its caller, and so belongs to no move.
 	move      move
+	// metLearner is when a learner first refused to open the stream, or zero.
+	metLearner time.Time
 	// loggedIn is when the library fetched the token for this attempt, or zero if it reuses an older one. After a series of
 	// logins whose tokens were all rejected, it is the time of the first.
 	loggedIn time.Time

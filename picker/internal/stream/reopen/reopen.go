@@ -9,6 +9,7 @@
 package reopen
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -116,8 +117,10 @@ func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 	switch {
 	case rpc.IsNoLeader(f.Err):
 		return p.afterNoLeader(now, failed, f)
-	case f.Err == ErrOldTerm, rpc.IsNotPrimary(f.Err), failed.isOpening && isFinalAtLearner(f.Err):
+	case f.Err == ErrOldTerm, rpc.IsNotPrimary(f.Err):
 		return tryOtherMember(failed, f)
+	case failed.isOpening && rpc.IsFromLearner(f.Err) && !send.CanReopen(f.Err):
+		return afterLearner(now, failed, f)
 	case p.isLeftToClientv3() && failed.isOpening && faultOf(f.Err) == token.Unknown:
 		// This member may lag behind the login that clientv3 has just made. KeepAliveOnce would return the error.
 		return tryOtherMember(failed, f)
@@ -134,9 +137,21 @@ func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 	return p.afterRefusal(now, failed, f)
 }
 
-// isFinalAtLearner reports whether a learner has refused a stream in a way that nothing else retries. A new client does not know
-// the learners yet. etcd 3.5 refuses as Unavailable, and a stream then goes on trying, as it must while the only voter restarts.
-func isFinalAtLearner(err error) bool { return rpc.IsFromLearner(err) && !send.CanReopen(err) }
+// learnerGrace is how long a new stream is retried while only learners are connected.
+const learnerGrace = time.Second
+
+// afterLearner is for a new stream that a learner has refused. A new client does not know the learners yet, and may still be
+// connecting to the voters.
+//
+// It is not for etcd 3.5, which refuses as Unavailable. Streams go on trying after that, as they must while the only voter restarts.
+func afterLearner(now time.Time, failed Plan, f Failure) (Step, Plan) {
+	failed.metLearner = cmp.Or(failed.metLearner, now)
+	step, next := tryOtherMember(failed, f)
+	if step == GiveUp && now.Sub(failed.metLearner) < learnerGrace {
+		return RetryLater, next
+	}
+	return step, next
+}
 
 // afterNoLeader lets a moving stream wait for an election. A new stream does not wait, but tries the other members, because
 // this refusal can be an idle client's first sign of a partition.

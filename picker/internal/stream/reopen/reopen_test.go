@@ -112,6 +112,20 @@ func TestWhatFollowsAFailure(t *testing.T) {
 	}
 }
 
+// loneMember is the only one that is connected.
+type loneMember struct{ fakeMember }
+
+func (loneMember) Refused(earlier inflight.Refusers) (inflight.Refusers, bool) { return earlier, false }
+
+func TestNewStreamWaitsASecondForAMemberThatIsNoLearner(t *testing.T) {
+	for _, kind := range []Kind{Watch, Renewals, Observe, Lock} {
+		got := failUntilTheEnd(plannerOf(kind, nil), Failure{rpctypes.ErrGRPCNotSupportedForLearner, Unanswered, loneMember{}})
+		if want := (history{attempts: 3, last: GiveUp}); got != want {
+			t.Errorf("kind %d: got %+v, want %+v", kind, got, want)
+		}
+	}
+}
+
 func TestLibraryOffersOnlyTheTokenOfANewKeepaliveStreamToEachMember(t *testing.T) {
 	for standing, attempts := range map[Standing]int{Unanswered: 3, Answered: 1} {
 		got := failUntilTheEnd(plannerOf(Renewals, nil), Failure{rpctypes.ErrGRPCInvalidAuthToken, standing, fakeMember{}})
