@@ -10,6 +10,7 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/fault"
@@ -141,5 +142,29 @@ func TestHeldUpRepliesCostNoMoreLeasesThanOnDirectConnections(t *testing.T) {
 		if lost > ofDirect || overrun > 0 {
 			t.Errorf("%d more leases are lost, and a holder has outlived its lease by %v", lost-ofDirect, overrun)
 		}
+	})
+}
+
+// The follower can renew 50 leases a second, and is asked for twice as many. Further renewals would push some beyond their TTL.
+func TestShortOutageCostsNoLeaseInAFollowersQueue(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const count, ttl = 320, 10 * time.Second
+		c := start(t, cluster.Config{})
+		follower, cfg := followersOf(t, c)[0], c.ClientConfig()
+		cfg.Endpoints, cfg.Logger = []string{follower.Endpoint()}, zap.NewNop()
+		h := &leaseHolder{t: t, cli: newClient(t, cfg)}
+		for range count {
+			h.add(1, ttl)
+			time.Sleep(ttl / 3 / count)
+		}
+		setPeerRTT(t, c, 20*time.Millisecond)
+		time.Sleep(2 * ttl)
+		for range 3 {
+			must(t, c.SetClientFault(follower, cluster.Fault{Drop: true}))
+			time.Sleep(time.Second)
+			must(t, c.SetClientFault(follower, cluster.Fault{}))
+			time.Sleep(ttl)
+		}
+		expectNoLoss(t, leaderOf(t, c), h)
 	})
 }

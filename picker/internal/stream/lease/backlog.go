@@ -29,18 +29,20 @@ type renewal struct {
 	response  *pb.LeaseKeepAliveResponse // It is nil while the renewal is pending.
 	responded time.Time
 
-	// isMerged is true if it stands for a repetition, which etcd has not seen.
-	isMerged bool
+	// isFollowUp is true if it follows a stale response, see [backlog.renewIfStale].
+	isFollowUp bool
 	// repeated is when the caller has last repeated it, or zero.
 	repeated time.Time
-	// lastRepetition is the number of that repetition in [backlog.requests], or noResponse.
+	// lastRepetition is the number of that repetition in [backlog.requests], or notQueued.
 	lastRepetition int
 	// silence is for how long the response to a merged renewal may have been held up on its way, see [sentRenewals].
 	silence time.Duration
 }
 
-// noResponse is the number of a repetition that is owed no response.
-const noResponse = -1
+func (r *renewal) isRepeated() bool { return !r.repeated.IsZero() }
+
+// notQueued stands for the number of a repetition that has got no entry in [backlog.requests], because that was too long.
+const notQueued = -1
 
 // backlog holds what a caller has sent until it has read the response. It has no lock, clock or I/O.
 //
@@ -99,9 +101,8 @@ func (b *backlog) add(now time.Time, request *pb.LeaseKeepAliveRequest) {
 
 // merge takes in a repetition of a pending renewal.
 func (b *backlog) merge(now time.Time, r *renewal) {
-	r.isMerged = true
 	r.repeated = now
-	r.lastRepetition = noResponse
+	r.lastRepetition = notQueued
 	if len(b.requests) < maxBacklog {
 		r.lastRepetition = b.taken + len(b.requests)
 		b.requests = append(b.requests, r)
@@ -131,7 +132,7 @@ func (b *backlog) answer(now time.Time, response *pb.LeaseKeepAliveResponse, sil
 	r := shift(&b.pending)
 	r.response = response
 	r.responded = now
-	if r.isMerged {
+	if r.isRepeated() || r.isFollowUp {
 		r.silence = silence
 	}
 	delete(b.pendingByLease, r.request.GetID())
@@ -148,8 +149,8 @@ func (b *backlog) renewIfStale(now time.Time, r *renewal) {
 		return
 	}
 	again := b.newRenewal(now, r.request)
-	again.isMerged = true
-	if r.lastRepetition == noResponse {
+	again.isFollowUp = true
+	if r.lastRepetition == notQueued {
 		b.requests = append(b.requests, again)
 	} else {
 		b.requests[r.lastRepetition-b.taken] = again
@@ -167,9 +168,9 @@ func (b *backlog) ttlOf(now time.Time, r *renewal) int64 {
 		return ttl
 	}
 	age := r.silence + now.Sub(r.responded)
-	if r.isMerged && r.repeated.IsZero() {
-		// This renewal is from renewIfStale, and no further one follows. With a high RTT, a short lease needs each whole
-		// second for its caller's next request.
+	if r.isFollowUp && !r.isRepeated() {
+		// Without a repetition there is no further follow-up, so the TTL has to last for the caller's pause and another
+		// round trip. Rounding up would leave a lease of 2 s too little for that at an RTT of 700 ms.
 		age = age.Truncate(time.Second)
 	}
 	return max(1, ttl-int64(age.Round(time.Second)/time.Second))

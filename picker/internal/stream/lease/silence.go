@@ -10,6 +10,15 @@ import (
 // a renewal, so a response on their own connection can be that old too.
 const minSilence = 500 * time.Millisecond
 
+// minQueueing is how long a renewal must have waited outside of silences to show that its member cannot keep up.
+const minQueueing = time.Second
+
+// delay is what a renewal has met while it waited for its response.
+type delay struct {
+	silence     time.Duration // For how long the response may have been held up on its way.
+	hasMetQueue bool          // This renewal, or one that was answered while it waited, has queued for minQueueing.
+}
+
 // sentRenewals holds the renewals that one attempt has sent and had no response to, oldest first. It has no lock, clock or I/O.
 //
 // It measures for how long each response may have been held up after etcd had renewed the lease. Only the *silences* of the
@@ -18,6 +27,7 @@ const minSilence = 500 * time.Millisecond
 type sentRenewals struct {
 	queue        []*sentRenewal
 	lastResponse time.Time
+	lastQueued   time.Time // When a renewal was last answered that had queued for minQueueing.
 }
 
 type sentRenewal struct {
@@ -32,8 +42,8 @@ func (s *sentRenewals) add(now time.Time, r *renewal) {
 	s.queue = append(s.queue, &sentRenewal{renewal: r, sent: now})
 }
 
-// takeAnswered removes the renewal to which a response belongs, and returns how long it has waited in silences.
-func (s *sentRenewals) takeAnswered(now time.Time) (_ *renewal, silence time.Duration) {
+// takeAnswered removes the renewal to which a response belongs.
+func (s *sentRenewals) takeAnswered(now time.Time) (*renewal, delay) {
 	if s.silentFor(now, s.queue[0]) >= minSilence {
 		for _, waiting := range s.queue {
 			waiting.silence += s.silentFor(now, waiting)
@@ -41,7 +51,10 @@ func (s *sentRenewals) takeAnswered(now time.Time) (_ *renewal, silence time.Dur
 	}
 	s.lastResponse = now
 	answered := shift(&s.queue)
-	return answered.renewal, answered.silence
+	if now.Sub(answered.sent)-answered.silence >= minQueueing {
+		s.lastQueued = now
+	}
+	return answered.renewal, delay{silence: answered.silence, hasMetQueue: s.lastQueued.After(answered.sent)}
 }
 
 // silentFor returns how long a renewal has waited since the latest response.

@@ -79,6 +79,21 @@ func TestRenewalThatOnlyQueuesIsNotStale(t *testing.T) {
 	})
 }
 
+func TestMemberThatCannotKeepUpGetsNoFollowUps(t *testing.T) {
+	withLoneStream(t, func(f *fixture) {
+		f.renew(1, 2, 3, 4)
+		for _, lease := range []int64{1, 2, 3} {
+			f.sleep(400 * time.Millisecond)
+			f.first.answer(lease)
+			f.expectTTLs(10)
+		}
+		f.repeatFor(time.Second, 4, 5)
+		f.first.answer(4, 5)
+		f.expectTTLs(9, 9, 9, 9, 9)
+		f.expectSent(f.first, 1, 2, 3, 4, 5)
+	})
+}
+
 func TestResponseOfAReplacementIsNotStaleForTheWaitAtTheOldMember(t *testing.T) {
 	withLoneStream(t, func(f *fixture) {
 		f.repeatFor(2*time.Second, 1)

@@ -244,7 +244,7 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 		return // No member responds without a request.
 	}
 	now := time.Now()
-	answered, silence := from.sent.takeAnswered(now)
+	answered, waited := from.sent.takeAnswered(now)
 	from.hasResponded = true
 	isFirst := answered.response == nil
 	switch {
@@ -261,9 +261,10 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 		s.promoteAndRestartTimer()
 	}
 	if isFirst {
-		s.backlog.answer(now, r, silence)
+		s.backlog.answer(now, r, waited.silence)
 		s.noteResponse(answered.request.GetID(), s.backlog.ttlOf(now, answered))
-		if !s.halfClosed { // Otherwise the member takes no further renewal.
+		// At a member that cannot keep up, more renewals would cost the other leases their turn.
+		if !s.halfClosed && !waited.hasMetQueue {
 			s.backlog.renewIfStale(now, answered)
 		}
 	}
