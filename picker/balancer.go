@@ -134,7 +134,7 @@ func (p *policy) run() {
 		case <-p.done:
 			conns.SendClosingWrites(routing.TakeClosingWrites())
 			return
-		case <-routing.Checked():
+		case <-routing.CallsDue():
 			routing.WakeCalls()
 			continue
 		case <-p.wake:

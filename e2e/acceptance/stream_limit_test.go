@@ -190,6 +190,9 @@ func TestWritesWorkWhileStreamsWaitForRoom(t *testing.T) {
 			writing.Go(func() error { return putWithin5s(t.Context(), cli) })
 		}
 		must(t, writing.Wait())
+		lease, err := clients[0].Grant(t.Context(), 60)
+		must(t, err)
+		must(t, errorOf(clients[0].KeepAliveOnce(harnessContext(t, 5*time.Second), lease.ID)))
 		g.await("/health", "so further streams wait unless", 1)
 		g.await("/metrics", `quorumwise_gateway_unprotected{cause="stream_limit"} 1`, 1)
 		expectCount(t, "lines that blame the network", strings.Count(g.Output(), "connection_replaced"), 0)
@@ -207,20 +210,25 @@ func TestWritesWorkWhileStreamsWaitForRoom(t *testing.T) {
 	})
 }
 
-// Each call is a stream. They take turns within the limit, and none waits for a timer.
+// Each call is a stream. With a deadline, gRPC queues them. Without one, they count as lasting and wait for room.
 func TestBurstOfSingleRenewalsPassesALowLimitOfStreams(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		const limit, calls = 10, 500
+		const limit, calls, timeout = 10, 500, 2 * time.Second
 		c := startWithLimitOf(t, limit)
 		cli := newOfficialClient(t, grpcGatewayStart(t, c).plainConfig())
 		lease, err := cli.Grant(t.Context(), 60)
 		must(t, err)
 		setAllClientFaults(t, c, cluster.Fault{Delay: 5 * time.Millisecond})
-		ctx := harnessContext(t, 2*time.Second)
-		var renewing errgroup.Group
-		for range calls {
-			renewing.Go(func() error { return errorOf(cli.KeepAliveOnce(ctx, lease.ID)) })
+		renewAll := func(ctx context.Context) error {
+			var renewing errgroup.Group
+			for range calls {
+				renewing.Go(func() error { return errorOf(cli.KeepAliveOnce(ctx, lease.ID)) })
+			}
+			return renewing.Wait()
 		}
-		must(t, renewing.Wait())
+		must(t, within(t.Context(), timeout, renewAll))
+		withoutDeadline, cancel := context.WithCancel(t.Context())
+		defer time.AfterFunc(timeout, cancel).Stop()
+		must(t, renewAll(withoutDeadline))
 	})
 }

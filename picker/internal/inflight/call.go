@@ -149,6 +149,9 @@ func (c *Call) Value(key any) any {
 	return c.Context.Value(key)
 }
 
+// IsLasting reports whether the call is a stream that can stay open for long, and so counts towards [StreamCap].
+func (c *Call) IsLasting() bool { return c.Stream != nil && !c.Stream.IsBrief }
+
 // Arrive returns the same until the call is sent. The first time, it takes the next of the turns.
 func (c *Call) Arrive(now time.Time, turns *atomic.Uint32) Arrival {
 	c.mu.Lock()

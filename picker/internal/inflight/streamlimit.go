@@ -30,8 +30,9 @@ type StreamLimit struct {
 	// InPlainText has the limit read without TLS too. gRPC then needs 32 kB more, and no etcd has a limit there by default.
 	InPlainText bool
 
-	limit atomic.Int64 // Zero if there is none, or it is unknown.
-	held  atomic.Int64 // It includes the streams that wait.
+	limit   atomic.Int64 // Zero if there is none, or it is unknown.
+	held    atomic.Int64 // It includes the streams that wait in gRPC.
+	lasting atomic.Int64 // Those of held that are [Call.IsLasting].
 }
 
 // Usage returns how many streams are in use, and the limit, which is zero if there is none.
@@ -43,17 +44,25 @@ func (l *StreamLimit) IsHalfUsed() bool {
 	return limit > 0 && 2*l.held.Load() >= limit
 }
 
-// HasRoom reports whether the connection is below its [StreamCap]. If it keeps no spare streams, gRPC does the waiting.
+// HasRoom reports whether the lasting streams are below the [StreamCap]. If it keeps no spare streams, gRPC does the waiting.
 func (l *StreamLimit) HasRoom() bool {
 	limit := l.limit.Load()
-	return limit < minLimitWithSpares || l.held.Load() < StreamCap(limit)
+	return limit < minLimitWithSpares || l.lasting.Load() < StreamCap(limit)
 }
 
 // take reports whether the stream has made the connection half used.
-func (l *StreamLimit) take() bool { return l.held.Add(1) == (l.limit.Load()+1)/2 }
+func (l *StreamLimit) take(c *Call) bool {
+	if c.IsLasting() {
+		l.lasting.Add(1)
+	}
+	return l.held.Add(1) == (l.limit.Load()+1)/2
+}
 
 // release reports whether the end of the stream has given the connection room again.
-func (l *StreamLimit) release() bool { return l.held.Add(-1) == StreamCap(l.limit.Load())-1 }
+func (l *StreamLimit) release(c *Call) bool {
+	l.held.Add(-1)
+	return c.IsLasting() && l.lasting.Add(-1) == StreamCap(l.limit.Load())-1
+}
 
 // Observe returns a connection that notes the limit, which is in a server's first frame. It takes the result of
 // the handshake.

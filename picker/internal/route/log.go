@@ -47,7 +47,7 @@ func (p *picker) noteHeld(c *inflight.Call) {
 		reason = "no member is connected"
 	case c.Mutates() && !p.gate.doubted.IsZero():
 		reason = "the leader is in doubt, so a write needs a quorum check first"
-	case isLasting(c) && !p.anyHasRoom():
+	case c.IsLasting() && !p.anyHasRoom():
 		reason = "no connection has room for another stream"
 	case c.Stream != nil && c.Stream.Elsewhere:
 		reason = "no other member passes its checks"

@@ -84,9 +84,9 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	return wake.Next
 }
 
-// Checked announces that a check has ended, that a waiting write is due or that a connection has room for a stream again.
+// CallsDue announces that a check has ended, that a waiting write is due or that a connection has room for a stream again.
 // That calls for [Loop.WakeCalls].
-func (l *Loop) Checked() <-chan struct{} { return l.checker.ended }
+func (l *Loop) CallsDue() <-chan struct{} { return l.checker.ended }
 
 // WakeCalls has gRPC pick the waiting calls again. Unlike a step, it costs nothing for each open stream.
 func (l *Loop) WakeCalls() { l.publish(l.published) }

@@ -8,14 +8,10 @@ import (
 	"google.golang.org/grpc/balancer"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
-	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 )
 
 // etcd or a proxy can limit the HTTP/2 streams of a connection, and every unary call and ping needs one too. On a connection
 // that lasting streams have filled, all writes would hang. So those streams stop at [inflight.StreamCap].
-
-// isLasting reports whether a call is a stream that can stay open for ever. A download ends by itself, like a unary call.
-func isLasting(c *inflight.Call) bool { return c.Stream != nil && c.Kind != rpc.Download }
 
 func (c candidate) hasRoom() bool { return c.conn.Streams.HasRoom() }
 
@@ -24,16 +20,16 @@ func (r *routes) anyHasRoom() bool { return slices.ContainsFunc(r.calls, candida
 // avoidFull replaces the usual choice for a lasting stream if that connection has no room. If none has, the stream waits until
 // another one ends, see [inflight.Policy.NoteRoom].
 //
-// A member that has refused the stream, or that it wants to leave, comes last. Even another refusal is better than a wait
-// that may never end.
+// A member that has refused the stream, or that it wants to leave, comes last. Another refusal has the client log in or ends
+// the stream, which is better than a wait that can outlast its leases, and may never end.
 func (r *routes) avoidFull(c *inflight.Call, usual *candidate) (*candidate, error) {
-	if !isLasting(c) || usual.hasRoom() {
+	if !c.IsLasting() || usual.hasRoom() {
 		return usual, nil
 	}
 	var choices []*candidate
 	for i := range r.calls {
-		if r.calls[i].hasRoom() {
-			choices = append(choices, &r.calls[i])
+		if m := &r.calls[i]; m.hasRoom() {
+			choices = append(choices, m)
 		}
 	}
 	if len(choices) == 0 {

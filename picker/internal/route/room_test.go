@@ -76,10 +76,25 @@ func TestLastingStreamsLeaveTwoForCalls(t *testing.T) {
 		if _, err := openStream(p, kind); err != balancer.ErrNoSubConnAvailable {
 			t.Errorf("kind %d: a further stream gets %v, but should wait", kind, err)
 		}
-		if _, err := openStream(p, rpc.Download); err != nil {
-			t.Errorf("kind %d: a download gets %v", kind, err)
+	}
+}
+
+func TestBriefStreamsNeitherWaitForRoomNorTakeIt(t *testing.T) {
+	p := limitedPicker(t, [3]uint32{10, 10, 10})
+	openBrief := func() {
+		c := callOf(t.Context(), rpc.Request{Kind: rpc.Keepalive})
+		c.Stream.IsBrief = true
+		if _, err := p.Pick(balancer.PickInfo{Ctx: c}); err != nil {
+			t.Fatal(err)
 		}
 	}
+	for range 30 {
+		openBrief()
+	}
+	if got, want := fill(p, rpc.Watch), [3]int64{18, 18, 18}; got != want {
+		t.Errorf("the members have %v streams, want %v", got, want)
+	}
+	openBrief()
 }
 
 func TestLowLimitKeepsNoSpareStreams(t *testing.T) {

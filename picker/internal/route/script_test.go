@@ -297,7 +297,7 @@ func (s *simulation) run(d time.Duration) {
 		}
 		select {
 		case <-time.After(time.Until(schedule.Earlier(s.next, end))):
-		case <-s.loop.Checked():
+		case <-s.loop.CallsDue():
 			if time.Now().Before(end) {
 				s.observeCalls()
 			} else {
@@ -331,7 +331,7 @@ func (s *simulation) observeCalls() {
 			}
 		}
 		select {
-		case <-s.loop.Checked():
+		case <-s.loop.CallsDue():
 		default:
 			return
 		}

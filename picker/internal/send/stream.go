@@ -61,6 +61,7 @@ func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 	c := inflight.NewCall(ctx, r)
 	c.Attempt, c.Refusers = config.Attempt, config.Refusers
 	c.Stream = &inflight.StreamInfo{Mover: config.Mover, Elsewhere: config.Elsewhere, FailWithoutMembers: failsWithoutMembers(ctx, config)}
+	c.Stream.IsBrief = isBrief(ctx, r)
 	if config.Replaces != nil {
 		c.Stream.Replaces = config.Replaces.conn()
 	}
@@ -76,6 +77,17 @@ func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 		return nil, opened.Fail(err)
 	}
 	return opened, nil
+}
+
+// maxBriefTimeout is the longest timeout of a keepalive stream that is taken for a single renewal.
+const maxBriefTimeout = time.Minute
+
+// isBrief holds for downloads, and for single renewals such as KeepAliveOnce, which only their deadline tells from a lasting
+// keepalive stream. Those can come in thousands, and gRPC queues them more cheaply and fairly than the policy can.
+func isBrief(ctx context.Context, r rpc.Request) bool {
+	deadline, hasDeadline := ctx.Deadline()
+	isSingleRenewal := r.Kind == rpc.Keepalive && hasDeadline && time.Until(deadline) <= maxBriefTimeout
+	return isSingleRenewal || r.Kind == rpc.Download
 }
 
 func kindOfStream(r rpc.Request) incident.Kind {

@@ -1,6 +1,7 @@
 package send_test
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -33,6 +34,32 @@ func TestOnlyAStreamWithoutAResponseBecomesOverdue(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			if isOverdue.Load() == responds {
 				t.Errorf("the member has responded: %t; the stream is overdue: %t", responds, isOverdue.Load())
+			}
+		})
+	}
+}
+
+func TestOnlyDownloadsAndRenewalsWithAShortDeadlineAreBrief(t *testing.T) {
+	for _, tt := range []struct {
+		method  string
+		timeout time.Duration
+		isBrief bool
+	}{
+		{pb.Maintenance_Snapshot_FullMethodName, time.Hour, true},
+		{pb.Lease_LeaseKeepAlive_FullMethodName, time.Minute, true},
+		{pb.Lease_LeaseKeepAlive_FullMethodName, time.Hour, false},
+		{pb.Watch_Watch_FullMethodName, time.Minute, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var cluster teststream.Cluster
+			ctx, cancel := context.WithTimeout(t.Context(), tt.timeout)
+			defer cancel()
+			stream, err := send.OpenStream(ctx, send.StreamConfig{Method: tt.method, Open: cluster.Open})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if isLasting := stream.Attempt().IsLasting(); isLasting == tt.isBrief {
+				t.Errorf("%+v: the stream counts as lasting: %t", tt, isLasting)
 			}
 		})
 	}
