@@ -3,12 +3,17 @@
 package acceptance
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/stats"
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
@@ -27,7 +32,7 @@ func TestFirstWatchOfAClientThatListsALearnerFailsOver(t *testing.T) {
 				must(t, c.SetClientFault(learner, cluster.Fault{Delay: time.Millisecond}))
 				watches := make(failures, 100)
 				for i := range watches {
-					watches[i] = watchWithNewClient(t, c)
+					watches[i] = watchWithNewClient(t, c.ClientConfig())
 				}
 				watches.expectNone(t, "watches")
 			})
@@ -35,8 +40,37 @@ func TestFirstWatchOfAClientThatListsALearnerFailsOver(t *testing.T) {
 	}
 }
 
-func watchWithNewClient(t *testing.T, c *cluster.Cluster) error {
-	cli := newClient(t, c.ClientConfig(), client.WithLogger(slog.New(slog.DiscardHandler)))
+func TestWatchOfAClientThatListsOnlyALearnerGetsItsRefusalAfterFewAttempts(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := start(t, cluster.Config{})
+		learner, err := c.Add(harnessContext(t, setupTimeout), true)
+		must(t, err)
+		cfg, attempts := c.ClientConfig(), 0
+		cfg.Endpoints = []string{learner.Endpoint()}
+		cfg.DialOptions = append(cfg.DialOptions, grpc.WithStatsHandler(watchCounter{count: &attempts}))
+		expectError(t, "Watch", watchWithNewClient(t, cfg), rpctypes.ErrGRPCNotSupportedForLearner)
+		if attempts < 2 || attempts > 40 {
+			t.Errorf("the watch has opened %d streams, want about 20", attempts)
+		}
+	})
+}
+
+// watchCounter is a stats.Handler that counts the watch streams of a client, which must open them one at a time.
+type watchCounter struct{ count *int }
+
+func (c watchCounter) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
+	if info.FullMethodName == pb.Watch_Watch_FullMethodName {
+		*c.count++
+	}
+	return ctx
+}
+
+func (watchCounter) HandleRPC(context.Context, stats.RPCStats)                         {}
+func (watchCounter) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
+func (watchCounter) HandleConn(context.Context, stats.ConnStats)                       {}
+
+func watchWithNewClient(t *testing.T, cfg clientv3.Config) error {
+	cli := newClient(t, cfg, client.WithLogger(slog.New(slog.DiscardHandler)))
 	defer cli.Close()
 	r := <-cli.Watch(harnessContext(t, 5*time.Second), "key", clientv3.WithCreatedNotify())
 	if r.Err() == nil && !r.Created {

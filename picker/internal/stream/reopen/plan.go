@@ -50,8 +50,9 @@ func (p Plan) IsBorrowed() bool { return p.borrowed != "" }
 // OwnRejection returns why the members have rejected the token that a borrowed one replaces.
 func (p Plan) OwnRejection() string { return p.ownRejection }
 
-// BeginsMove reports whether no other attempt has closely preceded this one.
-func (p Plan) BeginsMove() bool { return p.move.began.Equal(p.move.latest) }
+// BeginsMove reports whether no other attempt has closely preceded this one. The retries after a learner's refusal belong to
+// no move, but have to back off too.
+func (p Plan) BeginsMove() bool { return p.metLearner.IsZero() && p.move.began.Equal(p.move.latest) }
 
 // IsOpening reports whether the attempt was made to open the stream for its caller, as opposed to moving it.
 func (p Plan) IsOpening() bool { return p.isOpening }

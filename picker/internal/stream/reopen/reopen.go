@@ -143,7 +143,8 @@ const learnerGrace = time.Second
 // afterLearner is for a new stream that a learner has refused. A new client does not know the learners yet, and may still be
 // connecting to the voters.
 //
-// It is not for etcd 3.5, which refuses as Unavailable. Streams go on trying after that, as they must while the only voter restarts.
+// A learner of etcd 3.5 refuses with Unavailable instead. Streams retry that code without a limit, as they must while the only
+// voter restarts.
 func afterLearner(now time.Time, failed Plan, f Failure) (Step, Plan) {
 	failed.metLearner = cmp.Or(failed.metLearner, now)
 	step, next := tryOtherMember(failed, f)
