@@ -58,13 +58,14 @@ func (g *Guard) Applies() bool {
 // Concurrent calls do not wait for each other, because the first can be stuck at a lost member. They all run, and only the first
 // success is passed on.
 func (g *Guard) Do(client string, defragment func() (hasSucceeded bool)) error {
-	if g.isInWindow() {
+	began := time.Now()
+	if g.isInWindow(began) {
 		return errRepeated
 	}
 	if !defragment() {
 		return nil
 	}
-	if !g.openWindow() {
+	if !g.openWindow(began) {
 		return errRepeated
 	}
 	// The window limits this line to one in repeatWindow.
@@ -72,20 +73,19 @@ func (g *Guard) Do(client string, defragment func() (hasSucceeded bool)) error {
 	return nil
 }
 
-func (g *Guard) isInWindow() bool {
+func (g *Guard) isInWindow(now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.window.refuses(time.Now())
+	return g.window.refuses(now)
 }
 
-// openWindow reports false if another Defragment has opened it meanwhile.
-func (g *Guard) openWindow() bool {
+// openWindow reports false if another Defragment has succeeded since this one began, however long ago that was.
+func (g *Guard) openWindow(began time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	now := time.Now()
-	if g.window.refuses(now) {
+	if g.window.refuses(began) {
 		return false
 	}
-	g.window.noteSuccess(now)
+	g.window.noteSuccess(time.Now())
 	return true
 }

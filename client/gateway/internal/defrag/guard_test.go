@@ -36,19 +36,22 @@ func TestRefusalsNeitherProlongTheWindowNorAreLogged(t *testing.T) {
 
 func TestOnlyTheFirstSuccessOfConcurrentCallsIsPassedOn(t *testing.T) {
 	for otherSucceeds, want := range map[bool]error{true: errRepeated, false: nil} {
-		g, log := newTestGuard()
-		err := g.Do("client", func() bool {
-			if err := g.Do("client", func() bool { return otherSucceeds }); err != nil {
-				t.Errorf("the call that ends first got %v", err)
+		synctest.Test(t, func(t *testing.T) {
+			g, log := newTestGuard()
+			err := g.Do("client", func() bool {
+				if err := g.Do("client", func() bool { return otherSucceeds }); err != nil {
+					t.Errorf("the call that ends first got %v", err)
+				}
+				time.Sleep(2 * repeatWindow) // The member runs one after the other.
+				return true
+			})
+			if !errors.Is(err, want) {
+				t.Errorf("after another call whose success is %t, a call got %v, want %v", otherSucceeds, err, want)
 			}
-			return true
+			if lines := strings.Count(log.String(), "\n"); lines != 1 {
+				t.Errorf("want one line for the one success, got:\n%s", log)
+			}
 		})
-		if !errors.Is(err, want) {
-			t.Errorf("after another call whose success is %t, a call got %v, want %v", otherSucceeds, err, want)
-		}
-		if lines := strings.Count(log.String(), "\n"); lines != 1 {
-			t.Errorf("want one line for the one success, got:\n%s", log)
-		}
 	}
 }
 
