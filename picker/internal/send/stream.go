@@ -79,8 +79,9 @@ func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 	return opened, nil
 }
 
-// maxBriefTimeout is the longest timeout of a keepalive stream that is taken for a single renewal.
-const maxBriefTimeout = time.Minute
+// maxBriefTimeout is the longest timeout of a keepalive stream that is taken for a single renewal. Any other stream with
+// such a timeout can keep a spare stream from the writes for that long.
+const maxBriefTimeout = 15 * time.Second
 
 // isBrief holds for downloads, and for single renewals such as KeepAliveOnce, which only their deadline tells from a lasting
 // keepalive stream. Those can come in thousands, and gRPC queues them more cheaply and fairly than the policy can.

@@ -46,9 +46,9 @@ func TestOnlyDownloadsAndRenewalsWithAShortDeadlineAreBrief(t *testing.T) {
 		isBrief bool
 	}{
 		{pb.Maintenance_Snapshot_FullMethodName, time.Hour, true},
-		{pb.Lease_LeaseKeepAlive_FullMethodName, time.Minute, true},
-		{pb.Lease_LeaseKeepAlive_FullMethodName, time.Hour, false},
-		{pb.Watch_Watch_FullMethodName, time.Minute, false},
+		{pb.Lease_LeaseKeepAlive_FullMethodName, 15 * time.Second, true},
+		{pb.Lease_LeaseKeepAlive_FullMethodName, time.Minute, false},
+		{pb.Watch_Watch_FullMethodName, time.Second, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var cluster teststream.Cluster
