@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"io"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -132,6 +133,24 @@ func TestHalfClosedStreamGetsOnlyCopiesOfAStaleResponse(t *testing.T) {
 		}
 		f.first.answer(1)
 		f.expectTTLs(9, 9)
+	})
+}
+
+func TestFollowUpOutlastsAHalfCloseAndMovesWithItsStream(t *testing.T) {
+	withLoneStream(t, func(f *fixture) {
+		f.repeatFor(time.Second, 1)
+		f.first.answer(1)
+		f.expectTTLs(9)
+		if err := f.stream.CloseSend(); err != nil {
+			f.Fatal(err)
+		}
+		f.setHealth(healthy, f.members...)
+		replacement := f.expectNewStreamAfter(minHedgeDelay)
+		f.expectSent(replacement, 1)
+		replacement.answer(1)
+		replacement.fail(io.EOF)
+		f.expectTTLs(10)
+		f.expectEnd(io.EOF)
 	})
 }
 
