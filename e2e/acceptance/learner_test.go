@@ -48,7 +48,7 @@ func TestWatchOfAClientThatListsOnlyALearnerGetsItsRefusalAfterFewAttempts(t *te
 		cfg, attempts := c.ClientConfig(), 0
 		cfg.Endpoints = []string{learner.Endpoint()}
 		cfg.DialOptions = append(cfg.DialOptions, grpc.WithStatsHandler(watchCounter{count: &attempts}))
-		expectError(t, "Watch", watchWithNewClient(t, cfg), rpctypes.ErrGRPCNotSupportedForLearner)
+		expectError(t, "Watch", watchWithNewClient(t, cfg), rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner))
 		if attempts < 2 || attempts > 40 {
 			t.Errorf("the watch has opened %d streams, want about 20", attempts)
 		}
