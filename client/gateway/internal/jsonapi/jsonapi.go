@@ -129,7 +129,8 @@ func (h *Handler) routeOf(r *http.Request) (path string, isTranslated bool) {
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	path, isTranslated := h.routeOf(r)
-	if !isTranslated && path == defragmentPath && r.Method == http.MethodPost && h.defrag.Applies() {
+	isDefragment := path == defragmentPath && r.Method == http.MethodPost
+	if !isTranslated && isDefragment && h.defrag.Applies() {
 		h.relayDefragment(w, r)
 		return
 	}

@@ -282,7 +282,8 @@ func (s *stream) onEnd(a *attempt, err error) {
 	if a == s.Current {
 		a.brokenBy = events.BreakReason(err)
 	}
-	if step == reopen.RetryNow || step == reopen.TellClient || step.Retries() && plan.IsOpening() {
+	isStillOpening := step.Retries() && plan.IsOpening() // The plan remembers since when learners have refused it.
+	if step == reopen.RetryNow || step == reopen.TellClient || isStillOpening {
 		s.nextPlan = plan
 	}
 	isComplete := a == s.Current && err == io.EOF && len(s.backlog.pending) == 0
