@@ -31,6 +31,7 @@ type member struct {
 	catchesUpAfter time.Duration // Until then it has no quorum, and has not applied the latest login.
 	diskWorksAfter time.Duration
 	queueing       func() time.Duration // It delays each read. It may be nil.
+	streams        chan struct{}        // Its capacity limits the reads that are under way. It may be nil.
 
 	conn  *Conn
 	began time.Time
@@ -46,6 +47,14 @@ func (m *member) Invoke(ctx context.Context, _ string, request, _ any, _ ...grpc
 	m.reads.Add(1)
 	value, _ := m.conn.BeforeCall(ctx)
 	t, _ := token.ParseSimple(value)
+	if m.streams != nil {
+		select {
+		case m.streams <- struct{}{}:
+			defer func() { <-m.streams }()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	if m.queueing != nil {
 		send.Sleep(ctx, m.queueing())
 	}
@@ -97,6 +106,35 @@ func TestValidTokenIsNeverRejected(t *testing.T) {
 			time.Sleep(time.Minute)
 			if _, substitute := m.send(t, rpc.Write, validToken); call.Err() != nil || substitute != "" {
 				t.Errorf("%s: the call has ended with %v, and the next has the token %q", name, context.Cause(call), substitute)
+			}
+		})
+	}
+}
+
+func TestHeldTokenIsFoundWithFewFreeStreams(t *testing.T) {
+	for _, free := range []int{2, 3, 10, 33} {
+		withDetector(t, nil, func(t *testing.T, d *Detector) {
+			call, _ := (&member{streams: make(chan struct{}, free)}).connect(d).send(t, rpc.Read, oldToken)
+			if time.Sleep(10 * time.Second); context.Cause(call) != inflight.ErrTokenRejected {
+				t.Errorf("with %d free streams, the call has ended with %v", free, context.Cause(call))
+			}
+		})
+	}
+}
+
+func TestSingleProbesRejectNoValidTokenAtAnOverloadedMember(t *testing.T) {
+	for seed := range uint64(200) {
+		var mu sync.Mutex
+		random := rand.New(rand.NewPCG(seed, 0))
+		queueing := func() time.Duration {
+			mu.Lock()
+			defer mu.Unlock()
+			return time.Duration(random.ExpFloat64() * float64(time.Second))
+		}
+		withDetector(t, nil, func(t *testing.T, d *Detector) {
+			m := (&member{queueing: queueing, streams: make(chan struct{}, 2)}).connect(d)
+			if found := m.conn.probeOneByOne(token.Simple{Value: validToken, Index: committed}); found == held {
+				t.Errorf("seed %d: the token is taken for a held one", seed)
 			}
 		})
 	}

@@ -36,6 +36,8 @@ const (
 	controls = 8
 	// probesPerControl also keeps a proxy that takes the members in turn from sending all probes to one that lags.
 	probesPerControl = 4
+	// singleProbes is how many probes in a row their own controls have to overtake. Chance would do that still more rarely.
+	singleProbes = 21
 	// headStart is how long the probes are ahead of their control.
 	headStart = 25 * time.Millisecond
 	// The first probe is alone for twice the time that the previous one took, within these bounds. So a member that is only
@@ -64,6 +66,47 @@ type probeKey struct{}
 // without the warning that etcd logs for a made-up one. The series begins only when a control has overtaken that probe,
 // and onOvertaken is then called.
 func (c *Conn) probeFor(t token.Simple, onOvertaken func()) finding {
+	began, isOvertaken := time.Now(), false
+	found := c.race(func(unanswered context.Context, sendProbe func(value string)) {
+		sendProbe(t.Value)
+		send.Sleep(unanswered, min(max(2*c.probeTime, minFirstProbeWait), maxFirstProbeWait))
+		c.awaitControl(unanswered)
+		if isOvertaken = unanswered.Err() == nil; isOvertaken {
+			onOvertaken()
+			c.sendSeries(unanswered, func() { sendProbe(madeUp(t)) })
+		}
+	})
+	if found == answered {
+		c.probeTime = time.Since(began)
+	}
+	if found == undecided && isOvertaken {
+		return c.probeOneByOne(t)
+	}
+	return found
+}
+
+// probeOneByOne is for a member that has answered a control, but not the series. Near a limit of streams, the held probes of the
+// series leave none for its controls. This takes longer, but needs only the two streams that a connection keeps for calls.
+func (c *Conn) probeOneByOne(t token.Simple) finding {
+	for range singleProbes {
+		found := c.race(func(unanswered context.Context, sendProbe func(value string)) {
+			sendProbe(madeUp(t))
+			send.Sleep(unanswered, headStart)
+			// With always one control, a proxy that takes two members in turn would send all probes to the same one.
+			for range 1 + rand.IntN(2) {
+				c.awaitControl(unanswered)
+			}
+			send.Sleep(unanswered, headStart) // The answer to the probe may have arrived, and not been read yet.
+		})
+		if found != held {
+			return found
+		}
+	}
+	return held
+}
+
+// race returns held if run returns in time, and before any of its probes has been answered. It then cancels them.
+func (c *Conn) race(run func(unanswered context.Context, sendProbe func(value string))) finding {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	unanswered, stop := context.WithCancel(c.detector.ctx)
@@ -71,29 +114,24 @@ func (c *Conn) probeFor(t token.Simple, onOvertaken func()) finding {
 	// The reads have no deadline, because etcd rejects a held token when the deadline passes.
 	timeout := time.AfterFunc(rpc.RequestTimeout, stop)
 	defer timeout.Stop()
-	sendProbe := func(value string) {
+
+	run(unanswered, func(value string) {
 		probes.Go(func() {
 			_ = c.read(unanswered, uncachedRead(), value) // A rejection is an answer too.
 			stop()
 		})
-	}
-
-	began := time.Now()
-	sendProbe(t.Value)
-	send.Sleep(unanswered, min(max(2*c.probeTime, minFirstProbeWait), maxFirstProbeWait))
-	if c.awaitControl(unanswered); unanswered.Err() == nil {
-		onOvertaken()
-		c.sendSeries(unanswered, func() { sendProbe(fmt.Sprint(madeUpPrefix, t.Index)) })
-	}
+	})
 	if unanswered.Err() == nil {
 		return held
 	}
 	if hasTimedOut := !timeout.Stop(); hasTimedOut {
 		return undecided
 	}
-	c.probeTime = time.Since(began)
 	return answered
 }
+
+// madeUp returns a token that has the index of another.
+func madeUp(t token.Simple) string { return fmt.Sprint(madeUpPrefix, t.Index) }
 
 // uncachedRead returns the request of a probe. grpc-proxy would answer a serializable read that it has seen before from its
 // cache, without showing the token to a member. The limit makes each request unique, and has no other effect.
