@@ -58,13 +58,9 @@ func link(ctx context.Context, s *Stage) (func() error, error) {
 // clients gives a fault to what the applications and a member send each other. A nil target means all members.
 func clients(of Target, f cluster.Fault) Act {
 	return func(ctx context.Context, s *Stage) (func() error, error) {
-		members := s.Cluster.Members()
-		if of != nil {
-			m, err := s.hit(ctx, of)
-			if err != nil {
-				return nil, err
-			}
-			members = []*cluster.Member{m}
+		members, err := s.hitOrAll(ctx, of)
+		if err != nil {
+			return nil, err
 		}
 		var links []fault.Link
 		for _, app := range slices.AppendSeq([]string{cluster.ClientHost}, maps.Values(Hosts)) {
@@ -74,6 +70,15 @@ func clients(of Target, f cluster.Fault) Act {
 		}
 		return fault.SetLinks(s.Network, links, f)
 	}
+}
+
+// hitOrAll returns the target, or all members if that is nil.
+func (s *Stage) hitOrAll(ctx context.Context, of Target) ([]*cluster.Member, error) {
+	if of == nil {
+		return s.Cluster.Members(), nil
+	}
+	m, err := s.hit(ctx, of)
+	return []*cluster.Member{m}, err
 }
 
 // pause stops the applications themselves.

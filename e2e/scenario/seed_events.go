@@ -27,6 +27,8 @@ const (
 	catchUpEntries = 100
 	// missedWrites outnumber those, and the 512 messages that a leader sends without an answer.
 	missedWrites = 900
+	// concurrentWrites lets etcd commit them in batches.
+	concurrentWrites = 100
 	// clientsFollow is the time in which clients find a new leader, or connect to a restarted member.
 	clientsFollow = 2 * time.Second
 )
@@ -39,6 +41,9 @@ func eventFlags(p draw.Plan, dir string) (flags []string, err error) {
 	if !p.Timers.AreDefault() {
 		// The election timeout is in [cluster.Config], because the shims need it too.
 		flags = append(flags, "--heartbeat-interval", fmt.Sprint(p.Timers.HeartbeatInterval.Milliseconds()))
+	}
+	if p.StreamLimit > 0 {
+		flags = append(flags, fmt.Sprint("--max-concurrent-streams=", p.StreamLimit))
 	}
 	if p.Compaction > 0 {
 		flags = append(flags, "--auto-compaction-retention", p.Compaction.String())
@@ -76,6 +81,10 @@ func (r *run) eventActs(kind draw.Kind) []Act {
 		return []Act{r.impairPath(cluster.Fault{BitsPerSecond: draw.NarrowBandwidth})}
 	case draw.LargePacketsLost:
 		return []Act{r.impairPath(large)}
+	case draw.TargetRepliesLost:
+		return []Act{r.loseReplies(failing(r.aimed))}
+	case draw.AllRepliesLost:
+		return []Act{r.loseReplies(nil)}
 	case draw.FullDatabase:
 		return []Act{alarm(pb.AlarmType_NOSPACE)}
 	case draw.CorruptAlarm:
@@ -111,6 +120,24 @@ func (r *run) impairPath(f cluster.Fault) Act {
 	}
 }
 
+// loseReplies drops what a member sends to the applications, and keeps the seed's RTT. A nil target means all members.
+func (r *run) loseReplies(of Target) Act {
+	return func(ctx context.Context, s *Stage) (func() error, error) {
+		members, err := s.hitOrAll(ctx, of)
+		if err != nil {
+			return nil, err
+		}
+		var links []fault.Link
+		for _, m := range members {
+			for _, app := range Hosts {
+				links = append(links, fault.Link{From: m.Name, To: app})
+			}
+		}
+		_, err = fault.SetLinks(s.Network, links, drop)
+		return func() error { return s.setRTT(ctx, r.scenario.plan.RTT) }, err
+	}
+}
+
 // replaceTarget puts the new member as far from the applications as the others. Otherwise a client that happens to
 // reach it would be faster than one that does not.
 func (r *run) replaceTarget(ctx context.Context, s *Stage) (func() error, error) {
@@ -133,7 +160,10 @@ func (r *run) outrunTarget(ctx context.Context, _ *Stage) (func() error, error) 
 		}
 	}
 	var writes errgroup.Group
-	writes.SetLimit(100)
+	writes.SetLimit(concurrentWrites)
+	if limit := r.scenario.plan.StreamLimit; limit > 0 {
+		writes.SetLimit(min(concurrentWrites, limit)) // More would wait for a stream beyond their deadline.
+	}
 	for range missedWrites {
 		writes.Go(put)
 	}

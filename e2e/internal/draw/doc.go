@@ -29,7 +29,7 @@
 //
 // [Simulated] starts from the same plan. To save CPU time, it has at most 600 watches and half as many clusters of
 // five, and in most seeds a worker calls every 250 ms instead of every 100 ms. It adds the following, with the weights
-// in simulated.go, habits.go, path.go, timers.go and life.go.
+// in simulated.go, habits.go, path.go, replies.go, streams.go, timers.go and life.go.
 //
 //   - The applications rest, which means that they make no calls. In one seed of five they rest for 20 or 70 s around
 //     the faults, and in one of ten for 5 to 20 minutes in all. A rest can have bursts of calls, other writers or none,
@@ -43,6 +43,9 @@
 //     connections, or the gateway restarts after SIGTERM.
 //   - From seed 200 on, about one seed in fifteen has a single fault of 12 s instead: the path between the applications
 //     and the target carries only 1.5 Mbit/s, or loses large packets. They then start ten Gets of 32 or 4 kB a second.
+//   - From seed 1000 on, about one seed in seven loses the replies of the target, or of all members, while the requests arrive.
+//   - From there on, the members limit the streams of a connection in about one seed of eight. The lowest limit leaves the
+//     application's streams just room enough on two connections.
 //   - The applications get the further workers of a [habit.Set]: an STM, package ordering, reads after writes, a slow
 //     reader, a client with rare calls, a caller of Health, and the Lock and Campaign RPCs. Those RPCs can time out and
 //     be repeated after a pause, at once, or up to 0.6 s before their deadline. An Unlock can be given up and repeated

@@ -70,10 +70,7 @@ const (
 )
 
 // unscaledSeeds are in CI for a rare combination that they draw without this file.
-var unscaledSeeds = []uint{
-	1120, 1219, 1306, 1331, 6070, 13491, 32123, 70078, 70232, 70366, 90187, 90910, 300045, 1401141, 1401142, 5510050, 8800066, 77197280,
-	1798599208, 1798608498, 1798766499, 1798806232, 1798858421, 1798859745, 1798909525, 1798924462,
-}
+var unscaledSeeds = []uint{1306, 13491, 32123, 1798924462}
 
 func isScaled(seed uint) bool {
 	return seed >= firstScaledSeed && !slices.Contains(unscaledSeeds, seed)

@@ -28,6 +28,8 @@ type Simulation struct {
 	Scaled bool // The seed has the draws of scale.go, and latencies are compared before its faults.
 	Peers  Peers
 	Links  Links
+
+	StreamLimit int // It is etcd's --max-concurrent-streams, or 0 for the default.
 }
 
 // The kinds of fault that only the simulation draws.
@@ -70,11 +72,13 @@ func Simulated(seed uint) Plan {
 	p.drawDistances(seed)
 	p.drawPeers(seed)
 	p.drawEvents(seed)
+	p.drawLostReplies(seed)
 	p.drawRests(seed, rests)
 	p.drawHabits(seed)
 	p.drawPathFault(seed)
 	p.drawClusterFault(seed)
 	p.drawScale(seed)
+	p.drawStreamLimit(seed)
 	p.App.TTL = p.leaseTTL()
 	p.drawTimers(seed)
 	p.Habits.Sparse = chance(seed, "sparse calls", 0.85)

@@ -11,6 +11,7 @@ import (
 func (p Plan) String() string {
 	deployment := list(fmt.Sprint("cluster of ", p.Members), "topology "+string(p.Topology),
 		when(p.TLS, "TLS"), when(p.Auth, "passwords"), when(p.JWT, "JWT"), when(p.Shims, "shims"),
+		when(p.StreamLimit > 0, fmt.Sprintf("a limit of %d streams", p.StreamLimit)),
 		when(!p.Timers.AreDefault(), fmt.Sprintf("an election timeout of %v with heartbeats every %v", p.Timers.ElectionTimeout, p.Timers.HeartbeatInterval)),
 		fmt.Sprintf("%d ms RTT", p.RTT.Milliseconds()), p.Peers.String(), string(p.Entry),
 		when(p.App.CheckInterval > 0, fmt.Sprint("checks every ", p.App.CheckInterval)))
