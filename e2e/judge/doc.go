@@ -54,14 +54,12 @@
 //   - "health": The client reports a member as healthy that has been partitioned, frozen or down for 4 s plus four
 //     RTTs, or for 7 s plus four RTTs if the fault affects all members. The 4 s include two election timeouts, and
 //     grow with them. It is also a violation to report a member as unhealthy or excluded 75 s after the last fault.
-//     However, a client that first connects through a distant load balancer may report a member as unhealthy while
-//     it warns of unreachable members.
 //   - "false warning": The client gives a warning that neither the deployment nor a fault of the last 75 s justifies.
 //     The gateway's own warnings are not checked.
 package judge
 
 // Package e2e/internal/verdict decides which of these checks apply to a run, adds rules of its own, and computes the
-// totals. The rules of a simulated seed are in these files:
+// totals. For a seed, it uses only the rules that do not compare the two clients. The rules of a simulated seed are in these files:
 //
 //   - ownwrites.go has "own writes".
 //   - habitlosses.go has "losses without a fault", "losses of most clients" and "silent end".

@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	ownWritesRule  Rule = "own writes"
+	ownWritesRule  Rule = habit.OwnWritesRule
 	silentEndRule  Rule = "silent end"
 	calmLossRule   Rule = "losses without a fault"
 	spreadLossRule Rule = "losses of most clients"
 	moreLossesRule Rule = "more losses"
 	latencyRule    Rule = "latency"
 	progressRule   Rule = "progress"
-	healthRule     Rule = "health"
-	warningRule    Rule = "false warning"
+	healthRule     Rule = habit.HealthRule
+	warningRule    Rule = habit.WarningRule
 )
 
 // settleTime is how long after a fault a call can still fail of it. A lost lease shows only at its next renewal.

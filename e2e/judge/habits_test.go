@@ -31,7 +31,6 @@ type habitCase struct {
 	excepted       []Loss
 	members        int // 0: three
 	justified      []prober.Cause
-	late           bool
 	timers         habit.Timers
 	want           []Rule
 }
@@ -40,7 +39,7 @@ func checkHabits(t *testing.T, cases map[string]habitCase) {
 	t.Helper()
 	for name, c := range cases {
 		fault := habit.Period{From: at(0), To: at(healedAt)}
-		truth := habit.Truth{Members: cmp.Or(c.members, 3), Disturbed: []habit.Period{fault}, Impaired: []habit.Impairment{{Member: 1, Period: fault}}, Warnings: c.justified, FindsMembersLate: c.late, Timers: c.timers}
+		truth := habit.Truth{Members: cmp.Or(c.members, 3), Disturbed: []habit.Period{fault}, Impaired: []habit.Impairment{{Member: 1, Period: fault}}, Warnings: c.justified, Timers: c.timers}
 		truth.Steady = habit.Period{From: at(steadyFrom), To: at(steadyFrom + 5000)}
 		p := load.Play{Began: at(-endedAt), Fault: at(0), Healed: at(healedAt), Ended: at(endedAt), Apps: map[string]records{load.Ours: c.ours, load.Official: c.official}}
 		findings := Habits(p, truth, c.excepted...)
@@ -181,22 +180,6 @@ func TestHealthMatchesTheFaults(t *testing.T) {
 		"unhealthy in its hold-down":         {ours: says(1, "unhealthy", healedAt+60_000)},
 		"unhealthy long after the heal":      {ours: says(1, "unhealthy", calmAfter), want: wrong},
 		"excluded before any fault":          {ours: says(2, "excluded", calmBefore), want: wrong},
-	})
-}
-
-func TestAMemberWithoutAConnectionMayBeUnhealthy(t *testing.T) {
-	answer := func(state string, unpinnedAt int) records {
-		worker := habit.Asker.Worker(0)
-		return records{
-			{Worker: worker, What: habit.Reported, Member: 2, Value: state, Begin: at(calmBefore), End: at(calmBefore)},
-			{Worker: worker, What: habit.Unpinned, Member: 2, Begin: at(unpinnedAt), End: at(unpinnedAt)},
-		}
-	}
-	checkHabits(t, map[string]habitCase{
-		"with its reason":        {ours: answer("unhealthy", calmBefore), late: true},
-		"in another deployment":  {ours: answer("unhealthy", calmBefore), want: []Rule{healthRule}},
-		"with a later reason":    {ours: answer("unhealthy", calmBefore+1), late: true, want: []Rule{healthRule}},
-		"but it is not excluded": {ours: answer("excluded", calmBefore), late: true, want: []Rule{healthRule}},
 	})
 }
 

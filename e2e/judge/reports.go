@@ -36,7 +36,7 @@ func falseHealth(ours []load.Record, p load.Play, truth habit.Truth) []string {
 		case prober.Healthy:
 			return min(truth.ImpairedFor(r.Member, r.Begin), truth.ImpairedFor(r.Member, r.End)) > noticeTime(truth, r.End)
 		case prober.Unhealthy, prober.Excluded:
-			return truth.ImpairedFor(r.Member, r.End) == 0 && truth.Calm(during(r), forgiveTime) && !isUnreachable(r, ours, truth)
+			return truth.ImpairedFor(r.Member, r.End) == 0 && truth.Calm(during(r), forgiveTime)
 		}
 		return false
 	})
@@ -47,15 +47,6 @@ func falseHealth(ours []load.Record, p load.Play, truth habit.Truth) []string {
 		}
 		return fmt.Sprintf("Health called %s %s %s, although %s", r.Key, r.Value, when(p, r.End), reality)
 	})
-}
-
-// isUnreachable reports whether a member is unhealthy in an answer that gives the lack of a connection as the reason, where
-// that is to be expected.
-func isUnreachable(report load.Record, ours []load.Record, truth habit.Truth) bool {
-	inSameAnswer := func(r load.Record) bool {
-		return r.What == habit.Unpinned && r.Member == report.Member && r.Begin.Equal(report.Begin)
-	}
-	return prober.State(report.Value) == prober.Unhealthy && truth.FindsMembersLate && slices.ContainsFunc(ours, inSameAnswer)
 }
 
 // falseWarnings describes the warnings that the deployment does not justify. A recent fault justifies only checks_fail.

@@ -1,7 +1,6 @@
 package load
 
 import (
-	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -18,9 +17,6 @@ func (a *app) ask(cli *clientv3.Client) {
 		began := time.Now()
 		for _, m := range client.Health(cli) {
 			a.out.add(Record{Worker: worker, What: habit.Reported, Begin: began, Key: m.Endpoint, Member: uint64(m.ID), Value: string(m.State)})
-			if strings.Contains(m.Reason, "gives this client no connection") {
-				a.out.add(Record{Worker: worker, What: habit.Unpinned, Begin: began, Member: uint64(m.ID)})
-			}
 		}
 		for _, w := range client.Warnings(cli) {
 			a.out.add(Record{Worker: worker, What: habit.Warned, Begin: began, Key: string(w.Cause), Value: w.Detail})

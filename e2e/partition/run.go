@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/report"
 	"github.com/quorumwise/quorumwise/e2e/scenario"
 )
@@ -70,7 +71,12 @@ func (s runFlags) run(cmd *cobra.Command, patterns []string) error {
 	if err != nil {
 		return err
 	}
-	totals := totalsOf(results)
+	var totals verdict.Totals
+	if s.seeded.enabled() {
+		fmt.Fprint(cmd.OutOrStdout(), "\n", officialReport(results))
+	} else {
+		totals = totalsOf(results)
+	}
 	if len(totals) > 1 {
 		fmt.Fprint(cmd.OutOrStdout(), "\n", totals)
 	}

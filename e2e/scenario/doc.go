@@ -53,3 +53,4 @@ package scenario
 //   - life.go and life_move.go apply the events of a cluster's life, and recovery.go runs the recovery check.
 //   - Package e2e/internal/draw says what a seed can generate.
 //   - Package e2e/internal/verdict has the rules, and the policy for further attempts.
+//   - Packages e2e/internal/measure and e2e/internal/compare hold a seed against a release and the official client.

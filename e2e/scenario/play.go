@@ -127,7 +127,6 @@ func (r *run) warmUp(ctx context.Context) error {
 // applyFault injects the fault, heals it and lets the applications recover.
 func (r *run) applyFault(ctx context.Context) error {
 	term := r.observer.term()
-	r.facts.Target = r.aimed.ID() // A restore can change it later.
 	r.play.Fault = time.Now()
 	r.note("the faults begin")
 	r.announce(Faulty)

@@ -20,8 +20,8 @@ type Status string
 const (
 	// Passed means that all checks held.
 	Passed Status = "passed"
-	// Failed means that quorumwise violated a guarantee, a time limit, or the design goal of being no worse than the
-	// official client.
+	// Failed means that quorumwise violated a guarantee. In a named scenario, it can also have violated a time limit, or
+	// the design goal of being no worse than the official client.
 	Failed Status = "failed"
 	// Inconclusive means that the run proves nothing, for example because the fault did not stall the official client
 	// or the machine may have been overloaded.
@@ -59,6 +59,7 @@ type Try struct {
 	Exceptions []Exception
 
 	findings []judge.Finding
+	remarks  []verdict.Remark
 }
 
 // Late reports whether the attempt failed only on timing rules, which an overloaded machine can cause. It has nothing

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
-	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 )
 
 // FromSeed generates a scenario with a pseudo-random deployment, workload and sequence of faults, for [Run] and [Once].
+// Its result is about the guarantees alone, whatever the official client does.
 // [Scenario.About] describes what was chosen. The deployment overrides TLS, Auth and Topology of the [Options].
 func FromSeed(seed uint) Scenario { return fromPlan(seed, draw.From(seed)) }
 
@@ -18,7 +18,6 @@ func fromPlan(seed uint, plan draw.Plan) Scenario {
 		Members: plan.Members, Hits: HitsFollower, Act: drawnFaults(plan),
 		After:     3*time.Second + plan.Timers.ExtraElectionTime() + timeForDistance(plan) + timeForScale(plan),
 		ShimFlags: []string{"--drain-time", "1h"}, // A drain lasts until it is healed.
-		Grey:      !verdict.CanFailOver(plan), Calm: verdict.NeedsNoFailover(plan),
 	}
 	if plan.Shims {
 		sc.Shims = all
@@ -27,7 +26,7 @@ func fromPlan(seed uint, plan draw.Plan) Scenario {
 		sc.Needs = SlowDisks
 	}
 	if plan.TargetLeads {
-		sc.Hits, sc.WritesWait = HitsLeader, plan.Faults[0].Kind == draw.Stall
+		sc.Hits = HitsLeader
 	}
 	if plan.Entry == draw.Gateway || plan.Entry == draw.GRPCGateway {
 		sc.Gateway, sc.GRPC = sc.firstMember(), plan.Entry == draw.GRPCGateway

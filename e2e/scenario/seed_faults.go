@@ -113,15 +113,8 @@ func crash(ctx context.Context, s *Stage) (func() error, error) {
 
 func networkGone(rtt time.Duration) Act {
 	return func(ctx context.Context, s *Stage) (func() error, error) {
-		began := time.Now()
 		_, err := clients(nil, drop)(ctx, s)
-		return func() error {
-			err := s.setRTT(ctx, rtt)
-			if s.options.Hosts {
-				s.facts.PacketsDropped = append(s.facts.PacketsDropped, habit.Period{From: began, To: time.Now()})
-			}
-			return err
-		}, err
+		return func() error { return s.setRTT(ctx, rtt) }, err
 	}
 }
 

@@ -48,16 +48,14 @@ func (r *run) writeListedKeys(ctx context.Context) error {
 	return nil
 }
 
-// runSteadily gives the judge a time in which to compare latencies.
+// runSteadily gives package measure a time in which to take latencies.
 func (r *run) runSteadily(ctx context.Context) {
 	plan := r.scenario.plan
 	if !plan.Scaled {
 		return
 	}
 	clock.Sleep(ctx, 4*plan.RTT) // The RTT has only just begun, and the clients have to measure it.
-	began := time.Now()
 	clock.Sleep(ctx, steadyTime+5*plan.Trip())
-	r.facts.Steady = habit.Period{From: began, To: time.Now()}
 }
 
 func outage(ctx context.Context, s *Stage) (func() error, error) {

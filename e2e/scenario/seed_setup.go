@@ -101,13 +101,11 @@ func (r *run) applyObstacle(ctx context.Context) error {
 	case draw.PermissionRevoked:
 		// The applications keep all keys that they use, except that of load.Profile.OutsideWatch.
 		const unbounded = "\x00"
-		began := time.Now()
 		root, readWrite := r.observer.client, clientv3.PermissionType(clientv3.PermReadWrite)
 		if _, err := root.RoleGrantPermission(ctx, cluster.AppUser, "/", clientv3.GetPrefixRangeEnd("/"), readWrite); err != nil {
 			return err
 		}
 		_, err := root.RoleRevokePermission(ctx, cluster.AppUser, unbounded, unbounded)
-		r.facts.Revocation = habit.Period{From: began, To: time.Now()}
 		return err
 	}
 	return nil

@@ -31,6 +31,9 @@ func (sc Scenario) simulate(ctx context.Context, o Options) Try {
 	for _, f := range t.findings {
 		o.simulation.NoteFinding(string(f.Rule), f.Text)
 	}
+	for _, r := range t.remarks {
+		o.simulation.NoteRemark(string(r.Measure), r.Text)
+	}
 	return t
 }
 

@@ -10,13 +10,15 @@ import (
 // judge hands a play to package verdict.
 func (sc Scenario) judge(p load.Play, facts verdict.Facts) Try {
 	facts.Relay, facts.Contended, facts.Unaimed = sc.usesRelay(), sc.slowsCalls(), sc.Hits == 0
+	var v verdict.Verdict
 	if sc.plan != nil {
 		facts.Plan = *sc.plan
+		v = verdict.JudgeSeed(p, facts)
 	} else {
 		facts.Incidents = []verdict.Incident{{HitLeader: sc.Hits == HitsLeader && !sc.Grey, Period: habit.Period{From: p.Fault, To: p.Healed}}}
+		v = verdict.Judge(p, sc.expectation(), facts)
 	}
-	v := verdict.Judge(p, sc.expectation(), facts)
-	t := Try{Play: v.Play, Sums: v.Sums, Status: Passed, findings: v.Findings}
+	t := Try{Play: v.Play, Sums: v.Sums, Status: Passed, findings: v.Findings, remarks: v.Remarks}
 	switch {
 	case len(v.Findings) > 0:
 		t.Status, t.Why = Failed, v.Texts()

@@ -52,18 +52,19 @@ func TestVerdictOnLockRPCs(t *testing.T) {
 
 func TestStatusOfAttemptsOnRealProcesses(t *testing.T) {
 	broke := func(rule judge.Rule) Try { return Try{Status: Failed, findings: []judge.Finding{{Rule: rule}}} }
-	slow, lossy := broke(verdict.TimingRule), broke(verdict.GuaranteeRule)
+	slow, lossy := broke(verdict.TimingRule), broke(verdict.FailoverRule)
 	passed, broken := Try{Status: Passed}, Try{Status: Broken, Why: []string{"so"}}
 	for name, c := range map[string]struct {
 		sc    Scenario
 		tries []Try
 		want  Status
 	}{
-		"a scenario is late once":       {Scenario{}, []Try{slow, passed}, Passed},
-		"it is late twice":              {Scenario{}, []Try{slow, slow}, Failed},
-		"it breaks":                     {Scenario{}, []Try{broken}, Broken},
-		"a seed breaks different rules": {FromSeed(1), []Try{slow, lossy}, Inconclusive},
-		"it breaks each time":           {FromSeed(1), []Try{broken, broken}, Broken},
+		"a scenario is late once":   {Scenario{}, []Try{slow, passed}, Passed},
+		"it is late twice":          {Scenario{}, []Try{slow, slow}, Failed},
+		"it breaks":                 {Scenario{}, []Try{broken}, Broken},
+		"a seed breaks a guarantee": {FromSeed(1), []Try{lossy}, Failed},
+		"it is late once":           {FromSeed(1), []Try{slow, passed}, Passed},
+		"it breaks each time":       {FromSeed(1), []Try{broken, broken}, Broken},
 	} {
 		for i := range c.tries {
 			status, final := c.sc.status(c.tries[:i+1])

@@ -19,8 +19,6 @@ const (
 	Exchanged = "exchange"
 	// Reported is one entry of client.Health. Key is the endpoint, Member its ID and Value the state.
 	Reported = "reported"
-	// Unpinned accompanies an entry whose reason is that the load balancer gives no connection to Member.
-	Unpinned = "unpinned"
 	// Warned is one entry of client.Warnings. Key is the cause and Value the detail.
 	Warned = "warned"
 	// Unreleased is a failed Unlock or Resign that was not repeated. Key is the holder's key and Value the error.
@@ -34,6 +32,13 @@ const (
 	Displaced = "displaced"
 	// Waited is added by the judge for a wait to which an exception applies. Key is the worker.
 	Waited = "waited"
+)
+
+// These are values of judge.Rule, which package verdict has to tell apart. They are untyped for the same reason.
+const (
+	OwnWritesRule = "own writes"
+	HealthRule    = "health"
+	WarningRule   = "false warning"
 )
 
 // ClosedSilently is the error in the record of a watch whose channel was closed without one.

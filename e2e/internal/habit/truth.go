@@ -22,8 +22,6 @@ type Truth struct {
 	Impaired []Impairment
 	// Warnings are the causes that the deployment justifies without any fault.
 	Warnings []prober.Cause
-	// FindsMembersLate is set if the client needs so long to connect to every member that it reports some as unreachable.
-	FindsMembersLate bool
 }
 
 // Period includes both of its ends.

@@ -88,7 +88,7 @@ func (log Log) checkFailedCalls(t Truth) []string {
 func (t Truth) seesCalls() bool { return !t.Relay && t.Plan.Members > 1 }
 
 func silencesAll(i verdict.Incident) bool {
-	return i.Kind == draw.StallAll || i.Kind == draw.NetworkGone
+	return i.Kind == draw.StallAll || i.Kind == draw.NetworkGone || i.Kind == draw.AllRepliesLost
 }
 
 func contains(p habit.Period, moment time.Time) bool { return p.Overlaps(moment, moment) }
@@ -127,7 +127,7 @@ func (log Log) checkOutages(t Truth) (findings []string) {
 			return isMetLate || i.Overlaps(outage.From.Add(-t.aftermath()), outage.To)
 		})
 		isInWorkload := outage.From.After(t.Play.Fault) && outage.To.Before(t.Play.Ended)
-		if isInWorkload && !hasCause && !t.mayBeLearningRTT(l) {
+		if isInWorkload && !hasCause {
 			findings = append(findings, "the log has an outage without a fault: "+l.Text)
 		}
 		i, exists := t.soleIncident(outage.From.Add(noticeTime))
@@ -142,25 +142,6 @@ func (log Log) checkOutages(t Truth) (findings []string) {
 		}
 	}
 	return findings
-}
-
-// tripsToDiscover are enough to find the members behind a load balancer, and tripsToConnect to get their first answers.
-const tripsToDiscover, tripsToConnect = 20, 8
-
-// mayBeLearningRTT reports whether an outage can be the rounds that a distant client or gateway has missed, because it had only
-// just started and discovered the members. That is false, but costs no call.
-func (t Truth) mayBeLearningRTT(line Line) bool {
-	if t.Plan.RTT <= draw.MaxNearRTT {
-		return false
-	}
-	outage, trip := line.outage(), t.Plan.Trip()
-	if isNewClient := t.Plan.Habits.Latecomers.Commands && line.Attrs["companion"] != ""; isNewClient {
-		return outage.Length() < 2*trip
-	}
-	followsRestart := slices.ContainsFunc(t.Incidents, func(i verdict.Incident) bool {
-		return i.Kind == draw.GatewayRestart && i.Overlaps(outage.From.Add(-tripsToDiscover*trip), outage.From)
-	})
-	return followsRestart && outage.Length() < tripsToConnect*trip
 }
 
 // aftermath is how long after a fault its member can still cause an election.

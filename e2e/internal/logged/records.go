@@ -8,9 +8,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
-	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -34,14 +32,11 @@ func (log Log) checkRecords(t Truth) []string {
 	return slices.Concat(own.checkLeases(t), own.checkRefusals(t), own.checkAllClears(t), own.checkCallsInOutages(t))
 }
 
-// checkLeases requires a count for each lease that the application has lost. A gateway that restarts forgets the leases.
+// checkLeases requires a count for each lease that the application has lost.
 func (log Log) checkLeases(t Truth) []string {
-	if t.Plan.Has(draw.GatewayRestart) {
-		return nil
-	}
 	lost := make(map[string]bool)
 	for _, r := range t.Play.Apps[load.Ours] {
-		if r.What == load.Lost && !t.mayBeUncounted(r) {
+		if r.What == load.Lost {
 			lost[r.Value] = true
 		}
 	}
@@ -49,32 +44,6 @@ func (log Log) checkLeases(t Truth) []string {
 		return []string{fmt.Sprintf("the log counts %d lost leases, but the application has lost %d", counted, len(lost))}
 	}
 	return nil
-}
-
-// mayBeUncounted reports whether the log can miss the loss of a lease. That includes a lease that clientv3 gives up before
-// its TTL, because the first renewal has taken too long.
-func (t Truth) mayBeUncounted(lost load.Record) bool {
-	return lost.Key == habit.NeverRenewed || t.mayHaveRacedItsRenewal(lost) || t.mayHaveBeenRevokedEarly(lost)
-}
-
-// repetitionInterval is how long clientv3 waits for the response to a renewal before it sends another.
-const repetitionInterval = 500 * time.Millisecond
-
-// mayHaveBeenRevokedEarly reports whether the lease belonged to a session, whose renewals were slow enough to be repeated.
-// The response to a repetition has its wait deducted from the TTL in whole seconds, so clientv3 can give the lease up half a
-// second early. The session then revokes a lease that is still alive, which the log takes for an orderly end.
-func (t Truth) mayHaveBeenRevokedEarly(lost load.Record) bool {
-	isSession := slices.Contains([]habit.Kind{habit.Mutex, habit.LockRPC, habit.Campaign}, habit.KindOf(lost.Worker))
-	renewalsAreSlow := t.Plan.RTT > repetitionInterval || t.Plan.Has(draw.SlowDisks)
-	return isSession && renewalsAreSlow
-}
-
-// mayHaveRacedItsRenewal reports whether one of many leases was given up just as etcd came back. Its renewal can be answered
-// at the same moment, and the log then takes the lease for alive.
-func (t Truth) mayHaveRacedItsRenewal(lost load.Record) bool {
-	return habit.IsCounted(lost.Worker) && slices.ContainsFunc(t.Incidents, func(i verdict.Incident) bool {
-		return contains(habit.Period{From: i.To, To: i.To.Add(t.aftermath())}, lost.End)
-	})
 }
 
 // checkRefusals requires a count for each call that etcd has refused under an alarm.

@@ -43,24 +43,3 @@ func TestLogThatContradictsTheRecordsIsFound(t *testing.T) {
 		}
 	}
 }
-
-func TestOnlyASessionWithSlowRenewalsMayBeUncounted(t *testing.T) {
-	session, holder := habit.Campaign.Worker(0), habit.LeaseHolder.Worker(0)
-	distant := draw.Plan{RTT: 600 * time.Millisecond}
-	slowDisks := draw.Plan{Faults: []draw.Fault{{Kind: draw.SlowDisks}}}
-	for _, tc := range []struct {
-		worker string
-		plan   draw.Plan
-		want   bool
-	}{
-		{session, distant, true},
-		{session, slowDisks, true},
-		{session, draw.Plan{RTT: 200 * time.Millisecond}, false},
-		{holder, distant, false},
-	} {
-		truth := Truth{Facts: verdict.Facts{Plan: tc.plan}}
-		if got := truth.mayBeUncounted(load.Record{Worker: tc.worker, What: load.Lost}); got != tc.want {
-			t.Errorf("%s at an RTT of %v with the faults %v: got %t, want %t", tc.worker, tc.plan.RTT, tc.plan.Faults, got, tc.want)
-		}
-	}
-}

@@ -23,12 +23,8 @@ const (
 	Leases       Kind = "lost leases"
 )
 
-// The kinds that no record reports as a failure.
-const (
-	Time          Kind = "lost time"
-	Latency       Kind = "slow calls"
-	ExtraProgress Kind = "unrequested progress notifications"
-)
+// Time is the kind of a wait, which no record reports as a failure.
+const Time Kind = "lost time"
 
 // Loss is one failed call, lost watch or lease, or wait.
 type Loss struct {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/measure"
 	"github.com/quorumwise/quorumwise/e2e/internal/simulation/member"
 	"github.com/quorumwise/quorumwise/e2e/internal/simulation/memnet"
 	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
@@ -29,6 +30,7 @@ type Network struct {
 	processes []*process // Those that run, in the order of their start.
 	disks     map[string]disk
 	members   []string // The hosts that have run etcd.
+	remarks   measure.Figures
 	findings  []judge.Finding
 }
 
@@ -153,6 +155,20 @@ func (n *Network) NoteFinding(rule, text string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.findings = append(n.findings, judge.Finding{Rule: judge.Rule(rule), Text: text})
+}
+
+// NoteRemark implements [virtual.Network].
+func (n *Network) NoteRemark(what, text string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.remarks.Count(measure.Key{Measure: measure.Measure(what)}, text)
+}
+
+// Remarks returns the figures of a seed that its records do not show.
+func (n *Network) Remarks() measure.Figures {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.remarks)
 }
 
 // Findings returns the rules that a scenario has broken on this network.

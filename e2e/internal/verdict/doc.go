@@ -1,10 +1,11 @@
 // Package verdict is for the runners of scenarios and seeds, and decides whether a scenario or a seed has passed, on
 // real processes and in the simulation alike. It does no I/O.
 //
-//   - [Judge] judges one attempt. It marks the losses that have an exception (exceptions.go), and applies the rules
-//     (rules.go, timing.go, lockrpcs.go, recovery.go, and those of package judge) to the rest.
+//   - [Judge] judges one attempt of a named scenario. It marks the losses that have an exception (exceptions.go), and
+//     applies the rules (rules.go, timing.go, lockrpcs.go, recovery.go, and those of package judge) to the rest.
+//   - [JudgeSeed] judges one attempt of a seed (seed.go, guarantees.go).
 //   - A [Policy] says what several attempts amount to.
-//   - [Totals] judge a whole run, for what depends on chance.
+//   - [Totals] judge the named scenarios of a whole run, for what depends on chance.
 //
 // # The rules of a named scenario
 //
@@ -28,13 +29,13 @@
 // (needlessFailures). No member can serve in an election, so a read may reach its deadline there, and other calls may
 // fail if the leader was hit. The RPCs Lock, Campaign, Unlock and Resign must survive a lost leader too, because the
 // library and the gateway's gRPC mode repeat their requests. Only the exceptions with evenIfRepeated apply to them,
-// such as a lost lease or a restart of the gateway.
+// such as a lost lease.
 //
 // [TimingRule] requires the following (checkTiming):
 //
 //   - No worker waits for longer than [Patience], which is 2 s, not counting leaderless time. Where a failover cannot
 //     help, the official client's longest wait is added to that limit. If the mutex is always contended, the other
-//     waits are also compared without it. A seed's check interval is added for a watch, a mutex and the TCP relay.
+//     waits are also compared without it.
 //   - With the Lock and Campaign RPCs, no lock stays free for over 2 s while a contender waits, not counting leaderless
 //     time.
 //   - Where no member has to be ejected, our client closes no more connections than the official client.
@@ -46,44 +47,32 @@
 //
 // # The rules of a seed
 //
-// No client survives some of the combinations that a seed draws, so the official client is the measure: see
-// [judge.Compare]. The 2 s limit, and the survival of all watches and leases, are required only for a single stall or
-// partition in which nothing hinders a failover, at an RTT of up to 20 ms ([CanFailOver]). In a single partition at
-// such an RTT, calls must fail over within 2 s even if the watches cannot, as long as new connections can be made. The
-// gateway with --grpc is judged as the library is.
+// [JudgeSeed] holds a seed only to docs/guarantees.md. Everything else is measured, and compared with the last release:
+// see package compare.
 //
-// The comparison needs equal exposure. So unless it violates safety or recovery, an attempt is inconclusive if the
-// watches had left the target, or the official client had failed, before the fault (unequalExposure).
+// [judge.SafetyRule] applies to every seed, except that a watch may end or stay behind. [FailoverRule] applies to the seeds
+// that begin with the loss of a member ([HasFailoverGuarantees]), until a fault of another kind begins. It allows no loss
+// at all, except in the cases that the guarantees state themselves (guarantees.go).
 //
-// A simulated seed has further workers, which [judge.Habits] judges. Their losses never excuse those of the standard
-// workload, and [FailoverRule] applies to their lock RPCs. Two of those calls with one lease can overlap. If the
-// clean-up of one deletes their key, the error of the other is no loss for either client (markDisplaced). Also, reads
-// and watches must leave a connection that a NAT has forgotten within 15 s (checkDeadConnections). On a narrow link
-// to one member, or a path that loses large packets, none of the large reads may fail (checkLargeReads).
+// A false warning or log line, a false answer of Health, and a read that misses its client's own write are each a [Remark].
 //
 // # Recovery
 //
 // [RecoveryRule] applies to every scenario and seed. Within 45 s on the healthy cluster, each watch must deliver or end,
 // and each client must read, write, renew a new lease and take locks. The rule is broken if more of our watches or
-// clients of one kind fail a check than of the official client's, which gets 40 s. It has no exceptions, and does not
-// need equal exposure. It leaves out one client that cannot be compared (comparableRecovery).
+// clients of one kind fail a check than of the official client's, which gets 40 s. It has no exceptions, but leaves out one
+// client of a seed that cannot be compared (comparableRecovery).
 //
 // # Warnings
 //
-// [BlameRule] is broken by any warning in the log of our client, gateway or shims, other than checks_fail and the
-// [JustifiedWarnings] of a seed, which include a few known false ones. No fault excuses one. On real processes, it applies only if QUORUMWISE_CHECK_WARNINGS is set.
-//
-// # The log
-//
-// [LogRule] is broken if the log of a simulated seed contradicts its faults, or if the log or the metrics count fewer
-// ended calls and streams than the application has seen. Package logged has the conditions.
+// [BlameRule] is broken in a named scenario by any warning in the log of our client, gateway or shims, other than
+// checks_fail. No fault excuses one. On real processes, it applies only if QUORUMWISE_CHECK_WARNINGS is set.
 //
 // # Exceptions
 //
-// An exception is a documented case in which a loss does not count against our client. A loss is a failed call, a lost
-// watch or lease, a wait of over a second, or a slow call without a fault. exceptions.go has the only table of them, so a
-// case that the manual admits and that table lacks is reported as a failure. Each entry names its place in the manual, or explains a rare
-// case itself.
+// An exception is a documented case in which a loss in a named scenario does not count against our client. A loss is a
+// failed call, a lost watch or lease, or a wait of over a second. exceptions.go has the only table of them. Each entry
+// names its place in the manual, or explains a rare case itself.
 //
 // An exception drops no record. It sets [load.Record.Excepted], which play.json and the timeline show, so safety is
 // judged on everything. No exception lifts the 2 s limit of a failover.
@@ -99,23 +88,19 @@
 //
 //   - A named scenario on real processes fails at once by [GuaranteeRule]. It is run again if it was inconclusive, or
 //     broke only [FailoverRule] or [TimingRule], and fails if two attempts break either ([RealScenario]).
-//   - A seed on real processes fails if three attempts break the same rule, and passes as soon as one attempt passes.
-//     It is inconclusive if the attempts break different rules, or if two cannot be judged. If the harness could not
-//     finish the second of those two, it is broken ([RealSeed]).
-//   - In the simulation, [FailoverRule], [BlameRule], [LogRule], [LeakRule] and [CrashRule] fail at once. Any other rule must be broken again
-//     by three quarters of the repeats, or the outcome is [Rare]. Three attempts that cannot be judged are inconclusive
-//     ([Simulation]).
+//   - A seed on real processes fails at once by [FailoverRule]. If a busy machine can explain its losses, it fails only
+//     if a second attempt has such losses too. It is broken if the harness could not finish two attempts ([RealSeed]).
+//   - In the simulation, [FailoverRule], [BlameRule], [LeakRule] and [CrashRule] fail at once. Any other rule must be broken
+//     again by three quarters of the repeats. Three attempts that cannot be judged are inconclusive ([Simulation]).
 //
 // # Totals
 //
 // In one attempt, chance can decide which client has a call at the faulty member. So [Totals] compare the losses of a
-// whole run, by kind, in the first judged attempt of each scenario or seed. In each attempt, they take the difference
+// whole run, by kind, in the first judged attempt of each named scenario. In each attempt, they take the difference
 // between our losses without an exception and the official client's. The run fails if the sum of these differences
 // exceeds three times the root of the sum of their squares, which is three standard deviations between equal clients.
 // That takes at least ten attempts.
 //
 // Losses whose exception applies to either client are compared in the same way, in a row of their own. Two rows are
 // only reported: the writes that failed in elections, and the locks that stayed held after a failed Unlock or Resign.
-//
-// A fault that costs the official client much can hide one that costs us a little, so repeat a suspect seed by itself.
 package verdict

@@ -60,6 +60,15 @@ func closedAt(seconds float64) load.Record {
 	return load.Record{Worker: "client", What: load.Disconnected, Begin: at(-1), End: at(seconds)}
 }
 
+// named has the incident of a named scenario.
+func named(changes ...func(*Facts)) Facts {
+	f := Facts{Incidents: []Incident{{Period: habit.Period{From: at(0), To: at(6)}}}}
+	for _, change := range changes {
+		change(&f)
+	}
+	return f
+}
+
 // seed has one incident, in the first 6 s.
 func seed(entry draw.Entry, kind draw.Kind, changes ...func(*Facts)) Facts {
 	f := Facts{
@@ -74,6 +83,8 @@ func seed(entry draw.Entry, kind draw.Kind, changes ...func(*Facts)) Facts {
 }
 
 func atLeader(f *Facts)  { f.Incidents[0].HitLeader = true }
+func relayed(f *Facts)   { f.Relay = true }
+func distant(f *Facts)   { f.Plan.RTT = 600 * time.Millisecond }
 func compacted(f *Facts) { f.Plan.Compacted = true }
 func simulated(f *Facts) { f.Simulated = true }
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
-	"github.com/quorumwise/quorumwise/e2e/internal/wire"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -128,17 +127,4 @@ func (t trial) servedIn(period habit.Period) time.Duration {
 		served -= habit.Period{From: outage[0], To: outage[1]}.Within(period).Length()
 	}
 	return served
-}
-
-// checkLockRPCsOfHabits applies the failover rule to the contenders of a simulated seed, which [judge.Habits] only
-// compares with those of the official client. Nothing mends the refused token of a stub that logs in only once.
-func (t trial) checkLockRPCsOfHabits() []string {
-	failed := slices.DeleteFunc(t.needlessFailures(), func(l loss.Loss) bool {
-		cannotLogIn := t.Plan.Habits.Stubs.Wire.Usage.Login == wire.LoginOnce && t.Plan.OutlivesTokens() && isRefusedToken(l)
-		return !t.repeatsItself(l) || cannotLogIn
-	})
-	if len(failed) == 0 {
-		return nil
-	}
-	return []string{t.describeFailures(failed)}
 }

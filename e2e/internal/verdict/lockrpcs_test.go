@@ -5,13 +5,11 @@ import (
 	"io"
 	"testing"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
-	"github.com/quorumwise/quorumwise/e2e/internal/wire"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -89,25 +87,15 @@ func TestAReleasedLockGetsItsNextHolderInTime(t *testing.T) {
 }
 
 func TestALostLeaderFailsNoLockRPCThatHadTime(t *testing.T) {
-	scenario := Facts{Simulated: true, Incidents: seed(draw.New, "", atLeader).Incidents}
-	virtual := seed(draw.GRPCGateway, draw.Partition, atLeader, simulated, passwords)
-	virtual.Plan.Virtual = true
-	expiredStubs := virtual
-	expiredStubs.Plan.Habits.Stubs.Wire.Usage.Login, expiredStubs.Plan.FinalRest = wire.LoginOnce, draw.TokenTTL
-	refused := lockRPC(0, load.Locked, 2, 2, rpctypes.ErrInvalidAuthToken)
 	for name, c := range map[string]struct {
-		facts Facts
 		call  load.Record
 		fails bool
 	}{
-		"a Lock":                            {scenario, lockRPC(0, load.Locked, -1, 1, io.EOF), true},
-		"a Lock in a seed":                  {virtual, lockRPC(0, load.Locked, -1, 1, io.EOF), true},
-		"an Unlock with time to spare":      {scenario, lockRPC(0, load.Unlocked, 0, 5, context.DeadlineExceeded), true},
-		"an Unlock without":                 {scenario, lockRPC(0, load.Unlocked, 0, 1.5, context.DeadlineExceeded), false},
-		"a refused token":                   {virtual, refused, true},
-		"the expired token of a raw client": {expiredStubs, refused, false},
+		"a Lock":                       {lockRPC(0, load.Locked, -1, 1, io.EOF), true},
+		"an Unlock with time to spare": {lockRPC(0, load.Unlocked, 0, 5, context.DeadlineExceeded), true},
+		"an Unlock without":            {lockRPC(0, load.Unlocked, 0, 1.5, context.DeadlineExceeded), false},
 	} {
-		got := Judge(withElection(with(played(0, 5), records{c.call}, records{c.call})), Expectation{}, c.facts)
+		got := Judge(withElection(with(played(0, 5), records{c.call}, records{c.call})), Expectation{}, named(atLeader, simulated))
 		if got.Broke(FailoverRule) != c.fails {
 			t.Errorf("%s: got %v, want a finding of the failover rule: %v", name, got.Attempt, c.fails)
 		}

@@ -21,15 +21,6 @@ func markExceptions(t trial) load.Play {
 
 func (t trial) markApplication(client string, app []load.Record) []load.Record {
 	t.markDisplaced(app)
-	// Notifications come first, because an excepted one does not show that its watch has lasted.
-	for i, r := range app {
-		if loss.IsProgress(r) {
-			app[i].Excepted = string(t.exceptionFor(client, loss.Loss{Kind: loss.ExtraProgress, Record: r}))
-		}
-		if isTimed := r.Err == "" && r.End.After(r.Begin) && t.Steady.Overlaps(r.Begin, r.End); isTimed {
-			app[i].Excepted = string(t.exceptionFor(client, loss.Loss{Kind: loss.Latency, Record: r}))
-		}
-	}
 	for _, l := range loss.All(app, t.play) {
 		if l.What == load.QuietOpened {
 			l.End = t.play.Ended // It has been silent until then.

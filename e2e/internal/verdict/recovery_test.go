@@ -46,13 +46,10 @@ func TestOurClientsMustRecoverWhereTheirReferencesDo(t *testing.T) {
 func TestNothingExcusesAMissingRecovery(t *testing.T) {
 	p := played(0, 0)
 	p.Recovery = map[string]records{load.Ours: {stuck("watch 0", recovery.Watch)}, load.Official: {recovered("watch 0", recovery.Watch, 0)}}
-	elsewhere := func(f *Facts) { f.Target = 7 }
-	for name, facts := range map[string]Facts{
-		"a scenario that shows nothing else": {},
-		"a seed with exceptions":             seed(draw.Gateway, draw.Partition, atLeader, compacted),
-		"unequal exposure":                   seed(draw.New, draw.Stall, elsewhere),
+	for name, v := range map[string]Verdict{
+		"a scenario that shows nothing else": Judge(p, Expectation{}, Facts{}),
+		"a seed without failover guarantees": JudgeSeed(p, seed(draw.Gateway, draw.Outage)),
 	} {
-		v := Judge(p, Expectation{}, facts)
 		expect(t, name, v, Failed, "no recovery")
 		for _, policy := range []Policy{RealScenario, RealSeed, Simulation(4)} {
 			if got := policy.Decide([]Attempt{v.Attempt}); got != Failed {

@@ -14,7 +14,6 @@ const (
 	Undecided    Outcome = "undecided" // It takes another attempt.
 	Passed       Outcome = "passed"
 	Failed       Outcome = "failed"
-	Rare         Outcome = "rare" // It has broken a rule, but too seldom to rule out chance. [Totals] judge that.
 	Inconclusive Outcome = "inconclusive"
 )
 
@@ -32,13 +31,13 @@ type Policy struct {
 var (
 	// RealScenario gives a second attempt to what a busy machine can cause.
 	RealScenario = Policy{attempts: 2, confirmations: 2, anyRule: true, unjudged: 2, certain: []judge.Rule{GuaranteeRule}}
-	// RealSeed allows for chance too, because most rules of a seed compare two applications.
-	RealSeed = Policy{attempts: 3, confirmations: 3, unjudged: 2}
+	// RealSeed does so too. [JudgeSeed] gives such findings the [TimingRule].
+	RealSeed = Policy{attempts: 2, confirmations: 2, unjudged: 2, certain: []judge.Rule{FailoverRule}}
 )
 
 // Simulation requires three quarters of the repeats that follow a finding to break the same rule.
 func Simulation(repeats int) Policy {
-	return Policy{attempts: 1 + repeats, confirmations: 1 + repeats - repeats/4, unjudged: 3, certain: []judge.Rule{FailoverRule, BlameRule, LogRule, LeakRule, CrashRule}}
+	return Policy{attempts: 1 + repeats, confirmations: 1 + repeats - repeats/4, unjudged: 3, certain: []judge.Rule{FailoverRule, BlameRule, LeakRule, CrashRule}}
 }
 
 // isCertain reports whether one finding of the rule is a failure.
@@ -66,10 +65,8 @@ func (p Policy) Decide(attempts []Attempt) Outcome {
 	switch {
 	case mostBreaks >= p.confirmations, p.anyRule && failed >= p.confirmations:
 		return Failed
-	case judged > 0 && mostBreaks == 0:
+	case judged > 0 && mostBreaks == 0, mostBreaks+p.attempts-judged < p.confirmations:
 		return Passed
-	case mostBreaks+p.attempts-judged < p.confirmations:
-		return Rare
 	case len(attempts)-judged >= p.unjudged:
 		return Inconclusive
 	}

@@ -13,17 +13,10 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-// applyRules judges the standard workload.
+// applyRules judges a named scenario.
 func (t trial) applyRules(a *Attempt) {
-	if t.isSeed() {
-		// No client survives some of what a seed draws, so the official client is the measure.
-		a.Findings = judge.Compare(t.play)
-	} else {
-		a.add(judge.SafetyRule, judge.Safety(t.ours(), t.play)...)
-	}
-	if !t.isSeed() || t.failsOver() {
-		a.add(GuaranteeRule, t.checkGuarantees()...)
-	}
+	a.add(judge.SafetyRule, judge.Safety(t.ours(), t.play)...)
+	a.add(GuaranteeRule, t.checkGuarantees()...)
 	switch failed := t.needlessFailures(); {
 	case len(failed) == 0:
 	case t.machineMayExplain(failed):
@@ -36,7 +29,6 @@ func (t trial) applyRules(a *Attempt) {
 
 func (t trial) checkGuarantees() []string {
 	return slices.Concat(
-		t.checkWatchesFinish(),
 		judge.LateWrites(t.ours(), t.play),
 		judge.NeverWorse(t.play),
 		t.checkElections(),
@@ -44,14 +36,6 @@ func (t trial) checkGuarantees() []string {
 		t.checkLeases(),
 		t.checkPlannedChange(),
 	)
-}
-
-// checkWatchesFinish adds what [judge.Compare] leaves out of safety: that every watch reaches the final write.
-func (t trial) checkWatchesFinish() []string {
-	if !t.isSeed() {
-		return nil
-	}
-	return judge.Safety(t.ours(), t.play)
 }
 
 func (t trial) checkElections() []string {
@@ -99,7 +83,7 @@ func (t trial) checkPlannedChange() []string {
 // official client excuses them.
 func (t trial) needlessFailures() (failed []loss.Loss) {
 	isPrompt := t.failsOver() && !t.Apart && t.MaxWait <= Patience
-	if !isPrompt && !t.callsFailOver() {
+	if !isPrompt {
 		return nil
 	}
 	for _, l := range loss.Unexcepted(t.ours(), t.play) {
@@ -109,8 +93,6 @@ func (t trial) needlessFailures() (failed []loss.Loss) {
 	}
 	return failed
 }
-
-func (t trial) callsFailOver() bool { return t.isSeed() && callsCanFailOver(t.Plan) }
 
 // anotherMemberCouldServe is false for a write while the leader may be hit, and for a read whose deadline has passed
 // in an election. A lock RPC that repeats itself has to succeed if its deadline outlasts the election and the failover.
@@ -150,9 +132,6 @@ const maxOutage = 10 * time.Second
 
 // missingEvidence says why a named scenario has shown nothing, although it broke no rule.
 func (t trial) missingEvidence() []string {
-	if t.isSeed() {
-		return nil
-	}
 	var outage time.Duration
 	for _, o := range judge.Leaderless(t.play) {
 		outage = max(outage, o[1].Sub(o[0]))
@@ -164,28 +143,4 @@ func (t trial) missingEvidence() []string {
 		return []string{fmt.Sprintf("the official client did not get stuck: it waited %.1f s at most", stuck.Seconds())}
 	}
 	return nil
-}
-
-// unequalExposure says why the applications of a seed cannot be compared, or nothing if they can.
-func (t trial) unequalExposure() string {
-	if !t.isSeed() {
-		return ""
-	}
-	for _, client := range []string{load.Ours, load.Official} {
-		var member uint64
-		for _, r := range t.play.Apps[client] {
-			if r.Member != 0 && r.End.Before(t.play.Fault) {
-				member = r.Member
-			}
-		}
-		if member != t.Target {
-			return fmt.Sprintf("the watches (%s) were not at the target when the fault began", client)
-		}
-	}
-	for _, l := range loss.Unexcepted(t.official(), t.play) {
-		if l.Err != "" && l.End.Before(t.play.Fault) {
-			return fmt.Sprintf("the official client's %s failed before the fault: %s", l.Worker, l.Err)
-		}
-	}
-	return ""
 }

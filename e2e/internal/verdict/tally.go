@@ -26,8 +26,8 @@ const (
 // chanceLosses are judged apart and in spite of their exceptions, which claim that they hit either client as often.
 const chanceLosses Row = "losses that can hit either client"
 
-// part is a part of the workload whose losses are compared by themselves. One that is bound to fail on a connection of its
-// own, or that has thousands of leases, would outweigh the others.
+// part is a part of the workload whose losses are compared by themselves. The official client's lock RPCs are bound
+// to fail, and would outweigh the other workers.
 type part string
 
 const (
@@ -36,21 +36,10 @@ const (
 )
 
 func partOf(worker string) part {
-	switch {
-	case habit.IsCounted(worker):
-		return part("the " + habit.KindOf(worker))
-	case habit.Adds(worker):
+	if habit.Adds(worker) {
 		return addedPart
 	}
 	return standardPart
-}
-
-func allParts() []part {
-	parts := []part{standardPart, addedPart}
-	for _, kind := range habit.CountedKinds {
-		parts = append(parts, partOf(kind.Worker(0)))
-	}
-	return parts
 }
 
 func rowOf(kind loss.Kind, of part) Row {
@@ -80,10 +69,8 @@ func TallyOf(p load.Play) Tally {
 				t.count(writesInElections, client, l.Record)
 			}
 		}
-		for _, r := range app {
-			if r.What == habit.Unreleased && r.End.Before(p.Ended) && existsAtTheEnd(r.Key, p) {
-				t.count(heldLocks, client, r)
-			}
+		for _, r := range loss.HeldLocks(app, p) {
+			t.count(heldLocks, client, r)
 		}
 	}
 	return t
@@ -107,19 +94,6 @@ func isWriteInElection(l loss.Loss, p load.Play) bool {
 	return isStandardWrite && p.Elections > 0 && overlapsOutage(l, p)
 }
 
-// existsAtTheEnd looks at the store as it was at the final write.
-func existsAtTheEnd(key string, p load.Play) (exists bool) {
-	for _, c := range p.History {
-		switch c.Key {
-		case load.BeatEnd:
-			return exists
-		case key:
-			exists = !c.Delete
-		}
-	}
-	return exists
-}
-
 // Use says how often an exception has applied to one kind of our losses.
 type Use struct {
 	Exception Name
@@ -135,15 +109,11 @@ func Uses(p load.Play) (uses []Use) {
 		kinds[l.Index] = l.Kind
 	}
 	for i, r := range app {
-		switch {
-		case r.Excepted == "":
+		if r.Excepted == "" {
 			continue
-		case r.What == habit.Waited:
+		}
+		if r.What == habit.Waited {
 			kinds[i] = loss.Time
-		case loss.IsProgress(r):
-			kinds[i] = loss.ExtraProgress
-		case kinds[i] == "":
-			kinds[i] = loss.Latency
 		}
 		uses = addUse(uses, Use{Name(r.Excepted), kinds[i], 1})
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
 	"github.com/quorumwise/quorumwise/e2e/judge"
@@ -20,7 +19,7 @@ func (t trial) checkTiming() []string {
 		// The official client's wait for the lock would excuse as long a wait of any of our workers.
 		bad = append(bad, t.checkWaits(func(w judge.Wait) bool { return habit.Kind(w.Kind) == habit.Mutex })...)
 	}
-	return slices.Concat(bad, t.checkDeadConnections(), t.checkHandovers(), t.checkRecovery())
+	return slices.Concat(bad, t.checkHandovers(), t.checkRecovery())
 }
 
 func (t trial) waits(client string, from time.Time) []judge.Wait {
@@ -49,7 +48,7 @@ func (t trial) checkWaits(leftOut func(judge.Wait) bool) (bad []string) {
 	limit, excepted := cmp.Or(t.MaxWait, Patience), loss.ExceptedWaitsOf(t.ours())
 	var longest, worst judge.Wait
 	for _, w := range slices.DeleteFunc(t.waits(load.Ours, t.judgedFrom()), leftOut) {
-		allowed := limit + t.timeToNextCheck(habit.Kind(w.Kind))
+		allowed := limit
 		if !t.failoverEnds(w) {
 			if excepted.Cover(w.Worker, w.From) {
 				continue
@@ -73,26 +72,10 @@ func (t trial) checkWaits(leftOut func(judge.Wait) bool) (bad []string) {
 	return bad
 }
 
-// timeToNextCheck is how much longer than by default a worker may wait because of the seed's check interval. A late call has
-// the members checked at once, except behind the TCP relay. A mutex waits for its holder with a watch.
-func (t trial) timeToNextCheck(kind habit.Kind) time.Duration {
-	if t.Relay || kind == habit.Watch || kind == habit.Mutex {
-		return t.Plan.App.CheckInterval
-	}
-	return 0
-}
-
 // failoverEnds reports whether another member could have ended a wait without failing a call.
 func (t trial) failoverEnds(w judge.Wait) bool {
-	kind := habit.Kind(w.Kind)
-	switch {
-	case t.WritesWait && slices.Contains([]habit.Kind{habit.Put, habit.Txn, habit.Mutex}, kind):
-		return false
-	case !t.Calm && !t.Grey:
-		return true
-	}
-	// A mutex waits for its holder with a watch.
-	return t.callsFailOver() && kind != habit.Watch && kind != habit.Mutex
+	waitsForLeader := t.WritesWait && slices.Contains([]habit.Kind{habit.Put, habit.Txn, habit.Mutex}, habit.Kind(w.Kind))
+	return !waitsForLeader && !t.Calm && !t.Grey
 }
 
 // checkConnections requires that no connection from before the fault is given up without need. A later one is a
@@ -107,37 +90,6 @@ func (t trial) checkConnections() []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("%d working connections were given up, %d by the official client, although no failover was needed", ours, official)}
-}
-
-// deadConnectionWait is how long reads and watches may wait on a connection that has died silently, by docs/limits.md.
-const deadConnectionWait = 15 * time.Second
-
-// checkDeadConnections needs a limit of its own, because the official client never recovers and so excuses
-// everything. The TCP relay is left out: it relies on a timeout of the kernel, which the simulation lacks.
-func (t trial) checkDeadConnections() (bad []string) {
-	forgotten := slices.IndexFunc(t.Incidents, ofKind(draw.NATForgets))
-	if forgotten < 0 || t.Relay || t.Plan.RTT > draw.MaxNearRTT {
-		return nil
-	}
-	if last := t.Plan.Faults[len(t.Plan.Faults)-1]; last.AtRest || t.Plan.FinalRest > 0 {
-		return nil
-	}
-	from := t.Incidents[forgotten].From
-	for _, w := range t.waits(load.Ours, from) {
-		kind := habit.Kind(w.Kind)
-		isTooLong := (kind == habit.Get || kind == habit.Watch) && served(w) > deadConnectionWait
-		if isTooLong && !t.watchEndedBefore(w.Worker, from) {
-			bad = append(bad, fmt.Sprintf("%s waited %.1f s on a dead connection", w.Worker, served(w).Seconds()))
-		}
-	}
-	return bad
-}
-
-// watchEndedBefore reports whether the worker had nothing left to wait for. A watch of the busy key is not opened again.
-func (t trial) watchEndedBefore(worker string, at time.Time) bool {
-	return slices.ContainsFunc(loss.All(t.ours(), t.play), func(l loss.Loss) bool {
-		return l.Worker == worker && l.Key == load.BusyKey && l.End.Before(at)
-	})
 }
 
 // RecoveryTime is how soon after the leader has become slow Put latency must be back within twice its healthy value.

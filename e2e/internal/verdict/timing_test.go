@@ -1,12 +1,10 @@
 package verdict
 
 import (
-	"io"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -28,63 +26,12 @@ func TestOnlyWritesMayWaitForAStalledLeader(t *testing.T) {
 	}
 }
 
-func TestCheckIntervalExcusesOnlyAWaitThatNoCallReveals(t *testing.T) {
-	for _, c := range []struct {
-		entry  draw.Entry
-		worker habit.Kind
-		wait   float64
-		passes bool
-	}{
-		{draw.New, habit.Watch, 3, true}, {draw.New, habit.Watch, 5, false}, {draw.New, habit.Get, 3, false},
-		{draw.GRPCGateway, habit.Put, 3, false}, {draw.Gateway, habit.Get, 3, true},
-	} {
-		facts := seed(c.entry, draw.Partition)
-		facts.Plan.App.CheckInterval = 2 * time.Second
-		if bad := (trial{Facts: facts, play: waiting(c.worker, c.wait, c.wait)}).checkTiming(); (len(bad) == 0) != c.passes {
-			t.Errorf("%s, and a %s waits %g s: %v, want to pass: %v", c.entry, c.worker, c.wait, bad, c.passes)
-		}
-	}
-}
-
 func TestAContendedLockExcusesNoOtherWait(t *testing.T) {
 	for wait, passes := range map[float64]bool{9: true, 12: false} {
 		reads := waiting(habit.Get, wait, 8).Apps
 		p := with(waiting(habit.Mutex, 15, 15), reads[load.Ours], reads[load.Official])
 		if bad := (trial{Expectation: Expectation{Grey: true}, Facts: Facts{Contended: true}, play: p}).checkTiming(); (len(bad) == 0) != passes {
 			t.Errorf("our read waits %g s, the official client's 8 s: %v, want to pass: %v", wait, bad, passes)
-		}
-	}
-}
-
-func TestRelayMayLoseTimeButMustLeaveAPartition(t *testing.T) {
-	for _, c := range []struct {
-		fault  draw.Kind
-		worker habit.Kind
-		passes bool
-	}{{draw.Partition, habit.Get, false}, {draw.Partition, habit.Watch, true}, {draw.StallInTurn, habit.Get, true}} {
-		tr := trial{Expectation: Expectation{Grey: true}, Facts: seed(draw.Gateway, c.fault, compacted), play: with(waiting(c.worker, 8, 4), records{closedAt(1)}, nil)}
-		tr.play = markExceptions(tr)
-		if bad := tr.checkTiming(); (len(bad) == 0) != c.passes {
-			t.Errorf("%s, and a %s waits 8 s: %v, want to pass: %v", c.fault, c.worker, bad, c.passes)
-		}
-	}
-}
-
-func TestADeadConnectionMustBeLeft(t *testing.T) {
-	for wait, want := range map[float64]int{10: 0, 16: 1} {
-		if got := (trial{Expectation: Expectation{Grey: true}, Facts: seed(draw.New, draw.NATForgets), play: waiting(habit.Get, wait, 20)}).checkTiming(); len(got) != want {
-			t.Errorf("a read waits %g s: got %q, want %d findings", wait, got, want)
-		}
-	}
-}
-
-func TestAWatchThatHasEndedEarlierDoesNotWaitOnADeadConnection(t *testing.T) {
-	for end, want := range map[float64]int{-1: 0, 1: 1} {
-		ended := of(habit.Watch, failure(load.Event, end, end, io.EOF))
-		ended.Key = load.BusyKey
-		p := with(waiting(habit.Watch, 0, 20), records{ended}, nil)
-		if got := (trial{Facts: seed(draw.New, draw.NATForgets), play: p}).checkDeadConnections(); len(got) != want {
-			t.Errorf("it ends at %+g s: got %q, want %d findings", end, got, want)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-// Totals are the tallies of a run. They take only the first judged attempt of each scenario or seed, because a later
+// Totals are the tallies of the named scenarios in a run. They take only the first judged attempt of each, because a later
 // one is made only after a finding.
 type Totals []Tally
 
@@ -21,9 +21,9 @@ const deviations = 3
 
 var judgedKinds = []loss.Kind{loss.Reads, loss.Writes, loss.Locks, loss.Watches, loss.QuietWatches, loss.Leases}
 
-// judgedRows leaves out those of habits and of chance that nobody has had.
+// judgedRows leaves out those of added workers and of chance that nobody has had.
 func (t Totals) judgedRows() (rows []Row) {
-	for _, of := range allParts() {
+	for _, of := range []part{standardPart, addedPart} {
 		for _, kind := range judgedKinds {
 			if row := rowOf(kind, of); of == standardPart || t.sum(row) != (Count{}) {
 				rows = append(rows, row)

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -40,7 +39,7 @@ func TestTotalsShowLossesExceptionsAndHeldLocks(t *testing.T) {
 	write := failure(load.Put, 0, 1, io.EOF)
 	p := withElection(with(played(0, 5), records{write, write, unreleased("held"), unreleased("deleted")}, records{write, failure(load.Put, 3, 4, io.EOF)}))
 	p.History = []load.Change{{Key: "held"}, {Key: "deleted"}, {Key: "deleted", Delete: true}, {Key: load.BeatEnd}, {Key: "held", Delete: true}}
-	marked := Judge(p, Expectation{}, seed(draw.New, draw.Partition, atLeader)).Play
+	marked := Judge(p, Expectation{}, named(atLeader)).Play
 
 	got := strings.Join(strings.Fields(Totals{TallyOf(marked), TallyOf(played(0, 0))}.String()), " ")
 
@@ -54,7 +53,7 @@ func TestTotalsShowLossesExceptionsAndHeldLocks(t *testing.T) {
 func TestTotalsCompareTheLossesThatCanHitEitherClient(t *testing.T) {
 	dropped := records{failure(load.Put, 1, 2, context.DeadlineExceeded)}
 	totals := func(ours, official records) Totals {
-		marked := Judge(with(played(0, 0), ours, official), Expectation{}, seed(draw.Gateway, draw.LeaderMove, transfers)).Play
+		marked := Judge(with(played(0, 0), ours, official), Expectation{}, named(relayed, transfers)).Play
 		return slices.Repeat(Totals{TallyOf(marked)}, 10)
 	}
 	if got := totals(dropped, nil).Failures(); len(got) != 1 || !strings.HasPrefix(got[0], string(chanceLosses)) {

@@ -3,7 +3,6 @@ package verdict
 import (
 	"time"
 
-	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -16,8 +15,7 @@ const readyLag = time.Second
 func (t trial) truth() habit.Truth {
 	plan, p := t.Plan, t.play
 	truth := habit.Truth{
-		Members: plan.Members, RTT: plan.Trip(), Lag: plan.Lag, Timers: plan.Timers, Steady: t.Steady,
-		Warnings: JustifiedWarnings(plan), FindsMembersLate: findsMembersLate(plan),
+		Members: plan.Members, RTT: plan.Trip(), Lag: plan.Lag, Timers: plan.Timers, Warnings: JustifiedWarnings(plan),
 	}
 	for _, i := range t.Incidents {
 		disturbed := i.Period
@@ -34,8 +32,8 @@ func (t trial) truth() habit.Truth {
 func impairments(i Incident, plan draw.Plan, p load.Play) (all []habit.Impairment) {
 	members, period := i.Members, i.Period
 	switch i.Kind {
-	case draw.Stall, draw.StallInTurn, draw.Partition, draw.Snapshot:
-	case draw.StallAll, draw.NetworkGone:
+	case draw.Stall, draw.StallInTurn, draw.Partition, draw.Snapshot, draw.TargetRepliesLost:
+	case draw.StallAll, draw.NetworkGone, draw.AllRepliesLost:
 		members = []uint64{habit.AllMembers}
 	case draw.Outage:
 		members = []uint64{habit.AllMembers}
@@ -51,12 +49,6 @@ func impairments(i Incident, plan draw.Plan, p load.Play) (all []habit.Impairmen
 		all = append(all, habit.Impairment{Member: member, Period: period})
 	}
 	return all
-}
-
-// findsMembersLate holds behind a distant load balancer. Each try to reach a member takes a few round trips, and the
-// client shows it as unhealthy after 3 s without a connection.
-func findsMembersLate(plan draw.Plan) bool {
-	return connectsLate(plan) && plan.Topology == cluster.Balancer && plan.RTT > draw.MaxNearRTT
 }
 
 // connectsLate reports whether the client that is asked for its health first connects when the RTT and the obstacle apply.

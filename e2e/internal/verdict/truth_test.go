@@ -3,9 +3,7 @@ package verdict
 import (
 	"slices"
 	"testing"
-	"time"
 
-	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -61,45 +59,6 @@ func TestOnlyAClientThatNeverConnectsMayWarnOfFailingChecksWithoutAFault(t *test
 		plan.Habits.Health.Idle = true
 		c.change(&plan)
 		if got := slices.Contains(JustifiedWarnings(plan), prober.CauseChecksFail); got != c.justified {
-			t.Errorf("%s: the warning is justified: %t, want %t", name, got, c.justified)
-		}
-	}
-}
-
-func TestOnlyALateSearchBehindADistantBalancerMayMissMembersWithoutAFault(t *testing.T) {
-	for name, c := range map[string]struct {
-		change    func(*draw.Plan)
-		justified bool
-	}{
-		"it searches from afar":  {func(*draw.Plan) {}, true},
-		"it is near":             {func(p *draw.Plan) { p.RTT = draw.MaxNearRTT }, false},
-		"it has a DNS name":      {func(p *draw.Plan) { p.Topology = cluster.DNS }, false},
-		"client.New connects it": {func(p *draw.Plan) { p.Entry = draw.New }, false},
-	} {
-		plan := draw.Plan{Members: 3, Entry: draw.DialOptions, Topology: cluster.Balancer, RTT: 600 * time.Millisecond}
-		plan.Habits.Health.Idle = true
-		c.change(&plan)
-		if got := findsMembersLate(plan); got != c.justified {
-			t.Errorf("%s: an unhealthy member is justified: %t, want %t", name, got, c.justified)
-		}
-	}
-}
-
-func TestOnlyALateLoginAfterARestoreMayLeaveTheLeaderUnknown(t *testing.T) {
-	for name, c := range map[string]struct {
-		change    func(*draw.Plan)
-		justified bool
-	}{
-		"an outage precedes the restore of distant members": {func(*draw.Plan) {}, true},
-		"the members are near each other":                   {func(p *draw.Plan) { p.Peers.RTT = 0 }, false},
-		"there was no outage":                               {func(p *draw.Plan) { p.Faults[0].Kind = draw.Stall }, false},
-		"there is no restore":                               {func(p *draw.Plan) { p.Life = draw.Life{} }, false},
-		"there are no passwords":                            {func(p *draw.Plan) { p.Auth = false }, false},
-	} {
-		plan := draw.Plan{Members: 3, Auth: true, Faults: []draw.Fault{{Kind: draw.Outage}}}
-		plan.Peers.RTT, plan.Life.Event = 80*time.Millisecond, draw.Restore
-		c.change(&plan)
-		if got := slices.Contains(JustifiedWarnings(plan), prober.CauseLeaderUnknown); got != c.justified {
 			t.Errorf("%s: the warning is justified: %t, want %t", name, got, c.justified)
 		}
 	}

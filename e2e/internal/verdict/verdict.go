@@ -3,21 +3,19 @@ package verdict
 import (
 	"slices"
 
-	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
 // The rules that apply besides those of package judge.
 const (
-	FailoverRule  judge.Rule = "failover" // A call has failed that another member could have served.
+	FailoverRule  judge.Rule = "failover" // Something was lost that another member could have served.
 	GuaranteeRule judge.Rule = "guarantees"
 	TimingRule    judge.Rule = "timing"
 	RecoveryRule  judge.Rule = "recovery" // A client stays stuck on a healthy cluster, where the official one works.
 	BlameRule     judge.Rule = "blame"    // A warning in a log blames a correct set-up.
 
 	// Only the simulation checks these.
-	LogRule     judge.Rule = "log"     // Our log or metrics misstate what has happened.
 	HarnessRule judge.Rule = "harness" // The scenario could not be played to its end.
 	LeakRule    judge.Rule = "leak"    // Goroutines have outlived the run.
 	CrashRule   judge.Rule = "crash"   // The program has panicked, or its virtual time stood still.
@@ -54,11 +52,12 @@ func (a *Attempt) add(rule judge.Rule, texts ...string) {
 	}
 }
 
-// Verdict is the result of [Judge].
+// Verdict is the result of [Judge] or [JudgeSeed].
 type Verdict struct {
 	Attempt
-	Play load.Play                // It has all records, with [load.Record.Excepted] set.
-	Sums map[string]judge.Summary // They cover the standard workload of each client, excepted losses too.
+	Play    load.Play                // It has all records. Those of a named scenario have [load.Record.Excepted] set.
+	Sums    map[string]judge.Summary // They cover the standard workload of each client, excepted losses too.
+	Remarks []Remark                 // Only a seed has them.
 }
 
 // trial is everything that rules and exceptions look at.
@@ -69,56 +68,28 @@ type trial struct {
 	loser string // The client whose loss an exception is looking at.
 }
 
-// Judge decides how one attempt went.
+// Judge decides how one attempt of a named scenario went.
 func Judge(p load.Play, want Expectation, facts Facts) Verdict {
-	whole := trial{Expectation: want, Facts: facts, play: p}
-	whole.play = markExceptions(whole)
-	standard := whole.standardWorkload()
-	v := Verdict{Play: whole.play, Sums: map[string]judge.Summary{}}
-	for client, app := range standard.play.Apps {
-		v.Sums[client] = judge.Sum(app, standard.play, standard.judgedFrom())
-	}
-	standard.applyRules(&v.Attempt)
-	if facts.Plan.Virtual {
-		v.Findings = append(v.Findings, judge.Habits(whole.play, whole.truth())...)
-		v.add(FailoverRule, whole.checkLockRPCsOfHabits()...)
-		v.add(FailoverRule, whole.checkLargeReads()...)
-	}
-	switch unequal := standard.unequalExposure(); {
-	case unequal != "" && !v.Broke(judge.SafetyRule):
-		v.Attempt = Attempt{Doubts: append([]string{unequal}, v.Texts()...)}
-	case len(v.Findings) > 0:
+	t := trial{Expectation: want, Facts: facts, play: p}
+	t.play = markExceptions(t)
+	v := Verdict{Play: t.play, Sums: t.sums()}
+	t.applyRules(&v.Attempt)
+	v.add(BlameRule, facts.FalseWarnings...)
+	v.add(RecoveryRule, checkRecovery(p.Recovery)...)
+	if len(v.Findings) > 0 {
 		v.Doubts = nil
-	default:
-		v.Doubts = append(v.Doubts, standard.missingEvidence()...)
-	}
-	// These come last, because unequal exposure does not excuse them either.
-	if len(facts.FalseWarnings) > 0 {
-		v.add(BlameRule, facts.FalseWarnings...)
-		v.Doubts = nil
-	}
-	if len(facts.LogFindings) > 0 {
-		v.add(LogRule, facts.LogFindings...)
-		v.Doubts = nil
-	}
-	if stuck := checkRecovery(comparableRecovery(p.Recovery, facts.Plan)); len(stuck) > 0 {
-		v.add(RecoveryRule, stuck...)
-		v.Doubts = nil
+	} else {
+		v.Doubts = append(v.Doubts, t.missingEvidence()...)
 	}
 	return v
 }
 
-// standardWorkload leaves the workers of a simulated seed's habits to [judge.Habits].
-func (t trial) standardWorkload() trial {
-	if !t.Plan.Virtual {
-		return t
+func (t trial) sums() map[string]judge.Summary {
+	sums := map[string]judge.Summary{}
+	for client, app := range t.play.Apps {
+		sums[client] = judge.Sum(app, t.play, t.judgedFrom())
 	}
-	apps := map[string][]load.Record{}
-	for client, records := range t.play.Apps {
-		apps[client] = slices.DeleteFunc(slices.Clone(records), func(r load.Record) bool { return habit.Adds(r.Worker) })
-	}
-	t.play.Apps = apps
-	return t
+	return sums
 }
 
 func (t trial) ours() []load.Record     { return t.play.Apps[load.Ours] }

@@ -40,6 +40,8 @@ type Network interface {
 	Note(text string)
 	// NoteFinding records that the run has broken a rule.
 	NoteFinding(rule, text string)
+	// NoteRemark records something that counts towards a measure, but breaks no rule.
+	NoteRemark(measure, text string)
 }
 
 // Command is the Err of an exec.Cmd that a simulated network has prepared. So the command cannot be started as

@@ -1,10 +1,6 @@
 // Package warned is for the scenarios and the twin test, and finds the warnings that blame the set-up in the logs of
 // clients, gateways and shims. Each warning is logged when it is raised, so the logs also show those that nobody has
 // asked for.
-//
-// Package verdict lists the known false warnings that a seed may have. One more is too rare to be told from news: a shim
-// that has to log in again just as the leader changes can name the old leader for about 7 s. Clients then exclude its
-// member, and can warn with mixed_clusters if another member is down.
 package warned
 
 import (

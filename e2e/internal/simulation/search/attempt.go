@@ -9,7 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/compare"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/measure"
 	"github.com/quorumwise/quorumwise/e2e/internal/simulation"
 	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
@@ -21,10 +23,11 @@ import (
 // attempt is one play of a job.
 type attempt struct {
 	verdict.Attempt
-	Skipped  bool // Its doubt is the reason.
-	Tally    verdict.Tally
+	Skipped  bool          // Its doubt is the reason.
+	Tally    verdict.Tally // Only a named scenario has one.
+	Figures  *compare.Play // Only a seed has them, if it was played to its end.
 	Timeline []simulation.Event
-	logs     string // The directory, which is kept only after a finding.
+	logs     string // The directory, which is kept only after a finding or on request.
 }
 
 // playOnce plays a job in this program. It leaves logs in dir, and after a finding also the records.
@@ -37,7 +40,15 @@ func playOnce(t *testing.T, j job, dir string) attempt {
 	})
 	a := attempt{
 		Attempt: verdict.Attempt{Findings: network.Findings(), Doubts: try.Why},
-		Skipped: try.Status == scenario.Skipped, Tally: verdict.TallyOf(try.Play),
+		Skipped: try.Status == scenario.Skipped,
+	}
+	switch {
+	case !j.isSeed():
+		a.Tally = verdict.TallyOf(try.Play)
+	case try.Status == scenario.Passed, try.Status == scenario.Failed:
+		a.Figures = &compare.Play{
+			Ours: append(measure.Of(try.Play, load.Ours), network.Remarks()...), Official: measure.Of(try.Play, load.Official),
+		}
 	}
 	if try.Status == scenario.Broken {
 		a.Findings = append(a.Findings, judge.Finding{Rule: verdict.HarnessRule, Text: strings.Join(try.Why, "; ")})
@@ -45,7 +56,7 @@ func playOnce(t *testing.T, j job, dir string) attempt {
 	if leaked != "" {
 		a.Findings = append(a.Findings, judge.Finding{Rule: verdict.LeakRule, Text: "goroutines have outlived the run:\n" + leaked})
 	}
-	if len(a.Findings) > 0 {
+	if len(a.Findings) > 0 || j.Keep {
 		a.Timeline = timeline(network.Timeline(), try.Play, a.Broke(verdict.RecoveryRule) || a.Broke(verdict.HarnessRule))
 		if records, err := json.Marshal(try.Play); err == nil {
 			_ = os.WriteFile(filepath.Join(dir, "play.json"), records, 0o644) // The timeline has the most important ones.

@@ -26,7 +26,7 @@ func TestASearchOutlivesACrash(t *testing.T) {
 	if _, err := s.run(t.Context(), slices.Values([]job{{Seed: 1}, {Seed: 2}, {Seed: 3}})); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"seed-2: failed", "Deployment: ", "[crash; in 1 of 1 attempts] panic: the reason", "-seeds 2\n", "Totals of 3 runs", "2 passed, 1 failed"} {
+	for _, want := range []string{"seed-2: failed", "Deployment: ", "[crash; in 1 of 1 attempts] panic: the reason", "-seeds 2\n", "2 passed, 1 failed"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the output lacks %q:\n%s", want, &out)
 		}

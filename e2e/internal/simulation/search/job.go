@@ -6,14 +6,14 @@
 //
 // [verdict.Simulation] decides what the attempts of a seed or scenario amount to:
 //
-//   - "failed" fails the test. An attempt has violated safety or recovery, failed a call where a failover was
+//   - "failed" fails the test. An attempt has violated safety or recovery, lost something where a failover was
 //     possible, leaked goroutines, panicked or stopped virtual time, or three quarters of the repeats have broken
 //     the same rule.
-//   - "rare" means that fewer repeats have broken the rule. That can be bad luck, as when an election drops a write of
-//     only one client, so it fails the test only by way of the [verdict.Totals].
-//   - "inconclusive" means that three attempts could not be judged. It fails the test for a named scenario, but not for
-//     a seed.
+//   - "inconclusive" means that three attempts of a named scenario could not be judged. It fails the test too.
 //   - "skipped" means that the scenario needs real processes.
+//
+// With -against, another build of this test plays each seed too, and package compare judges the two (comparison.go).
+// The script .ci/compare makes that build.
 package search
 
 import (
@@ -35,6 +35,7 @@ type job struct {
 	Seed     uint
 	Scenario string
 	deployment
+	Keep bool // Its timeline is printed and its logs are kept, even without a finding.
 }
 
 // deployment combines with any named scenario. A seed draws its own.

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/compare"
 	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 )
 
@@ -26,8 +27,14 @@ var (
 	withAuth  = flag.Bool("auth", false, "play named scenarios with passwords")
 	topology  = flag.String("topology", "", "play named scenarios with this `topology`, as in partition run")
 
-	workers = flag.Int("workers", runtime.GOMAXPROCS(0), "how many attempts run at the same time")
-	repeats = flag.Int("repeats", 4, "how often at most to play a seed or scenario again after a finding")
+	keep     = flag.Bool("keep", false, "print the timeline and keep the logs of each attempt, even without a finding")
+	parallel = flag.Int("workers", runtime.GOMAXPROCS(0), "how many attempts run at the same time")
+	repeats  = flag.Int("repeats", 4, "how often at most to play a seed or scenario again after a finding")
+
+	// The script .ci/compare sets these.
+	against        = flag.String("against", "", "compare the seeds with this `commit`")
+	releaseProgram = flag.String("against-program", "", "the `path` of this test, built with the product of that commit")
+	tradesFile     = flag.String("trades", "", "the `file` that says what may be worse than in that commit")
 )
 
 func TestSimulation(t *testing.T) {
@@ -39,11 +46,18 @@ func TestSimulation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := search{workerTest: t.Name(), workers: *workers, policy: verdict.Simulation(*repeats), out: os.Stdout}
+	s := search{workerTest: t.Name(), releaseProgram: *releaseProgram, workers: *parallel, policy: verdict.Simulation(*repeats), out: os.Stdout}
 	if s.dir, err = os.MkdirTemp("", "simulation-"); err != nil {
 		t.Fatal(err)
 	}
 	defer os.Remove(s.dir) // It stays if it has logs.
+	if *keep {
+		jobs = keeping(jobs)
+	}
+	if *against != "" {
+		compareWithRelease(t, s, jobs)
+		return
+	}
 	results, err := s.run(t.Context(), jobs)
 	if err != nil {
 		t.Fatal(err)
@@ -56,15 +70,43 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
+func compareWithRelease(t *testing.T, s search, jobs iter.Seq[job]) {
+	text, err := os.ReadFile(*tradesFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	trades, err := compare.ParseTrades(string(text))
+	if err != nil {
+		t.Fatalf("the trades: %v", err)
+	}
+	c := comparison{search: s, commit: *against, trades: trades}
+	if passed, err := c.run(t.Context(), slices.Collect(jobs)); err != nil {
+		t.Fatal(err)
+	} else if !passed {
+		t.Fail()
+	}
+}
+
+func keeping(jobs iter.Seq[job]) iter.Seq[job] {
+	return func(yield func(job) bool) {
+		jobs(func(j job) bool {
+			j.Keep = true
+			return yield(j)
+		})
+	}
+}
+
 func chosenJobs() (iter.Seq[job], error) {
 	d := deployment{TLS: *withTLS, Auth: *withAuth, Topology: cluster.Topology(*topology)}
 	switch {
 	case flag.NArg() > 0:
 		return nil, fmt.Errorf("%q: separate seeds and scenarios by commas", flag.Arg(0))
-	case *workers < 1 || *repeats < 0 || *budget < 0:
-		return nil, fmt.Errorf("-workers %d, -repeats %d, -search %v: want at least one worker, and no negative number", *workers, *repeats, *budget)
+	case *parallel < 1 || *repeats < 0 || *budget < 0:
+		return nil, fmt.Errorf("-workers %d, -repeats %d, -search %v: want at least one worker, and no negative number", *parallel, *repeats, *budget)
 	case d != deployment{} && *scenarios == "":
 		return nil, errors.New("-tls, -auth and -topology are drawn by each seed: give them with -scenarios")
+	case *against != "" && (*releaseProgram == "" || *seeds == "" || *scenarios != "" || *budget > 0):
+		return nil, errors.New("a comparison takes -seeds, and neither -scenarios nor -search: run it with .ci/compare")
 	case *budget > 0:
 		return searchJobs()
 	case *seeds == "" && *scenarios == "":

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/compare"
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/measure"
 	"github.com/quorumwise/quorumwise/e2e/internal/simulation"
 	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 )
@@ -17,7 +20,14 @@ type result struct {
 	job
 	outcome  verdict.Outcome
 	attempts []attempt
+
+	// Only a comparison has these.
+	release  *compare.Play
+	suspects []measure.Key
 }
+
+// figures are those of the latest attempt, which has decided the outcome. They are nil if it was not played to its end.
+func (r result) figures() *compare.Play { return r.attempts[len(r.attempts)-1].Figures }
 
 func (r result) verdicts() (all []verdict.Attempt) {
 	for _, a := range r.attempts {
@@ -28,16 +38,31 @@ func (r result) verdicts() (all []verdict.Attempt) {
 
 // failsTest includes a named scenario that shows nothing, because somebody wrote it to show something.
 func (r result) failsTest() bool {
-	return r.outcome == verdict.Failed || r.outcome == verdict.Inconclusive && !r.isSeed()
+	return r.outcome == verdict.Failed || r.outcome == verdict.Inconclusive
 }
 
 func totalsOf(results []result) (totals verdict.Totals) {
 	for _, r := range results {
-		if i := slices.IndexFunc(r.attempts, attempt.IsJudged); i >= 0 {
+		if i := slices.IndexFunc(r.attempts, attempt.IsJudged); i >= 0 && !r.isSeed() {
 			totals = append(totals, r.attempts[i].Tally)
 		}
 	}
 	return totals
+}
+
+// seedsOf returns the seeds that were played to their end.
+func seedsOf(results []result) (seeds []compare.Seed) {
+	for _, r := range results {
+		if r.figures() == nil {
+			continue
+		}
+		seed := compare.Seed{Number: r.Seed, Kinds: draw.Simulated(r.Seed).Kinds(), Change: *r.figures()}
+		if r.release != nil {
+			seed.Release = *r.release
+		}
+		seeds = append(seeds, seed)
+	}
+	return seeds
 }
 
 const (
@@ -45,11 +70,11 @@ const (
 	maxTimelineLines = 120
 )
 
-// String is one line unless there is a finding. It then shows the last attempt that had one, which has decided a failure.
+// String is one line unless logs were kept. It then shows the last such attempt, which has decided a failure.
 func (r result) String() string {
 	heading := fmt.Sprintf("%s: %s", r.name(), r.outcome)
 	for _, a := range slices.Backward(r.attempts) {
-		if len(a.Findings) > 0 {
+		if a.logs != "" {
 			return heading + strings.ReplaceAll("\n"+r.describe(a), "\n", "\n    ")
 		}
 	}

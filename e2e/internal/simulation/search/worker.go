@@ -3,6 +3,7 @@ package search
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -44,7 +45,8 @@ func serve(t *testing.T, play func(*testing.T, job, string) attempt) {
 
 // worker is a copy of the test program, which is started when it is needed.
 type worker struct {
-	test string // The name of the test that calls serve.
+	program string // It is empty for this program itself.
+	test    string // The name of the test that calls serve.
 
 	cmd      *exec.Cmd
 	requests io.WriteCloser
@@ -56,9 +58,10 @@ func (w *worker) start() error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command(self, "-test.run=^"+w.test+"$")
+	cmd := exec.Command(cmp.Or(w.program, self), "-test.run=^"+w.test+"$")
 	// The goroutines of a bubble hand over to each other so often that a second thread only costs time.
-	cmd.Env = append(os.Environ(), workerVariable+"=1", "GOMAXPROCS=1", "GORACE=halt_on_error=1")
+	// The heap is small, so rarer garbage collections are worth their memory.
+	cmd.Env = append(os.Environ(), workerVariable+"=1", "GOMAXPROCS=1", "GOGC=400", "GORACE=halt_on_error=1")
 	if w.requests, err = cmd.StdinPipe(); err != nil {
 		return err
 	}

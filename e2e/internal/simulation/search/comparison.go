@@ -1,0 +1,207 @@
+package search
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/compare"
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/measure"
+	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
+)
+
+const (
+	// leastFirstPlays is for a run of a few seeds, such as one that repeats a regression. Each is played several times
+	// before it passes, because a seed need not be worse in every play.
+	leastFirstPlays = 5
+	// releaseAttempts is how often a release gets to finish a play.
+	releaseAttempts = 3
+	// progressInterval is the least time between two lines of progress.
+	progressInterval = 30 * time.Second
+)
+
+// comparison has this build, which is the change, and that of a release play the same seeds. It holds only the change to the
+// guarantees.
+type comparison struct {
+	search
+	commit string
+	trades compare.Trades
+
+	began time.Time
+
+	mu           sync.Mutex // It guards the output too.
+	lastProgress time.Time
+	results      []result
+	worse        []uint // These seeds are confirmed.
+}
+
+// run prints each finding as it comes, and the reports. An error means that the comparison itself has failed.
+func (c *comparison) run(ctx context.Context, jobs []job) (passed bool, err error) {
+	c.began, c.lastProgress = time.Now(), time.Now()
+	fmt.Fprintf(c.out, "Comparing %d seeds with %s, with %d trades.\n", len(jobs), c.commit, len(c.trades))
+	if err := c.findSuspects(ctx, jobs); err != nil {
+		return false, err
+	}
+	if err := c.replaySuspects(ctx); err != nil {
+		return false, err
+	}
+
+	compared := slices.DeleteFunc(slices.Clone(c.results), func(r result) bool { return r.release == nil })
+	totals := compare.Totals{Seeds: seedsOf(compared), Trades: c.trades}
+	c.printOfficialReport(c.results)
+	if len(totals.Seeds) > 0 {
+		fmt.Fprintf(c.out, "Against %s:\n%s\n", c.commit, totals)
+	}
+	slices.Sort(c.worse)
+	fmt.Fprintln(c.out, "Guarantees:", summary(c.results, time.Since(c.began)))
+	fmt.Fprintf(c.out, "Against %s: %d seeds compared, %d confirmed as worse %v, %d totals worse %q\n",
+		c.commit, len(totals.Seeds), len(c.worse), c.worse, len(totals.Failures()), totals.Failures())
+
+	isNoWorse := len(totals.Seeds) > 0 && len(c.worse) == 0 && len(totals.Failures()) == 0
+	return isNoWorse && !slices.ContainsFunc(c.results, result.failsTest), nil
+}
+
+func (c *comparison) findSuspects(ctx context.Context, jobs []job) error {
+	suspected := 0
+	return c.inParallel(ctx, slices.Values(jobs), func(w workers, j job) error {
+		r, err := c.lookAt(w, j, max(1, leastFirstPlays/len(jobs)))
+		if err != nil {
+			return err
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.results = append(c.results, r)
+		if len(r.suspects) > 0 {
+			suspected++
+		}
+		if r.failsTest() || j.Keep {
+			fmt.Fprintln(c.out, r)
+		} else if r.release == nil {
+			fmt.Fprintf(c.out, "%s: not compared, because %s could not finish it\n", r.name(), c.commit)
+		}
+		c.printProgress(fmt.Sprintf("%d of %d seeds played, of which %d need replays", len(c.results), len(jobs), suspected))
+		return nil
+	})
+}
+
+// lookAt returns the first play of each build, with the suspects of the first of so many plays that has any.
+func (c *comparison) lookAt(w workers, j job, plays int) (first result, err error) {
+	for i := range plays {
+		r, err := c.playBoth(w, j)
+		if err != nil || r.failsTest() || r.release == nil {
+			return r, err
+		}
+		if i == 0 {
+			first = r
+		}
+		kinds := draw.Simulated(j.Seed).Kinds()
+		first.suspects = slices.DeleteFunc(compare.Suspects(r.figures().Ours, r.release.Ours), func(key measure.Key) bool {
+			return c.trades.Cover(kinds, key.Measure)
+		})
+		if len(first.suspects) > 0 {
+			break
+		}
+	}
+	return first, nil
+}
+
+// playBoth leaves the release out if the change has not finished its play.
+func (c *comparison) playBoth(w workers, j job) (result, error) {
+	r, err := c.play(w.change, j)
+	if err != nil || r.figures() == nil {
+		return r, err
+	}
+	j.Keep = false
+	for i := 0; i < releaseAttempts && r.release == nil; i++ {
+		a, err := c.attempt(w.release, j)
+		if err != nil {
+			return r, err
+		}
+		r.release = a.Figures
+		if err := os.RemoveAll(a.logs); err != nil {
+			return r, err
+		}
+	}
+	return r, nil
+}
+
+func (c *comparison) replaySuspects(ctx context.Context) error {
+	var jobs []job
+	suspects, inRun, decided := map[uint][]measure.Key{}, 0, 0
+	for _, r := range c.results {
+		if len(r.suspects) > 0 && suspects[r.Seed] == nil {
+			jobs = append(jobs, job{Seed: r.Seed})
+			suspects[r.Seed] = r.suspects
+			inRun += len(r.suspects)
+		}
+	}
+	return c.inParallel(ctx, slices.Values(jobs), func(w workers, j job) error {
+		replays := compare.NewReplays(suspects[j.Seed], inRun)
+		if err := c.replay(w, j, replays); err != nil {
+			return err
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if regressions := replays.Regressions(); len(regressions) > 0 {
+			c.worse = append(c.worse, j.Seed)
+			fmt.Fprintln(c.out, c.describe(j, regressions))
+		}
+		decided++
+		c.printProgress(fmt.Sprintf("%d of %d seeds replayed, of which %d are worse", decided, len(jobs), len(c.worse)))
+		return nil
+	})
+}
+
+// replay ends early if a guarantee is broken, or if the release does not finish a play.
+func (c *comparison) replay(w workers, j job, replays *compare.Replays) error {
+	for replays.NeedsMore() {
+		r, err := c.playBoth(w, j)
+		if err != nil {
+			return err
+		}
+		if r.failsTest() {
+			c.failInReplay(r)
+			return nil
+		}
+		if r.release == nil {
+			return nil
+		}
+		replays.Add(r.figures().Ours, r.release.Ours)
+	}
+	return nil
+}
+
+// failInReplay changes only the outcome of the seed, so that the totals keep its first play.
+func (c *comparison) failInReplay(replay result) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.results[slices.IndexFunc(c.results, func(r result) bool { return r.Seed == replay.Seed })].outcome = verdict.Failed
+	fmt.Fprintln(c.out, replay)
+}
+
+func (c *comparison) describe(j job, regressions []compare.Regression) string {
+	lines := []string{fmt.Sprintf("%s: worse than %s", j.name(), c.commit), j.about()}
+	for _, r := range regressions {
+		line := fmt.Sprintf("[worse] %s: %s, and %s with %s, as the means of %d replays",
+			r.Key, r.Measure.Format(r.Change), r.Measure.Format(r.Release), c.commit, r.Replays)
+		if r.Example != "" {
+			line += "; such as " + r.Example
+		}
+		lines = append(lines, line)
+	}
+	lines = append(lines, fmt.Sprintf("To repeat it: .ci/compare %s %s", c.commit, j.flags()))
+	return strings.ReplaceAll(strings.Join(lines, "\n"), "\n", "\n    ")
+}
+
+// printProgress needs the lock.
+func (c *comparison) printProgress(text string) {
+	if time.Since(c.lastProgress) >= progressInterval {
+		c.lastProgress = time.Now()
+		fmt.Fprintf(c.out, "After %v: %s\n", time.Since(c.began).Round(time.Second), text)
+	}
+}

@@ -1,0 +1,165 @@
+package verdict
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/quorumwise/quorumwise/e2e/internal/draw"
+	"github.com/quorumwise/quorumwise/e2e/internal/habit"
+	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+	"github.com/quorumwise/quorumwise/e2e/load"
+)
+
+// This file holds a seed to the section "Failover" of docs/guarantees.md: while its conditions are met, nothing is lost.
+
+var (
+	// memberLosses are the faults that the guarantees are about.
+	memberLosses = []draw.Kind{draw.Stall, draw.StallInTurn, draw.Partition, draw.Restart, draw.Snapshot, draw.RestartAndLead, draw.Drain}
+	// harmlessEvents take no member and no connection away.
+	harmlessEvents = []draw.Kind{draw.UsersChange, draw.PasswordReset, draw.LeaderMove}
+)
+
+// HasFailoverGuarantees reports whether a seed begins with the loss of a member, under the conditions of the guarantees.
+func HasFailoverGuarantees(p draw.Plan) bool {
+	first := slices.IndexFunc(p.Faults, func(f draw.Fault) bool { return !slices.Contains(harmlessEvents, f.Kind) })
+	keepsQuorum, isRelayed := p.Members > 1, p.Entry == draw.Gateway
+	return keepsQuorum && !isRelayed && first >= 0 && slices.Contains(memberLosses, p.Faults[first].Kind)
+}
+
+// guaranteedPeriod lasts until the first fault that the guarantees do not cover.
+func (t trial) guaranteedPeriod() habit.Period {
+	hasLostMember := false
+	for _, i := range t.Incidents {
+		if slices.Contains(harmlessEvents, i.Kind) {
+			continue
+		}
+		// Without new connections, a member that was lost may not be reached again.
+		othersAreReachable := !hasLostMember || !t.Plan.Obstacle.PreventsConnections()
+		if !slices.Contains(memberLosses, i.Kind) || !othersAreReachable {
+			return habit.Period{From: t.play.Fault, To: i.From}
+		}
+		hasLostMember = true
+	}
+	return habit.Period{From: t.play.Fault, To: t.play.Ended}
+}
+
+// proviso is a case in which docs/guarantees.md itself allows a loss. To add one, that page has to promise less.
+type proviso struct {
+	words   string // They stand on that page.
+	applies func(trial, loss.Loss) bool
+}
+
+var provisos = []proviso{
+	{"The library or gateway has found all members and the leader before the fault", trial.isOfNewClient},
+	{"The call's deadline outlasts the failover", trial.hadNoTimeToFailOver},
+	{"its token and permissions are still valid", trial.lacksCredentials},
+	{"A call that requires a leader, as with `WithRequireLeader`, can still fail during an election", trial.requiredLeaderInElection},
+	{"Losing the leader can fail the writes in flight, and those that begin", trial.isWriteAtLostLeader},
+	{"followers have to forward them", trial.isForwardedWrite},
+	{"has not been compacted", trial.resumedFromCompactedRevision},
+	{"if its remaining TTL outlasts the failover", trial.hadNoTimeToRenew},
+}
+
+// brokenFailoverGuarantees returns the losses that the guarantees rule out.
+func (t trial) brokenFailoverGuarantees() (broken []loss.Loss) {
+	if !HasFailoverGuarantees(t.Plan) {
+		return nil
+	}
+	app := slices.Clone(t.ours())
+	t.markDisplaced(app)
+	guaranteed := t.guaranteedPeriod()
+	for _, l := range loss.All(app, t.play) {
+		if l.What == load.QuietOpened {
+			l.End = t.play.Ended // It has been silent until then.
+		}
+		isAllowed := slices.ContainsFunc(provisos, func(p proviso) bool { return p.applies(t, l) })
+		if isSubject(l) && guaranteed.Overlaps(l.End, l.End) && !isAllowed {
+			broken = append(broken, l)
+		}
+	}
+	return broken
+}
+
+// isSubject is false for the losses in which nothing has failed that a guarantee names. The mutex of Go's concurrency package
+// also depends on its holder, and on late writes. And a read of a revision that its member has yet to apply gets an answer.
+func isSubject(l loss.Loss) bool {
+	takesMutex := l.Is(loss.Locks) && isOf(l, habit.Mutex)
+	return !takesMutex && !says(l, rpctypes.ErrFutureRev)
+}
+
+func (t trial) describeBroken(broken []loss.Loss) string {
+	first := broken[0]
+	return fmt.Sprintf("%d losses although a failover is guaranteed; the first is among the %s: %s's %s from %+.3fs to %+.3fs: %s",
+		len(broken), first.Kind, first.Worker, first.What, first.Begin.Sub(t.play.Fault).Seconds(), first.End.Sub(t.play.Fault).Seconds(), errorOf(first))
+}
+
+// failoverTime is how long the client may need besides the election. The page says about half a second, for near members.
+func (t trial) failoverTime() time.Duration {
+	const trips = 12 // They have room for a check, a login and the calls of a contended mutex.
+	return time.Second + trips*(t.Plan.Trip()+t.Plan.Lag)
+}
+
+func (t trial) isOfNewClient(l loss.Loss) bool { return isOf(l, habit.Command) && !t.hasGateway() }
+
+func (t trial) hadNoTimeToFailOver(l loss.Loss) bool {
+	return l.IsCall() && timedOut(l) && t.servedIn(habit.Period{From: l.Begin, To: l.End}) < t.failoverTime()
+}
+
+func (t trial) lacksCredentials(l loss.Loss) bool {
+	isRefused := isRefusedToken(l) || says(l, rpctypes.ErrPermissionDenied) || strings.Contains(l.Err, "the watch stream must be reopened")
+	return isRefused && t.Plan.OutlivesTokens()
+}
+
+func (t trial) requiredLeaderInElection(l loss.Loss) bool {
+	return says(l, rpctypes.ErrNoLeader) && t.during(l, hitLeader, t.electionTime())
+}
+
+func (t trial) isWriteAtLostLeader(l loss.Loss) bool {
+	return l.Is(loss.Writes, loss.Locks) && !t.repeatsItself(l) && t.mayHaveReachedLostLeader(l)
+}
+
+// isForwardedWrite covers a write at a lost follower, if an earlier fault has left the leader unknown or out of favour. That
+// page links to the list of those cases.
+func (t trial) isForwardedWrite(l loss.Loss) bool {
+	losesFollower := func(i Incident) bool { return len(i.Members) > 0 && !i.HitLeader }
+	divertsWrites := func(i Incident) bool {
+		hasForgottenToken := i.Kind == draw.RestartAndLead && t.hasGateway() && t.Plan.Auth && !t.Plan.JWT
+		concernsLeader := i.HitLeader || ofKind(draw.Drain, draw.LeaderMove, draw.RestartAndLead)(i)
+		return concernsLeader && l.End.After(i.To) && (hasForgottenToken || l.Begin.Sub(i.To) < Patience)
+	}
+	isWrite := l.Is(loss.Writes, loss.Locks) && !t.repeatsItself(l)
+	return isWrite && t.during(l, losesFollower, 0) && slices.ContainsFunc(t.Incidents, divertsWrites)
+}
+
+func (t trial) resumedFromCompactedRevision(l loss.Loss) bool {
+	return l.Is(loss.Watches, loss.QuietWatches) && says(l, rpctypes.ErrCompacted) && t.Plan.Compacted
+}
+
+// hadNoTimeToRenew also covers the calls that find such a lease gone.
+func (t trial) hadNoTimeToRenew(l loss.Loss) bool {
+	ttl := t.Plan.App.TTL
+	if habit.IsCounted(l.Worker) {
+		ttl = t.Plan.Habits.Leases.TTL
+	}
+	// clientv3 renews after a third of the TTL, and waits only 5 s for the first renewal. It sends renewals twice a second.
+	remaining := 2 * ttl / 3
+	if l.Key == habit.NeverRenewed {
+		remaining = 5 * time.Second
+	}
+	remaining -= 500 * time.Millisecond
+
+	return showsLostLease(l) && t.during(l, func(i Incident) bool { return t.interruptionBy(i) >= remaining }, ttl)
+}
+
+// interruptionBy is how long an incident can keep a lease from being renewed.
+func (t trial) interruptionBy(i Incident) time.Duration {
+	if i.HitLeader && ofKind(draw.Stall, draw.StallInTurn)(i) {
+		return i.Length() + t.failoverTime() // When it continues, it revokes the leases that were renewed elsewhere.
+	}
+	withElection := habit.Period{From: i.From, To: i.To.Add(t.electionTime())}
+	return withElection.Length() - t.servedIn(withElection) + t.failoverTime()
+}
