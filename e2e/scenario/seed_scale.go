@@ -87,7 +87,7 @@ func timeForScale(p draw.Plan) time.Duration {
 	case p.Has(draw.Outage):
 		// gRPC's backoff pauses for less than a client has been failing, and a lease that is not renewed ends about then.
 		return p.Faults[0].For
-	case p.Habits.Leases.Count >= manyLeases:
+	case p.Habits.Leases.Count >= manyLeases, p.Has(draw.TargetRepliesLost, draw.AllRepliesLost):
 		return timeToLoseLeases
 	}
 	return 0

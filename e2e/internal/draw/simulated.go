@@ -78,6 +78,7 @@ func Simulated(seed uint) Plan {
 	p.drawPathFault(seed)
 	p.drawClusterFault(seed)
 	p.drawScale(seed)
+	p.addLeasesForLostReplies()
 	p.drawStreamLimit(seed)
 	p.App.TTL = p.leaseTTL()
 	p.drawTimers(seed)
