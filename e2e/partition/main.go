@@ -65,8 +65,9 @@ func command() *cobra.Command {
 
 Every scenario starts a real cluster, injects a fault and heals it. 'exec' tests your own application
 in this way. 'run' tests two built-in applications with the same workload, one with quorumwise and one
-with the official client. It checks quorumwise's guarantees, and enforces the design goal that quorumwise
-is never worse than the official client. Each scenario has one of these results:
+with the official client. It checks quorumwise's guarantees. In a named scenario, it also enforces the design
+goal that quorumwise is never worse than the official client; for a seed, it only reports how the two compare.
+Each scenario has one of these results:
 
   passed         all checks held, and any required failover took at most 2 s, not counting time without a leader
   failed         quorumwise violated a guarantee, waited too long, or did worse than the official client
@@ -77,7 +78,7 @@ is never worse than the official client. Each scenario has one of these results:
 Exit status of 'run':
   0   The run succeeded.
   1   A scenario failed or was broken, or none passed, or quorumwise lost significantly more calls,
-      watches or leases than the official client over all scenarios.
+      watches or leases than the official client over all named scenarios.
   2   The run could not start or was interrupted.`,
 		Version:       versions(nil),
 		SilenceErrors: true, SilenceUsage: true,
