@@ -11,6 +11,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+	"github.com/quorumwise/quorumwise/e2e/internal/wire"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -109,9 +110,16 @@ func (t trial) hadNoTimeToFailOver(l loss.Loss) bool {
 	return l.IsCall() && timedOut(l) && t.servedIn(habit.Period{From: l.Begin, To: l.End}) < t.failoverTime()
 }
 
+// lacksCredentials also covers the lease of a client that does not log in again.
 func (t trial) lacksCredentials(l loss.Loss) bool {
 	isRefused := isRefusedToken(l) || says(l, rpctypes.ErrPermissionDenied) || strings.Contains(l.Err, "the watch stream must be reopened")
-	return isRefused && t.Plan.OutlivesTokens()
+	logsInOnce := habit.IsOnStub(l.Worker) && t.Plan.Habits.Stubs.Wire.Usage.Login == wire.LoginOnce
+	return t.Plan.OutlivesTokens() && (isRefused || hidesItsError(l) || logsInOnce && showsLostLease(l))
+}
+
+// hidesItsError reports whether clientv3 has closed a watch without the error, as it does for a reader that pauses.
+func hidesItsError(l loss.Loss) bool {
+	return isOf(l, habit.SlowReader) && l.Err == habit.ClosedSilently
 }
 
 func (t trial) requiredLeaderInElection(l loss.Loss) bool {
@@ -136,7 +144,7 @@ func (t trial) isForwardedWrite(l loss.Loss) bool {
 }
 
 func (t trial) resumedFromCompactedRevision(l loss.Loss) bool {
-	return l.Is(loss.Watches, loss.QuietWatches) && says(l, rpctypes.ErrCompacted) && t.Plan.Compacted
+	return l.Is(loss.Watches, loss.QuietWatches) && (says(l, rpctypes.ErrCompacted) || hidesItsError(l)) && t.Plan.Compacted
 }
 
 // hadNoTimeToRenew also covers the calls that find such a lease gone.

@@ -2,6 +2,7 @@ package verdict
 
 import (
 	"context"
+	"errors"
 	"io"
 	"os"
 	"slices"
@@ -39,47 +40,50 @@ func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
 	lostLease := load.Record{Worker: "lease 0", What: load.Lost, Begin: at(5), End: at(5)}
 	silentWatch := load.Record{Worker: "quiet 0", What: load.QuietOpened, Begin: at(-1), End: at(-1)}
 	compactedWatch, refusedRead := failure(load.Event, 1, 1, rpctypes.ErrCompacted), failure(load.Get, 1, 1, rpctypes.ErrInvalidAuthToken)
+	closedWatch := of(habit.SlowReader, failure(load.Event, 1, 1, errors.New(habit.ClosedSilently)))
 	noLeader := failure(load.Event, 1, 1, rpctypes.ErrNoLeader)
 	for name, c := range map[string]struct {
 		facts  Facts
 		loss   load.Record
 		broken bool
 	}{
-		"a read":                        {seed(library, draw.Partition), read, true},
-		"a write":                       {seed(gateway, draw.Stall), write, true},
-		"a lease":                       {seed(library, draw.Partition), lostLease, true},
-		"a watch that stays silent":     {seed(library, draw.Partition), silentWatch, true},
-		"behind the TCP relay":          {seed(relay, draw.Partition), read, false},
-		"without a quorum":              {seed(library, draw.Stall, oneMember), read, false},
-		"in another fault":              {seed(library, draw.NetworkGone), read, false},
-		"before another fault":          {seed(library, draw.Stall, then(draw.NetworkGone)), earlyRead, true},
-		"after another fault began":     {seed(library, draw.Stall, then(draw.NetworkGone)), read, false},
-		"after a harmless event":        {seed(library, draw.UsersChange, then(draw.Stall)), read, true},
-		"in a second loss":              {seed(library, draw.Stall, then(draw.Restart)), read, true},
-		"there, without connections":    {seed(library, draw.Stall, then(draw.Restart), cannotConnect), read, false},
-		"in a first loss without them":  {seed(library, draw.Stall, cannotConnect), read, true},
-		"a new client of the library":   {seed(library, draw.Partition), of(habit.Command, write), false},
-		"a new client of the gateway":   {seed(gateway, draw.Partition), of(habit.Command, write), true},
-		"a deadline of 1.5 s":           {seed(library, draw.Partition), failure(load.Get, 2, 3.5, context.DeadlineExceeded), true},
-		"one that an election uses up":  {seed(library, draw.Partition, atLeader), failure(load.Get, 0, 1.5, context.DeadlineExceeded), false},
-		"one that the distance uses up": {seed(library, draw.Partition, distant), failure(load.Get, 2, 3.5, context.DeadlineExceeded), false},
-		"a valid token":                 {seed(gateway, draw.Partition, passwords), refusedRead, true},
-		"an expired token":              {seed(gateway, draw.Partition, passwords, restsForLong), refusedRead, false},
-		"no leader in an election":      {seed(library, draw.Partition, atLeader), noLeader, false},
-		"no leader without one":         {seed(library, draw.Partition), noLeader, true},
-		"a write at the lost leader":    {seed(library, draw.Partition, atLeader), writeInFlight, false},
-		"a later write":                 {seed(library, draw.Partition, atLeader), write, true},
-		"a Lock RPC at the lost leader": {seed(library, draw.Partition, atLeader), lockRPC(0, load.Locked, 0, 2, io.EOF), true},
-		"the Lock of a mutex":           {seed(library, draw.Partition), of(habit.Mutex, failure(load.Locked, 4, 4, io.EOF)), false},
-		"its Unlock":                    {seed(library, draw.Partition), of(habit.Mutex, failure(load.Unlocked, 4, 4, io.EOF)), true},
-		"a write in a drain":            {seed(library, draw.Drain), write, true},
-		"a write that a drain diverted": {seed(library, draw.Drain, then(draw.Stall)), failure(load.Put, 3, 4, io.EOF), false},
-		"a write that nothing diverted": {seed(library, draw.Stall, then(draw.Stall)), failure(load.Put, 3, 4, io.EOF), true},
-		"a watch with enough history":   {seed(library, draw.Partition), compactedWatch, true},
-		"a watch without":               {seed(library, draw.Partition, compacted), compactedWatch, false},
-		"a lease in an election":        {seed(library, draw.Partition, atLeader), lostLease, true},
-		"a lease at a frozen leader":    {seed(library, draw.Stall, atLeader), lostLease, false},
-		"one that outlasts the freeze":  {seed(library, draw.Stall, atLeader, longTTL), lostLease, true},
+		"a read":                           {seed(library, draw.Partition), read, true},
+		"a write":                          {seed(gateway, draw.Stall), write, true},
+		"a lease":                          {seed(library, draw.Partition), lostLease, true},
+		"a watch that stays silent":        {seed(library, draw.Partition), silentWatch, true},
+		"behind the TCP relay":             {seed(relay, draw.Partition), read, false},
+		"without a quorum":                 {seed(library, draw.Stall, oneMember), read, false},
+		"in another fault":                 {seed(library, draw.NetworkGone), read, false},
+		"before another fault":             {seed(library, draw.Stall, then(draw.NetworkGone)), earlyRead, true},
+		"after another fault began":        {seed(library, draw.Stall, then(draw.NetworkGone)), read, false},
+		"after a harmless event":           {seed(library, draw.UsersChange, then(draw.Stall)), read, true},
+		"in a second loss":                 {seed(library, draw.Stall, then(draw.Restart)), read, true},
+		"there, without connections":       {seed(library, draw.Stall, then(draw.Restart), cannotConnect), read, false},
+		"in a first loss without them":     {seed(library, draw.Stall, cannotConnect), read, true},
+		"a new client of the library":      {seed(library, draw.Partition), of(habit.Command, write), false},
+		"a new client of the gateway":      {seed(gateway, draw.Partition), of(habit.Command, write), true},
+		"a deadline of 1.5 s":              {seed(library, draw.Partition), failure(load.Get, 2, 3.5, context.DeadlineExceeded), true},
+		"one that an election uses up":     {seed(library, draw.Partition, atLeader), failure(load.Get, 0, 1.5, context.DeadlineExceeded), false},
+		"one that the distance uses up":    {seed(library, draw.Partition, distant), failure(load.Get, 2, 3.5, context.DeadlineExceeded), false},
+		"a valid token":                    {seed(gateway, draw.Partition, passwords), refusedRead, true},
+		"an expired token":                 {seed(gateway, draw.Partition, passwords, restsForLong), refusedRead, false},
+		"a slow reader with a valid token": {seed(gateway, draw.Partition, passwords), closedWatch, true},
+		"one with an expired token":        {seed(gateway, draw.Partition, passwords, restsForLong), closedWatch, false},
+		"no leader in an election":         {seed(library, draw.Partition, atLeader), noLeader, false},
+		"no leader without one":            {seed(library, draw.Partition), noLeader, true},
+		"a write at the lost leader":       {seed(library, draw.Partition, atLeader), writeInFlight, false},
+		"a later write":                    {seed(library, draw.Partition, atLeader), write, true},
+		"a Lock RPC at the lost leader":    {seed(library, draw.Partition, atLeader), lockRPC(0, load.Locked, 0, 2, io.EOF), true},
+		"the Lock of a mutex":              {seed(library, draw.Partition), of(habit.Mutex, failure(load.Locked, 4, 4, io.EOF)), false},
+		"its Unlock":                       {seed(library, draw.Partition), of(habit.Mutex, failure(load.Unlocked, 4, 4, io.EOF)), true},
+		"a write in a drain":               {seed(library, draw.Drain), write, true},
+		"a write that a drain diverted":    {seed(library, draw.Drain, then(draw.Stall)), failure(load.Put, 3, 4, io.EOF), false},
+		"a write that nothing diverted":    {seed(library, draw.Stall, then(draw.Stall)), failure(load.Put, 3, 4, io.EOF), true},
+		"a watch with enough history":      {seed(library, draw.Partition), compactedWatch, true},
+		"a watch without":                  {seed(library, draw.Partition, compacted), compactedWatch, false},
+		"a lease in an election":           {seed(library, draw.Partition, atLeader), lostLease, true},
+		"a lease at a frozen leader":       {seed(library, draw.Stall, atLeader), lostLease, false},
+		"one that outlasts the freeze":     {seed(library, draw.Stall, atLeader, longTTL), lostLease, true},
 	} {
 		c.facts.Simulated = true
 		losses := records{c.loss}
