@@ -137,7 +137,7 @@ func (b hookedBundle) TransportCredentials() credentials.TransportCredentials {
 func (b hookedBundle) PerRPCCredentials() credentials.PerRPCCredentials {
 	hook := callHook{next: b.perRPC, guard: b.of.guard.Load()}
 	if b.tokens != nil {
-		hook.tokens = b.tokens.NewConn(b.of.callDirectly)
+		hook.tokens = b.tokens.NewConn(b.of.callDirectly, b.of.hasFreeStreams)
 		b.of.tokens.Swap(hook.tokens).Close()
 	}
 	if hook.guard == nil && hook.tokens == nil {
@@ -147,6 +147,16 @@ func (b hookedBundle) PerRPCCredentials() credentials.PerRPCCredentials {
 }
 
 func (b hookedBundle) NewWithMode(string) (credentials.Bundle, error) { return b, nil }
+
+// hasFreeStreams is a [heldtoken.HasFreeStreams].
+func (s *subConn) hasFreeStreams(count int64) bool {
+	owner := s.owner.Load()
+	if owner == nil {
+		return true
+	}
+	held, limit := owner.Streams.Usage()
+	return limit == 0 || limit-held >= count
+}
 
 // handshakeHook gives each new socket to the owner of its subchannel, and otherwise leaves the handshake to the wrapped credentials.
 type handshakeHook struct {

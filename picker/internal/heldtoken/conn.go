@@ -36,10 +36,13 @@ var (
 
 // Conn knows which tokens the member on one connection holds. It is safe for concurrent use.
 type Conn struct {
-	detector *Detector
-	direct   Direct
-	// probeTime is how long the latest answer to a probe took. Only the goroutine of probeSuspects uses it.
-	probeTime time.Duration
+	detector       *Detector
+	direct         Direct
+	hasFreeStreams HasFreeStreams
+
+	// Only the goroutine of probeSuspects uses these two.
+	probeTime        time.Duration // How long the latest answer to a probe took.
+	seriesHasStalled bool          // The member has answered a control, but not the series that followed. That shows an unknown limit of streams.
 
 	mu       sync.Mutex // Guards the following.
 	held     map[string]bool

@@ -32,6 +32,7 @@ type member struct {
 	diskWorksAfter time.Duration
 	queueing       func() time.Duration // It delays each read. It may be nil.
 	streams        chan struct{}        // Its capacity limits the reads that are under way. It may be nil.
+	statesLimit    bool
 
 	conn  *Conn
 	began time.Time
@@ -39,8 +40,12 @@ type member struct {
 }
 
 func (m *member) connect(d *Detector) *member {
-	m.conn, m.began = d.NewConn(func(f func(grpc.ClientConnInterface)) { f(m) }), time.Now()
+	m.conn, m.began = d.NewConn(func(f func(grpc.ClientConnInterface)) { f(m) }, m.hasFreeStreams), time.Now()
 	return m
+}
+
+func (m *member) hasFreeStreams(count int64) bool {
+	return !m.statesLimit || count <= int64(cap(m.streams))
 }
 
 func (m *member) Invoke(ctx context.Context, _ string, request, _ any, _ ...grpc.CallOption) error {
@@ -114,8 +119,24 @@ func TestValidTokenIsNeverRejected(t *testing.T) {
 func TestHeldTokenIsFoundWithFewFreeStreams(t *testing.T) {
 	for _, free := range []int{2, 3, 10, 33} {
 		withDetector(t, nil, func(t *testing.T, d *Detector) {
-			call, _ := (&member{streams: make(chan struct{}, free)}).connect(d).send(t, rpc.Read, oldToken)
+			m := (&member{streams: make(chan struct{}, free)}).connect(d)
+			call, _ := m.send(t, rpc.Read, oldToken)
 			if time.Sleep(10 * time.Second); context.Cause(call) != inflight.ErrTokenRejected {
+				t.Errorf("with %d free streams, the call has ended with %v", free, context.Cause(call))
+			}
+			later, _ := m.send(t, rpc.Read, "other.4000")
+			if time.Sleep(2 * time.Second); context.Cause(later) != inflight.ErrTokenRejected {
+				t.Errorf("with %d free streams, a later call has ended with %v", free, context.Cause(later))
+			}
+		})
+	}
+}
+
+func TestKnownLimitOfStreamsCostsNoTimeout(t *testing.T) {
+	for _, free := range []int{2, streamsOfSeries - 1, streamsOfSeries} {
+		withDetector(t, nil, func(t *testing.T, d *Detector) {
+			call, _ := (&member{streams: make(chan struct{}, free), statesLimit: true}).connect(d).send(t, rpc.Read, oldToken)
+			if time.Sleep(2 * time.Second); context.Cause(call) != inflight.ErrTokenRejected {
 				t.Errorf("with %d free streams, the call has ended with %v", free, context.Cause(call))
 			}
 		})

@@ -30,6 +30,9 @@ import (
 // Direct lets f make calls on one subchannel, past all interceptors.
 type Direct func(f func(grpc.ClientConnInterface))
 
+// HasFreeStreams reports whether so many further calls fit on a connection. It is true if the limit of streams is unknown.
+type HasFreeStreams func(count int64) bool
+
 // Detector owns the goroutines that probe the connections of one policy. It is safe for concurrent use.
 type Detector struct {
 	// own is the token that clientv3 adds to all calls. It is nil in the gateway, whose calls have theirs in the metadata.
@@ -52,8 +55,8 @@ func NewDetector(ctx context.Context, own *token.Own, options send.Options) *Det
 }
 
 // NewConn returns the state for a new connection of a subchannel. The caller has to close it.
-func (d *Detector) NewConn(direct Direct) *Conn {
-	c := &Conn{detector: d, direct: direct}
+func (d *Detector) NewConn(direct Direct, hasFreeStreams HasFreeStreams) *Conn {
+	c := &Conn{detector: d, direct: direct, hasFreeStreams: hasFreeStreams}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.conns[c] = struct{}{}

@@ -36,8 +36,12 @@ const (
 	controls = 8
 	// probesPerControl also keeps a proxy that takes the members in turn from sending all probes to one that lags.
 	probesPerControl = 4
-	// singleProbes is how many probes in a row their own controls have to overtake. Chance would do that still more rarely.
-	singleProbes = 21
+	// streamsOfSeries are those of its probes, of the first probe, and of one control.
+	streamsOfSeries = controls*probesPerControl + 2
+	// oddsAgainstChance is what single probes have to reach instead. Chance lets n controls overtake a probe once in n+1 times.
+	oddsAgainstChance = 77_000_000
+	// extraControls save round trips, if the connection has room for them.
+	extraControls = 4
 	// headStart is how long the probes are ahead of their control.
 	headStart = 25 * time.Millisecond
 	// The first probe is alone for twice the time that the previous one took, within these bounds. So a member that is only
@@ -67,35 +71,52 @@ type probeKey struct{}
 // and onOvertaken is then called.
 func (c *Conn) probeFor(t token.Simple, onOvertaken func()) finding {
 	began, isOvertaken := time.Now(), false
+	seriesFits := !c.seriesHasStalled && c.hasFreeStreams(streamsOfSeries)
 	found := c.race(func(unanswered context.Context, sendProbe func(value string)) {
 		sendProbe(t.Value)
 		send.Sleep(unanswered, min(max(2*c.probeTime, minFirstProbeWait), maxFirstProbeWait))
-		c.awaitControl(unanswered)
-		if isOvertaken = unanswered.Err() == nil; isOvertaken {
-			onOvertaken()
+		if c.awaitControl(unanswered); unanswered.Err() != nil {
+			return
+		}
+		isOvertaken = true
+		onOvertaken()
+		if seriesFits {
 			c.sendSeries(unanswered, func() { sendProbe(madeUp(t)) })
 		}
 	})
-	if found == answered {
+	switch {
+	case found == answered:
 		c.probeTime = time.Since(began)
-	}
-	if found == undecided && isOvertaken {
+		return answered
+	case !isOvertaken:
+		return undecided
+	case !seriesFits:
+		return c.probeOneByOne(t)
+	case found == undecided:
+		c.seriesHasStalled = true
 		return c.probeOneByOne(t)
 	}
-	return found
+	return held
 }
 
-// probeOneByOne is for a member that has answered a control, but not the series. Near a limit of streams, the held probes of the
-// series leave none for its controls. This takes longer, but needs only the two streams that a connection keeps for calls.
+// probeOneByOne takes the place of the series near a limit of streams, where the held probes of the series leave none for its
+// controls. It takes longer, but needs only the two streams that a connection keeps for calls.
 func (c *Conn) probeOneByOne(t token.Simple) finding {
-	for range singleProbes {
+	for round, odds := 0, 1; odds < oddsAgainstChance; round++ {
+		// With a fixed number of controls, a proxy that takes the members in turn could send all probes to the same one.
+		count := 1 + round%2
+		if c.hasFreeStreams(int64(count + extraControls + 1)) {
+			count += extraControls
+		}
+		odds *= count + 1
 		found := c.race(func(unanswered context.Context, sendProbe func(value string)) {
 			sendProbe(madeUp(t))
 			send.Sleep(unanswered, headStart)
-			// With always one control, a proxy that takes two members in turn would send all probes to the same one.
-			for range 1 + rand.IntN(2) {
-				c.awaitControl(unanswered)
+			var overtaking sync.WaitGroup
+			for range count {
+				overtaking.Go(func() { c.awaitControl(unanswered) })
 			}
+			overtaking.Wait()
 			send.Sleep(unanswered, headStart) // The answer to the probe may have arrived, and not been read yet.
 		})
 		if found != held {
