@@ -38,7 +38,7 @@ func TestOnlyANotableDifferenceIsSuspected(t *testing.T) {
 		want            bool
 	}{
 		{measure.Leases, 1, 0, true}, {measure.Leases, 12, 10, false}, {measure.Leases, 0, 9, false},
-		{measure.Writes, 2, 0, true}, {measure.Writes, 1, 0, false},
+		{measure.Reads, 1, 0, true}, {measure.Writes, 2, 0, true}, {measure.Writes, 1, 0, false},
 		{measure.Wait, 1.5, 0.5, true}, {measure.Wait, 0.7, 0.5, false},
 		{measure.FalseLogLines, 1, 0, true}, {measure.FalseLogLines, 2, 1, true},
 	} {

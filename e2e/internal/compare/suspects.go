@@ -25,8 +25,8 @@ func margin(m measure.Measure) float64 {
 		return 0.3
 	case measure.Latency:
 		return 0.02
-	case measure.Reads, measure.Writes, measure.Locks, measure.LateWrites:
-		return 1 // Chance decides whether a call is in flight when a fault begins.
+	case measure.Writes, measure.Locks, measure.LateWrites:
+		return 1 // Chance decides whether a write is in flight when a fault begins. A read is repeated.
 	}
 	return 0.3 // This suspects a single loss, and confirms one that recurs in every third play.
 }
