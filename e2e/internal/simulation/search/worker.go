@@ -60,8 +60,8 @@ func (w *worker) start() error {
 	}
 	cmd := exec.Command(cmp.Or(w.program, self), "-test.run=^"+w.test+"$")
 	// The goroutines of a bubble hand over to each other so often that a second thread only costs time.
-	// The heap is small, so rarer garbage collections are worth their memory.
-	cmd.Env = append(os.Environ(), workerVariable+"=1", "GOMAXPROCS=1", "GOGC=400", "GORACE=halt_on_error=1")
+	// Most heaps are small, so rarer garbage collections are worth their memory. The limit is for the few large ones.
+	cmd.Env = append(os.Environ(), workerVariable+"=1", "GOMAXPROCS=1", "GOGC=400", "GOMEMLIMIT=2GiB", "GORACE=halt_on_error=1")
 	if w.requests, err = cmd.StdinPipe(); err != nil {
 		return err
 	}
