@@ -192,3 +192,22 @@ func TestKeepaliveStreamsLeaveRoomOnTheConnectionToTheLeader(t *testing.T) {
 		}
 	})
 }
+
+// A partitioned leader goes on answering renewals for up to two election timeouts, and knows no lease that its successor has
+// granted. The leases here are granted right after each election.
+func TestDeposedLeaderEndsNoNewLease(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		const elections = 8
+		c := startNearCluster(t, cluster.Config{})
+		h := holdLeases(t, via.opener(t, c)(), 1, time.Minute)
+		for range elections {
+			time.Sleep(5 * time.Second)
+			h.add(1, time.Minute) // Its renewal brings the stream to the leader.
+			heal := injectFault(t, fault.Cut, c, leaderOf(t, c))
+			time.Sleep(500 * time.Millisecond)
+			h.add(1, time.Minute)
+			heal()
+		}
+		expectNoLoss(t, leaderOf(t, c), h)
+	})
+}

@@ -105,18 +105,27 @@ func (a *attempt) run(afterFailure bool, config send.StreamConfig) {
 	}
 }
 
-// serve sends renewals and receives responses until the gRPC stream ends.
+// serve sends renewals and receives responses until the gRPC stream ends, or its member turns out to be deposed.
 func (a *attempt) serve() {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	sending.Go(a.sendRenewals)
 	for {
 		r := &pb.LeaseKeepAliveResponse{}
-		if err := a.stream.RecvMsg(r); err != nil {
-			a.update(func() { a.owner.onEnd(a, err) })
+		err := a.stream.RecvMsg(r)
+		a.update(func() {
+			if err == nil && a.owner.mayNotKnowLease(a, r) {
+				err = reopen.ErrOldTerm
+			}
+			if err != nil {
+				a.owner.onEnd(a, err)
+			} else {
+				a.owner.onResponse(a, r)
+			}
+		})
+		if err != nil {
 			return
 		}
-		a.update(func() { a.owner.onResponse(a, r) })
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/route"
@@ -107,7 +108,7 @@ func (c *fakeChannel) open(ctx context.Context) (grpc.ClientStream, error) {
 		c.refused++
 		return nil, c.refusal
 	}
-	s := &fakeStream{ctx: ctx, member: picked.SubConn.(*fakeMember), answers: make(chan int64, 10), failure: make(chan error, 1)}
+	s := &fakeStream{ctx: ctx, member: picked.SubConn.(*fakeMember), answers: make(chan *pb.LeaseKeepAliveResponse, 10), failure: make(chan error, 1)}
 	c.streams = append(c.streams, s)
 	return s, nil
 }
@@ -120,7 +121,7 @@ type fakeStream struct {
 	grpc.ClientStream
 	ctx     context.Context
 	member  *fakeMember
-	answers chan int64
+	answers chan *pb.LeaseKeepAliveResponse
 	failure chan error
 
 	mu         sync.Mutex // Guards the following.
@@ -150,9 +151,8 @@ func (s *fakeStream) isHalfClosed() bool {
 
 func (s *fakeStream) RecvMsg(m any) error {
 	select {
-	case id := <-s.answers:
-		r := m.(*pb.LeaseKeepAliveResponse)
-		r.ID, r.TTL = id, fakeTTL
+	case r := <-s.answers:
+		proto.Merge(m.(*pb.LeaseKeepAliveResponse), r)
 		return nil
 	case err := <-s.failure:
 		return err
@@ -163,8 +163,14 @@ func (s *fakeStream) RecvMsg(m any) error {
 
 func (s *fakeStream) answer(leases ...int64) {
 	for _, id := range leases {
-		s.answers <- id
+		s.answers <- &pb.LeaseKeepAliveResponse{ID: id, TTL: fakeTTL}
 	}
+	synctest.Wait()
+}
+
+// deny answers that a lease is gone.
+func (s *fakeStream) deny(lease int64, term uint64) {
+	s.answers <- &pb.LeaseKeepAliveResponse{ID: lease, Header: &pb.ResponseHeader{RaftTerm: term}}
 	synctest.Wait()
 }
 

@@ -3,7 +3,7 @@
 //
 // A renewal is safe to repeat, so a replacement is sent all pending ones too. A stream opens one for three reasons:
 //
-//   - The policy advises it to leave its member. The replacement takes over as soon as it is open.
+//   - The policy advises it to leave its member, or that member refuses it. The replacement takes over as soon as it is open.
 //   - It *hedges*, because a renewal has had no response for 500 ms. A connection can be stuck while its member passes its
 //     checks, and a renewal that a follower has forwarded is lost with the leader. The attempt that responds first stays.
 //   - It *returns* to the leader, because it has a renewal to send and is at a follower. The current attempt goes on serving
@@ -235,6 +235,16 @@ func (s *stream) onHedgeTimer() {
 	}
 	s.openReplacement()
 	s.restartHedgeTimer()
+}
+
+// mayNotKnowLease reports whether a response that calls a lease gone has to be left to another member. A partitioned leader
+// goes on responding for a while after its successor has been elected, and knows no lease that was granted since.
+func (s *stream) mayNotKnowLease(from *attempt, r *pb.LeaseKeepAliveResponse) bool {
+	if r.GetTTL() > 0 || !from.stream.IsFromOldTerm(r.GetHeader()) {
+		return false
+	}
+	_, hasOtherMember := from.stream.Refused(s.nextPlan.Refusers)
+	return hasOtherMember
 }
 
 // onResponse keeps the attempt that has delivered a response, and queues that for the caller unless the other attempt was

@@ -112,7 +112,7 @@ func TestRenewalThatBothStreamsAnswerIsAnsweredOnce(t *testing.T) {
 			replacement := f.startRace(1)
 			for _, s := range f.opened() {
 				if s != replacement && s.ctx.Err() == nil {
-					s.answers <- 1
+					s.answers <- &pb.LeaseKeepAliveResponse{ID: 1, TTL: fakeTTL}
 				}
 			}
 			replacement.answer(1)
@@ -325,6 +325,42 @@ func TestRenewalThatIsRefusedAsNotPrimaryTriesEachMemberOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOnlyAMemberInTheLatestTermCanCallALeaseGone(t *testing.T) {
+	for _, openedBy := range []caller{officialClient, keepAliveLoop, gateway} {
+		withStream(t, openedBy, func(f *fixture) {
+			f.elect(f.first.member)
+			f.renew(1, 2)
+			leader := f.memberBesides(f.first.member)
+			f.elect(leader)
+			f.first.deny(1, f.term-1)
+			next := f.newest()
+			if f.expectOpen(next); next.member != leader {
+				f.Fatal("the stream has not moved to the new leader")
+			}
+			f.expectSent(next, 1, 2)
+			next.answer(1)
+			next.deny(2, f.term)
+			for _, want := range []int64{fakeTTL, 0} {
+				if r := (&pb.LeaseKeepAliveResponse{}); f.stream.RecvMsg(r) != nil || r.TTL != want {
+					f.Errorf("the caller got %v, want a TTL of %d", r, want)
+				}
+			}
+		})
+	}
+}
+
+func TestLeaseIsGoneIfEveryMemberReportsAnOldTerm(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		f.elect(f.first.member)
+		f.elect(f.memberBesides(f.first.member))
+		f.renew(1)
+		f.first.deny(1, f.term-1)
+		f.newest().deny(1, f.term-1)
+		f.expectAnswers(1)
+		f.expectNoNewStreamFor(time.Minute)
+	})
 }
 
 func TestCancellationEndsAStreamThatIsBeingReopened(t *testing.T) {

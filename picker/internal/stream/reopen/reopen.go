@@ -53,7 +53,7 @@ func (s Step) Retries() bool { return s == RetryLater || s == RetryNow }
 var (
 	// ErrUnexplained is a refusal without a reason, which may be the token. etcd simply ends an Observe stream.
 	ErrUnexplained = errors.New("the member has refused the stream")
-	// ErrOldTerm is a first response for which [send.Stream.IsFromOldTerm].
+	// ErrOldTerm is the first response to a watch, or one that calls a lease gone, for which [send.Stream.IsFromOldTerm].
 	ErrOldTerm = errors.New("the member reports an old raft term")
 )
 
