@@ -137,7 +137,7 @@ func (b hookedBundle) TransportCredentials() credentials.TransportCredentials {
 func (b hookedBundle) PerRPCCredentials() credentials.PerRPCCredentials {
 	hook := callHook{next: b.perRPC, guard: b.of.guard.Load()}
 	if b.tokens != nil {
-		hook.tokens = b.tokens.NewConn(b.of.callDirectly, b.of.hasFreeStreams)
+		hook.tokens = b.tokens.NewConn(b.of.callDirectly, b.of.freeStreams)
 		b.of.tokens.Swap(hook.tokens).Close()
 	}
 	if hook.guard == nil && hook.tokens == nil {
@@ -148,14 +148,14 @@ func (b hookedBundle) PerRPCCredentials() credentials.PerRPCCredentials {
 
 func (b hookedBundle) NewWithMode(string) (credentials.Bundle, error) { return b, nil }
 
-// hasFreeStreams is a [heldtoken.HasFreeStreams].
-func (s *subConn) hasFreeStreams(count int64) bool {
+// freeStreams is a [heldtoken.FreeStreams].
+func (s *subConn) freeStreams() (count int64, isKnown bool) {
 	owner := s.owner.Load()
 	if owner == nil {
-		return true
+		return 0, false
 	}
 	held, limit := owner.Streams.Usage()
-	return limit == 0 || limit-held >= count
+	return max(limit-held, 0), limit > 0
 }
 
 // handshakeHook gives each new socket to the owner of its subchannel, and otherwise leaves the handshake to the wrapped credentials.

@@ -36,9 +36,9 @@ var (
 
 // Conn knows which tokens the member on one connection holds. It is safe for concurrent use.
 type Conn struct {
-	detector       *Detector
-	direct         Direct
-	hasFreeStreams HasFreeStreams
+	detector    *Detector
+	direct      Direct
+	freeStreams FreeStreams
 
 	// Only the goroutine of probeSuspects uses these two.
 	probeTime        time.Duration // How long the latest answer to a probe took.

@@ -40,12 +40,15 @@ type member struct {
 }
 
 func (m *member) connect(d *Detector) *member {
-	m.conn, m.began = d.NewConn(func(f func(grpc.ClientConnInterface)) { f(m) }, m.hasFreeStreams), time.Now()
+	m.conn, m.began = d.NewConn(func(f func(grpc.ClientConnInterface)) { f(m) }, m.freeStreams), time.Now()
 	return m
 }
 
-func (m *member) hasFreeStreams(count int64) bool {
-	return !m.statesLimit || count <= int64(cap(m.streams))
+func (m *member) freeStreams() (count int64, isKnown bool) {
+	if !m.statesLimit {
+		return 0, false
+	}
+	return int64(cap(m.streams)), true
 }
 
 func (m *member) Invoke(ctx context.Context, _ string, request, _ any, _ ...grpc.CallOption) error {
@@ -143,7 +146,20 @@ func TestKnownLimitOfStreamsCostsNoTimeout(t *testing.T) {
 	}
 }
 
-func TestSingleProbesRejectNoValidTokenAtAnOverloadedMember(t *testing.T) {
+func TestFreeStreamsSaveRoundTrips(t *testing.T) {
+	const rtt = 600 * time.Millisecond
+	for free, trips := range map[int]time.Duration{2: 44, 8: 8, 12: 5, 30: 4} {
+		withDetector(t, nil, func(t *testing.T, d *Detector) {
+			m := (&member{queueing: func() time.Duration { return rtt }, streams: make(chan struct{}, free), statesLimit: true}).connect(d)
+			old, _ := token.ParseSimple(oldToken)
+			if found := m.conn.probeInRounds(old); found != held || time.Since(m.began) > trips*rtt {
+				t.Errorf("with %d free streams, the finding is %v after %v, want a held token within %v", free, found, time.Since(m.began), trips*rtt)
+			}
+		})
+	}
+}
+
+func TestRoundsOfProbesRejectNoValidTokenAtAnOverloadedMember(t *testing.T) {
 	for seed := range uint64(200) {
 		var mu sync.Mutex
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -153,8 +169,8 @@ func TestSingleProbesRejectNoValidTokenAtAnOverloadedMember(t *testing.T) {
 			return time.Duration(random.ExpFloat64() * float64(time.Second))
 		}
 		withDetector(t, nil, func(t *testing.T, d *Detector) {
-			m := (&member{queueing: queueing, streams: make(chan struct{}, 2)}).connect(d)
-			if found := m.conn.probeOneByOne(token.Simple{Value: validToken, Index: committed}); found == held {
+			m := (&member{queueing: queueing, streams: make(chan struct{}, 2+seed%streamsOfSeries), statesLimit: true}).connect(d)
+			if found := m.conn.probeInRounds(token.Simple{Value: validToken, Index: committed}); found == held {
 				t.Errorf("seed %d: the token is taken for a held one", seed)
 			}
 		})

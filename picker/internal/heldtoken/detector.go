@@ -30,8 +30,8 @@ import (
 // Direct lets f make calls on one subchannel, past all interceptors.
 type Direct func(f func(grpc.ClientConnInterface))
 
-// HasFreeStreams reports whether so many further calls fit on a connection. It is true if the limit of streams is unknown.
-type HasFreeStreams func(count int64) bool
+// FreeStreams returns how many further calls fit on a connection. That is zero and unknown if the member states no limit.
+type FreeStreams func() (count int64, isKnown bool)
 
 // Detector owns the goroutines that probe the connections of one policy. It is safe for concurrent use.
 type Detector struct {
@@ -55,8 +55,8 @@ func NewDetector(ctx context.Context, own *token.Own, options send.Options) *Det
 }
 
 // NewConn returns the state for a new connection of a subchannel. The caller has to close it.
-func (d *Detector) NewConn(direct Direct, hasFreeStreams HasFreeStreams) *Conn {
-	c := &Conn{detector: d, direct: direct, hasFreeStreams: hasFreeStreams}
+func (d *Detector) NewConn(direct Direct, freeStreams FreeStreams) *Conn {
+	c := &Conn{detector: d, direct: direct, freeStreams: freeStreams}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.conns[c] = struct{}{}

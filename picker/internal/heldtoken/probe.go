@@ -3,6 +3,7 @@ package heldtoken
 import (
 	"context"
 	"fmt"
+	"math/big"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -38,8 +39,10 @@ const (
 	probesPerControl = 4
 	// streamsOfSeries are those of its probes, of the first probe, and of one control.
 	streamsOfSeries = controls*probesPerControl + 2
-	// oddsAgainstChance is what single probes have to reach instead. Chance lets n controls overtake a probe once in n+1 times.
+	// oddsAgainstChance is what smaller rounds of probes and controls have to reach together instead.
 	oddsAgainstChance = 77_000_000
+	// A round has one probe for every streamsPerProbe that are free, which leaves the others to its controls and to calls.
+	streamsPerProbe, maxProbesOfRound = 3, 10
 	// extraControls save round trips, if the connection has room for them.
 	extraControls = 4
 	// headStart is how long the probes are ahead of their control.
@@ -71,7 +74,7 @@ type probeKey struct{}
 // and onOvertaken is then called.
 func (c *Conn) probeFor(t token.Simple, onOvertaken func()) finding {
 	began, isOvertaken := time.Now(), false
-	seriesFits := !c.seriesHasStalled && c.hasFreeStreams(streamsOfSeries)
+	seriesFits := !c.seriesHasStalled && c.hasRoomFor(streamsOfSeries)
 	found := c.race(func(unanswered context.Context, sendProbe func(value string)) {
 		sendProbe(t.Value)
 		send.Sleep(unanswered, min(max(2*c.probeTime, minFirstProbeWait), maxFirstProbeWait))
@@ -91,26 +94,36 @@ func (c *Conn) probeFor(t token.Simple, onOvertaken func()) finding {
 	case !isOvertaken:
 		return undecided
 	case !seriesFits:
-		return c.probeOneByOne(t)
+		return c.probeInRounds(t)
 	case found == undecided:
 		c.seriesHasStalled = true
-		return c.probeOneByOne(t)
+		return c.probeInRounds(t)
 	}
 	return held
 }
 
-// probeOneByOne takes the place of the series near a limit of streams, where the held probes of the series leave none for its
+// hasRoomFor reports whether so many further calls fit on the connection. It is true if the limit of streams is unknown.
+func (c *Conn) hasRoomFor(calls int64) bool {
+	free, isKnown := c.freeStreams()
+	return !isKnown || free >= calls
+}
+
+// probeInRounds takes the place of the series near a limit of streams, where the held probes of the series leave none for its
 // controls. It takes longer, but needs only the two streams that a connection keeps for calls.
-func (c *Conn) probeOneByOne(t token.Simple) finding {
-	for round, odds := 0, 1; odds < oddsAgainstChance; round++ {
+func (c *Conn) probeInRounds(t token.Simple) finding {
+	for round, odds := int64(0), int64(1); odds < oddsAgainstChance; round++ {
+		free, _ := c.freeStreams()
+		probes := min(max(free/streamsPerProbe, 1), maxProbesOfRound)
 		// With a fixed number of controls, a proxy that takes the members in turn could send all probes to the same one.
 		count := 1 + round%2
-		if c.hasFreeStreams(int64(count + extraControls + 1)) {
+		if c.hasRoomFor(probes + count + extraControls) {
 			count += extraControls
 		}
-		odds *= count + 1
+		odds *= new(big.Int).Binomial(probes+count, count).Int64() // Of so many orders, one has all controls first.
 		found := c.race(func(unanswered context.Context, sendProbe func(value string)) {
-			sendProbe(madeUp(t))
+			for range probes {
+				sendProbe(madeUp(t))
+			}
 			send.Sleep(unanswered, headStart)
 			var overtaking sync.WaitGroup
 			for range count {
