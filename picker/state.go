@@ -56,7 +56,7 @@ func (s *channelState) setEndpoints(resolved []resolver.Endpoint, config *channe
 	if config != nil {
 		s.config = config
 	}
-	options := conns.Options{RecheckDNS: s.config.Discovery == discovery.Auto, ReadStreamLimitInPlainText: s.config.options.ForGateway()}
+	options := conns.Options{RecheckDNS: s.config.Discovery == discovery.Auto}
 	endpoints := s.conns.SetEndpoints(resolved, options)
 	s.updateLogin(endpoints)
 	s.configureMonitor(endpoints)

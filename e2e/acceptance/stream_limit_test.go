@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -206,6 +207,26 @@ func TestWritesWorkWhileStreamsWaitForRoom(t *testing.T) {
 		time.Sleep(time.Second)
 		if all := events.Load() / count; served == count || all != count {
 			t.Errorf("%d of %d watches have had their events at first, and %d after others have ended", served, count, all)
+		}
+	})
+}
+
+func TestLibraryKeepsStreamsForWritesWithoutTLS(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const limit = 10
+		a := startIncidentApp(t, startWithLimitOf(t, limit), throughLibrary, slog.LevelInfo)
+		time.Sleep(time.Second)
+		var opening sync.WaitGroup
+		defer opening.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		for range 3 * limit {
+			opening.Go(func() { _, _ = pb.NewWatchClient(a.cli.ActiveConnection()).Watch(ctx) }) // The last ones wait for room.
+		}
+		time.Sleep(3 * time.Second)
+		must(t, putWithin5s(ctx, a.cli))
+		if !a.warns(client.CauseStreamLimit) {
+			t.Errorf("the client does not warn:\n%s", a.output())
 		}
 	})
 }

@@ -28,8 +28,6 @@ type Options struct {
 	// RecheckDNS is set in the default mode of discovery, in which discovered addresses can come from the DNS records of an
 	// endpoint. A new connection is then not used if a lookup shows that the name has lost its address.
 	RecheckDNS bool
-	// ReadStreamLimitInPlainText is [inflight.StreamLimit.InPlainText].
-	ReadStreamLimitInPlainText bool
 }
 
 // Set holds the data connections of one policy: those to the client's endpoints, and those to the members that discovery
@@ -186,7 +184,6 @@ func (set *Set) slotFor(endpoint prober.Endpoint, o origin) *slot {
 
 func (set *Set) newSlot(endpoint prober.Endpoint, o origin) *slot {
 	s := &slot{conn: &inflight.Conn{Address: endpoint.Address, OnUse: set.onChange}, endpoint: endpoint, origin: o}
-	s.conn.Streams.InPlainText = set.options.ReadStreamLimitInPlainText
 	set.openSubConn(s)
 	return s
 }

@@ -176,8 +176,7 @@ func (h handshakeHook) ClientHandshake(ctx context.Context, authority string, co
 	if err != nil {
 		return nil, nil, err
 	}
-	_, hasTLS := auth.(credentials.TLSInfo)
-	return owner.Streams.Observe(conn, hasTLS), auth, nil
+	return owner.Streams.Observe(conn), auth, nil
 }
 
 func (h handshakeHook) Clone() credentials.TransportCredentials {

@@ -27,9 +27,6 @@ func StreamCap(limit int64) int64 {
 // StreamLimit compares the streams of a connection with the number of HTTP/2 streams that its member allows.
 // gRPC tells neither that number, nor that a call waits for a free stream.
 type StreamLimit struct {
-	// InPlainText has the limit read without TLS too. gRPC then needs 32 kB more, and no etcd has a limit there by default.
-	InPlainText bool
-
 	limit   atomic.Int64 // Zero if there is none, or it is unknown.
 	held    atomic.Int64 // It includes the streams that wait in gRPC.
 	lasting atomic.Int64 // Those of held that are [Call.IsLasting].
@@ -65,11 +62,8 @@ func (l *StreamLimit) release(c *Call) bool {
 }
 
 // Observe returns a connection that notes the limit, which is in a server's first frame. It takes the result of
-// the handshake.
-func (l *StreamLimit) Observe(conn net.Conn, hasTLS bool) net.Conn {
-	if !hasTLS && !l.InPlainText {
-		return conn
-	}
+// the handshake. gRPC keeps a read buffer of 32 kB for a wrapped connection, as it does for one with TLS.
+func (l *StreamLimit) Observe(conn net.Conn) net.Conn {
 	return &settingsConn{Conn: conn, unset: l}
 }
 

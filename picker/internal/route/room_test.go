@@ -42,7 +42,7 @@ func limitedPicker(t *testing.T, limits [3]uint32) *picker {
 		if err := http2.NewFramer(&conn.preface, nil).WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: limit}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := io.ReadAll(p.all[i].conn.Streams.Observe(conn, true)); err != nil {
+		if _, err := io.ReadAll(p.all[i].conn.Streams.Observe(conn)); err != nil {
 			t.Fatal(err)
 		}
 	}
