@@ -30,7 +30,8 @@
 //
 // # The rules of a simulated seed
 //
-// In the simulation, a seed adds workers with further usage patterns, which [Habits] checks. The references of a worker
+// In the simulation, a seed adds workers with further usage patterns, which [Habits] checks. The seeded search itself uses only
+// the rules that do not compare the two clients, and compares with the last release instead. The references of a worker
 // are the workers of the same kind in the official client's application. "Without a fault" means before the first
 // fault, or from 6 s after one is healed. [Safety] applies to these workers too. So does [NeverWorse], except to the
 // worker that reads its watch slowly and the client that calls rarely. The following rules apply in addition, and each
@@ -59,7 +60,7 @@
 package judge
 
 // Package e2e/internal/verdict decides which of these checks apply to a run, adds rules of its own, and computes the
-// totals. For a seed, it uses only the rules that do not compare the two clients. The rules of a simulated seed are in these files:
+// totals. The rules of a simulated seed are in these files:
 //
 //   - ownwrites.go has "own writes".
 //   - habitlosses.go has "losses without a fault", "losses of most clients" and "silent end".

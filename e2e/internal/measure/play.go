@@ -54,27 +54,34 @@ func describe(r load.Record, p load.Play) string {
 // plainCalls wait for nothing but etcd.
 var plainCalls = []load.What{load.Get, load.Put, load.Txn, load.Granted, load.Unlocked, habit.ReadBack, habit.Exchanged}
 
-// addWaits times single calls, and not the gaps between them, so that neither a pause nor a rest counts as a wait.
 func (f *Figures) addWaits(app []load.Record, p load.Play) {
 	leaderless := judge.Leaderless(p)
-	add := func(worker string, wait habit.Period) {
-		wait = wait.Within(habit.Period{From: p.Fault, To: p.Ended})
+	for _, w := range Waits(app, p) {
+		wait := habit.Period{From: w.Begin, To: w.End}.Within(habit.Period{From: p.Fault, To: p.Ended})
 		served := wait.Length()
 		for _, outage := range leaderless {
 			served -= habit.Period{From: outage[0], To: outage[1]}.Within(wait).Length()
 		}
-		if longest := f.entry(Key{Wait, habit.KindOf(worker)}); served.Seconds() > longest.Value {
+		if longest := f.entry(Key{Wait, habit.KindOf(w.Worker)}); served.Seconds() > longest.Value {
 			longest.Value = served.Seconds()
-			longest.Example = fmt.Sprintf("%s from %+.1f s", worker, wait.From.Sub(p.Fault).Seconds())
+			longest.Example = fmt.Sprintf("%s from %+.1f s", w.Worker, wait.From.Sub(p.Fault).Seconds())
 		}
 	}
+}
+
+// Waits returns a record for each call, and for each silence of a busy watch. It leaves out the gaps between calls, so that
+// neither a pause nor a rest counts as a wait.
+func Waits(app []load.Record, p load.Play) (waits []load.Record) {
 	latestEvent := map[string]time.Time{} // It has the watches that are open.
 	for _, r := range app {
 		switch {
 		case isTimedCall(r):
-			add(r.Worker, habit.Period{From: r.Begin, To: r.End})
+			waits = append(waits, r)
 		case r.What == load.Event && habit.KindOf(r.Worker) != habit.SlowReader:
-			add(r.Worker, habit.Period{From: cmp.Or(latestEvent[r.Worker], r.End), To: r.End})
+			r.Begin = cmp.Or(latestEvent[r.Worker], r.End)
+			if r.End.After(r.Begin) {
+				waits = append(waits, r)
+			}
 			latestEvent[r.Worker] = r.End
 			if r.Err != "" {
 				delete(latestEvent, r.Worker)
@@ -82,8 +89,9 @@ func (f *Figures) addWaits(app []load.Record, p load.Play) {
 		}
 	}
 	for _, worker := range slices.Sorted(maps.Keys(latestEvent)) {
-		add(worker, habit.Period{From: latestEvent[worker], To: p.Ended})
+		waits = append(waits, load.Record{Worker: worker, What: load.Event, Begin: latestEvent[worker], End: p.Ended})
 	}
+	return waits
 }
 
 // isTimedCall leaves out the Lock and Campaign RPCs, which queue behind holds of several seconds.

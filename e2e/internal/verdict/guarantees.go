@@ -11,6 +11,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/loss"
+	"github.com/quorumwise/quorumwise/e2e/internal/measure"
 	"github.com/quorumwise/quorumwise/e2e/internal/wire"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -82,14 +83,32 @@ func (t trial) brokenFailoverGuarantees() (broken []loss.Loss) {
 			broken = append(broken, l)
 		}
 	}
-	return broken
+	return append(broken, t.missedFailovers(guaranteed)...)
 }
 
-// isSubject is false for the losses in which nothing has failed that a guarantee names. The mutex of Go's concurrency package
-// also depends on its holder, and on late writes. And a read of a revision that its member has yet to apply gets an answer.
+// missedFailovers returns the reads and watches that have hung while other members served, however they have ended. A shorter
+// delay is left to the comparison with the release.
+func (t trial) missedFailovers(guaranteed habit.Period) (missed []loss.Loss) {
+	limit := t.failoverTime() + t.Plan.App.CheckInterval + Patience
+	for _, wait := range measure.Waits(t.ours(), t.play) {
+		l := loss.Loss{Kind: loss.Time, Record: wait}
+		period := habit.Period{From: l.Begin, To: l.End}.Within(guaranteed)
+		if period.Length() <= limit || t.servedIn(period) <= limit {
+			continue
+		}
+		if isOf(l, habit.Get, habit.StubGet) || isOf(l, habit.Watch, habit.StubWatch) && !t.hasOutlivedTokens(period.To) {
+			missed = append(missed, l)
+		}
+	}
+	return missed
+}
+
+// isSubject is false for the losses in which no call to etcd has failed. A contender for the mutex of Go's concurrency package
+// can time out behind another's key. And a worker that asks a lagging member for the revision just written gets a correct answer.
 func isSubject(l loss.Loss) bool {
-	takesMutex := l.Is(loss.Locks) && isOf(l, habit.Mutex)
-	return !takesMutex && !says(l, rpctypes.ErrFutureRev)
+	waitedForMutex := l.Is(loss.Locks) && isOf(l, habit.Mutex) && timedOut(l)
+	readTooEarly := isOf(l, habit.Rereader, habit.StubRereader) && says(l, rpctypes.ErrFutureRev)
+	return !waitedForMutex && !readTooEarly
 }
 
 func (t trial) describeBroken(broken []loss.Loss) string {
@@ -114,7 +133,20 @@ func (t trial) hadNoTimeToFailOver(l loss.Loss) bool {
 func (t trial) lacksCredentials(l loss.Loss) bool {
 	isRefused := isRefusedToken(l) || says(l, rpctypes.ErrPermissionDenied) || strings.Contains(l.Err, "the watch stream must be reopened")
 	logsInOnce := habit.IsOnStub(l.Worker) && t.Plan.Habits.Stubs.Wire.Usage.Login == wire.LoginOnce
-	return t.Plan.OutlivesTokens() && (isRefused || hidesItsError(l) || logsInOnce && showsLostLease(l))
+	return t.hasOutlivedTokens(l.End) && (isRefused || hidesItsError(l) || logsInOnce && showsLostLease(l))
+}
+
+// hasOutlivedTokens is [draw.Plan.OutlivesTokens] for what has happened until a moment.
+func (t trial) hasOutlivedTokens(at time.Time) bool {
+	happened := t.Plan
+	happened.Faults, happened.FinalRest = nil, 0
+	for _, i := range t.Incidents {
+		if !i.From.After(at) {
+			happened.Faults = append(happened.Faults, draw.Fault{Kind: i.Kind})
+		}
+	}
+	mayHaveExpired := t.Plan.Rest() >= draw.TokenTTL && at.Sub(t.play.Began) >= draw.TokenTTL
+	return happened.OutlivesTokens() || t.Plan.Auth && mayHaveExpired
 }
 
 // hidesItsError reports whether clientv3 has closed a watch without the error, as it does for a reader that pauses.
@@ -123,7 +155,8 @@ func hidesItsError(l loss.Loss) bool {
 }
 
 func (t trial) requiredLeaderInElection(l loss.Loss) bool {
-	return says(l, rpctypes.ErrNoLeader) && t.during(l, hitLeader, t.electionTime())
+	causesElection := func(i Incident) bool { return i.HitLeader || ofKind(draw.LeaderMove, draw.RestartAndLead)(i) }
+	return says(l, rpctypes.ErrNoLeader) && t.during(l, causesElection, t.electionTime())
 }
 
 func (t trial) isWriteAtLostLeader(l loss.Loss) bool {
@@ -143,8 +176,10 @@ func (t trial) isForwardedWrite(l loss.Loss) bool {
 	return isWrite && t.during(l, losesFollower, 0) && slices.ContainsFunc(t.Incidents, divertsWrites)
 }
 
+// resumedFromCompactedRevision leaves out the busy watches, which have passed the revision before it is compacted.
 func (t trial) resumedFromCompactedRevision(l loss.Loss) bool {
-	return l.Is(loss.Watches, loss.QuietWatches) && (says(l, rpctypes.ErrCompacted) || hidesItsError(l)) && t.Plan.Compacted
+	isBehind := l.Is(loss.QuietWatches) || l.Is(loss.Watches) && isOf(l, habit.SlowReader)
+	return isBehind && (says(l, rpctypes.ErrCompacted) || hidesItsError(l)) && t.Plan.Compacted
 }
 
 // hadNoTimeToRenew also covers the calls that find such a lease gone.

@@ -18,11 +18,12 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-func passwords(f *Facts)     { f.Plan.Auth = true }
-func restsForLong(f *Facts)  { f.Plan.FinalRest = draw.TokenTTL }
-func oneMember(f *Facts)     { f.Plan.Members = 1 }
-func cannotConnect(f *Facts) { f.Plan.Obstacle = draw.ConnectionsRefused }
-func longTTL(f *Facts)       { f.Plan.App.TTL = time.Minute }
+func passwords(f *Facts)         { f.Plan.Auth = true }
+func restsAfterwards(f *Facts)   { f.Plan.FinalRest = draw.TokenTTL }
+func revokesPermission(f *Facts) { f.Plan.Obstacle = draw.PermissionRevoked }
+func oneMember(f *Facts)         { f.Plan.Members = 1 }
+func cannotConnect(f *Facts)     { f.Plan.Obstacle = draw.ConnectionsRefused }
+func longTTL(f *Facts)           { f.Plan.App.TTL = time.Minute }
 
 // then ends the first incident after 2 s, and adds one of a follower from 3 s on.
 func then(kind draw.Kind) func(*Facts) {
@@ -41,6 +42,7 @@ func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
 	silentWatch := load.Record{Worker: "quiet 0", What: load.QuietOpened, Begin: at(-1), End: at(-1)}
 	compactedWatch, refusedRead := failure(load.Event, 1, 1, rpctypes.ErrCompacted), failure(load.Get, 1, 1, rpctypes.ErrInvalidAuthToken)
 	closedWatch := of(habit.SlowReader, failure(load.Event, 1, 1, errors.New(habit.ClosedSilently)))
+	lastEvent := of(habit.Watch, load.Record{What: load.Event, Begin: at(0), End: at(0)})
 	noLeader := failure(load.Event, 1, 1, rpctypes.ErrNoLeader)
 	for name, c := range map[string]struct {
 		facts  Facts
@@ -66,21 +68,31 @@ func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
 		"one that an election uses up":     {seed(library, draw.Partition, atLeader), failure(load.Get, 0, 1.5, context.DeadlineExceeded), false},
 		"one that the distance uses up":    {seed(library, draw.Partition, distant), failure(load.Get, 2, 3.5, context.DeadlineExceeded), false},
 		"a valid token":                    {seed(gateway, draw.Partition, passwords), refusedRead, true},
-		"an expired token":                 {seed(gateway, draw.Partition, passwords, restsForLong), refusedRead, false},
+		"a token that expires later":       {seed(gateway, draw.Partition, passwords, restsAfterwards), refusedRead, true},
+		"one that is forgotten later":      {seed(gateway, draw.Partition, passwords, then(draw.Replacement)), refusedRead, true},
+		"a forgotten token":                {seed(gateway, draw.Snapshot, passwords), refusedRead, false},
 		"a slow reader with a valid token": {seed(gateway, draw.Partition, passwords), closedWatch, true},
-		"one with an expired token":        {seed(gateway, draw.Partition, passwords, restsForLong), closedWatch, false},
+		"one without its permission":       {seed(gateway, draw.Partition, passwords, revokesPermission), closedWatch, false},
 		"no leader in an election":         {seed(library, draw.Partition, atLeader), noLeader, false},
 		"no leader without one":            {seed(library, draw.Partition), noLeader, true},
+		"no leader in a transfer":          {seed(library, draw.LeaderMove, then(draw.Stall)), noLeader, false},
+		"a read that waits for the heal":   {seed(library, draw.Partition), of(habit.Get, load.Record{What: load.Get, Begin: at(0), End: at(6)}), true},
+		"one that waits for a failover":    {seed(library, draw.Partition), of(habit.Get, load.Record{What: load.Get, Begin: at(0), End: at(2)}), false},
+		"one that fails after the run":     {seed(library, draw.Partition), of(habit.Get, failure(load.Get, 0, 8, context.DeadlineExceeded)), true},
+		"a busy watch that falls silent":   {seed(library, draw.Partition), lastEvent, true},
+		"one that has no valid token":      {seed(gateway, draw.Snapshot, passwords), lastEvent, false},
 		"a write at the lost leader":       {seed(library, draw.Partition, atLeader), writeInFlight, false},
 		"a later write":                    {seed(library, draw.Partition, atLeader), write, true},
 		"a Lock RPC at the lost leader":    {seed(library, draw.Partition, atLeader), lockRPC(0, load.Locked, 0, 2, io.EOF), true},
-		"the Lock of a mutex":              {seed(library, draw.Partition), of(habit.Mutex, failure(load.Locked, 4, 4, io.EOF)), false},
+		"the Lock of a mutex":              {seed(library, draw.Partition), of(habit.Mutex, failure(load.Locked, 4, 4, io.EOF)), true},
+		"one that waits behind a key":      {seed(library, draw.Partition), of(habit.Mutex, failure(load.Locked, 1, 6, context.DeadlineExceeded)), false},
 		"its Unlock":                       {seed(library, draw.Partition), of(habit.Mutex, failure(load.Unlocked, 4, 4, io.EOF)), true},
 		"a write in a drain":               {seed(library, draw.Drain), write, true},
 		"a write that a drain diverted":    {seed(library, draw.Drain, then(draw.Stall)), failure(load.Put, 3, 4, io.EOF), false},
 		"a write that nothing diverted":    {seed(library, draw.Stall, then(draw.Stall)), failure(load.Put, 3, 4, io.EOF), true},
 		"a watch with enough history":      {seed(library, draw.Partition), compactedWatch, true},
-		"a watch without":                  {seed(library, draw.Partition, compacted), compactedWatch, false},
+		"a slow reader without":            {seed(library, draw.Partition, compacted), of(habit.SlowReader, compactedWatch), false},
+		"a busy watch without":             {seed(library, draw.Partition, compacted), of(habit.Watch, compactedWatch), true},
 		"a lease in an election":           {seed(library, draw.Partition, atLeader), lostLease, true},
 		"a lease at a frozen leader":       {seed(library, draw.Stall, atLeader), lostLease, false},
 		"one that outlasts the freeze":     {seed(library, draw.Stall, atLeader, longTTL), lostLease, true},
@@ -89,6 +101,17 @@ func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
 		losses := records{c.loss}
 		if got := JudgeSeed(withElection(with(played(0, 0), losses, losses)), c.facts); got.Broke(FailoverRule) != c.broken {
 			t.Errorf("%s: got %v, want a broken guarantee: %t", name, got.Attempt, c.broken)
+		}
+	}
+}
+
+func TestATokenMayExpireOnlyAfterItsTTL(t *testing.T) {
+	facts := seed(draw.GRPCGateway, draw.Partition, passwords, simulated)
+	facts.Plan.Faults[0].Rest = draw.TokenTTL
+	p := with(played(0, 0), records{failure(load.Get, 1, 1, rpctypes.ErrInvalidAuthToken)}, nil)
+	for age, isBroken := range map[time.Duration]bool{draw.TokenTTL - time.Second: true, draw.TokenTTL: false} {
+		if p.Began = at(1).Add(-age); JudgeSeed(p, facts).Broke(FailoverRule) != isBroken {
+			t.Errorf("a token that is refused after %v: want a broken guarantee: %t", age, isBroken)
 		}
 	}
 }
