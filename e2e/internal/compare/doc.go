@@ -13,6 +13,9 @@
 //
 // If both builds are the same, each way fails at most about one run in two hundred. No case is excused, except by [Trades].
 //
+// The price is that replays seldom confirm a loss which fewer than two thirds of a seed's plays have, and that the totals need
+// at least twelve seeds that differ. A loss that is both unsteady and rare can pass.
+//
 // # Against the official client
 //
 // [OfficialReport] fails nothing. It lists where quorumwise still loses more, by kind of fault and by seed.

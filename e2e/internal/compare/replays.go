@@ -9,8 +9,7 @@ import (
 // look is a number of replays by each build, after which the evidence is weighed.
 type look struct {
 	replays int
-	// giveUpAbove is the probability of chance above which further replays would hardly confirm a suspect. A loss that
-	// half of the plays have stays below it.
+	// giveUpAbove is the probability of chance above which further replays would hardly confirm a suspect.
 	giveUpAbove float64
 }
 

@@ -28,5 +28,5 @@ func margin(m measure.Measure) float64 {
 	case measure.Writes, measure.Locks, measure.LateWrites:
 		return 1 // Chance decides whether a write is in flight when a fault begins. A read is repeated.
 	}
-	return 0.3 // This suspects a single loss, and confirms one that recurs in every third play.
+	return 0.3 // This suspects a single loss.
 }

@@ -30,10 +30,7 @@ func (t Totals) Failures() []measure.Measure {
 func (t Totals) score(m measure.Measure) float64 {
 	var sum, variance float64
 	for _, seed := range t.Seeds {
-		if t.Trades.Cover(seed.Kinds, m) {
-			continue
-		}
-		d := difference(m, seed.Change.Ours, seed.Release.Ours)
+		d := t.untradedDifference(m, seed)
 		sum += d
 		variance += d * d
 	}
@@ -41,6 +38,13 @@ func (t Totals) score(m measure.Measure) float64 {
 		return 0
 	}
 	return sum / math.Sqrt(variance)
+}
+
+func (t Totals) untradedDifference(m measure.Measure, seed Seed) float64 {
+	if t.Trades.Cover(seed.Kinds, m) {
+		return 0
+	}
+	return difference(m, seed.Change.Ours, seed.Release.Ours)
 }
 
 // difference is positive if the change is worse. It adds up logarithms of ratios, so that a seed which loses 600 watches by
@@ -80,18 +84,17 @@ func (t Totals) String() string {
 	}
 	table.Flush()
 	for _, m := range t.Failures() {
-		fmt.Fprintf(&text, "The totals are worse: %s, by %.1f standard deviations where %.1f are allowed. These seeds differ most: %s\n",
+		fmt.Fprintf(&text, "The totals are worse: %s, by %.1f standard deviations where %.1f are allowed. These seeds differ most:\n%s",
 			m, t.score(m), deviations, t.mostDifferent(m))
 	}
 	return text.String()
 }
 
-// mostDifferent returns a list for the flag -seeds.
-func (t Totals) mostDifferent(m measure.Measure) string {
+// mostDifferent returns an indented line for each of the seeds that add most to a total.
+func (t Totals) mostDifferent(m measure.Measure) (lines string) {
 	const most = 5
-	var numbers []string
-	for _, seed := range highest(t.Seeds, most, func(s Seed) float64 { return difference(m, s.Change.Ours, s.Release.Ours) }) {
-		numbers = append(numbers, fmt.Sprint(seed.Number))
+	for _, seed := range highest(t.Seeds, most, func(s Seed) float64 { return t.untradedDifference(m, s) }) {
+		lines += fmt.Sprintf("    %d: %s, and %s with the release\n", seed.Number, m.Format(seed.Change.Ours.Total(m)), m.Format(seed.Release.Ours.Total(m)))
 	}
-	return strings.Join(numbers, ",")
+	return lines
 }

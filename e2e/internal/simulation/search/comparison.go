@@ -21,6 +21,8 @@ const (
 	leastFirstPlays = 5
 	// releaseAttempts is how often a release gets to finish a play.
 	releaseAttempts = 3
+	// leastCompared is the share of the seeds that both builds have to finish. A release may crash in a few.
+	leastCompared = 0.9
 	// progressInterval is the least time between two lines of progress.
 	progressInterval = 30 * time.Second
 )
@@ -62,7 +64,11 @@ func (c *comparison) run(ctx context.Context, jobs []job) (passed bool, err erro
 	fmt.Fprintf(c.out, "Against %s: %d seeds compared, %d confirmed as worse %v, %d totals worse %q\n",
 		c.commit, len(totals.Seeds), len(c.worse), c.worse, len(totals.Failures()), totals.Failures())
 
-	isNoWorse := len(totals.Seeds) > 0 && len(c.worse) == 0 && len(totals.Failures()) == 0
+	hasCompared := float64(len(totals.Seeds)) >= leastCompared*float64(len(jobs))
+	if !hasCompared {
+		fmt.Fprintf(c.out, "Too few seeds were compared: %d of %d.\n", len(totals.Seeds), len(jobs))
+	}
+	isNoWorse := hasCompared && len(c.worse) == 0 && len(totals.Failures()) == 0
 	return isNoWorse && !slices.ContainsFunc(c.results, result.failsTest), nil
 }
 
@@ -79,7 +85,7 @@ func (c *comparison) findSuspects(ctx context.Context, jobs []job) error {
 		if len(r.suspects) > 0 {
 			suspected++
 		}
-		if r.failsTest() || j.Keep {
+		if r.failsTest() || r.hasFindings() || j.Keep {
 			fmt.Fprintln(c.out, r)
 		} else if r.release == nil {
 			fmt.Fprintf(c.out, "%s: not compared, because %s could not finish it\n", r.name(), c.commit)
@@ -169,6 +175,9 @@ func (c *comparison) replay(w workers, j job, replays *compare.Replays) error {
 			return nil
 		}
 		if r.release == nil {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			fmt.Fprintf(c.out, "%s: not compared to the end, because %s could not finish a replay\n", r.name(), c.commit)
 			return nil
 		}
 		replays.Add(r.figures().Ours, r.release.Ours)

@@ -41,6 +41,11 @@ func (r result) failsTest() bool {
 	return r.outcome == verdict.Failed || r.outcome == verdict.Inconclusive
 }
 
+// hasFindings is also true for a job that has passed, because its repeats have not confirmed what one attempt found.
+func (r result) hasFindings() bool {
+	return slices.ContainsFunc(r.attempts, func(a attempt) bool { return len(a.Findings) > 0 })
+}
+
 func totalsOf(results []result) (totals verdict.Totals) {
 	for _, r := range results {
 		if i := slices.IndexFunc(r.attempts, attempt.IsJudged); i >= 0 && !r.isSeed() {
