@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/net/http2"
+
+	"github.com/quorumwise/quorumwise/picker/internal/dial"
 )
 
 const (
@@ -61,25 +63,10 @@ func (l *StreamLimit) release(c *Call) bool {
 	return c.IsLasting() && l.lasting.Add(-1) == StreamCap(l.limit.Load())-1
 }
 
-// Observe returns a connection that notes the limit, which is in a server's first frame. It takes the result of
-// the handshake. gRPC keeps a read buffer of 32 kB for a wrapped connection, as it does for one with TLS.
+// Observe takes the result of the handshake, and returns a connection that notes the limit. A server begins with its settings
+// and writes them at once, so the first read has all of them.
 func (l *StreamLimit) Observe(conn net.Conn) net.Conn {
-	return &settingsConn{Conn: conn, unset: l}
-}
-
-type settingsConn struct {
-	net.Conn
-	unset *StreamLimit // Nil after the first read.
-}
-
-// Read implements net.Conn. A server writes its settings at once, so the first read has all of them.
-func (c *settingsConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	if c.unset != nil {
-		c.unset.limit.Store(int64(maxConcurrentStreams(p[:n])))
-		c.unset = nil
-	}
-	return n, err
+	return dial.OnFirstRead(conn, func(preface []byte) { l.limit.Store(int64(maxConcurrentStreams(preface))) })
 }
 
 func maxConcurrentStreams(preface []byte) (limit uint32) {
