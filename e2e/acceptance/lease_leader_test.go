@@ -197,15 +197,19 @@ func TestKeepaliveStreamsLeaveRoomOnTheConnectionToTheLeader(t *testing.T) {
 // granted. The leases here are granted right after each election.
 func TestDeposedLeaderEndsNoNewLease(t *testing.T) {
 	simulateWithEachEntry(t, func(t *testing.T, via entry) {
-		const elections = 8
+		const elections = 30
 		c := startNearCluster(t, cluster.Config{})
 		h := holdLeases(t, via.opener(t, c)(), 1, time.Minute)
-		for range elections {
+		for election := range elections {
 			time.Sleep(5 * time.Second)
 			h.add(1, time.Minute) // Its renewal brings the stream to the leader.
 			heal := injectFault(t, fault.Cut, c, leaderOf(t, c))
 			time.Sleep(500 * time.Millisecond)
-			h.add(1, time.Minute)
+			if election%2 == 0 {
+				h.add(1, time.Minute) // clientv3 sends its first renewal up to half a second later.
+			} else {
+				must(t, errorOf(h.cli.KeepAliveOnce(t.Context(), clientv3.LeaseID(grantLease(t, h.cli.ActiveConnection())))))
+			}
 			heal()
 		}
 		expectNoLoss(t, leaderOf(t, c), h)

@@ -33,6 +33,16 @@ func (s *Sighting) yieldsTo(revision int64, term uint64, wrote bool) bool {
 // Newest remembers which member has shown the newest revision to the calls of one policy. It is nil before the first.
 type Newest struct{ atomic.Pointer[Sighting] }
 
+// HasJustShownLaterTerm reports whether another connection than the sender of a header has shown a later raft term within
+// [MaxLag]. Right after an election, its member may not count as usable yet.
+func (n *Newest) HasJustShownLaterTerm(sender *Conn, header *pb.ResponseHeader) bool {
+	seen, term := n.Load(), header.GetRaftTerm()
+	if seen == nil || seen.Conn == sender || seen.Cluster != header.GetClusterId() {
+		return false
+	}
+	return term != 0 && term < seen.Term && time.Since(seen.At) < MaxLag
+}
+
 // Observe takes the header of a response, which may be nil.
 func (n *Newest) Observe(from *Conn, header *pb.ResponseHeader, wrote bool) {
 	revision, term := header.GetRevision(), header.GetRaftTerm()

@@ -210,6 +210,12 @@ func (s *Stream) placement() (placed inflight.Placement) {
 // IsFromOldTerm is [inflight.Call.IsFromOldTerm] for a response on the stream.
 func (s *Stream) IsFromOldTerm(header *pb.ResponseHeader) bool { return s.call.IsFromOldTerm(header) }
 
+// MayBeDeposed reports whether a response shows an older raft term than a usable member is in, or than a call has just seen.
+func (s *Stream) MayBeDeposed(header *pb.ResponseHeader) bool {
+	conn, placed := s.call.LatestSend()
+	return s.IsFromOldTerm(header) || placed.Policy != nil && placed.Policy.Newest().HasJustShownLaterTerm(conn, header)
+}
+
 // SameMember returns the option for calls to the member of the stream, which must have had a response.
 // It reports false, and has no effect, if another policy has routed the stream.
 func (s *Stream) SameMember() (grpc.CallOption, bool) {

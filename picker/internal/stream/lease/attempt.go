@@ -111,22 +111,26 @@ func (a *attempt) serve() {
 	defer sending.Wait()
 	sending.Go(a.sendRenewals)
 	for {
-		r := &pb.LeaseKeepAliveResponse{}
-		err := a.stream.RecvMsg(r)
-		a.update(func() {
-			if err == nil && a.owner.mayNotKnowLease(a, r) {
-				err = reopen.ErrOldTerm
-			}
-			if err != nil {
-				a.owner.onEnd(a, err)
-			} else {
-				a.owner.onResponse(a, r)
-			}
-		})
+		r, err := a.receive()
 		if err != nil {
+			a.update(func() { a.owner.onEnd(a, err) })
 			return
 		}
+		a.update(func() { a.owner.onResponse(a, r) })
 	}
+}
+
+// receive lets no deposed leader call a lease gone. A partitioned one goes on responding for a while after its successor has
+// been elected, and knows no lease that was granted since.
+func (a *attempt) receive() (*pb.LeaseKeepAliveResponse, error) {
+	r := &pb.LeaseKeepAliveResponse{}
+	if err := a.stream.RecvMsg(r); err != nil {
+		return nil, err
+	}
+	if r.GetTTL() <= 0 && a.stream.MayBeDeposed(r.GetHeader()) {
+		return nil, reopen.ErrDeposed
+	}
+	return r, nil
 }
 
 func (a *attempt) sendRenewals() {

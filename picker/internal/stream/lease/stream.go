@@ -30,6 +30,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/events"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/leaselog"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/handover"
@@ -197,6 +198,14 @@ func (s *stream) moveReason() incident.Reason {
 	return events.Silent
 }
 
+// breakReason says why an attempt that has failed with err is replaced.
+func breakReason(err error) incident.Reason {
+	if err == reopen.ErrDeposed || rpc.IsNotPrimary(err) {
+		return events.Leave // Its member has lost the leadership.
+	}
+	return events.BreakReason(err)
+}
+
 // noteResponse reports that the attempt works, and whether the lease lives.
 func (s *stream) noteResponse(lease, ttl int64) {
 	s.planner.Events.Arrive(s.Current.stream.Attempt(), 0)
@@ -235,16 +244,6 @@ func (s *stream) onHedgeTimer() {
 	}
 	s.openReplacement()
 	s.restartHedgeTimer()
-}
-
-// mayNotKnowLease reports whether a response that calls a lease gone has to be left to another member. A partitioned leader
-// goes on responding for a while after its successor has been elected, and knows no lease that was granted since.
-func (s *stream) mayNotKnowLease(from *attempt, r *pb.LeaseKeepAliveResponse) bool {
-	if r.GetTTL() > 0 || !from.stream.IsFromOldTerm(r.GetHeader()) {
-		return false
-	}
-	_, hasOtherMember := from.stream.Refused(s.nextPlan.Refusers)
-	return hasOtherMember
 }
 
 // onResponse keeps the attempt that has delivered a response, and queues that for the caller unless the other attempt was
@@ -290,7 +289,7 @@ func (s *stream) onEnd(a *attempt, err error) {
 	step, plan := s.planner.After(time.Now(), a.plan, reopen.Failure{Err: err, Standing: s.standing(), Member: a.stream})
 	s.planner.Events.OnFailure(a.stream.Attempt(), err, step.String())
 	if a == s.Current {
-		a.brokenBy = events.BreakReason(err)
+		a.brokenBy = breakReason(err)
 	}
 	isStillOpening := step.Retries() && plan.IsOpening() // The plan remembers since when learners have refused it.
 	if step == reopen.RetryNow || step == reopen.TellClient || isStillOpening {

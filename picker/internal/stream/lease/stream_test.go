@@ -351,6 +351,22 @@ func TestOnlyAMemberInTheLatestTermCanCallALeaseGone(t *testing.T) {
 	}
 }
 
+func TestLeaseIsGoneASecondAfterAnUnusableMemberHasShownALaterTerm(t *testing.T) {
+	withStream(t, gateway, func(f *fixture) {
+		other := f.memberBesides(f.first.member)
+		f.setHealth(unhealthy, other, f.memberBesides(f.first.member, other))
+		f.renew(1)
+		_, placed := f.stream.(*stream).Current.stream.Attempt().LatestSend()
+		placed.Policy.Newest().Observe(&other.conn, &pb.ResponseHeader{MemberId: 1, Revision: 1, RaftTerm: 3}, true)
+		for range inflight.MaxLag / failurePause {
+			f.newest().deny(1, 2)
+			f.expectSent(f.expectNewStreamAfter(failurePause), 1)
+		}
+		f.newest().deny(1, 2)
+		f.expectAnswers(1)
+	})
+}
+
 func TestLeaseIsGoneIfEveryMemberReportsAnOldTerm(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
 		f.elect(f.first.member)

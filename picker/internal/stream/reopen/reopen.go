@@ -53,8 +53,10 @@ func (s Step) Retries() bool { return s == RetryLater || s == RetryNow }
 var (
 	// ErrUnexplained is a refusal without a reason, which may be the token. etcd simply ends an Observe stream.
 	ErrUnexplained = errors.New("the member has refused the stream")
-	// ErrOldTerm is the first response to a watch, or one that calls a lease gone, for which [send.Stream.IsFromOldTerm].
+	// ErrOldTerm is a first response for which [send.Stream.IsFromOldTerm].
 	ErrOldTerm = errors.New("the member reports an old raft term")
+	// ErrDeposed is a response that calls a lease gone, and for which [send.Stream.MayBeDeposed].
+	ErrDeposed = errors.New("the member does not know the lease, but may have missed its grant")
 )
 
 // Rejection is the reason with which a member has refused to create a watch.
@@ -117,6 +119,8 @@ func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 	switch {
 	case rpc.IsNoLeader(f.Err):
 		return p.afterNoLeader(now, failed, f)
+	case f.Err == ErrDeposed:
+		return afterDeposed(failed, f)
 	case f.Err == ErrOldTerm, rpc.IsNotPrimary(f.Err):
 		return tryOtherMember(failed, f)
 	case failed.isOpening && rpc.IsFromLearner(f.Err) && !send.CanReopen(f.Err):
@@ -135,6 +139,15 @@ func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 		return RetryLater, Plan{}
 	}
 	return p.afterRefusal(now, failed, f)
+}
+
+// afterDeposed never gives up, because the caller must not get that error. If no other member is usable, the error recurs
+// only for [inflight.MaxLag].
+func afterDeposed(failed Plan, f Failure) (Step, Plan) {
+	if step, next := tryOtherMember(failed, f); step == RetryNow {
+		return step, next
+	}
+	return RetryLater, Plan{}
 }
 
 // learnerGrace is how long a new stream is retried while only learners are connected.
