@@ -72,24 +72,27 @@ func (f *Figures) addWaits(app []load.Record, p load.Play) {
 // Waits returns a record for each call, and for each silence of a busy watch. It leaves out the gaps between calls, so that
 // neither a pause nor a rest counts as a wait.
 func Waits(app []load.Record, p load.Play) (waits []load.Record) {
-	latestEvent := map[string]time.Time{} // It has the watches that are open.
+	latestEvent := map[string]load.Record{} // It has the watches that are open.
 	for _, r := range app {
 		switch {
 		case isTimedCall(r):
 			waits = append(waits, r)
 		case r.What == load.Event && habit.KindOf(r.Worker) != habit.SlowReader:
-			r.Begin = cmp.Or(latestEvent[r.Worker], r.End)
+			r.Begin = cmp.Or(latestEvent[r.Worker].End, r.End)
+			r.Key = cmp.Or(r.Key, latestEvent[r.Worker].Key)
 			if r.End.After(r.Begin) {
 				waits = append(waits, r)
 			}
-			latestEvent[r.Worker] = r.End
+			latestEvent[r.Worker] = r
 			if r.Err != "" {
 				delete(latestEvent, r.Worker)
 			}
 		}
 	}
 	for _, worker := range slices.Sorted(maps.Keys(latestEvent)) {
-		waits = append(waits, load.Record{Worker: worker, What: load.Event, Begin: latestEvent[worker], End: p.Ended})
+		silence := latestEvent[worker]
+		silence.Begin, silence.End = silence.End, p.Ended
+		waits = append(waits, silence)
 	}
 	return waits
 }

@@ -89,14 +89,16 @@ func (t trial) brokenFailoverGuarantees() (broken []loss.Loss) {
 // missedFailovers returns the reads and watches that have hung while other members served, however they have ended. A shorter
 // delay is left to the comparison with the release.
 func (t trial) missedFailovers(guaranteed habit.Period) (missed []loss.Loss) {
-	limit := t.failoverTime() + t.Plan.App.CheckInterval + Patience
+	limit := t.failoverTime() + t.Plan.App.CheckInterval + t.Plan.Timers.Scale(Patience)
 	for _, wait := range measure.Waits(t.ours(), t.play) {
 		l := loss.Loss{Kind: loss.Time, Record: wait}
 		period := habit.Period{From: l.Begin, To: l.End}.Within(guaranteed)
 		if period.Length() <= limit || t.servedIn(period) <= limit {
 			continue
 		}
-		if isOf(l, habit.Get, habit.StubGet) || isOf(l, habit.Watch, habit.StubWatch) && !t.hasOutlivedTokens(period.To) {
+		// The busy key is written through one member, and stays the same while that is lost.
+		isWatchOfBeats := isOf(l, habit.Watch, habit.StubWatch) && l.Key != load.BusyKey
+		if isOf(l, habit.Get, habit.StubGet) || isWatchOfBeats && !t.hasOutlivedTokens(period.To) {
 			missed = append(missed, l)
 		}
 	}
@@ -125,8 +127,13 @@ func (t trial) failoverTime() time.Duration {
 
 func (t trial) isOfNewClient(l loss.Loss) bool { return isOf(l, habit.Command) && !t.hasGateway() }
 
+// hadNoTimeToFailOver takes etcd's default request timeout for the deadline of a call without one. That call then gets the next error.
 func (t trial) hadNoTimeToFailOver(l loss.Loss) bool {
-	return l.IsCall() && timedOut(l) && t.servedIn(habit.Period{From: l.Begin, To: l.End}) < t.failoverTime()
+	const requestTimeout = 7 * time.Second
+	call := habit.Period{From: l.Begin, To: l.End}
+	hadNoDeadline := habit.IsOnStub(l.Worker) && t.Plan.Habits.Stubs.Wire.OmitsDeadline
+	isOverdue := timedOut(l) || hadNoDeadline && call.Length() >= requestTimeout
+	return l.IsCall() && isOverdue && t.servedIn(call) < t.failoverTime()
 }
 
 // lacksCredentials also covers the lease of a client that does not log in again.
@@ -176,9 +183,10 @@ func (t trial) isForwardedWrite(l loss.Loss) bool {
 	return isWrite && t.during(l, losesFollower, 0) && slices.ContainsFunc(t.Incidents, divertsWrites)
 }
 
-// resumedFromCompactedRevision leaves out the busy watches, which have passed the revision before it is compacted.
+// resumedFromCompactedRevision leaves out the busy watches, which have passed the revision before it is compacted. A contender
+// for a mutex has a quiet watch.
 func (t trial) resumedFromCompactedRevision(l loss.Loss) bool {
-	isBehind := l.Is(loss.QuietWatches) || l.Is(loss.Watches) && isOf(l, habit.SlowReader)
+	isBehind := l.Is(loss.QuietWatches) || l.Is(loss.Watches, loss.Locks) && isOf(l, habit.SlowReader, habit.Mutex)
 	return isBehind && (says(l, rpctypes.ErrCompacted) || hidesItsError(l)) && t.Plan.Compacted
 }
 

@@ -80,6 +80,7 @@ func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
 		"one that waits for a failover":    {seed(library, draw.Partition), of(habit.Get, load.Record{What: load.Get, Begin: at(0), End: at(2)}), false},
 		"one that fails after the run":     {seed(library, draw.Partition), of(habit.Get, failure(load.Get, 0, 8, context.DeadlineExceeded)), true},
 		"a busy watch that falls silent":   {seed(library, draw.Partition), lastEvent, true},
+		"one whose key is not written":     {seed(library, draw.StallInTurn), of(habit.Watch, load.Record{What: load.Event, Key: load.BusyKey, Begin: at(0), End: at(0)}), false},
 		"one that has no valid token":      {seed(gateway, draw.Snapshot, passwords), lastEvent, false},
 		"a write at the lost leader":       {seed(library, draw.Partition, atLeader), writeInFlight, false},
 		"a later write":                    {seed(library, draw.Partition, atLeader), write, true},
@@ -92,6 +93,7 @@ func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
 		"a write that nothing diverted":    {seed(library, draw.Stall, then(draw.Stall)), failure(load.Put, 3, 4, io.EOF), true},
 		"a watch with enough history":      {seed(library, draw.Partition), compactedWatch, true},
 		"a slow reader without":            {seed(library, draw.Partition, compacted), of(habit.SlowReader, compactedWatch), false},
+		"a contender without":              {seed(library, draw.Partition, compacted), of(habit.Mutex, failure(load.Locked, 0, 1, rpctypes.ErrCompacted)), false},
 		"a busy watch without":             {seed(library, draw.Partition, compacted), of(habit.Watch, compactedWatch), true},
 		"a lease in an election":           {seed(library, draw.Partition, atLeader), lostLease, true},
 		"a lease at a frozen leader":       {seed(library, draw.Stall, atLeader), lostLease, false},
@@ -101,6 +103,18 @@ func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
 		losses := records{c.loss}
 		if got := JudgeSeed(withElection(with(played(0, 0), losses, losses)), c.facts); got.Broke(FailoverRule) != c.broken {
 			t.Errorf("%s: got %v, want a broken guarantee: %t", name, got.Attempt, c.broken)
+		}
+	}
+}
+
+func TestACallWithoutADeadlineOutlastsOnlyEtcdsRequestTimeout(t *testing.T) {
+	facts := seed(draw.GRPCGateway, draw.Stall, atLeader, simulated)
+	facts.Plan.Habits.Stubs.Wire.OmitsDeadline = true
+	for end, isBroken := range map[float64]bool{6: true, 7: false} {
+		p := with(played(0, 0), records{of(habit.StubGet, failure(load.Get, 0, end, rpctypes.ErrLeaderChanged))}, nil)
+		p.Beats = slices.DeleteFunc(p.Beats, p.Fault.Before)
+		if JudgeSeed(p, facts).Broke(FailoverRule) != isBroken {
+			t.Errorf("a read that fails after %v s without a leader: want a broken guarantee: %t", end, isBroken)
 		}
 	}
 }
