@@ -8,6 +8,8 @@ import (
 	"google.golang.org/grpc/balancer"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/prober"
 )
 
 // etcd or a proxy can limit the HTTP/2 streams of a connection, and every unary call and ping needs one too. On a connection
@@ -26,11 +28,10 @@ func (r *routes) avoidFull(c *inflight.Call, usual *candidate) (*candidate, erro
 	if !c.IsLasting() || usual.hasRoom() {
 		return usual, nil
 	}
-	var choices []*candidate
-	for i := range r.calls {
-		if m := &r.calls[i]; m.hasRoom() {
-			choices = append(choices, m)
-		}
+	choices := withRoom(r.calls)
+	if len(choices) == 0 && c.Kind == rpc.Keepalive && c.Stream.Replaces == nil {
+		// A hold-down can last a minute, and the leases of a new stream have no other member meanwhile.
+		choices = withRoom(filter(r.failing, candidate.isHeldDown))
 	}
 	if len(choices) == 0 {
 		return nil, balancer.ErrNoSubConnAvailable
@@ -43,4 +44,19 @@ func (r *routes) avoidFull(c *inflight.Call, usual *candidate) (*candidate, erro
 		return int32(held)
 	}
 	return leastLoaded(choices, rand.Uint32(), load), nil
+}
+
+func withRoom(among []candidate) (found []*candidate) {
+	for i := range among {
+		if among[i].hasRoom() {
+			found = append(found, &among[i])
+		}
+	}
+	return found
+}
+
+// isHeldDown reports whether an ejected member passes its checks again, and only waits for its readmission. The prober says
+// something about the pings of every other ejected member.
+func (c candidate) isHeldDown() bool {
+	return c.health.State == prober.Unhealthy && !c.health.AnswersPings && !c.health.IgnoresPings
 }

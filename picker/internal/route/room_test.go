@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
+	"github.com/quorumwise/quorumwise/prober"
 )
 
 // prefaceConn is a connection on which only the server's settings can be read.
@@ -119,6 +120,34 @@ func TestOnlyAStreamThatLeavesAFullConnectionWakesTheOthers(t *testing.T) {
 	}
 	if wakes != 3 {
 		t.Errorf("the waiting streams were woken %d times, want once for each connection", wakes)
+	}
+}
+
+func TestOnlyANewKeepaliveStreamTakesTheRoomOfAMemberThatIsHeldDown(t *testing.T) {
+	heldDown, cutOff := prober.Member{State: prober.Unhealthy}, prober.Member{State: prober.Unhealthy, AnswersPings: true}
+	for name, c := range map[string]struct {
+		others        prober.Member
+		kind          rpc.Kind
+		replaces, fit bool
+	}{
+		"a new keepalive stream":   {others: heldDown, kind: rpc.Keepalive, fit: true},
+		"a replacement":            {others: heldDown, kind: rpc.Keepalive, replaces: true},
+		"a watch":                  {others: heldDown, kind: rpc.Watch},
+		"members that are cut off": {others: cutOff, kind: rpc.Keepalive},
+		"members that are frozen":  {others: prober.Member{State: prober.Unhealthy, IgnoresPings: true}, kind: rpc.Keepalive},
+		"suspect members":          {others: prober.Member{State: prober.Suspect}, kind: rpc.Keepalive},
+	} {
+		p := limitedPicker(t, [3]uint32{8, 8, 8})
+		p.calls, p.local, p.failing = p.calls[:1], p.calls[:1], p.calls[1:]
+		p.failing[0].health, p.failing[1].health = c.others, c.others
+		fill(p, rpc.Watch)
+		call := callOf(t.Context(), rpc.Request{Kind: c.kind})
+		if c.replaces {
+			call.Stream.Replaces = p.failing[0].conn
+		}
+		if _, err := p.Pick(balancer.PickInfo{Ctx: call}); (err == nil) != c.fit {
+			t.Errorf("%s: got %v, want a member: %t", name, err, c.fit)
+		}
 	}
 }
 
