@@ -7,8 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/internal/virtual"
+	"github.com/quorumwise/quorumwise/e2e/internal/warned"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -110,6 +112,9 @@ func (sc Scenario) attempt(ctx context.Context, o Options) Try {
 	r, err := play(ctx, sc, o)
 	if err == nil {
 		r.facts.FalseWarnings, err = r.falseWarnings()
+	}
+	if err == nil && sc.plan != nil && sc.plan.StreamLimit > 0 {
+		r.facts.WarnedOfStreams, err = warned.Since(o.Dir, client.CauseStreamLimit)
 	}
 	if err == nil {
 		r.facts.LogFindings, err = r.logFindings(endedBefore)

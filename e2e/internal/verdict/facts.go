@@ -26,6 +26,8 @@ type Facts struct {
 	Transfers []Transfer
 	// FalseWarnings are the lines of our logs that blame a correct set-up.
 	FalseWarnings []string
+	// WarnedOfStreams is when our logs have first warned with stream_limit, in a seed with such a limit. It is otherwise zero.
+	WarnedOfStreams time.Time
 	// LogFindings say where our log contradicts a fault, or leaves out a call or stream that was lost.
 	LogFindings []string
 

@@ -57,6 +57,7 @@ type proviso struct {
 
 var provisos = []proviso{
 	{"The library or gateway has found all members and the leader before the fault", trial.isOfNewClient},
+	{"no [warning](reference.md#warning-causes) applies to your client", trial.wasWarnedOf},
 	{"The call's deadline outlasts the failover", trial.hadNoTimeToFailOver},
 	{"its token and permissions are still valid", trial.lacksCredentials},
 	{"A call that requires a leader, as with `WithRequireLeader`, can still fail during an election", trial.requiredLeaderInElection},
@@ -93,7 +94,7 @@ func (t trial) missedFailovers(guaranteed habit.Period) (missed []loss.Loss) {
 	for _, wait := range measure.Waits(t.ours(), t.play) {
 		l := loss.Loss{Kind: loss.Time, Record: wait}
 		period := habit.Period{From: l.Begin, To: l.End}.Within(guaranteed)
-		if period.Length() <= limit || t.servedIn(period) <= limit {
+		if period.Length() <= limit || t.servedIn(period) <= limit || t.wasWarnedOf(l) {
 			continue
 		}
 		// The busy key is written through one member, and stays the same while that is lost.
@@ -126,6 +127,10 @@ func (t trial) failoverTime() time.Duration {
 }
 
 func (t trial) isOfNewClient(l loss.Loss) bool { return isOf(l, habit.Command) && !t.hasGateway() }
+
+func (t trial) wasWarnedOf(l loss.Loss) bool {
+	return !t.WarnedOfStreams.IsZero() && l.End.After(t.WarnedOfStreams)
+}
 
 // hadNoTimeToFailOver takes etcd's default request timeout for the deadline of a call without one. That call then gets the next error.
 func (t trial) hadNoTimeToFailOver(l loss.Loss) bool {

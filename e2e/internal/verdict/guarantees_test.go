@@ -21,6 +21,7 @@ import (
 func passwords(f *Facts)         { f.Plan.Auth = true }
 func restsAfterwards(f *Facts)   { f.Plan.FinalRest = draw.TokenTTL }
 func revokesPermission(f *Facts) { f.Plan.Obstacle = draw.PermissionRevoked }
+func warnedAt3s(f *Facts)        { f.WarnedOfStreams = at(3) }
 func oneMember(f *Facts)         { f.Plan.Members = 1 }
 func cannotConnect(f *Facts)     { f.Plan.Obstacle = draw.ConnectionsRefused }
 func longTTL(f *Facts)           { f.Plan.App.TTL = time.Minute }
@@ -64,6 +65,8 @@ func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
 		"in a first loss without them":     {seed(library, draw.Stall, cannotConnect), read, true},
 		"a new client of the library":      {seed(library, draw.Partition), of(habit.Command, write), false},
 		"a new client of the gateway":      {seed(gateway, draw.Partition), of(habit.Command, write), true},
+		"after a warning":                  {seed(gateway, draw.Partition, warnedAt3s), read, false},
+		"before a warning":                 {seed(gateway, draw.Partition, warnedAt3s), earlyRead, true},
 		"a deadline of 1.5 s":              {seed(library, draw.Partition), failure(load.Get, 2, 3.5, context.DeadlineExceeded), true},
 		"one that an election uses up":     {seed(library, draw.Partition, atLeader), failure(load.Get, 0, 1.5, context.DeadlineExceeded), false},
 		"one that the distance uses up":    {seed(library, draw.Partition, distant), failure(load.Get, 2, 3.5, context.DeadlineExceeded), false},

@@ -9,7 +9,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/quorumwise/quorumwise/e2e/internal/logged"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -21,9 +23,37 @@ var causeOfWarning = regexp.MustCompile(`WARN .* cause=(\w+) remedy=`)
 // Falsely returns the first line for each cause in each log of a directory, unless the set-up justifies the cause.
 // checks_fail blames nothing: it reports an outage.
 func Falsely(dir string, justified ...prober.Cause) (lines []string, err error) {
+	err = eachLog(dir, func(name, text string) {
+		ignored := append([]prober.Cause{prober.CauseChecksFail}, justified...)
+		for line := range strings.Lines(text) {
+			if cause, found := causeOf(line); found && !slices.Contains(ignored, cause) {
+				ignored = append(ignored, cause)
+				lines = append(lines, name+" blames a correct set-up: "+strings.TrimSpace(line))
+			}
+		}
+	})
+	return lines, err
+}
+
+// Since returns when a log of a directory has first warned with the cause, or zero.
+func Since(dir string, wanted prober.Cause) (first time.Time, err error) {
+	err = eachLog(dir, func(_, text string) {
+		for line := range strings.Lines(text) {
+			if cause, found := causeOf(line); !found || cause != wanted {
+				continue
+			}
+			if parsed := logged.Parse(line); len(parsed) > 0 && (first.IsZero() || parsed[0].Time.Before(first)) {
+				first = parsed[0].Time
+			}
+		}
+	})
+	return first, err
+}
+
+func eachLog(dir string, read func(name, text string)) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, entry := range entries {
 		if filepath.Ext(entry.Name()) != ".log" {
@@ -31,17 +61,11 @@ func Falsely(dir string, justified ...prober.Cause) (lines []string, err error) 
 		}
 		text, err := os.ReadFile(filepath.Join(dir, entry.Name()))
 		if err != nil {
-			return nil, err
+			return err
 		}
-		ignored := append([]prober.Cause{prober.CauseChecksFail}, justified...)
-		for line := range strings.Lines(string(text)) {
-			if cause, found := causeOf(line); found && !slices.Contains(ignored, cause) {
-				ignored = append(ignored, cause)
-				lines = append(lines, entry.Name()+" blames a correct set-up: "+strings.TrimSpace(line))
-			}
-		}
+		read(entry.Name(), string(text))
 	}
-	return lines, nil
+	return nil
 }
 
 func causeOf(line string) (cause prober.Cause, found bool) {

@@ -24,6 +24,11 @@ func TestWarningIsFoundUnlessItIsJustified(t *testing.T) {
 		defer discovery.Open(discovery.Config{Endpoints: []prober.Endpoint{{Address: "localhost:2379"}}, Mode: discovery.Off, Logger: logger}).Close()
 		synctest.Wait()
 	})
+	for cause, isLogged := range map[prober.Cause]bool{discovery.CauseSingleEndpoint: true, discovery.CauseProxy: false} {
+		if since, err := Since(dir, cause); err != nil || since.IsZero() == isLogged {
+			t.Errorf("%s is logged since %v (%v), want a time: %t", cause, since, err, isLogged)
+		}
+	}
 	for justified, want := range map[prober.Cause]int{discovery.CauseSingleEndpoint: 0, discovery.CauseProxy: 1} {
 		if lines, err := Falsely(dir, justified); err != nil || len(lines) != want {
 			t.Errorf("if %s is justified: got %q (%v), want %d lines", justified, lines, err, want)
