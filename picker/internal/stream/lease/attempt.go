@@ -18,6 +18,10 @@ import (
 // tight loop.
 const failurePause = 100 * time.Millisecond
 
+// maxDoubt limits how long a renewal is repeated for the sake of a member in a later term. That member may never have room for
+// the stream, and the later renewals wait meanwhile.
+const maxDoubt = time.Second
+
 // attempt is one of the gRPC streams behind a keepalive stream. It has one goroutine that receives and one that sends, and
 // cancel ends both. The lock of its owner guards the fields after cancel.
 type attempt struct {
@@ -127,10 +131,17 @@ func (a *attempt) receive() (*pb.LeaseKeepAliveResponse, error) {
 	if err := a.stream.RecvMsg(r); err != nil {
 		return nil, err
 	}
-	if r.GetTTL() <= 0 && a.stream.MayBeDeposed(r.GetHeader()) {
+	if r.GetTTL() <= 0 && a.stream.MayBeDeposed(r.GetHeader()) && a.mayAskAgain() {
 		return nil, reopen.ErrDeposed
 	}
 	return r, nil
+}
+
+// mayAskAgain reports whether the renewal that has just been answered is younger than maxDoubt.
+func (a *attempt) mayAskAgain() bool {
+	a.owner.mu.Lock()
+	defer a.owner.mu.Unlock()
+	return !a.sent.isEmpty() && time.Since(a.sent.oldest().requested) < maxDoubt
 }
 
 func (a *attempt) sendRenewals() {

@@ -38,6 +38,8 @@ type sentRenewal struct {
 
 func (s *sentRenewals) isEmpty() bool { return len(s.queue) == 0 }
 
+func (s *sentRenewals) oldest() *renewal { return s.queue[0].renewal }
+
 func (s *sentRenewals) add(now time.Time, r *renewal) {
 	s.queue = append(s.queue, &sentRenewal{renewal: r, sent: now})
 }

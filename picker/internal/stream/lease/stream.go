@@ -285,6 +285,9 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 // onEnd handles an attempt that has failed with err. Unless the caller has to see that error, the stream continues on the
 // other attempt, or on a new one.
 func (s *stream) onEnd(a *attempt, err error) {
+	if err == reopen.ErrDeposed {
+		a.cancel() // Its gRPC stream is still open, and the replacement may need that room.
+	}
 	a.plan.Refusers = s.nextPlan.Refusers // The other attempt may have been refused meanwhile.
 	step, plan := s.planner.After(time.Now(), a.plan, reopen.Failure{Err: err, Standing: s.standing(), Member: a.stream})
 	s.planner.Events.OnFailure(a.stream.Attempt(), err, step.String())
@@ -297,6 +300,8 @@ func (s *stream) onEnd(a *attempt, err error) {
 	}
 	isComplete := a == s.Current && err == io.EOF && len(s.backlog.pending) == 0
 	switch next := s.Replacement; {
+	case s.ctx.Err() != nil && err == reopen.ErrDeposed:
+		s.fail(status.FromContextError(s.ctx.Err()).Err())
 	case s.ctx.Err() != nil, isComplete:
 		s.fail(err)
 	case a == next && (step.Retries() || !s.Current.broken):

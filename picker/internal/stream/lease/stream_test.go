@@ -351,18 +351,22 @@ func TestOnlyAMemberInTheLatestTermCanCallALeaseGone(t *testing.T) {
 	}
 }
 
-func TestLeaseIsGoneASecondAfterAnUnusableMemberHasShownALaterTerm(t *testing.T) {
+func TestLeaseIsGoneAfterASecondIfOnlyAnUnusableMemberShowsALaterTerm(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
 		other := f.memberBesides(f.first.member)
 		f.setHealth(unhealthy, other, f.memberBesides(f.first.member, other))
 		f.renew(1)
 		_, placed := f.stream.(*stream).Current.stream.Attempt().LatestSend()
-		placed.Policy.Newest().Observe(&other.conn, &pb.ResponseHeader{MemberId: 1, Revision: 1, RaftTerm: 3}, true)
-		for range inflight.MaxLag / failurePause {
+		deny := func() {
+			placed.Policy.Newest().Observe(&other.conn, &pb.ResponseHeader{MemberId: 1, Revision: 1, RaftTerm: 3}, true)
 			f.newest().deny(1, 2)
+		}
+		for range maxDoubt / failurePause {
+			deny()
+			f.expectOpen() // The replacement gets the room of the refused stream.
 			f.expectSent(f.expectNewStreamAfter(failurePause), 1)
 		}
-		f.newest().deny(1, 2)
+		deny()
 		f.expectAnswers(1)
 	})
 }

@@ -141,8 +141,7 @@ func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 	return p.afterRefusal(now, failed, f)
 }
 
-// afterDeposed never gives up, because the caller must not get that error. If no other member is usable, the error recurs
-// only for [inflight.MaxLag].
+// afterDeposed never gives up, because the caller must not get that error. The keepalive stream limits how long it recurs.
 func afterDeposed(failed Plan, f Failure) (Step, Plan) {
 	if step, next := tryOtherMember(failed, f); step == RetryNow {
 		return step, next
