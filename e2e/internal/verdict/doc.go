@@ -60,8 +60,8 @@
 //
 // [RecoveryRule] applies to every scenario and seed. Within 45 s on the healthy cluster, each watch must deliver or end,
 // and each client must read, write, renew a new lease and take locks. The rule is broken if more of our watches or
-// clients of one kind fail a check than of the official client's, which gets 40 s. It has no exceptions, but leaves out one
-// client of a seed that cannot be compared (comparableRecovery).
+// clients of one kind fail a check than of the official client's, which gets 40 s. It has no exceptions, but leaves out the
+// results of a seed that cannot be compared (comparableRecovery).
 //
 // # Warnings
 //

@@ -60,6 +60,7 @@ var provisos = []proviso{
 	{"no [warning](reference.md#warning-causes) applies to your client", trial.wasWarnedOf},
 	{"The call's deadline outlasts the failover", trial.hadNoTimeToFailOver},
 	{"its token and permissions are still valid", trial.lacksCredentials},
+	{"A watch also depends on the permissions of the other watches of its stream", trial.endedWithARefusedWatch},
 	{"A call that requires a leader, as with `WithRequireLeader`, can still fail during an election", trial.requiredLeaderInElection},
 	{"Losing the leader can fail the writes in flight, and those that begin", trial.isWriteAtLostLeader},
 	{"followers have to forward them", trial.isForwardedWrite},
@@ -90,20 +91,34 @@ func (t trial) brokenFailoverGuarantees() (broken []loss.Loss) {
 // missedFailovers returns the reads and watches that have hung while other members served, however they have ended. A shorter
 // delay is left to the comparison with the release.
 func (t trial) missedFailovers(guaranteed habit.Period) (missed []loss.Loss) {
-	limit := t.failoverTime() + t.Plan.App.CheckInterval + t.Plan.Timers.Scale(Patience)
 	for _, wait := range measure.Waits(t.ours(), t.play) {
 		l := loss.Loss{Kind: loss.Time, Record: wait}
-		period := habit.Period{From: l.Begin, To: l.End}.Within(guaranteed)
-		if period.Length() <= limit || t.servedIn(period) <= limit || t.wasWarnedOf(l) {
-			continue
-		}
-		// The busy key is written through one member, and stays the same while that is lost.
-		isWatchOfBeats := isOf(l, habit.Watch, habit.StubWatch) && l.Key != load.BusyKey
-		if isOf(l, habit.Get, habit.StubGet) || isWatchOfBeats && !t.hasOutlivedTokens(period.To) {
+		period, limit := habit.Period{From: l.Begin, To: l.End}.Within(guaranteed), t.longestFailover(l)
+		hasHung := period.Length() > limit && t.servedIn(period) > limit
+		if hasHung && t.couldHaveMoved(l) && !t.wasWarnedOf(l) {
 			missed = append(missed, l)
 		}
 	}
 	return missed
+}
+
+// longestFailover allows more after the loss of the leader, whose election makes the checks patient for a while.
+func (t trial) longestFailover(wait loss.Loss) time.Duration {
+	margin := Patience
+	if t.during(wait, hitLeader, t.electionTime()) {
+		margin = t.Plan.Timers.Scale(Patience)
+	}
+	return t.failoverTime() + t.Plan.App.CheckInterval + margin
+}
+
+// couldHaveMoved reports whether another member would have ended the wait of a read or a watch.
+func (t trial) couldHaveMoved(wait loss.Loss) bool {
+	if !isOf(wait, habit.Watch, habit.StubWatch) {
+		return isOf(wait, habit.Get, habit.StubGet)
+	}
+	// The busy key is written through one member, and stays the same while that has its turn.
+	hadNoEvents := wait.Key == load.BusyKey && t.during(wait, ofKind(draw.StallInTurn), 0)
+	return !hadNoEvents && !t.hasOutlivedTokens(wait.End)
 }
 
 // isSubject is false for the losses in which no call to etcd has failed. A contender for the mutex of Go's concurrency package
@@ -146,6 +161,13 @@ func (t trial) lacksCredentials(l loss.Loss) bool {
 	isRefused := isRefusedToken(l) || says(l, rpctypes.ErrPermissionDenied) || strings.Contains(l.Err, "the watch stream must be reopened")
 	logsInOnce := habit.IsOnStub(l.Worker) && t.Plan.Habits.Stubs.Wire.Usage.Login == wire.LoginOnce
 	return t.hasOutlivedTokens(l.End) && (isRefused || hidesItsError(l) || logsInOnce && showsLostLease(l))
+}
+
+// endedWithARefusedWatch covers the errors that the lost member still sends. The stream stays open there, for the watch that the
+// other members refuse.
+func (t trial) endedWithARefusedWatch(l loss.Loss) bool {
+	exceedsReceiveLimit := strings.Contains(errorOf(l), "received message larger than max")
+	return t.Plan.Obstacle == draw.PermissionRevoked && l.Is(loss.Watches, loss.QuietWatches) && exceedsReceiveLimit
 }
 
 // hasOutlivedTokens is [draw.Plan.OutlivesTokens] for what has happened until a moment.

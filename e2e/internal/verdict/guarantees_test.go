@@ -44,6 +44,7 @@ func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
 	compactedWatch, refusedRead := failure(load.Event, 1, 1, rpctypes.ErrCompacted), failure(load.Get, 1, 1, rpctypes.ErrInvalidAuthToken)
 	closedWatch := of(habit.SlowReader, failure(load.Event, 1, 1, errors.New(habit.ClosedSilently)))
 	lastEvent := of(habit.Watch, load.Record{What: load.Event, Begin: at(0), End: at(0)})
+	tooLarge := failure(load.Event, 6, 6, errors.New("grpc: received message larger than max (4801819 vs. 250000)"))
 	noLeader := failure(load.Event, 1, 1, rpctypes.ErrNoLeader)
 	for name, c := range map[string]struct {
 		facts  Facts
@@ -84,6 +85,9 @@ func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
 		"one that fails after the run":     {seed(library, draw.Partition), of(habit.Get, failure(load.Get, 0, 8, context.DeadlineExceeded)), true},
 		"a busy watch that falls silent":   {seed(library, draw.Partition), lastEvent, true},
 		"one whose key is not written":     {seed(library, draw.StallInTurn), of(habit.Watch, load.Record{What: load.Event, Key: load.BusyKey, Begin: at(0), End: at(0)}), false},
+		"one whose key is written":         {seed(library, draw.Partition), of(habit.Watch, load.Record{What: load.Event, Key: load.BusyKey, Begin: at(0), End: at(0)}), true},
+		"a response that is too large":     {seed(library, draw.Stall), tooLarge, true},
+		"that beside a refused watch":      {seed(library, draw.Stall, passwords, revokesPermission), tooLarge, false},
 		"one that has no valid token":      {seed(gateway, draw.Snapshot, passwords), lastEvent, false},
 		"a write at the lost leader":       {seed(library, draw.Partition, atLeader), writeInFlight, false},
 		"a later write":                    {seed(library, draw.Partition, atLeader), write, true},

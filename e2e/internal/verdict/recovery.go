@@ -49,18 +49,29 @@ func checkRecovery(results map[string][]load.Record) (findings []string) {
 	return findings
 }
 
-// comparableRecovery returns the results without those of our client with rare calls, if that may have a token which etcd
-// holds after a restore. Its calls then hang through the TCP relay as on a direct connection, see docs/calls.md. That depends
-// on when the client has last logged in, and after a rest its reference can have done so at another time.
+// comparableRecovery leaves out those of our results in a seed whose references show nothing.
 func comparableRecovery(results map[string][]load.Record, plan draw.Plan) map[string][]load.Record {
+	// A token that etcd holds after a restore hangs through the TCP relay as on a direct connection, see docs/calls.md. Whether
+	// the client with rare calls has one depends on its last login, and after a rest its reference can have had that at another time.
 	mayBeHeld := plan.Entry == draw.Gateway && plan.Auth && !plan.JWT && plan.Life.Event == draw.Restore
-	if !mayBeHeld || plan.Rest() < draw.TokenTTL {
-		return results
+	rareTokensDiffer := mayBeHeld && plan.Rest() >= draw.TokenTTL
+	// If neither client can make a call, a watch passes only by having ended earlier, which is a loss.
+	bothAreStuck := isStuck(results[load.Ours]) && isStuck(results[load.Official])
+
+	isIncomparable := func(r load.Record) bool {
+		isWatchOfClient := r.Key == string(recovery.Watch) && !habit.IsOnStub(r.Worker)
+		return rareTokensDiffer && habit.KindOf(r.Worker) == habit.Rare || bothAreStuck && isWatchOfClient
 	}
-	isRare := func(r load.Record) bool { return habit.KindOf(r.Worker) == habit.Rare }
 	return map[string][]load.Record{
-		load.Ours: slices.DeleteFunc(slices.Clone(results[load.Ours]), isRare), load.Official: results[load.Official],
+		load.Ours: slices.DeleteFunc(slices.Clone(results[load.Ours]), isIncomparable), load.Official: results[load.Official],
 	}
+}
+
+// isStuck reports whether the main client of an application cannot read and write.
+func isStuck(results []load.Record) bool {
+	return slices.ContainsFunc(results, func(r load.Record) bool {
+		return r.Worker == "client" && r.Key == string(recovery.Calls) && r.Err != ""
+	})
 }
 
 // isAtAnotherCluster reports whether a client reads from a stranger. A session or lock that it gets there is no recovery.

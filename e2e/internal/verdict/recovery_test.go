@@ -43,6 +43,26 @@ func TestOurClientsMustRecoverWhereTheirReferencesDo(t *testing.T) {
 	}
 }
 
+func TestWatchesOfASeedAreComparedUnlessBothClientsAreStuck(t *testing.T) {
+	works, hangs := recovered("client", recovery.Calls, 0), stuck("client", recovery.Calls)
+	for name, c := range map[string]struct {
+		ours, official load.Record
+		findings       int
+	}{
+		"both work":              {works, works, 1},
+		"the official one hangs": {works, hangs, 1},
+		"ours hangs":             {hangs, works, 2},
+		"both hang":              {hangs, hangs, 0},
+	} {
+		results := map[string]records{
+			load.Ours: {c.ours, stuck("watch 0", recovery.Watch)}, load.Official: {c.official, recovered("watch 0", recovery.Watch, 0)},
+		}
+		if got := checkRecovery(comparableRecovery(results, draw.Plan{})); len(got) != c.findings {
+			t.Errorf("%s: got %q, want %d findings", name, got, c.findings)
+		}
+	}
+}
+
 func TestNothingExcusesAMissingRecovery(t *testing.T) {
 	p := played(0, 0)
 	p.Recovery = map[string]records{load.Ours: {stuck("watch 0", recovery.Watch)}, load.Official: {recovered("watch 0", recovery.Watch, 0)}}
