@@ -29,8 +29,8 @@ func (r *routes) avoidFull(c *inflight.Call, usual *candidate) (*candidate, erro
 		return usual, nil
 	}
 	choices := withRoom(r.calls)
-	if len(choices) == 0 && c.Kind == rpc.Keepalive && c.Stream.Replaces == nil {
-		// A hold-down can last a minute, and the leases of a new stream have no other member meanwhile.
+	if len(choices) == 0 && c.Kind == rpc.Keepalive && !r.isHeldDownAt(c.Stream.Replaces) {
+		// A hold-down can last a minute, which leases cannot wait. A stream that is at such a member already stays there.
 		choices = withRoom(filter(r.failing, candidate.isHeldDown))
 	}
 	if len(choices) == 0 {
@@ -53,6 +53,11 @@ func withRoom(among []candidate) (found []*candidate) {
 		}
 	}
 	return found
+}
+
+// isHeldDownAt takes a connection, which may be nil.
+func (r *routes) isHeldDownAt(conn *inflight.Conn) bool {
+	return slices.ContainsFunc(r.failing, func(m candidate) bool { return m.conn == conn && m.isHeldDown() })
 }
 
 // isHeldDown reports whether an ejected member passes its checks again, and only waits for its readmission. The prober says

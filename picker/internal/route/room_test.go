@@ -123,27 +123,29 @@ func TestOnlyAStreamThatLeavesAFullConnectionWakesTheOthers(t *testing.T) {
 	}
 }
 
-func TestOnlyANewKeepaliveStreamTakesTheRoomOfAMemberThatIsHeldDown(t *testing.T) {
+func TestOnlyAKeepaliveStreamWithoutAMemberTakesTheRoomOfAMemberThatIsHeldDown(t *testing.T) {
 	heldDown, cutOff := prober.Member{State: prober.Unhealthy}, prober.Member{State: prober.Unhealthy, AnswersPings: true}
 	for name, c := range map[string]struct {
-		others        prober.Member
-		kind          rpc.Kind
-		replaces, fit bool
+		others prober.Member
+		kind   rpc.Kind
+		leaves *prober.Member // The health of the member that a replacement leaves.
+		fit    bool
 	}{
-		"a new keepalive stream":   {others: heldDown, kind: rpc.Keepalive, fit: true},
-		"a replacement":            {others: heldDown, kind: rpc.Keepalive, replaces: true},
-		"a watch":                  {others: heldDown, kind: rpc.Watch},
-		"members that are cut off": {others: cutOff, kind: rpc.Keepalive},
-		"members that are frozen":  {others: prober.Member{State: prober.Unhealthy, IgnoresPings: true}, kind: rpc.Keepalive},
-		"suspect members":          {others: prober.Member{State: prober.Suspect}, kind: rpc.Keepalive},
+		"a new keepalive stream":       {others: heldDown, kind: rpc.Keepalive, fit: true},
+		"one that is at such a member": {others: heldDown, kind: rpc.Keepalive, leaves: &heldDown},
+		"one whose member has failed":  {others: heldDown, kind: rpc.Keepalive, leaves: &cutOff, fit: true},
+		"a watch":                      {others: heldDown, kind: rpc.Watch},
+		"members that are cut off":     {others: cutOff, kind: rpc.Keepalive},
+		"members that are frozen":      {others: prober.Member{State: prober.Unhealthy, IgnoresPings: true}, kind: rpc.Keepalive},
+		"suspect members":              {others: prober.Member{State: prober.Suspect}, kind: rpc.Keepalive},
 	} {
 		p := limitedPicker(t, [3]uint32{8, 8, 8})
 		p.calls, p.local, p.failing = p.calls[:1], p.calls[:1], p.calls[1:]
 		p.failing[0].health, p.failing[1].health = c.others, c.others
 		fill(p, rpc.Watch)
 		call := callOf(t.Context(), rpc.Request{Kind: c.kind})
-		if c.replaces {
-			call.Stream.Replaces = p.failing[0].conn
+		if c.leaves != nil {
+			call.Stream.Replaces, p.failing[0].health = p.failing[0].conn, *c.leaves
 		}
 		if _, err := p.Pick(balancer.PickInfo{Ctx: call}); (err == nil) != c.fit {
 			t.Errorf("%s: got %v, want a member: %t", name, err, c.fit)
