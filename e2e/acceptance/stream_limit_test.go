@@ -231,6 +231,35 @@ func TestLibraryKeepsStreamsForWritesWithoutTLS(t *testing.T) {
 	})
 }
 
+// A member that has caught up by snapshot reports an old term, so its word that a lease is gone would be doubted.
+func TestGoneLeaseCostsNoKeepaliveStreamItsRoom(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const limit, goneLease = 8, 7
+		c := start(t, cluster.Config{EtcdFlags: []string{"--snapshot-count=100", "--snapshot-catchup-entries=10", fmt.Sprint("--max-concurrent-streams=", limit)}})
+		conn := rawDial(t, grpcGatewayStart(t, c).address, nil)
+		lease := grantLease(t, conn)
+		catchUpBySnapshot(t, c, func() {})
+		time.Sleep(10 * time.Second)
+		ctx := harnessContext(t, time.Minute)
+		var streams []pb.Lease_LeaseKeepAliveClient
+		for range 3 * (limit - spareStreams) {
+			stream, err := pb.NewLeaseClient(conn).LeaseKeepAlive(ctx)
+			must(t, err)
+			must(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: lease}))
+			must(t, errorOf(stream.Recv()))
+			streams = append(streams, stream)
+		}
+		for range limit {
+			must(t, errorOf(pb.NewWatchClient(conn).Watch(ctx))) // These wait for room.
+		}
+		time.Sleep(time.Second)
+		for _, stream := range streams {
+			must(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: goneLease}))
+			must(t, errorOf(stream.Recv()))
+		}
+	})
+}
+
 // Each call is a stream. With a deadline, gRPC queues them. Without one, they count as lasting and wait for room.
 func TestBurstOfSingleRenewalsPassesALowLimitOfStreams(t *testing.T) {
 	simulate(t, func(t *testing.T) {

@@ -216,6 +216,12 @@ func (s *Stream) MayBeDeposed(header *pb.ResponseHeader) bool {
 	return s.IsFromOldTerm(header) || placed.Policy != nil && placed.Policy.Newest().HasJustShownLaterTerm(conn, header)
 }
 
+// IsOnFullConn reports whether the stream's connection has no room for another lasting one.
+func (s *Stream) IsOnFullConn() bool {
+	conn := s.conn()
+	return conn != nil && !conn.Streams.HasRoom()
+}
+
 // SameMember returns the option for calls to the member of the stream, which must have had a response.
 // It reports false, and has no effect, if another policy has routed the stream.
 func (s *Stream) SameMember() (grpc.CallOption, bool) {

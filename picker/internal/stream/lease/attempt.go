@@ -137,8 +137,12 @@ func (a *attempt) receive() (*pb.LeaseKeepAliveResponse, error) {
 	return r, nil
 }
 
-// mayAskAgain reports whether the renewal that has just been answered is younger than maxDoubt.
+// mayAskAgain reports whether the renewal that has just been answered is younger than maxDoubt. A stream on a full
+// connection has to stay, because it might find no room again.
 func (a *attempt) mayAskAgain() bool {
+	if a.stream.IsOnFullConn() {
+		return false
+	}
 	a.owner.mu.Lock()
 	defer a.owner.mu.Unlock()
 	return !a.sent.isEmpty() && time.Since(a.sent.oldest().requested) < maxDoubt
