@@ -188,5 +188,18 @@ func stacksOf(bubble string) string {
 			stacks = append(stacks, stack)
 		}
 	}
-	return strings.Join(stacks, "\n\n")
+	return strings.Join(withoutLockClients(stacks), "\n\n")
+}
+
+// closingLockStream finds the address of a watch stream that a member waits for, when it closes the client of its lock RPCs.
+var closingLockStream = regexp.MustCompile(`(?s)\(\*watchGRPCStream\)\.close\((0x\w+).*created by \S+/member\.closeLockClient`)
+
+// withoutLockClients leaves out the goroutines of such a stream. clientv3 can deadlock there, and they belong to the etcd server.
+func withoutLockClients(stacks []string) []string {
+	for _, stack := range slices.Clone(stacks) {
+		if match := closingLockStream.FindStringSubmatch(stack); match != nil {
+			stacks = slices.DeleteFunc(stacks, func(s string) bool { return strings.Contains(s, "("+match[1]) })
+		}
+	}
+	return stacks
 }
