@@ -14,7 +14,8 @@
 // If both builds are the same, each way fails at most about one run in two hundred. No case is excused, except by [Trades].
 //
 // The price is that replays seldom confirm a loss which fewer than two thirds of a seed's plays have, and that the totals need
-// at least twelve seeds that differ. A loss that is both unsteady and rare can pass.
+// at least twelve seeds that differ. A loss that is both unsteady and rare can pass. A run of one or two seeds has the time
+// for thorough replays, which confirm more.
 //
 // # Against the official client
 //

@@ -21,6 +21,9 @@ const confirmingLooks = 5
 
 // Replays decide about the suspects of one seed.
 type Replays struct {
+	// Thorough gives up no suspect before the last look. That takes longer, and also confirms a loss that some plays lack.
+	Thorough bool
+
 	open, confirmed []measure.Key
 	level           float64 // A suspect is confirmed if its results are less likely than this by chance.
 	change, release []measure.Figures
@@ -41,15 +44,19 @@ func (r *Replays) Add(change, release measure.Figures) {
 	if current < 0 {
 		return
 	}
+	keepsAll := r.Thorough && current < len(looks)-1
 	var open []measure.Key
 	for _, key := range r.open {
 		change, release := valuesAt(key, r.change), valuesAt(key, r.release)
 		if !isWorse(key.Measure, mean(change), mean(release)) {
+			if keepsAll {
+				open = append(open, key)
+			}
 			continue
 		}
 		if chance := chanceOfRanks(change, release); chance <= r.level {
 			r.confirmed = append(r.confirmed, key)
-		} else if chance <= looks[current].giveUpAbove {
+		} else if keepsAll || chance <= looks[current].giveUpAbove {
 			open = append(open, key)
 		}
 	}

@@ -50,7 +50,7 @@ func TestOnlyANotableDifferenceIsSuspected(t *testing.T) {
 }
 
 // confirmedShare replays a seed in which each build loses 16 leases with some probability.
-func confirmedShare(change, release float64, suspectsInRun int) float64 {
+func confirmedShare(change, release float64, suspectsInRun int, thorough bool) float64 {
 	const trials = 2000
 	random := rand.New(rand.NewPCG(1, 2))
 	play := func(probability float64) measure.Figures {
@@ -62,6 +62,7 @@ func confirmedShare(change, release float64, suspectsInRun int) float64 {
 	confirmed := 0
 	for range trials {
 		replays := NewReplays([]measure.Key{leases}, suspectsInRun)
+		replays.Thorough = thorough
 		for replays.NeedsMore() {
 			replays.Add(play(change), play(release))
 		}
@@ -74,14 +75,17 @@ func TestReplaysTellARegressionFromChance(t *testing.T) {
 	for name, c := range map[string]struct {
 		change, release float64
 		suspectsInRun   int
+		thorough        bool
 		least, most     float64
 	}{
-		"a loss in every play":              {1, 0, 1000, 1, 1},
-		"one in five plays of six":          {5.0 / 6, 0, 100, 0.75, 1},
-		"a seed that either build can lose": {0.5, 0.5, 1, 0, falseAlarms},
-		"an improvement":                    {0, 1, 1, 0, 0},
+		"a loss in every play":                     {1, 0, 1000, false, 1, 1},
+		"one in five plays of six":                 {5.0 / 6, 0, 100, false, 0.75, 1},
+		"a seed that either build can lose":        {0.5, 0.5, 1, false, 0, falseAlarms},
+		"the same, thoroughly":                     {0.5, 0.5, 1, true, 0, falseAlarms},
+		"a loss in two plays of three, thoroughly": {2.0 / 3, 0, 10, true, 0.85, 1},
+		"an improvement":                           {0, 1, 1, false, 0, 0},
 	} {
-		if got := confirmedShare(c.change, c.release, c.suspectsInRun); got < c.least || got > c.most {
+		if got := confirmedShare(c.change, c.release, c.suspectsInRun, c.thorough); got < c.least || got > c.most {
 			t.Errorf("%s: a share of %g is confirmed, want %g to %g", name, got, c.least, c.most)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 
 const (
 	// leastFirstPlays is for a run of a few seeds, such as one that repeats a regression. Each is played several times
-	// before it passes, because a seed need not be worse in every play.
+	// and replayed thoroughly before it passes, because a seed need not be worse in every play.
 	leastFirstPlays = 5
 	// releaseAttempts is how often a release gets to finish a play.
 	releaseAttempts = 3
@@ -34,7 +34,8 @@ type comparison struct {
 	commit string
 	trades compare.Trades
 
-	began time.Time
+	began      time.Time
+	firstPlays int // Each seed is played so often before its replays.
 
 	mu           sync.Mutex // It guards the output too.
 	lastProgress time.Time
@@ -45,6 +46,7 @@ type comparison struct {
 // run prints each finding as it comes, and the reports. An error means that the comparison itself has failed.
 func (c *comparison) run(ctx context.Context, jobs []job) (passed bool, err error) {
 	c.began, c.lastProgress = time.Now(), time.Now()
+	c.firstPlays = max(1, leastFirstPlays/len(jobs))
 	fmt.Fprintf(c.out, "Comparing %d seeds with %s, with %d trades.\n", len(jobs), c.commit, len(c.trades))
 	if err := c.findSuspects(ctx, jobs); err != nil {
 		return false, err
@@ -75,7 +77,7 @@ func (c *comparison) run(ctx context.Context, jobs []job) (passed bool, err erro
 func (c *comparison) findSuspects(ctx context.Context, jobs []job) error {
 	suspected := 0
 	return c.inParallel(ctx, slices.Values(jobs), func(w workers, j job) error {
-		r, err := c.lookAt(w, j, max(1, leastFirstPlays/len(jobs)))
+		r, err := c.lookAt(w, j)
 		if err != nil {
 			return err
 		}
@@ -95,9 +97,10 @@ func (c *comparison) findSuspects(ctx context.Context, jobs []job) error {
 	})
 }
 
-// lookAt returns the first play of each build, with the suspects of the first of so many plays that has any.
-func (c *comparison) lookAt(w workers, j job, plays int) (first result, err error) {
-	for i := range plays {
+// lookAt returns the first play of each build, with the suspects of all first plays.
+func (c *comparison) lookAt(w workers, j job) (first result, err error) {
+	kinds := draw.Simulated(j.Seed).Kinds()
+	for i := range c.firstPlays {
 		r, err := c.playBoth(w, j)
 		if err != nil || r.failsTest() || r.release == nil {
 			return r, err
@@ -105,12 +108,10 @@ func (c *comparison) lookAt(w workers, j job, plays int) (first result, err erro
 		if i == 0 {
 			first = r
 		}
-		kinds := draw.Simulated(j.Seed).Kinds()
-		first.suspects = slices.DeleteFunc(compare.Suspects(r.figures().Ours, r.release.Ours), func(key measure.Key) bool {
-			return c.trades.Cover(kinds, key.Measure)
-		})
-		if len(first.suspects) > 0 {
-			break
+		for _, key := range compare.Suspects(r.figures().Ours, r.release.Ours) {
+			if !c.trades.Cover(kinds, key.Measure) && !slices.Contains(first.suspects, key) {
+				first.suspects = append(first.suspects, key)
+			}
 		}
 	}
 	return first, nil
@@ -148,6 +149,7 @@ func (c *comparison) replaySuspects(ctx context.Context) error {
 	}
 	return c.inParallel(ctx, slices.Values(jobs), func(w workers, j job) error {
 		replays := compare.NewReplays(suspects[j.Seed], inRun)
+		replays.Thorough = c.firstPlays > 1
 		if err := c.replay(w, j, replays); err != nil {
 			return err
 		}
