@@ -39,12 +39,13 @@ const (
 	ExtraProgress Measure = "unrequested progress"
 )
 
-// These counts need the truth about the faults, and so come from package verdict. The official client has none of them.
+// These counts come from package verdict, which knows the truth about the faults. They are not taken for the official client.
 const (
 	FalseWarnings Measure = "false warnings"
 	FalseLogLines Measure = "false log lines"
 	FalseHealth   Measure = "false health"
 	MissedWrites  Measure = "missed own writes"
+	SecondHolders Measure = "second mutex holders"
 )
 
 var (
@@ -53,7 +54,7 @@ var (
 	// OfBothClients are the measures that the official client has too.
 	OfBothClients = slices.Concat(Losses, []Measure{Wait, Latency, LateWrites, HeldLocks, ExtraProgress})
 	// All are the measures in the order of a report.
-	All = slices.Concat(OfBothClients, []Measure{FalseWarnings, FalseLogLines, FalseHealth, MissedWrites})
+	All = slices.Concat(OfBothClients, []Measure{FalseWarnings, FalseLogLines, FalseHealth, MissedWrites, SecondHolders})
 )
 
 // IsTime reports whether the measure is in seconds.

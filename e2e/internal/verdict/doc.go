@@ -55,6 +55,7 @@
 // at all, except in the cases that the guarantees state themselves (guarantees.go).
 //
 // A false warning or log line, a false answer of Health, and a read that misses its client's own write are each a [Remark].
+// So is a second holder of Go's mutex after a failed Unlock, which no guarantee rules out (mutex.go).
 //
 // # Recovery
 //

@@ -32,8 +32,10 @@ func JudgeSeed(p load.Play, facts Facts) Verdict {
 	t.play.Apps = map[string][]load.Record{
 		load.Ours: slices.DeleteFunc(slices.Clone(t.ours()), loss.IsProgress), load.Official: t.official(),
 	}
+	lateUnlocks := t.overlapsAfterFailedUnlock()
+	v.remark(measure.SecondHolders, lateUnlocks...)
 	for _, f := range slices.Concat(judge.Compare(t.withoutHabits().play), judge.Habits(t.play, t.truth())) {
-		if f.Rule == judge.SafetyRule {
+		if f.Rule == judge.SafetyRule && !slices.Contains(lateUnlocks, f.Text) {
 			v.add(f.Rule, f.Text)
 		} else if m, isMeasured := measuresOfRules[f.Rule]; isMeasured {
 			v.remark(m, f.Text)
