@@ -63,6 +63,7 @@ var provisos = []proviso{
 	{"A watch also depends on the permissions of the other watches of its stream", trial.endedWithARefusedWatch},
 	{"A call that requires a leader, as with `WithRequireLeader`, can still fail during an election", trial.requiredLeaderInElection},
 	{"Losing the leader can fail the writes in flight, and those that begin", trial.isWriteAtLostLeader},
+	{"can need 2 s if the leader is slow", trial.isWriteAtSlowLeader},
 	{"followers have to forward them", trial.isForwardedWrite},
 	{"has not been compacted", trial.resumedFromCompactedRevision},
 	{"if its remaining TTL outlasts the failover", trial.hadNoTimeToRenew},
@@ -195,6 +196,18 @@ func (t trial) requiredLeaderInElection(l loss.Loss) bool {
 
 func (t trial) isWriteAtLostLeader(l loss.Loss) bool {
 	return l.Is(loss.Writes, loss.Locks) && !t.repeatsItself(l) && t.mayHaveReachedLostLeader(l)
+}
+
+// isWriteAtSlowLeader covers the loss of a leader that has only just recovered from a stall.
+func (t trial) isWriteAtSlowLeader(l loss.Loss) bool {
+	losesSlowLeader := func(lost Incident) bool {
+		hasJustStalled := slices.ContainsFunc(t.Incidents, func(i Incident) bool {
+			since := lost.From.Sub(i.To)
+			return i.HitLeader && ofKind(draw.Stall, draw.StallInTurn)(i) && since >= 0 && since < Patience
+		})
+		return lost.HitLeader && hasJustStalled && l.Begin.Sub(lost.From) < Patience
+	}
+	return l.Is(loss.Writes, loss.Locks) && !t.repeatsItself(l) && t.during(l, losesSlowLeader, 0)
 }
 
 // isForwardedWrite covers a write at a lost follower, if an earlier fault has left the leader unknown or out of favour. That
