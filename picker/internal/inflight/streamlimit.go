@@ -49,6 +49,12 @@ func (l *StreamLimit) HasRoom() bool {
 	return limit < minLimitWithSpares || l.lasting.Load() < StreamCap(limit)
 }
 
+// WouldKeepSpares reports whether one more lasting stream would leave the spare streams free, however low the limit is.
+func (l *StreamLimit) WouldKeepSpares() bool {
+	limit := l.limit.Load()
+	return limit == 0 || l.lasting.Load() < limit-spareStreams
+}
+
 // take reports whether the stream has made the connection half used.
 func (l *StreamLimit) take(c *Call) bool {
 	if c.IsLasting() {

@@ -18,7 +18,7 @@ func (r *routes) chooseForStream(among []candidate, kind rpc.Kind, s *inflight.S
 	if s.Elsewhere && !works {
 		return nil, balancer.ErrNoSubConnAvailable
 	}
-	leader := r.leaderForRenewals()
+	leader := r.leaderForRenewals(s.Queues)
 	if kind == rpc.Keepalive && leader != nil && !s.Elsewhere {
 		return leader, nil
 	}
@@ -48,11 +48,16 @@ func (r *routes) chooseForStream(among []candidate, kind rpc.Kind, s *inflight.S
 // apart, that limits a stream to 500 renewals a second.
 //
 // The leader's connection needs room: etcd or a proxy can limit the streams of a connection, and the writes need some of them.
-func (r *routes) leaderForRenewals() *candidate {
-	if !r.leaderWorks() || r.calls[r.leader].conn.Streams.IsHalfUsed() {
+// So they get half, but yield all but the spare streams to renewals that queue at a follower, whose leases would expire there.
+func (r *routes) leaderForRenewals(queues bool) *candidate {
+	if !r.leaderWorks() {
 		return nil
 	}
-	return &r.calls[r.leader]
+	leader := &r.calls[r.leader]
+	if streams := &leader.conn.Streams; !streams.IsHalfUsed() || queues && streams.WouldKeepSpares() {
+		return leader
+	}
+	return nil
 }
 
 // leaderWorks reports whether the leader passes its checks. A partitioned one still answers renewals, without any effect.
@@ -61,9 +66,9 @@ func (r *routes) leaderWorks() bool {
 }
 
 // renewalLeader is [inflight.Policy.RenewalLeader].
-func (r *routes) renewalLeader(conn *inflight.Conn) (term uint64, isAtConn bool) {
+func (r *routes) renewalLeader(conn *inflight.Conn, queues bool) (term uint64, isAtConn bool) {
 	isAtConn = r.leaderWorks() && slices.ContainsFunc(r.leaders, func(c candidate) bool { return c.conn == conn })
-	if !isAtConn && r.leaderForRenewals() == nil {
+	if !isAtConn && r.leaderForRenewals(queues) == nil {
 		return 0, false
 	}
 	return r.snapshot.Leader.Term, isAtConn

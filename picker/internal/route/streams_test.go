@@ -32,7 +32,7 @@ func TestKeepaliveStreamsGoOnlyToALeaderThatPassesItsChecks(t *testing.T) {
 		}
 		attracts := want[1] == 0
 		for i, member := range p.all {
-			if term, isHere := p.renewalLeader(member.conn); (term != 0) != attracts || isHere != (attracts && i == 0) {
+			if term, isHere := p.renewalLeader(member.conn, false); (term != 0) != attracts || isHere != (attracts && i == 0) {
 				t.Errorf("%s: a stream at member %d is told of term %d, and is at the leader: %t", members, i, term, isHere)
 			}
 		}

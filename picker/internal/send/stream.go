@@ -32,6 +32,8 @@ type StreamConfig struct {
 	Refusers inflight.Refusers
 	// Elsewhere waits until some member passes its checks, and prefers another one than that of Replaces.
 	Elsewhere bool
+	// Queues is [inflight.StreamInfo.Queues].
+	Queues bool
 	// ReportsOutage gives even a stream of grpc-java [inflight.ErrNoMember], see [failsWithoutMembers].
 	ReportsOutage bool
 	// Attempt is how many streams with the same request the policy has ended.
@@ -60,7 +62,7 @@ func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 	}
 	c := inflight.NewCall(ctx, r)
 	c.Attempt, c.Refusers = config.Attempt, config.Refusers
-	c.Stream = &inflight.StreamInfo{Mover: config.Mover, Elsewhere: config.Elsewhere, FailWithoutMembers: failsWithoutMembers(ctx, config)}
+	c.Stream = &inflight.StreamInfo{Mover: config.Mover, Elsewhere: config.Elsewhere, Queues: config.Queues, FailWithoutMembers: failsWithoutMembers(ctx, config)}
 	c.Stream.IsBrief = isBrief(ctx, r)
 	if config.Replaces != nil {
 		c.Stream.Replaces = config.Replaces.conn()
@@ -189,12 +191,12 @@ func (s *Stream) SeesQuorumAtInterval() bool {
 }
 
 // RenewalLeader is [inflight.Policy.RenewalLeader] for the stream's connection. The term is zero if our policy has not placed it.
-func (s *Stream) RenewalLeader() (term uint64, isHere bool) {
+func (s *Stream) RenewalLeader(queues bool) (term uint64, isHere bool) {
 	conn, placed := s.call.LatestSend()
 	if placed.Policy == nil {
 		return 0, false
 	}
-	return placed.Policy.RenewalLeader(conn)
+	return placed.Policy.RenewalLeader(conn, queues)
 }
 
 // SpansElection reports whether a leader has been lost and replaced since the stream was opened.

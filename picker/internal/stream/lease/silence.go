@@ -40,6 +40,9 @@ func (s *sentRenewals) isEmpty() bool { return len(s.queue) == 0 }
 
 func (s *sentRenewals) oldest() *renewal { return s.queue[0].renewal }
 
+// isQueueing reports whether the oldest renewal waits in a queue in which another one has waited for minQueueing.
+func (s *sentRenewals) isQueueing() bool { return !s.isEmpty() && s.lastQueued.After(s.queue[0].sent) }
+
 func (s *sentRenewals) add(now time.Time, r *renewal) {
 	s.queue = append(s.queue, &sentRenewal{renewal: r, sent: now})
 }

@@ -126,7 +126,7 @@ func (s *stream) isReturning() bool {
 	if next.stream == nil {
 		return true
 	}
-	_, isAtLeader := next.stream.RenewalLeader()
+	_, isAtLeader := next.stream.RenewalLeader(false)
 	return isAtLeader
 }
 
@@ -137,7 +137,8 @@ func (s *stream) returnIfDue() {
 	if !s.Current.hasResponded {
 		return
 	}
-	term, isAtLeader := s.Current.stream.RenewalLeader()
+	queues := s.Current.sent.isQueueing()
+	term, isAtLeader := s.Current.stream.RenewalLeader(queues)
 	if isAtLeader {
 		s.returns.servedInTerm = term
 		return
@@ -154,7 +155,7 @@ func (s *stream) returnIfDue() {
 	next := s.newAttempt(s.planner.Begin(now, reopen.Plan{}))
 	next.isReturn = true
 	next.firstToSend = oldest
-	s.replaceBy(next, send.StreamConfig{})
+	s.replaceBy(next, send.StreamConfig{Queues: queues})
 }
 
 // openReplacement opens a replacement for an attempt that has to leave or does not respond. For a hedge, the current member
