@@ -203,7 +203,8 @@ func (t trial) isWriteAtSlowLeader(l loss.Loss) bool {
 	losesSlowLeader := func(lost Incident) bool {
 		hasJustStalled := slices.ContainsFunc(t.Incidents, func(i Incident) bool {
 			since := lost.From.Sub(i.To)
-			return i.HitLeader && ofKind(draw.Stall, draw.StallInTurn)(i) && since >= 0 && since < Patience
+			isSameLeader := i.HitLeader && slices.Equal(i.Members, lost.Members)
+			return isSameLeader && ofKind(draw.Stall, draw.StallInTurn)(i) && since >= 0 && since < Patience
 		})
 		return lost.HitLeader && hasJustStalled && l.Begin.Sub(lost.From) < Patience
 	}

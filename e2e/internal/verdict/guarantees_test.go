@@ -37,6 +37,8 @@ func then(kind draw.Kind) func(*Facts) {
 
 func secondAtLeader(f *Facts) { f.Incidents[1].HitLeader = true }
 
+func atSameMember(f *Facts) { f.Incidents[1].Members = f.Incidents[0].Members }
+
 func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
 	const library, relay, gateway = draw.New, draw.Gateway, draw.GRPCGateway
 	read, write := failure(load.Get, 4, 4, io.EOF), failure(load.Put, 4, 4, io.EOF)
@@ -93,8 +95,9 @@ func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
 		"one that has no valid token":           {seed(gateway, draw.Snapshot, passwords), lastEvent, false},
 		"a write at the lost leader":            {seed(library, draw.Partition, atLeader), writeInFlight, false},
 		"a later write":                         {seed(library, draw.Partition, atLeader), write, true},
-		"one at a leader that has just stalled": {seed(library, draw.Stall, atLeader, then(draw.Stall), secondAtLeader), write, false},
-		"one that begins 2 s after its loss":    {seed(library, draw.Stall, atLeader, then(draw.Stall), secondAtLeader), failure(load.Put, 5, 5, io.EOF), true},
+		"one at a leader that has just stalled": {seed(library, draw.Stall, atLeader, then(draw.Stall), secondAtLeader, atSameMember), write, false},
+		"one at its successor":                  {seed(library, draw.Stall, atLeader, then(draw.Stall), secondAtLeader), write, true},
+		"one that begins 2 s after its loss":    {seed(library, draw.Stall, atLeader, then(draw.Stall), secondAtLeader, atSameMember), failure(load.Put, 5, 5, io.EOF), true},
 		"one after the stall of a follower":     {seed(library, draw.Stall, then(draw.Stall), secondAtLeader), write, true},
 		"a Lock RPC at the lost leader":         {seed(library, draw.Partition, atLeader), lockRPC(0, load.Locked, 0, 2, io.EOF), true},
 		"the Lock of a mutex":                   {seed(library, draw.Partition), of(habit.Mutex, failure(load.Locked, 4, 4, io.EOF)), true},

@@ -1,8 +1,6 @@
 package verdict
 
 import (
-	"slices"
-
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
@@ -28,6 +26,8 @@ func (t trial) overlapsAfterFailedUnlock() []string {
 			reliable = append(reliable, r)
 		}
 	}
-	unexplained := judge.Safety(reliable, t.play)
-	return slices.DeleteFunc(judge.Safety(all, t.play), func(text string) bool { return slices.Contains(unexplained, text) })
+	if unexplained := judge.Safety(reliable, t.play); len(unexplained) > 0 {
+		return nil // The judge lists only its first findings, so the explained ones could hide the others.
+	}
+	return judge.Safety(all, t.play)
 }
