@@ -105,8 +105,8 @@ type Policy interface {
 	// That is at most 2 s old while the client has a stream.
 	SeesQuorumAtInterval() bool
 	// RenewalLeader reports whether a keepalive stream on the connection is at a leader that works. It returns that leader's
-	// term if the stream is there or could move there, and otherwise zero. For queues, see [StreamInfo.Queues].
-	RenewalLeader(conn *Conn, queues bool) (term uint64, isAtConn bool)
+	// term if the stream is there or could move there, and otherwise zero. See also [StreamInfo.OverloadsFollower].
+	RenewalLeader(conn *Conn, overloadsFollower bool) (term uint64, isAtConn bool)
 	// NoteRoom has the streams that wait for room on a connection placed again. It does not block.
 	NoteRoom()
 	// RunningSince returns since when the cluster has certainly not been restored, or nil.

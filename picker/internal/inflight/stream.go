@@ -28,8 +28,8 @@ type StreamInfo struct {
 	Replaces *Conn // That of the predecessor, which is not counted among its streams. It may be nil.
 	// Elsewhere waits until some member passes its checks, and prefers another one than Replaces.
 	Elsewhere bool
-	// Queues is true for a keepalive stream whose renewals queue at the follower that it replaces.
-	Queues bool
+	// OverloadsFollower is true if Replaces is at a follower that cannot keep up with the renewals of this stream.
+	OverloadsFollower bool
 	// IsBrief is true if the stream soon ends by itself. Like a unary call, it may then use a connection's spare streams.
 	IsBrief bool
 	// FailWithoutMembers ends the wait for a connection with [ErrNoMember], once no member has had one for a while.

@@ -29,9 +29,10 @@ func StreamCap(limit int64) int64 {
 // StreamLimit compares the streams of a connection with the number of HTTP/2 streams that its member allows.
 // gRPC tells neither that number, nor that a call waits for a free stream.
 type StreamLimit struct {
-	limit   atomic.Int64 // Zero if there is none, or it is unknown.
-	held    atomic.Int64 // It includes the streams that wait in gRPC.
-	lasting atomic.Int64 // Those of held that are [Call.IsLasting].
+	limit     atomic.Int64 // Zero if there is none, or it is unknown.
+	held      atomic.Int64 // It includes the streams that wait in gRPC.
+	lasting   atomic.Int64 // Those of held that are [Call.IsLasting].
+	relieving atomic.Int64 // Those of held that have [StreamInfo.OverloadsFollower].
 }
 
 // Usage returns how many streams are in use, and the limit, which is zero if there is none.
@@ -49,10 +50,10 @@ func (l *StreamLimit) HasRoom() bool {
 	return limit < minLimitWithSpares || l.lasting.Load() < StreamCap(limit)
 }
 
-// WouldKeepSpares reports whether one more lasting stream would leave the spare streams free, however low the limit is.
-func (l *StreamLimit) WouldKeepSpares() bool {
-	limit := l.limit.Load()
-	return limit == 0 || l.lasting.Load() < limit-spareStreams
+// CanRelieveFollower reports whether a connection with a limit can take a stream that overloads a follower. It takes only
+// one, which serves a client of the library, because many would crowd out the writes. At a very low limit, even one would.
+func (l *StreamLimit) CanRelieveFollower() bool {
+	return l.relieving.Load() == 0 && l.limit.Load() >= minLimitWithSpares && l.HasRoom()
 }
 
 // take reports whether the stream has made the connection half used.
@@ -60,12 +61,18 @@ func (l *StreamLimit) take(c *Call) bool {
 	if c.IsLasting() {
 		l.lasting.Add(1)
 	}
+	if c.Stream.OverloadsFollower {
+		l.relieving.Add(1)
+	}
 	return l.held.Add(1) == (l.limit.Load()+1)/2
 }
 
 // release reports whether the end of the stream has given the connection room again.
 func (l *StreamLimit) release(c *Call) bool {
 	l.held.Add(-1)
+	if c.Stream.OverloadsFollower {
+		l.relieving.Add(-1)
+	}
 	return c.IsLasting() && l.lasting.Add(-1) == StreamCap(l.limit.Load())-1
 }
 

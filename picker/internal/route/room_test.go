@@ -166,3 +166,30 @@ func TestRefuserGetsAStreamOnlyIfNoOtherMemberHasRoom(t *testing.T) {
 		t.Errorf("the refuser has %d streams, want only the last", held)
 	}
 }
+
+func TestHalfUsedLeaderRelievesAFollowerOfOneStreamAtATime(t *testing.T) {
+	p := limitedPicker(t, [3]uint32{100, 100, 100})
+	fill(p, rpc.Keepalive)
+	open := func() balancer.PickResult {
+		c := callOf(t.Context(), rpc.Request{Kind: rpc.Keepalive})
+		c.Stream.OverloadsFollower = true
+		result, err := p.Pick(balancer.PickInfo{Ctx: c})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return result
+	}
+	expectAtLeader := func(want int32) {
+		t.Helper()
+		if got := p.all[0].conn.Count(rpc.Keepalive); got != want {
+			t.Fatalf("the leader has %d streams, want %d", got, want)
+		}
+	}
+	expectAtLeader(50)
+	first := open()
+	open()
+	expectAtLeader(51)
+	first.Done(balancer.DoneInfo{})
+	open()
+	expectAtLeader(51)
+}

@@ -74,8 +74,8 @@ func (s *shared) SeesQuorumAtInterval() bool {
 }
 
 // RenewalLeader implements [inflight.Policy].
-func (s *shared) RenewalLeader(conn *inflight.Conn, queues bool) (term uint64, isAtConn bool) {
-	return s.latest.Load().renewalLeader(conn, queues)
+func (s *shared) RenewalLeader(conn *inflight.Conn, overloadsFollower bool) (term uint64, isAtConn bool) {
+	return s.latest.Load().renewalLeader(conn, overloadsFollower)
 }
 
 // NoteRoom implements [inflight.Policy].

@@ -18,7 +18,7 @@ func (r *routes) chooseForStream(among []candidate, kind rpc.Kind, s *inflight.S
 	if s.Elsewhere && !works {
 		return nil, balancer.ErrNoSubConnAvailable
 	}
-	leader := r.leaderForRenewals(s.Queues)
+	leader := r.leaderForRenewals(s.OverloadsFollower)
 	if kind == rpc.Keepalive && leader != nil && !s.Elsewhere {
 		return leader, nil
 	}
@@ -48,13 +48,14 @@ func (r *routes) chooseForStream(among []candidate, kind rpc.Kind, s *inflight.S
 // apart, that limits a stream to 500 renewals a second.
 //
 // The leader's connection needs room: etcd or a proxy can limit the streams of a connection, and the writes need some of them.
-// So they get half, but yield all but the spare streams to renewals that queue at a follower, whose leases would expire there.
-func (r *routes) leaderForRenewals(queues bool) *candidate {
+// So once it is half used, it takes only a stream that overloads its follower, where the leases would expire.
+func (r *routes) leaderForRenewals(overloadsFollower bool) *candidate {
 	if !r.leaderWorks() {
 		return nil
 	}
 	leader := &r.calls[r.leader]
-	if streams := &leader.conn.Streams; !streams.IsHalfUsed() || queues && streams.WouldKeepSpares() {
+	streams := &leader.conn.Streams
+	if !streams.IsHalfUsed() || overloadsFollower && streams.CanRelieveFollower() {
 		return leader
 	}
 	return nil
@@ -66,9 +67,9 @@ func (r *routes) leaderWorks() bool {
 }
 
 // renewalLeader is [inflight.Policy.RenewalLeader].
-func (r *routes) renewalLeader(conn *inflight.Conn, queues bool) (term uint64, isAtConn bool) {
+func (r *routes) renewalLeader(conn *inflight.Conn, overloadsFollower bool) (term uint64, isAtConn bool) {
 	isAtConn = r.leaderWorks() && slices.ContainsFunc(r.leaders, func(c candidate) bool { return c.conn == conn })
-	if !isAtConn && r.leaderForRenewals(queues) == nil {
+	if !isAtConn && r.leaderForRenewals(overloadsFollower) == nil {
 		return 0, false
 	}
 	return r.snapshot.Leader.Term, isAtConn

@@ -32,8 +32,8 @@ type StreamConfig struct {
 	Refusers inflight.Refusers
 	// Elsewhere waits until some member passes its checks, and prefers another one than that of Replaces.
 	Elsewhere bool
-	// Queues is [inflight.StreamInfo.Queues].
-	Queues bool
+	// OverloadsFollower is [inflight.StreamInfo.OverloadsFollower].
+	OverloadsFollower bool
 	// ReportsOutage gives even a stream of grpc-java [inflight.ErrNoMember], see [failsWithoutMembers].
 	ReportsOutage bool
 	// Attempt is how many streams with the same request the policy has ended.
@@ -62,7 +62,10 @@ func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 	}
 	c := inflight.NewCall(ctx, r)
 	c.Attempt, c.Refusers = config.Attempt, config.Refusers
-	c.Stream = &inflight.StreamInfo{Mover: config.Mover, Elsewhere: config.Elsewhere, Queues: config.Queues, FailWithoutMembers: failsWithoutMembers(ctx, config)}
+	c.Stream = &inflight.StreamInfo{
+		Mover: config.Mover, Elsewhere: config.Elsewhere, OverloadsFollower: config.OverloadsFollower,
+		FailWithoutMembers: failsWithoutMembers(ctx, config),
+	}
 	c.Stream.IsBrief = isBrief(ctx, r)
 	if config.Replaces != nil {
 		c.Stream.Replaces = config.Replaces.conn()
@@ -191,12 +194,12 @@ func (s *Stream) SeesQuorumAtInterval() bool {
 }
 
 // RenewalLeader is [inflight.Policy.RenewalLeader] for the stream's connection. The term is zero if our policy has not placed it.
-func (s *Stream) RenewalLeader(queues bool) (term uint64, isHere bool) {
+func (s *Stream) RenewalLeader(overloadsFollower bool) (term uint64, isHere bool) {
 	conn, placed := s.call.LatestSend()
 	if placed.Policy == nil {
 		return 0, false
 	}
-	return placed.Policy.RenewalLeader(conn, queues)
+	return placed.Policy.RenewalLeader(conn, overloadsFollower)
 }
 
 // SpansElection reports whether a leader has been lost and replaced since the stream was opened.

@@ -42,6 +42,8 @@ type attempt struct {
 	isReturn bool
 	// hasResponded is true once its member has renewed a lease, or has said that one is gone.
 	hasResponded bool
+	// isOverloaded is true if its latest response has come through a queue in which leases can expire.
+	isOverloaded bool
 	// promoted is when it became the current attempt. It is zero for the first.
 	promoted time.Time
 

@@ -31,44 +31,59 @@ func (f *fixture) crowd(m *fakeMember, limit uint32, watches int) {
 		f.Fatal(err)
 	}
 	for range watches {
-		watch := inflight.NewCall(f.Context(), rpc.Request{Kind: rpc.Watch})
-		watch.Stream = &inflight.StreamInfo{}
-		watch.Track(&m.conn, inflight.Placement{})
+		call := inflight.NewCall(f.Context(), rpc.Request{Kind: rpc.Watch})
+		call.Stream = &inflight.StreamInfo{}
+		call.Track(&m.conn, inflight.Placement{})
 	}
 }
 
-func TestQueueAtAFollowerReturnsToAHalfUsedLeaderThatKeepsItsSpareStreams(t *testing.T) {
+// queueAtFollower has the first stream answer a burst of renewals, four in a second, until the latest answer has waited that long.
+// One renewal stays pending.
+func (f *fixture) queueAtFollower(wait time.Duration) {
+	const perRenewal = 250 * time.Millisecond
+	answered := int64(wait / perRenewal)
+	for lease := range answered + 1 {
+		f.renew(lease)
+	}
+	for lease := range answered {
+		f.sleep(perRenewal)
+		f.first.answer(lease)
+	}
+}
+
+func TestHalfUsedLeaderTakesOnlyAStreamThatOverloadsItsFollower(t *testing.T) {
+	const burst, overload = 3250 * time.Millisecond, 3500 * time.Millisecond // A third of the TTL lies between them.
 	for _, c := range []struct {
+		wait    time.Duration
 		limit   uint32
 		watches int
 		returns bool
-	}{{16, 8, true}, {16, 13, true}, {16, 14, false}, {7, 4, true}, {7, 5, false}, {4, 2, false}} {
+	}{
+		{burst, 16, 8, false},
+		{overload, 16, 8, true},
+		{overload, 16, 13, true},
+		{overload, 16, 14, false},
+		{overload, 8, 4, true},
+		{overload, 7, 4, false},
+	} {
 		withStream(t, gateway, func(f *fixture) {
 			leader := f.electOther()
 			f.crowd(leader, c.limit, c.watches)
-			f.renew(1, 2, 3, 4, 5)
-			for lease := range int64(4) {
-				f.expectNoNewStreamFor(250 * time.Millisecond)
-				f.expectOpen(f.first)
-				f.first.answer(lease + 1)
-			}
-			if c.returns && f.newest().member != leader {
-				f.Errorf("with %d of %d streams in use, a queue of a second has not reached the leader", c.watches, c.limit)
-			}
-			if !c.returns {
-				f.expectOpen(f.first)
+			f.queueAtFollower(c.wait)
+			if newest := f.newest(); (newest != f.first) != c.returns || c.returns && newest.member != leader {
+				f.Errorf("%+v: %d streams were opened, and the last is at the leader: %t", c, len(f.opened()), newest.member == leader)
 			}
 		})
 	}
 }
 
-// An election holds up the renewals of all streams. If they all returned, they would leave the writes only the spare streams.
+// An election holds up the renewals of all streams. If they all returned, they would crowd out the writes.
 func TestSilenceAtAFollowerLeavesAHalfUsedLeaderAlone(t *testing.T) {
 	withStream(t, gateway, func(f *fixture) {
 		leader := f.electOther()
 		f.crowd(leader, 16, 8)
 		f.renew(1, 2)
-		f.sleep(3 * time.Second)
+		f.sleep(5 * time.Second)
 		f.first.answer(1)
 		f.expectOpen(f.first)
 	})

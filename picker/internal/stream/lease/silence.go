@@ -17,7 +17,12 @@ const minQueueing = time.Second
 type delay struct {
 	silence     time.Duration // For how long the response may have been held up on its way.
 	hasMetQueue bool          // This renewal, or one that was answered while it waited, has queued for minQueueing.
+	queued      time.Duration // For how long it has waited outside of silences.
 }
+
+// threatens reports whether the queue has lasted for a third of a lease's TTL. Clients renew that often, so such a queue does
+// not empty any more. A shorter one is only a burst.
+func (d delay) threatens(ttl time.Duration) bool { return ttl > 0 && d.queued >= ttl/3 }
 
 // sentRenewals holds the renewals that one attempt has sent and had no response to, oldest first. It has no lock, clock or I/O.
 //
@@ -40,9 +45,6 @@ func (s *sentRenewals) isEmpty() bool { return len(s.queue) == 0 }
 
 func (s *sentRenewals) oldest() *renewal { return s.queue[0].renewal }
 
-// isQueueing reports whether the oldest renewal waits in a queue in which another one has waited for minQueueing.
-func (s *sentRenewals) isQueueing() bool { return !s.isEmpty() && s.lastQueued.After(s.queue[0].sent) }
-
 func (s *sentRenewals) add(now time.Time, r *renewal) {
 	s.queue = append(s.queue, &sentRenewal{renewal: r, sent: now})
 }
@@ -56,10 +58,11 @@ func (s *sentRenewals) takeAnswered(now time.Time) (*renewal, delay) {
 	}
 	s.lastResponse = now
 	answered := shift(&s.queue)
-	if now.Sub(answered.sent)-answered.silence >= minQueueing {
+	queued := now.Sub(answered.sent) - answered.silence
+	if queued >= minQueueing {
 		s.lastQueued = now
 	}
-	return answered.renewal, delay{silence: answered.silence, hasMetQueue: s.lastQueued.After(answered.sent)}
+	return answered.renewal, delay{silence: answered.silence, hasMetQueue: s.lastQueued.After(answered.sent), queued: queued}
 }
 
 // silentFor returns how long a renewal has waited since the latest response.

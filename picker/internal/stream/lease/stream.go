@@ -137,8 +137,7 @@ func (s *stream) returnIfDue() {
 	if !s.Current.hasResponded {
 		return
 	}
-	queues := s.Current.sent.isQueueing()
-	term, isAtLeader := s.Current.stream.RenewalLeader(queues)
+	term, isAtLeader := s.Current.stream.RenewalLeader(s.Current.isOverloaded)
 	if isAtLeader {
 		s.returns.servedInTerm = term
 		return
@@ -155,7 +154,7 @@ func (s *stream) returnIfDue() {
 	next := s.newAttempt(s.planner.Begin(now, reopen.Plan{}))
 	next.isReturn = true
 	next.firstToSend = oldest
-	s.replaceBy(next, send.StreamConfig{Queues: queues})
+	s.replaceBy(next, send.StreamConfig{OverloadsFollower: s.Current.isOverloaded})
 }
 
 // openReplacement opens a replacement for an attempt that has to leave or does not respond. For a hedge, the current member
@@ -256,6 +255,7 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	now := time.Now()
 	answered, waited := from.sent.takeAnswered(now)
 	from.hasResponded = true
+	from.isOverloaded = waited.threatens(time.Duration(r.GetTTL()) * time.Second)
 	isFirst := answered.response == nil
 	switch {
 	case from == s.Current:
