@@ -50,8 +50,8 @@ func (l *StreamLimit) HasRoom() bool {
 	return limit < minLimitWithSpares || l.lasting.Load() < StreamCap(limit)
 }
 
-// CanRelieveFollower reports whether a connection with a limit can take a stream that overloads a follower. It takes only
-// one, which serves a client of the library, because many would crowd out the writes. At a very low limit, even one would.
+// CanRelieveFollower reports whether a connection with a limit can take a stream that overloads a follower. One is enough
+// for a client of the library, and many would crowd out the writes. At a very low limit, even one would.
 func (l *StreamLimit) CanRelieveFollower() bool {
 	return l.relieving.Load() == 0 && l.limit.Load() >= minLimitWithSpares && l.HasRoom()
 }

@@ -21,7 +21,7 @@ type delay struct {
 }
 
 // threatens reports whether the queue has lasted for a third of a lease's TTL. Clients renew that often, so such a queue does
-// not empty any more. A shorter one is only a burst.
+// not empty any more. A shorter one costs no lease.
 func (d delay) threatens(ttl time.Duration) bool { return ttl > 0 && d.queued >= ttl/3 }
 
 // sentRenewals holds the renewals that one attempt has sent and had no response to, oldest first. It has no lock, clock or I/O.
