@@ -73,13 +73,23 @@ func (r *run) applyLatent(ctx context.Context) error {
 	if err := r.applyObstacle(ctx); err != nil {
 		return fmt.Errorf("arrange that %s: %w", plan.Obstacle, err)
 	}
-	clock.Sleep(ctx, time.Second+plan.RTT) // Busy watches pass the revision.
+	clock.Sleep(ctx, busyWatchLag(plan))
 	if plan.Compacted {
 		if err := r.observer.compact(ctx, revision); err != nil {
 			return fmt.Errorf("compact before the fault: %w", err)
 		}
 	}
 	return nil
+}
+
+// busyWatchLag is how long the busy watches can need to pass a revision. The verdict relies on their having passed the compacted one.
+func busyWatchLag(plan *draw.Plan) time.Duration {
+	lag := time.Second + plan.RTT
+	if plan.Habits.Stubs.Wire.Usage.Watches == wire.StreamPerResponse {
+		const trips = 8 // Such a client connects, logs in and creates a watch for each response, and the first one can be too early.
+		lag += trips * plan.RTT
+	}
+	return lag
 }
 
 // refusingNetwork can make the members refuse new connections.
