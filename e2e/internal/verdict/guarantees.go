@@ -212,16 +212,21 @@ func (t trial) isWriteAtSlowLeader(l loss.Loss) bool {
 }
 
 // isForwardedWrite covers a write at a lost follower, if an earlier fault has left the leader unknown or out of favour. That
-// page links to the list of those cases.
+// page links to the list of those cases. etcd also drops a forwarded write while the leadership moves.
 func (t trial) isForwardedWrite(l loss.Loss) bool {
 	losesFollower := func(i Incident) bool { return len(i.Members) > 0 && !i.HitLeader }
+	forgetsToken := func(i Incident) bool {
+		hasSimpleTokens := t.Plan.Auth && !t.Plan.JWT
+		return i.Kind == draw.RestartAndLead && t.hasGateway() && hasSimpleTokens && l.End.After(i.To)
+	}
 	divertsWrites := func(i Incident) bool {
-		hasForgottenToken := i.Kind == draw.RestartAndLead && t.hasGateway() && t.Plan.Auth && !t.Plan.JWT
 		concernsLeader := i.HitLeader || ofKind(draw.Drain, draw.LeaderMove, draw.RestartAndLead)(i)
-		return concernsLeader && l.End.After(i.To) && (hasForgottenToken || l.Begin.Sub(i.To) < Patience)
+		return forgetsToken(i) || concernsLeader && l.End.After(i.To) && l.Begin.Sub(i.To) < Patience
 	}
 	isWrite := l.Is(loss.Writes, loss.Locks) && !t.repeatsItself(l)
-	return isWrite && t.during(l, losesFollower, 0) && slices.ContainsFunc(t.Incidents, divertsWrites)
+	wasAtLostFollower := t.during(l, losesFollower, 0) && slices.ContainsFunc(t.Incidents, divertsWrites)
+	wasDroppedInMove := t.during(l, ofKind(draw.LeaderMove), 0) && slices.ContainsFunc(t.Incidents, forgetsToken)
+	return isWrite && (wasAtLostFollower || wasDroppedInMove)
 }
 
 // resumedFromCompactedRevision leaves out the busy watches, which have passed the revision before it is compacted. A contender

@@ -37,6 +37,8 @@ func then(kind draw.Kind) func(*Facts) {
 
 func secondAtLeader(f *Facts) { f.Incidents[1].HitLeader = true }
 
+func secondAtNoMember(f *Facts) { f.Incidents[1].Members = nil }
+
 func atSameMember(f *Facts) { f.Incidents[1].Members = f.Incidents[0].Members }
 
 func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
@@ -99,6 +101,8 @@ func TestASeedLosesNothingThatTheGuaranteesRuleOut(t *testing.T) {
 		"one at its successor":                  {seed(library, draw.Stall, atLeader, then(draw.Stall), secondAtLeader), write, true},
 		"one that begins 2 s after its loss":    {seed(library, draw.Stall, atLeader, then(draw.Stall), secondAtLeader, atSameMember), failure(load.Put, 5, 5, io.EOF), true},
 		"one after the stall of a follower":     {seed(library, draw.Stall, then(draw.Stall), secondAtLeader), write, true},
+		"a forwarded one in a leader transfer":  {seed(gateway, draw.RestartAndLead, passwords, then(draw.LeaderMove), secondAtNoMember), write, false},
+		"one that the leader gets directly":     {seed(gateway, draw.RestartAndLead, then(draw.LeaderMove), secondAtNoMember), write, true},
 		"a Lock RPC at the lost leader":         {seed(library, draw.Partition, atLeader), lockRPC(0, load.Locked, 0, 2, io.EOF), true},
 		"the Lock of a mutex":                   {seed(library, draw.Partition), of(habit.Mutex, failure(load.Locked, 4, 4, io.EOF)), true},
 		"one that waits behind a key":           {seed(library, draw.Partition), of(habit.Mutex, failure(load.Locked, 1, 6, context.DeadlineExceeded)), false},
