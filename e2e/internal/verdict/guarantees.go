@@ -203,8 +203,9 @@ func (t trial) isWriteAtSlowLeader(l loss.Loss) bool {
 	losesSlowLeader := func(lost Incident) bool {
 		hasJustStalled := slices.ContainsFunc(t.Incidents, func(i Incident) bool {
 			since := lost.From.Sub(i.To)
+			hasJustEnded := since >= 0 && since < Patience
 			isSameLeader := i.HitLeader && slices.Equal(i.Members, lost.Members)
-			return isSameLeader && ofKind(draw.Stall, draw.StallInTurn)(i) && since >= 0 && since < Patience
+			return isSameLeader && ofKind(draw.Stall, draw.StallInTurn)(i) && hasJustEnded
 		})
 		return lost.HitLeader && hasJustStalled && l.Begin.Sub(lost.From) < Patience
 	}
@@ -216,12 +217,13 @@ func (t trial) isWriteAtSlowLeader(l loss.Loss) bool {
 func (t trial) isForwardedWrite(l loss.Loss) bool {
 	losesFollower := func(i Incident) bool { return len(i.Members) > 0 && !i.HitLeader }
 	forgetsToken := func(i Incident) bool {
-		hasSimpleTokens := t.Plan.Auth && !t.Plan.JWT
-		return i.Kind == draw.RestartAndLead && t.hasGateway() && hasSimpleTokens && l.End.After(i.To)
+		passesOnSimpleTokens := t.hasGateway() && t.Plan.Auth && !t.Plan.JWT
+		return i.Kind == draw.RestartAndLead && passesOnSimpleTokens && l.End.After(i.To)
 	}
 	divertsWrites := func(i Incident) bool {
 		concernsLeader := i.HitLeader || ofKind(draw.Drain, draw.LeaderMove, draw.RestartAndLead)(i)
-		return forgetsToken(i) || concernsLeader && l.End.After(i.To) && l.Begin.Sub(i.To) < Patience
+		followsClosely := l.End.After(i.To) && l.Begin.Sub(i.To) < Patience
+		return forgetsToken(i) || concernsLeader && followsClosely
 	}
 	isWrite := l.Is(loss.Writes, loss.Locks) && !t.repeatsItself(l)
 	wasAtLostFollower := t.during(l, losesFollower, 0) && slices.ContainsFunc(t.Incidents, divertsWrites)
