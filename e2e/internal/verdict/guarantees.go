@@ -60,7 +60,7 @@ var provisos = []proviso{
 	{"no [warning](reference.md#warning-causes) applies to your client", trial.wasWarnedOf},
 	{"The call's deadline outlasts the failover", trial.hadNoTimeToFailOver},
 	{"its token and permissions are still valid", trial.lacksCredentials},
-	{"A watch also depends on the permissions of the other watches of its stream", trial.endedWithARefusedWatch},
+	{"A watch can rarely end if another watch of its stream has lost its permission", trial.endedWithARefusedWatch},
 	{"A call that requires a leader, as with `WithRequireLeader`, can still fail during an election", trial.requiredLeaderInElection},
 	{"Losing the leader can fail the writes in flight, and those that begin", trial.isWriteAtLostLeader},
 	{"can need 2 s if the leader is slow", trial.isWriteAtSlowLeader},
