@@ -1,4 +1,4 @@
-# These functions and names serve the steps that test older releases of etcd.
+# These functions and names serve the steps that test other releases of etcd than that of go.mod.
 
 # These compare our answers to the lock RPCs with those of a member.
 lock_parity_tests='^TestLockRPCs|^TestLockIsSharedWithEtcdsOwn|^TestUnlockWorksWhenTheDatabaseIsFull'
