@@ -55,7 +55,7 @@ const (
 	// CauseCannotConnect means that a member passes its quorum checks, but the client cannot open a connection to it
 	// for calls, as after the client's certificate has expired.
 	CauseCannotConnect Cause = "cannot_connect"
-	// CauseStreamLimit means that a TLS connection has no room for another watch or keepalive stream under the limit of
+	// CauseStreamLimit means that a connection has no room for another watch or keepalive stream under the limit of
 	// concurrent streams of etcd or a proxy, or would have none after the loss of one member. If no connection has room,
 	// new streams wait.
 	CauseStreamLimit Cause = "stream_limit"
