@@ -79,6 +79,9 @@ func (i incident) play(t *testing.T, entry incidentEntry, shims int) {
 	stop := a.work(pause)
 	check := i.happen(t, a)
 	time.Sleep(10 * time.Second)
+	if a.failedCalls.Load() > 0 {
+		a.lastSummary() // A call that times out after the fault keeps the incident open until the next one could have.
+	}
 	stop()
 
 	log := a.log()
