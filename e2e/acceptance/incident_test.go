@@ -79,9 +79,6 @@ func (i incident) play(t *testing.T, entry incidentEntry, shims int) {
 	stop := a.work(pause)
 	check := i.happen(t, a)
 	time.Sleep(10 * time.Second)
-	if a.failedCalls.Load() > 0 {
-		a.lastSummary() // A call that times out after the fault keeps the incident open until the next one could have.
-	}
 	stop()
 
 	log := a.log()
@@ -265,6 +262,8 @@ func restoreFromASnapshot(t *testing.T, a *incidentApp) func(logged.Log) {
 	must(t, err)
 	time.Sleep(10 * time.Second)
 	must(t, a.cluster.Restore(t.Context(), snapshot, cluster.RestoreOptions{}))
+	// A write with an old token can still time out, which keeps the incident open for 10 s plus that write's 2 s.
+	time.Sleep(5 * time.Second)
 	return func(log logged.Log) {
 		ended := log.With("a watch stream was ended")
 		if len(ended) == 0 {
