@@ -274,7 +274,9 @@ func restoreFromASnapshot(t *testing.T, a *incidentApp) func(logged.Log) {
 		if a.gateway != nil {
 			expectAttr(t, ended[0], "user_agent", "grpc-go")
 		}
-		expectAttr(t, onlyLine(t, log, logged.Summary), "lost", fmt.Sprint(streamsPerKind, " watch_stream (other_history)"))
+		summary := onlyLine(t, log, logged.Summary)
+		expectAttr(t, summary, "status", "over")
+		expectAttr(t, summary, "lost", fmt.Sprint(streamsPerKind, " watch_stream (other_history)"))
 	}
 }
 
