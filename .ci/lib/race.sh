@@ -3,6 +3,10 @@ need gcc gcc libc6-dev
 need_fault_tools
 export CGO_ENABLED=1
 
+# Go 1.26 gives all timers of a synctest bubble one context of the race detector, which crashes if two of them fire at once.
+# Go 1.27 does not. See https://github.com/golang/go/issues/78156.
+[[ $(go env GOVERSION) != go1.26.* ]] || export GOTOOLCHAIN=$newer_go
+
 # The race detector makes etcd too slow for the time limits of these packages. They have steps of their own, apart from
 # leaderloss, whose tagged test only prints a table for the benchmarks.
 too_slow='e2e/(acceptance|maintenance|partition|pods|programs|internal/leaderloss)'
@@ -18,7 +22,7 @@ long_tests+='|^TestClientThatIsAskedRegularlyIsCurrent$|^TestLoadBalancersAreFou
 long_tests+='|^TestBadAnswersCauseBoundedWork$|^TestMissingLeaderIsFoundSoonAfterDNSHasIt$|^TestWritesWhileShimsAreWrong$'
 
 # No other step can use what is compiled for the race detector, and its reports need no debug information.
-race_flags=(-race -gcflags=all=-dwarf=false -vet=off -count=1 -short -tags acceptance -exec "$top/.ci/lib/repeat_after_crash")
+race_flags=(-race -gcflags=all=-dwarf=false -vet=off -count=1 -short -tags acceptance)
 
 # concurrent_packages PATTERN... prints those of the packages that the race detector has to test.
 concurrent_packages() {

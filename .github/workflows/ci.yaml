@@ -9,7 +9,7 @@ on:
 permissions:
   contents: read
 
-# .ci/steps/other_go lists the same versions of Go.
+# .ci/lib/step.sh lists the same versions of Go.
 jobs:
   first-tier:
     strategy:
