@@ -1,5 +1,5 @@
 # What these commits offered has to keep working.
-releases=(eba8bf5 00099d6 a1c0de1 30de249 0fda215 31e6106 59650d0 1394029 91dcebe 067d3fc 5796fea 1f32b3f)
+releases=(eba8bf5 00099d6 a1c0de1 30de249 0fda215 31e6106 59650d0 1394029 91dcebe 067d3fc 5796fea 1f32b3f c63a6f0)
 last_release=${releases[${#releases[@]} - 1]}
 
 # Go's build cache serves a release only at the path where it was compiled.
