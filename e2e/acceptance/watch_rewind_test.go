@@ -4,12 +4,14 @@ package acceptance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/stats"
@@ -54,15 +56,12 @@ var quietWatchers = map[string]quietWatcher{
 }
 
 // outageCase is what happens to the cluster's history around an outage.
-type outageCase struct{ compacts, restores, passwords bool }
+type outageCase struct{ restores, passwords bool }
 
 // The cluster passes its old revision before the client is back, so nothing shows whether it has been restored.
 func TestWatchMissesNoEventAfterAnOutage(t *testing.T) {
 	t.Parallel()
-	cases := map[string]outageCase{
-		"restart": {}, "restore": {restores: true},
-		"compaction and restart": {compacts: true}, "compaction and restore": {compacts: true, restores: true},
-	}
+	cases := map[string]outageCase{"restart": {}, "restore": {restores: true}}
 	for client, watch := range quietWatchers {
 		for name, tt := range cases {
 			t.Run(fmt.Sprint(client, ", ", name), func(t *testing.T) {
@@ -76,8 +75,8 @@ func TestWatchMissesNoEventAfterAnOutage(t *testing.T) {
 func TestWatchWithAPasswordMissesNoEventAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	cases := map[string]outageCase{
-		"restore":                {restores: true, passwords: true},
-		"compaction and restart": {compacts: true, passwords: true},
+		"restore": {restores: true, passwords: true},
+		"restart": {passwords: true},
 	}
 	for _, client := range []string{"library", "clientv3 behind the gateway"} {
 		for name, tt := range cases {
@@ -88,18 +87,48 @@ func TestWatchWithAPasswordMissesNoEventAfterAnOutage(t *testing.T) {
 	}
 }
 
+// The restored cluster compacts the changes of the watched key, at a revision that the watch had passed in the old cluster.
+func TestWatchEndsIfARestoredClusterHasCompactedItsEvents(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c, ctx := start(t, cluster.Config{}), harnessContext(t, 2*time.Minute)
+		w := &watchTest{T: t, cluster: c, admin: leaderOf(t, c).Client()}
+		events := via.opener(t, c)().Watch(ctx, "quiet", clientv3.WithCreatedNotify())
+		w.next(events)
+		w.mustDeliver(events, "quiet")
+
+		outageCase{restores: true}.beginOutage(ctx, w)
+		w.putRepeatedly("quiet", 3)
+		must(t, errorOf(w.admin.Compact(ctx, w.putRepeatedly("other", 2)[1], clientv3.WithCompactPhysical())))
+		w.putRepeatedly("other", revisionsLostInARestore)
+		setAllClientFaults(t, c, cluster.Fault{})
+		if r := w.nextNews(events); !errors.Is(r.Err(), rpctypes.ErrCompacted) {
+			t.Errorf("got %d events and %v, want the watch to end as compacted", len(r.Events), r.Err())
+		}
+	})
+}
+
 func (tt outageCase) run(t *testing.T, watch quietWatcher) {
 	c, ctx := start(t, cluster.Config{Auth: tt.passwords}), harnessContext(t, 2*time.Minute)
 	w := &watchTest{T: t, cluster: c, admin: leaderOf(t, c).Client()}
 	expect := watch(ctx, w)
 	expect(w.putRepeatedly("quiet", 1))
-	old := w.putRepeatedly("other", 3)
-	if tt.compacts {
-		must(t, errorOf(w.admin.Compact(ctx, old[2], clientv3.WithCompactPhysical())))
-	}
+
+	tt.beginOutage(ctx, w)
+	changes := w.putRepeatedly("quiet", 2*revisionsLostInARestore)
+	setAllClientFaults(t, c, cluster.Fault{})
+	expect(changes)
+}
+
+// revisionsLostInARestore are written after the snapshot of [outageCase.beginOutage].
+const revisionsLostInARestore = 10
+
+// beginOutage lets the quiet watches pass some revisions, and then restarts or restores all members. They return in a later
+// term than before, but only w.admin can reach them.
+func (tt outageCase) beginOutage(ctx context.Context, w *watchTest) {
+	t, c := w.T, w.cluster
 	snapshot, err := c.Snapshot(ctx)
 	must(t, err)
-	w.putRepeatedly("other", 3)
+	w.putRepeatedly("other", revisionsLostInARestore)
 	time.Sleep(watchProgressAge + time.Second)
 	term := currentTerm(t, c)
 
@@ -111,13 +140,10 @@ func (tt outageCase) run(t *testing.T, watch quietWatcher) {
 	} else {
 		must(t, fault.StartAll(ctx, c))
 	}
-	for currentTerm(t, c) < term {
+	for currentTerm(t, c) <= term {
 		must(t, c.Transfer(ctx, followersOf(t, c)[0]))
 	}
 	w.admin = leaderOf(t, c).Client()
-	changes := w.putRepeatedly("quiet", 10)
-	setAllClientFaults(t, c, cluster.Fault{})
-	expect(changes)
 }
 
 // The members vanish without a reset, so the gateway's streams are still open when it stops.

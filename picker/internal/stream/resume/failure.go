@@ -17,7 +17,6 @@ func (st *Stream) fail(sub *subscription, r *pb.WatchResponse) {
 		st.session.deliverFailure(sub) // A new watch does not wait for the other stream, whose member may be stalled.
 		return
 	}
-	sub.watch.skipRewoundCompaction(r.GetCompactRevision())
 	if sub.resumed && r.GetCompactRevision() != 0 && !sub.hasPassedCompaction() {
 		st.planKeyRead(sub)
 	}

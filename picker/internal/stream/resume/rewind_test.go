@@ -47,7 +47,8 @@ func TestRewindStopsAtTheProgressThatTheClientHasAskedFor(t *testing.T) {
 	}
 }
 
-func TestRewoundWatchReportsItsProgressOnlyInAHigherTerm(t *testing.T) {
+// A restored cluster can be in any term.
+func TestRewoundWatchReportsNoEarlierProgress(t *testing.T) {
 	w, _ := quietWorld()
 	w.put("k")
 	w.store.revision += 5
@@ -56,13 +57,13 @@ func TestRewoundWatchReportsItsProgressOnlyInAHigherTerm(t *testing.T) {
 	w.settle()
 	s := w.session
 	quiet := s.live()[0]
+	if got := s.progressOf(quiet).GetHeader().GetRevision(); got != w.store.revision {
+		t.Fatalf("before the rewind, the client is told to resume after %d, want %d", got, w.store.revision)
+	}
 
 	s.Rewind()
-	if got := s.progressOf(quiet); got != nil {
-		t.Errorf("in the same term, as after a restore, the client is told to resume after %d", got.Header.Revision)
-	}
 	s.history.term++
-	if got := s.progressOf(quiet).GetHeader().GetRevision(); got != w.store.revision {
-		t.Errorf("in a higher term, as after a restart, the client is told to resume after %d, want %d", got, w.store.revision)
+	if got := s.progressOf(quiet); got != nil {
+		t.Errorf("the client is told to resume after %d", got.Header.Revision)
 	}
 }

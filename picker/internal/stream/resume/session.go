@@ -18,7 +18,6 @@ type Session struct {
 	streams   []*Stream        // The open streams, oldest first. Each has a subscription for every watch that has not ended.
 
 	history           Position   // The newest position in any response.
-	rewoundInTerm     uint64     // The raft term of that position at the latest Rewind.
 	deliveredRevision int64      // The highest revision in any event or progress notification for the client.
 	notBefore         int64      // See NotBefore.
 	responses         []Response // The queue for the client.
@@ -112,9 +111,8 @@ func (s *Session) ReportProgress() {
 // resume at the revision of a notification rather than after it. They would then get the last event again, or one from
 // before the watch's start.
 func (s *Session) progressOf(w *watch) *pb.WatchResponse {
-	next := s.nextToReport(w)
-	revision := max(next-1, 1)
-	hasAdvanced := next > max(w.lastEvent+1, w.request.GetStartRevision())
+	revision := w.start()
+	hasAdvanced := w.next > max(w.lastEvent+1, w.request.GetStartRevision())
 	if !hasAdvanced || revision > s.history.revision {
 		return nil
 	}
