@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
@@ -96,4 +98,25 @@ func TestGatewayExplainsHTTP2Proxies(t *testing.T) {
 			}
 		})
 	}
+}
+
+// nginx replaces a connection after 1,000 requests, and keeps serving the streams of the old one.
+func TestStreamsOfAConnectionThatNginxHasReplacedTakeNoRoom(t *testing.T) {
+	skipIfShort(t)
+	if _, err := exec.LookPath("nginx"); err != nil {
+		t.Skip(err)
+	}
+	t.Parallel()
+	const requestsPerConnection = 1000
+	c, nginx := start(t, cluster.Config{Members: 1}), http2Proxies["nginx"]
+	cfg := c.ClientConfig()
+	cfg.Endpoints = []string{nginx.start(t, "nginx", c, c.Members()[0])}
+	cli, ctx := newComparedClient(t, cfg), harnessContext(t, setupTimeout)
+
+	openWatchStreams(ctx, t, cli.ActiveConnection(), 80)
+	for range requestsPerConnection {
+		must(t, errorOf(cli.Get(ctx, "key")))
+	}
+	openWatchStreams(ctx, t, cli.ActiveConnection(), 80)
+	must(t, errorOf(cli.KeepAliveOnce(ctx, clientv3.LeaseID(grantLease(t, cli.ActiveConnection())))))
 }

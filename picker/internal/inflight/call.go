@@ -297,7 +297,8 @@ type send struct {
 	done         func(balancer.DoneInfo)
 	conn         *Conn
 	placed       Placement
-	older, newer *send // The list of its connection, under the lock of that.
+	countedIn    *streamCounts // Nil for a unary call.
+	older, newer *send         // The list of its connection, under the lock of that.
 }
 
 func (s *send) init(c *Call) *send {

@@ -77,7 +77,7 @@ func (m *Conn) add(s *send) {
 	if c.Ranged {
 		m.ranges.Add(1)
 	}
-	if c.Stream != nil && m.Streams.take(c) && m.OnUse != nil {
+	if c.Stream != nil && m.Streams.take(s) && m.OnUse != nil {
 		m.OnUse()
 	}
 	m.mu.Lock()
@@ -100,7 +100,7 @@ func (m *Conn) remove(s *send, err error) {
 	if s.call.Ranged {
 		m.ranges.Add(-1)
 	}
-	if s.call.Stream != nil && m.Streams.release(s.call) && s.placed.Policy != nil {
+	if s.call.Stream != nil && m.Streams.release(s) && s.placed.Policy != nil {
 		s.placed.Policy.NoteRoom()
 	}
 	now := time.Now()

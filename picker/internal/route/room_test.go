@@ -39,15 +39,20 @@ func limitedPicker(t *testing.T, limits [3]uint32) *picker {
 	p.wake = func() {}
 	for i, limit := range limits {
 		p.calls[i].picker = yielding{}
-		conn := &prefaceConn{}
-		if err := http2.NewFramer(&conn.preface, nil).WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: limit}); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := io.ReadAll(p.all[i].conn.Streams.Observe(conn)); err != nil {
-			t.Fatal(err)
-		}
+		connectWithLimit(t, p.all[i].conn, limit)
 	}
 	return p
+}
+
+// connectWithLimit gives the connection a new socket.
+func connectWithLimit(t *testing.T, conn *inflight.Conn, limit uint32) {
+	socket := &prefaceConn{}
+	if err := http2.NewFramer(&socket.preface, nil).WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: limit}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadAll(conn.Streams.Observe(socket)); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func openStream(p *picker, kind rpc.Kind) (balancer.PickResult, error) {
@@ -192,4 +197,25 @@ func TestHalfUsedLeaderRelievesAFollowerOfOneStreamAtATime(t *testing.T) {
 	first.Done(balancer.DoneInfo{})
 	open()
 	expectAtLeader(51)
+}
+
+// A proxy that asks for a new connection keeps serving the streams of the old socket.
+func TestStreamsCountOnlyAgainstTheirOwnSocket(t *testing.T) {
+	p := limitedPicker(t, [3]uint32{10, 10, 10})
+	old, err := openStream(p, rpc.Watch)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fill(p, rpc.Watch)
+	for _, member := range p.all {
+		connectWithLimit(t, member.conn, 10)
+	}
+	if _, err := openStream(p, rpc.Watch); err != nil {
+		t.Fatalf("the new sockets have no room: %v", err)
+	}
+	fill(p, rpc.Watch)
+	old.Done(balancer.DoneInfo{})
+	if _, err := openStream(p, rpc.Watch); err == nil {
+		t.Error("the end of a stream on an old socket has made room on a new one")
+	}
 }
