@@ -2,6 +2,7 @@ package search
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -21,6 +22,9 @@ const (
 	leastFirstPlays = 5
 	// releaseAttempts is how often a release gets to finish a play.
 	releaseAttempts = 3
+	// recoveryPlays is how often a release gets to show that it does not always recover either. If it fails in a third of
+	// its plays, they miss that once in 3,000 times.
+	recoveryPlays = 20
 	// leastCompared is the share of the seeds that both builds have to finish. A release may crash in a few.
 	leastCompared = 0.9
 	// progressInterval is the least time between two lines of progress.
@@ -33,6 +37,8 @@ type comparison struct {
 	search
 	commit string
 	trades compare.Trades
+	// onlyRegressions has a seed pass in which neither build always recovers.
+	onlyRegressions bool
 
 	began      time.Time
 	firstPlays int // Each seed is played so often before its replays.
@@ -124,6 +130,9 @@ func (c *comparison) playBoth(w workers, j job) (result, error) {
 		return r, err
 	}
 	j.Keep = false
+	if c.onlyRegressions && r.failsOnlyToRecover() {
+		return c.compareRecovery(w.release, j, r)
+	}
 	for i := 0; i < releaseAttempts && r.release == nil; i++ {
 		a, err := c.attempt(w.release, j)
 		if err != nil {
@@ -132,6 +141,21 @@ func (c *comparison) playBoth(w workers, j job) (result, error) {
 		r.release = a.Figures
 		if err := os.RemoveAll(a.logs); err != nil {
 			return r, err
+		}
+	}
+	return r, nil
+}
+
+// compareRecovery lets the result pass if the release fails to recover too, and then compares it with that play.
+func (c *comparison) compareRecovery(release *worker, j job, r result) (result, error) {
+	for range recoveryPlays {
+		a, err := c.attempt(release, j)
+		if err := errors.Join(err, os.RemoveAll(a.logs)); err != nil {
+			return r, err
+		}
+		if a.Broke(verdict.RecoveryRule) {
+			r.outcome, r.release = verdict.Passed, a.Figures
+			break
 		}
 	}
 	return r, nil

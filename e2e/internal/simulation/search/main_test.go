@@ -32,9 +32,10 @@ var (
 	repeats  = flag.Int("repeats", 4, "how often at most to play a seed or scenario again after a finding")
 
 	// The script .ci/compare sets these.
-	against        = flag.String("against", "", "compare the seeds with this `commit`")
-	releaseProgram = flag.String("against-program", "", "the `path` of this test, built with the product of that commit")
-	tradesFile     = flag.String("trades", "", "the `file` that says what may be worse than in that commit")
+	against         = flag.String("against", "", "compare the seeds with this `commit`")
+	releaseProgram  = flag.String("against-program", "", "the `path` of this test, built with the product of that commit")
+	tradesFile      = flag.String("trades", "", "the `file` that says what may be worse than in that commit")
+	onlyRegressions = flag.Bool("only-regressions", false, "pass a seed in which that commit does not always recover either")
 )
 
 func TestSimulation(t *testing.T) {
@@ -79,7 +80,7 @@ func compareWithRelease(t *testing.T, s search, jobs iter.Seq[job]) {
 	if err != nil {
 		t.Fatalf("the trades: %v", err)
 	}
-	c := comparison{search: s, commit: *against, trades: trades}
+	c := comparison{search: s, commit: *against, trades: trades, onlyRegressions: *onlyRegressions}
 	if passed, err := c.run(t.Context(), slices.Collect(jobs)); err != nil {
 		t.Fatal(err)
 	} else if !passed {

@@ -10,6 +10,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/measure"
 	"github.com/quorumwise/quorumwise/e2e/internal/simulation"
 	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
+	"github.com/quorumwise/quorumwise/e2e/judge"
 )
 
 // skipped is the outcome of a scenario that needs real processes.
@@ -39,6 +40,14 @@ func (r result) verdicts() (all []verdict.Attempt) {
 // failsTest includes a named scenario that shows nothing, because somebody wrote it to show something.
 func (r result) failsTest() bool {
 	return r.outcome == verdict.Failed || r.outcome == verdict.Inconclusive
+}
+
+// failsOnlyToRecover reports whether a client has stayed stuck, and no attempt has broken another rule.
+func (r result) failsOnlyToRecover() bool {
+	breaksAnotherRule := func(a attempt) bool {
+		return slices.ContainsFunc(a.Findings, func(f judge.Finding) bool { return f.Rule != verdict.RecoveryRule })
+	}
+	return r.outcome == verdict.Failed && !slices.ContainsFunc(r.attempts, breaksAnotherRule)
 }
 
 // hasFindings is also true for a job that has passed, because its repeats have not confirmed what one attempt found.
