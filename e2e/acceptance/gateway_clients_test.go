@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 	"github.com/quorumwise/quorumwise/e2e/internal/manual"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
@@ -87,19 +88,8 @@ func TestForeignClientsLoseNothingBehindTheGateway(t *testing.T) {
 // All writes in flight fail together with their leader. With npm's defaults, that opens the circuit breaker of the gateway's
 // address, and every call is refused for 5 s.
 func TestForeignClientsWithTheNpmRecipeOutlastTheLeader(t *testing.T) {
-	modules := foreignSetting(t, "QUORUMWISE_NODE_MODULES")
 	t.Parallel()
-	const addressInManual = "127.0.0.1:23790"
-	recipe := manual.CodeBlock(t, "programs.md", "const { Etcd3 } = require('etcd3');")
-	if !strings.Contains(recipe, addressInManual) {
-		t.Fatalf("the recipe lacks %s:\n%s", addressInManual, recipe)
-	}
-	writers, err := os.ReadFile("testdata/npm_writers.js")
-	must(t, err)
-	r := newForeignRun(t, cluster.Config{})
-	cmd := exec.Command("node", "-e", strings.ReplaceAll(recipe, addressInManual, r.gateway.address)+string(writers))
-	cmd.Env = append(cmd.Environ(), "NODE_PATH="+modules)
-	r.spawn(cmd)
+	r := startNpmRecipe(t, "testdata/npm_writers.js")
 	eventually(t, setupTimeout, "the workload runs", func() bool { return len(r.reports("put")) >= 100 })
 
 	began := time.Now()
@@ -116,6 +106,38 @@ func TestForeignClientsWithTheNpmRecipeOutlastTheLeader(t *testing.T) {
 			t.Errorf("want at most %d failures; the last is %q", allowed, failed[len(failed)-1].Err)
 		}
 	}
+}
+
+// Of so many writes in flight, the frozen leader has replicated some that it has not answered.
+func TestForeignClientsThatResendApplyNoWriteTwice(t *testing.T) {
+	t.Parallel()
+	r := startNpmRecipe(t, "testdata/npm_once.js")
+	setPeerRTT(t, r.cluster, 20*time.Millisecond)
+	eventually(t, setupTimeout, "the workload runs", func() bool { return len(r.reports("put")) >= 500 })
+
+	heal := injectFault(t, fault.Frozen, r.cluster, leaderOf(t, r.cluster))
+	time.Sleep(shortLoss)
+	heal()
+	puts := len(r.reports("put"))
+	eventually(t, setupTimeout, "the writes resume", func() bool { return len(r.reports("put")) >= puts+500 })
+	expectEachKeyWrittenOnce(t, r.cluster)
+}
+
+// startNpmRecipe runs a script with the client of the manual's recipe.
+func startNpmRecipe(t *testing.T, scriptFile string) *foreignRun {
+	const addressInManual = "127.0.0.1:23790"
+	modules := foreignSetting(t, "QUORUMWISE_NODE_MODULES")
+	recipe := manual.CodeBlock(t, "programs.md", "const { Etcd3 } = require('etcd3');")
+	if !strings.Contains(recipe, addressInManual) {
+		t.Fatalf("the recipe lacks %s:\n%s", addressInManual, recipe)
+	}
+	script, err := os.ReadFile(scriptFile)
+	must(t, err)
+	r := newForeignRun(t, cluster.Config{})
+	cmd := exec.Command("node", "-e", strings.ReplaceAll(recipe, addressInManual, r.gateway.address)+string(script))
+	cmd.Env = append(cmd.Environ(), "NODE_PATH="+modules)
+	r.spawn(cmd)
+	return r
 }
 
 func startForeignRun(t *testing.T, cmd *exec.Cmd, cfg cluster.Config) *foreignRun {

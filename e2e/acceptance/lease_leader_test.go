@@ -215,3 +215,35 @@ func TestDeposedLeaderEndsNoNewLease(t *testing.T) {
 		expectNoLoss(t, leaderOf(t, c), h)
 	})
 }
+
+// grantAtNextLeader returns as soon as a follower has seen the election, which can be before the old leader steps down.
+func grantAtNextLeader(t *testing.T, follower *cluster.Member) clientv3.LeaseID {
+	for {
+		if lease, err := follower.Client().Grant(harnessContext(t, 20*time.Millisecond), 600); err == nil {
+			return lease.ID
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+func TestIdleClientTakesNoLeaseOfTheNextLeaderForGone(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		const elections = 12
+		c := startNearCluster(t, cluster.Config{})
+		open := via.opener(t, c)
+		asker, renewer := open(), open()
+		for range elections {
+			time.Sleep(10 * time.Second)
+			follower := followersOf(t, c)[0]
+			heal := injectFault(t, fault.Cut, c, leaderOf(t, c))
+			lease := grantAtNextLeader(t, follower)
+			if r, err := asker.TimeToLive(t.Context(), lease); err != nil || r.TTL < 0 {
+				t.Errorf("TimeToLive: got %v and %v for a live lease", r, err)
+			}
+			if _, err := renewer.KeepAliveOnce(t.Context(), lease); err != nil {
+				t.Errorf("KeepAliveOnce: %v", err)
+			}
+			heal()
+		}
+	})
+}

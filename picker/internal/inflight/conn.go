@@ -180,12 +180,11 @@ type Traffic struct {
 	LastReceived time.Time // When the connection last received a byte.
 	LastBulk     time.Time // See [dial.Socket.SampleBulk].
 	Pace         Pace
-	WriteLatency time.Duration // See [WriteLatency.Last].
 }
 
 // SampleTraffic returns a copy of what is in flight. The policy calls it once in each step.
 func (m *Conn) SampleTraffic() Traffic {
-	t := Traffic{Calls: m.calls(), Pace: m.Pace(), WriteLatency: m.Writes.Last()}
+	t := Traffic{Calls: m.calls(), Pace: m.Pace()}
 	if socket := m.Socket(); socket != nil && len(t.Calls) > 0 {
 		t.LastReceived = socket.LastReceived()
 		t.LastBulk = socket.SampleBulk()

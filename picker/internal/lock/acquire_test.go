@@ -153,6 +153,7 @@ func TestLockAndUnlockOutlastALostMember(t *testing.T) {
 func TestNewCallEndsWhereEtcdsOwnWould(t *testing.T) {
 	for err, attempts := range map[error]int{rpctypes.ErrGRPCTimeout: 1, rpctypes.ErrGRPCNoLeader: 1, rpctypes.ErrGRPCNotSupportedForLearner: maxLearnerRefusals} {
 		withMember(t, func(m *member) {
+			m.policy.inOutage = true
 			m.acquire(rpc.LockMethod)
 			for range attempts {
 				(<-m.requests).fail(err)
@@ -160,6 +161,16 @@ func TestNewCallEndsWhereEtcdsOwnWould(t *testing.T) {
 			m.expectOutcome(err)
 		})
 	}
+}
+
+// A member that has lost its leader ends the first write with its timeout, while the other members work.
+func TestNewCallOutlastsTheTimeoutOfOneMember(t *testing.T) {
+	withMember(t, func(m *member) {
+		m.acquire(rpc.LockMethod)
+		m.expect(txn).fail(rpctypes.ErrGRPCTimeout)
+		m.expect(txn).respond(written(own))
+		m.expectOutcome(nil)
+	})
 }
 
 func TestWaiterThatMovesWatchesTheKeyThatIsAheadNow(t *testing.T) {

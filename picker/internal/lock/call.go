@@ -130,7 +130,7 @@ func request[Response any](ctx context.Context, c *call, method string, req prot
 //
 //   - No request of the call has reached a member.
 //   - A learner has refused maxLearnerRefusals requests.
-//   - The request has timed out, and the call has neither queued nor a deadline, see [call.waitsThroughOutage].
+//   - The request has timed out in an outage, and the call has neither queued nor a deadline, see [call.waitsThroughOutage].
 func (c *call) mayRepeat(ctx context.Context, err error) bool {
 	switch {
 	case !c.hasReachedMember(): // No member could be reached when the call began.
@@ -138,7 +138,7 @@ func (c *call) mayRepeat(ctx context.Context, err error) bool {
 	case rpc.IsFromLearner(err):
 		return c.learnerRefusals < maxLearnerRefusals
 	case errors.Is(err, rpctypes.ErrGRPCTimeout):
-		return c.waitsThroughOutage(ctx)
+		return c.waitsThroughOutage(ctx) || !c.policy.SeesOutage()
 	}
 	return isTransient(err)
 }
@@ -191,6 +191,9 @@ func (c *call) sendToTheEnd(ctx context.Context, method string, req, reply messa
 // invoke is a grpc.UnaryInvoker that bypasses the interceptors, and notes where the request went.
 func (c *call) invoke(ctx context.Context, method string, req, reply message, cc *grpc.ClientConn, opts ...grpc.CallOption) error {
 	attempt, _ := inflight.CallOf(ctx)
+	if txn, isTxn := req.(*pb.TxnRequest); isTxn {
+		attempt.HarmlessIfLate = !recipe.CreatesKey(txn)
+	}
 	c.latestAttempt.Store(attempt)
 	err := chain.Invoke(ctx, method, req, reply, cc, append(opts, grpc.Peer(&c.peer))...)
 	if attempt.WasSent() {

@@ -28,7 +28,10 @@ type fakePolicy struct {
 	teststream.Cluster
 	newest        inflight.Newest
 	closingWrites inflight.ClosingWrites
+	inOutage      bool
 }
+
+func (p *fakePolicy) SeesOutage() bool { return p.inOutage }
 
 func (p *fakePolicy) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context {
 	c, _ := inflight.CallOf(ctx)

@@ -21,6 +21,8 @@
 package recipe
 
 import (
+	"slices"
+
 	"bytes"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -109,6 +111,12 @@ func ifUnchanged(key string, modRevision int64, operations ...*pb.RequestOp) *pb
 		Success: operations,
 		Failure: []*pb.RequestOp{rangeOp(readKey(key))},
 	}
+}
+
+// CreatesKey reports whether a write of a [Machine] is the one kind whose late copy can still succeed, see [ifUnchanged].
+func CreatesKey(write *pb.TxnRequest) bool {
+	isPut := func(op *pb.RequestOp) bool { return op.GetRequestPut() != nil }
+	return slices.ContainsFunc(write.GetSuccess(), isPut) && write.GetCompare()[0].GetModRevision() == 0
 }
 
 // currentKey returns the key as a failed comparison has found it, or nil if it does not exist.

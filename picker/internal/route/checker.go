@@ -75,7 +75,7 @@ func (k *checker) run(m *candidate, mode rpc.LeaderMode, leaderChanged func() bo
 		now := time.Now()
 		m.conn.Quorum.OnCheck(now, now.Sub(sent))
 		if took := now.Sub(sent); m.health.Leads && took >= inflight.SlowWrite {
-			m.conn.Writes.Observe(now, took) // The writes that follow will be as slow, and need a slow leader's allowance.
+			m.conn.Writes.Observe(now, took) // The writes that follow will be as slow, see slowLeader.
 		}
 		return
 	case errors.Is(err, rpctypes.ErrGRPCLeaderChanged):

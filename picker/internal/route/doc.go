@@ -7,7 +7,9 @@
 //	picker.go      assigns each call; shared.go has what outlasts a picker, and query.go lets a call ask the policy
 //	gate.go        where and when a write goes; checker.go makes the checks that it waits for, and order.go keeps the order
 //	reads.go       where a linearizable read of one key goes; streams.go has where a watch or keepalive stream goes
+//	leases.go      when a call about a lease avoids the leader
 //	eject.go       when calls are ended; slow.go has what a slow leader keeps, and spread.go when watches return
+//	writes.go      when an unanswered write is given up
 //	busy.go        which reads a member keeps although its checks are late
 //	newest.go      which reads follow the newest revision; refusal.go has where a call goes whose token was refused
 //	room.go        where a stream goes, or that it waits, if a connection has reached its limit of streams

@@ -20,12 +20,6 @@ const (
 	// maxDiscardedTransfer is the age up to which a read is repeated although the bytes that arrive may be its own. It is
 	// enough for an election and an ejection.
 	maxDiscardedTransfer = 3 * time.Second
-	// writeGrace is how long a failed member may take to answer a write. It delays no failover
-	// from a lost leader, because an election takes as long.
-	writeGrace = time.Second
-	// uploadPerByte is the time allowed for sending a write, which is 1 Mbit/s. A large write
-	// delays the prober's pings, so its member can look unreachable.
-	uploadPerByte = 8 * time.Microsecond
 	// leaderNewsDelay is how much later than this client a member may learn of a new leader.
 	leaderNewsDelay = 200 * time.Millisecond
 	// forwardTimeout is when a login counts as unanswered after a leader change.
@@ -102,11 +96,11 @@ type ejection struct {
 }
 
 // planEjection ends a call only if ending it helps. The connection stays, because it may not be had again.
-func planEjection(now time.Time, v verdict, health prober.Member, t inflight.Traffic, l leadership) ejection {
+func planEjection(now time.Time, v verdict, at candidate, t inflight.Traffic, l leadership) ejection {
 	var e ejection
 	wake := schedule.New(now)
 	due := func(deadline time.Time, applies bool) bool { return applies && !wake.WakeIfPending(deadline) }
-	s := newSituation(now, v, health, t, l)
+	s := newSituation(now, v, at, t, l)
 	for _, c := range t.Calls {
 		switch {
 		case c.Mover != nil: // This stream moves itself on the advice that Loop.apply gives it, and is never ended.
@@ -117,7 +111,7 @@ func planEjection(now time.Time, v verdict, health prober.Member, t inflight.Tra
 		}
 	}
 	if v >= vacate && len(t.Calls) > 0 {
-		wake.WakeIfPending(now.Add(min(max(now.Sub(health.Since)/8, minPoll), maxPoll)))
+		wake.WakeIfPending(now.Add(min(max(now.Sub(at.health.Since)/8, minPoll), maxPoll)))
 	}
 	e.next = wake.Next
 	return e
@@ -126,25 +120,24 @@ func planEjection(now time.Time, v verdict, health prober.Member, t inflight.Tra
 // situation is what all calls on a member have in common. Its rules return when to end a call,
 // or false for never. The zero time means at once.
 type situation struct {
-	now          time.Time
-	verdict      verdict
-	health       prober.Member
-	leadership   leadership
-	lastReceived time.Time
-	lastBulk     time.Time
-	pace         inflight.Pace
-	oldestRead   time.Time     // when it began
-	writeLatency time.Duration // zero if unknown
-	ranges       int           // how many reads of ranges are in flight
-	downloading  bool          // a download accounts for the bytes that arrive
-	allowance    time.Duration // extra time for writes that are large or have been slow
+	now         time.Time
+	verdict     verdict
+	health      prober.Member
+	isSilent    bool // the connection answers no ping
+	leadership  leadership
+	lastBulk    time.Time
+	pace        inflight.Pace
+	oldestRead  time.Time     // when it began
+	ranges      int           // how many reads of ranges are in flight
+	downloading bool          // a download accounts for the bytes that arrive
+	upload      time.Duration // see uploadTime
 }
 
-func newSituation(now time.Time, v verdict, health prober.Member, t inflight.Traffic, l leadership) situation {
+func newSituation(now time.Time, v verdict, at candidate, t inflight.Traffic, l leadership) situation {
 	s := situation{
 		now: now, oldestRead: now,
-		verdict: v, health: health, leadership: l, lastReceived: t.LastReceived, lastBulk: t.LastBulk, pace: t.Pace,
-		writeLatency: t.WriteLatency, allowance: slowLeaderAllowance(t, l),
+		verdict: v, health: at.health, isSilent: at.isSilent(), leadership: l,
+		lastBulk: t.LastBulk, pace: t.Pace, upload: uploadTime(t.Calls),
 	}
 	for _, c := range t.Calls {
 		s.downloading = s.downloading || c.IsDownloading
@@ -154,7 +147,6 @@ func newSituation(now time.Time, v verdict, health prober.Member, t inflight.Tra
 		if c.Ranged {
 			s.ranges++
 		}
-		s.allowance += time.Duration(c.Size) * uploadPerByte
 	}
 	return s
 }
@@ -164,10 +156,11 @@ func newSituation(now time.Time, v verdict, health prober.Member, t inflight.Tra
 //   - A watch stream that cannot move by itself ends as soon as the member is ejected or drains. Its caller resumes it.
 //   - A read, a login and a download without a response are repeated elsewhere, see [situation.repeatAt]. A member
 //     that is only busy keeps its reads, see [busyUntil].
-//   - A write at an ejected member ends after a grace, see [situation.abandonWriteAt]. At a removed endpoint it ends
-//     abandonAfter after its start, and at a draining member it may finish.
+//   - A write at an ejected member or a removed endpoint ends when giving it up is safe, see writes.go. At a draining
+//     member it may finish.
 //   - A download that is under way and a job such as Defragment never end, because they cannot be resumed.
-//   - Any other call ends after abandonAfter on an ejected member, and the application has to start it again.
+//   - Any other call ends abandonAfter after the ejection, and the application has to start it again. It may change
+//     something, as MoveLeader does, so it gets at least as long as a write.
 //
 // A leader that is only slow keeps the calls that cannot be repeated, see slow.go.
 func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
@@ -184,18 +177,18 @@ func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 		}
 		return at, applies
 	case s.verdict == abandon && c.Mutates():
-		return time.Time{}, c.Timeout == 0
+		return abandonWriteAt(c, s.upload), c.Timeout == 0
 	case s.verdict == retire && c.Kind == rpc.Write:
-		return c.Started.Add(abandonAfter + s.allowance), true
+		return abandonWriteAt(c, s.upload), true
 	case s.verdict != eject, leaderIsOnlySlow(s.health):
 		return time.Time{}, false
 	case c.Kind == rpc.Job, c.IsDownloading:
 		// They cannot be resumed, and most need no quorum. They end with the connection to a dead member.
 		return time.Time{}, false
 	case c.Kind == rpc.Write:
-		return s.abandonWriteAt(c), !steppedDownSlowly(c, s.writeLatency, s.leadership)
+		return abandonWriteAt(c, s.upload), !s.isLeftToItsMember(c)
 	}
-	return schedule.Later(c.Started, s.health.Since).Add(abandonAfter), true
+	return schedule.Later(s.health.Since.Add(abandonAfter), abandonWriteAt(c, s.upload)), true
 }
 
 // repeatAt returns when to move a read, a login or a download that has had no response. The times count from the call's
@@ -248,31 +241,19 @@ func (s situation) isCostlyToRepeat(c inflight.CallState) bool {
 	return c.Kind != rpc.Read || c.Ranged && s.ranges > 1
 }
 
-// abandonWriteAt returns when to give up a write at an ejected member. From its start, the write gets writeGrace plus the
-// allowance for large writes and a slow disk. A leader that does not even answer a ping gets no writeGrace: its writes end
-// once the allowance is over and the connection has been silent for firstSilence. Any byte counts here, because such a
-// leader still has its quorum, and the only question is whether its response can reach us.
-func (s situation) abandonWriteAt(c inflight.CallState) time.Time {
-	expected := c.Started.Add(s.allowance)
-	if s.health.Unreachable {
-		return schedule.Later(expected, s.lastReceived.Add(firstSilence))
-	}
-	return expected.Add(writeGrace)
-}
-
-// orphanedAt ends what was sent or forwarded to a previous leader. If that leader is lost, even a
-// healthy member never answers it.
+// orphanedAt ends what was sent or forwarded to a previous leader, and can be repeated. If that leader is lost, even a
+// healthy member answers it only with a timeout.
 //
-// A write ends abandonAfter plus the allowance for large writes and a slow disk ([newSituation]) after the leader change,
-// or after the end of the outage if that is later. A login can be repeated, but each costs a bcrypt. It ends when it has
-// had no response for forwardTimeout, and not before leaderNewsDelay after the change.
+// A write that is harmless if late ends abandonAfter after the leader change, or after the end of the outage if that is
+// later. Each repetition of a login costs a bcrypt. So a login ends when it has had no response for forwardTimeout, and not
+// before leaderNewsDelay after the change.
 func (s situation) orphanedAt(c inflight.CallState) (time.Time, bool) {
 	l := s.leadership
-	switch c.Kind {
-	case rpc.Write:
+	switch {
+	case c.HarmlessIfLate:
 		// While no member works, the silence says nothing about the write.
-		return schedule.Later(l.changed, l.recovered).Add(abandonAfter + s.allowance), c.Routed.Before(l.changed) && l.lost.IsZero()
-	case rpc.Login:
+		return schedule.Later(l.changed, l.recovered).Add(abandonAfter + s.upload), c.Routed.Before(l.changed) && l.lost.IsZero()
+	case c.Kind == rpc.Login:
 		return schedule.Later(l.mayHaveChanged.Add(leaderNewsDelay), c.Started.Add(forwardTimeout)), c.Routed.Before(l.mayHaveChanged)
 	}
 	return time.Time{}, false

@@ -25,10 +25,12 @@ func TestVerdictOnTheFirstMember(t *testing.T) {
 const notEnded time.Duration = -1
 
 // endedAfter follows the schedule of planEjection and returns when it ends the first call.
+// The member answers no ping.
 func endedAfter(v verdict, health prober.Member, t inflight.Traffic, leaderChanged time.Time) time.Duration {
+	at := candidate{health: health, link: link{unresponsive: true}}
 	t.Calls[0].Call = &inflight.Call{}
 	for now := stepTime; now.Sub(stepTime) < time.Minute; {
-		plan := planEjection(now, v, health, t, leadership{changed: leaderChanged, mayHaveChanged: leaderChanged})
+		plan := planEjection(now, v, at, t, leadership{changed: leaderChanged, mayHaveChanged: leaderChanged})
 		if ended := append(plan.stuck, plan.orphaned...); len(ended) > 0 && ended[0] == t.Calls[0].Call {
 			return now.Sub(stepTime)
 		}
@@ -49,7 +51,8 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 	third, large, snapshot := flying(rpc.Read), flying(rpc.Write), flying(rpc.Download)
 	shared, resumable := prober.Member{State: StateFallback}, flying(rpc.Watch)
 	resumable.Mover = &scriptCall{}
-	list := flying(rpc.Read)
+	list, harmless := flying(rpc.Read), flying(rpc.Write)
+	harmless.HarmlessIfLate = true
 	list.Ranged = true
 	third.Attempt, large.Size, snapshot.IsDownloading = 2, 1_000_000, true
 	for _, tt := range []struct {
@@ -71,7 +74,8 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 		{"lone range read, suspect member", list, moveReads, follower, time.Hour, 0},
 		{"range read, failed member", list, eject, follower, time.Hour, 0},
 		{"read, removed endpoint", flying(rpc.Read), retire, follower, time.Hour, 1600 * ms},
-		{"write, removed endpoint", flying(rpc.Write), retire, follower, time.Hour, 1600 * ms},
+		{"write, removed endpoint", flying(rpc.Write), retire, follower, time.Hour, 6600 * ms},
+		{"harmless write, removed endpoint", harmless, retire, follower, time.Hour, 600 * ms},
 		{"compaction, removed endpoint", flying(rpc.Blocking), retire, follower, time.Hour, notEnded},
 		{"read, shared endpoint", flying(rpc.Read), vacate, shared, time.Hour, notEnded},
 		{"raw watch, shared endpoint", flying(rpc.Watch), vacate, shared, 0, notEnded},
@@ -83,12 +87,15 @@ func TestCallIsEndedOnlyIfThatHelps(t *testing.T) {
 		{"write, suspect member", flying(rpc.Write), moveReads, follower, time.Hour, notEnded},
 		{"write, draining member", flying(rpc.Write), vacate, follower, time.Hour, notEnded},
 		{"write, slow leader", flying(rpc.Write), eject, slowLeader, time.Hour, notEnded},
-		{"write, unreachable leader", flying(rpc.Write), eject, lostLeader, time.Hour, 0},
-		{"write, leader behind a full link", flying(rpc.Write), eject, lostLeader, 0, 100 * ms},
-		{"write that may still be uploading", large, eject, lostLeader, time.Hour, 7600 * ms},
-		{"write, failed follower or previous leader", flying(rpc.Write), eject, follower, time.Hour, 600 * ms},
+		{"write, unreachable leader", flying(rpc.Write), eject, lostLeader, time.Hour, 6600 * ms},
+		{"write that may still be uploading", large, eject, lostLeader, time.Hour, 14600 * ms},
+		{"write, failed follower or previous leader", flying(rpc.Write), eject, follower, time.Hour, 6600 * ms},
+		{"harmless write, failed member", harmless, eject, follower, time.Hour, 600 * ms},
+		{"harmless write, slow leader", harmless, eject, slowLeader, time.Hour, notEnded},
+		{"MoveLeader, failed member", flying(rpc.Handover), eject, follower, time.Hour, 6600 * ms},
+		{"Alarm, failed member", flying(rpc.Other), eject, follower, time.Hour, 6600 * ms},
 		{"compaction, slow leader", flying(rpc.Blocking), eject, slowLeader, time.Hour, notEnded},
-		{"compaction, failed member", flying(rpc.Blocking), eject, follower, time.Hour, 1700 * ms},
+		{"compaction, failed member", flying(rpc.Blocking), eject, follower, time.Hour, 6600 * ms},
 		{"Defragment", flying(rpc.Job), eject, follower, time.Hour, notEnded},
 		{"Snapshot without a response at a suspect member", flying(rpc.Download), moveReads, follower, time.Hour, notEnded},
 		{"Snapshot without a response", flying(rpc.Download), eject, follower, time.Hour, 0},
@@ -120,7 +127,7 @@ func TestOnlyProgressKeepsACallAtItsMember(t *testing.T) {
 		{"repeated read", rpc.Read, 1, time.Hour, eject, time.Hour, 600 * ms},
 		{"login", rpc.Login, 0, time.Hour, eject, time.Hour, 0},
 		{"download", rpc.Download, 0, time.Hour, eject, time.Hour, 0},
-		{"write", rpc.Write, 0, time.Hour, eject, time.Hour, 600 * ms},
+		{"write", rpc.Write, 0, time.Hour, eject, time.Hour, 6600 * ms},
 		{"read whose response is arriving", rpc.Read, 0, 0, eject, time.Hour, 100 * ms},
 		{"read in a backlog", rpc.Read, 0, time.Hour, moveReads, 10 * ms, 90 * ms},
 		{"login in a backlog", rpc.Login, 0, time.Hour, eject, 60 * ms, 40 * ms},
@@ -157,58 +164,23 @@ func TestLargeResponseKeepsNoYoungReadThatCameLater(t *testing.T) {
 }
 
 func TestCallsAfterALeaderChange(t *testing.T) {
-	fresh := flying(rpc.Write)
+	harmless := flying(rpc.Write)
+	harmless.HarmlessIfLate = true
+	fresh := harmless
 	fresh.Routed = stepTime
 	for _, tt := range []struct {
 		name string
 		call inflight.CallState
 		want time.Duration
 	}{
-		{"write to the previous leader", flying(rpc.Write), abandonAfter},
-		{"write to the new leader", fresh, notEnded},
+		{"write to the previous leader", flying(rpc.Write), notEnded},
+		{"harmless write to the previous leader", harmless, abandonAfter},
+		{"harmless write to the new leader", fresh, notEnded},
 		{"login", flying(rpc.Login), leaderNewsDelay},
 		{"watch", flying(rpc.Watch), notEnded},
 	} {
 		if got := endedAfter(keep, prober.Member{}, inflight.Traffic{Calls: []inflight.CallState{tt.call}}, stepTime); got != tt.want {
 			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
-		}
-	}
-}
-
-func TestPreviousLeaderFinishesItsWrites(t *testing.T) {
-	for _, tt := range []struct {
-		name          string
-		handover      time.Time
-		latency, want time.Duration
-	}{
-		{"after a handover", stepTime, 0, abandonAfter},
-		{"after a handover from a slow disk", stepTime, time.Second, 5 * time.Second},
-		{"after an election that the prober did not see", stepTime, 10 * ms, 630 * ms},
-		{"with a slow disk", time.Time{}, time.Second, 3600 * ms},
-		{"after one very slow write", time.Time{}, time.Minute, 4600 * ms},
-	} {
-		inFlight := inflight.Traffic{Calls: []inflight.CallState{flying(rpc.Write)}, WriteLatency: tt.latency}
-		inFlight.Calls[0].AtLeader = true
-		if got := endedAfter(eject, prober.Member{}, inFlight, tt.handover); got != tt.want {
-			t.Errorf("%s: ended after %v, want %v", tt.name, got, tt.want)
-		}
-	}
-}
-
-func TestPastSlownessDoesNotDelayForwardedWrites(t *testing.T) {
-	calls := []inflight.CallState{flying(rpc.Write), flying(rpc.Watch)}
-	calls[1].AtLeader = true
-	if got := endedAfter(eject, prober.Member{}, inflight.Traffic{Calls: calls, WriteLatency: time.Second}, time.Time{}); got != 600*ms {
-		t.Errorf("ended after %v, want 600ms", got)
-	}
-}
-
-func TestSlowLeaderKeepsItsAllowanceJustAfterTheChange(t *testing.T) {
-	c := flying(rpc.Write)
-	for since, want := range map[time.Duration]time.Duration{-time.Second: 0, time.Second: 3 * time.Second, time.Minute: 0} {
-		l := leadership{changed: c.Started.Add(-since)}
-		if got := newSituation(stepTime, eject, prober.Member{}, inflight.Traffic{Calls: []inflight.CallState{c}, WriteLatency: time.Second}, l).allowance; got != want {
-			t.Errorf("a write sent %v after the change gets %v, want %v", since, got, want)
 		}
 	}
 }
@@ -232,7 +204,7 @@ func TestOnlyASilentConnectionIsLeftWithoutAQuorum(t *testing.T) {
 }
 
 func TestWriteToAFormerLeaderIsNotGivenUpDuringAnOutage(t *testing.T) {
-	c := inflight.CallState{Request: rpc.Request{Kind: rpc.Write}, Placement: inflight.Placement{Routed: ago(time.Hour)}}
+	c := inflight.CallState{Request: rpc.Request{Kind: rpc.Write, HarmlessIfLate: true}, Placement: inflight.Placement{Routed: ago(time.Hour)}}
 	for lost, want := range map[time.Time]bool{{}: true, ago(time.Second): false} {
 		s := situation{leadership: leadership{changed: ago(time.Minute), lost: lost}}
 		if _, orphaned := s.orphanedAt(c); orphaned != want {

@@ -10,7 +10,7 @@ import (
 // shortestElection is half of etcd's default election timeout. A shorter gap in the checks is no outage.
 const shortestElection = 500 * time.Millisecond
 
-// abandonAfter is how long a call that cannot be repeated outlasts its member or its term.
+// abandonAfter is how long a call outlasts its member or its term, if that member may still answer it.
 // It is two of etcd's default election timeouts.
 const abandonAfter = 2 * time.Second
 

@@ -147,7 +147,7 @@ func (l *Loop) apply(c candidate, v verdict, t inflight.Traffic, why error, choi
 		logVerdict(c, v, len(t.Calls))
 		wake.WakeIfPending(wake.Now.Add(minPoll)) // A call that the previous routes have picked may still arrive.
 	}
-	plan := planEjection(wake.Now, v, c.health, t, l.leadership)
+	plan := planEjection(wake.Now, v, c, t, l.leadership)
 	wake.WakeIfPending(plan.next)
 	endCalls(plan.stuck, why)
 	endCalls(plan.orphaned, errLeaderLost)
@@ -169,7 +169,7 @@ func (l *Loop) retire(conn *inflight.Conn, all []candidate, wake *schedule.Sched
 	t := conn.SampleTraffic()
 	endChecks(t.Calls)
 	v := record.judgeRemoved(all, len(t.Calls) > 0, wake)
-	if v < vacate || len(t.Calls) > 0 && !record.isDead(t.LastReceived, wake) {
+	if v < vacate || len(t.Calls) > 0 && !record.isDead(t, wake) {
 		l.apply(candidate{conn: conn, health: prober.Member{Since: record.removed}}, v, t, errNoEndpoint, 0, wake)
 		return
 	}

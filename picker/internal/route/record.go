@@ -62,8 +62,9 @@ func (r *connRecord) judgeRemoved(all []candidate, busy bool, wake *schedule.Sch
 
 // isDead reports whether a connection that was replaced as unresponsive may be closed although it still has calls. That is
 // so once it has been silent for as long after its replacement as before it. TCP doubles its pauses, so until then a
-// retransmission can still bring it back, with the writes that wait on it.
-func (r *connRecord) isDead(lastReceived time.Time, wake *schedule.Schedule) bool {
-	silence := r.removed.Sub(lastReceived)
-	return r.unresponsive && silence > 0 && !wake.WakeIfPending(r.removed.Add(silence))
+// retransmission can still bring it back, with the writes that wait on it. Those also get their own time, see writes.go.
+func (r *connRecord) isDead(t inflight.Traffic, wake *schedule.Schedule) bool {
+	silence := r.removed.Sub(t.LastReceived)
+	closeAt := schedule.Later(r.removed.Add(silence), abandonAllWritesAt(t.Calls))
+	return r.unresponsive && silence > 0 && !wake.WakeIfPending(closeAt)
 }

@@ -79,3 +79,9 @@ var kinds = map[string]Kind{
 	leaderMethod:   Read,
 	ObserveMethod:  Other, // Package election moves it.
 }
+
+// authQueries pass through raft like writes, but change nothing.
+var authQueries = []string{
+	pb.Auth_AuthStatus_FullMethodName, pb.Auth_UserGet_FullMethodName, pb.Auth_UserList_FullMethodName,
+	pb.Auth_RoleGet_FullMethodName, pb.Auth_RoleList_FullMethodName,
+}

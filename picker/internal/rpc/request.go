@@ -2,6 +2,7 @@
 package rpc
 
 import (
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -29,17 +30,19 @@ const (
 
 // Request is what routing and ejection need to know about an RPC.
 type Request struct {
-	Kind         Kind
-	Serializable bool          // a read that a member answers without the others
-	AtNewest     bool          // it must not be older than an earlier response
-	Ranged       bool          // a read that can return many keys
-	OfMember     bool          // it concerns the member that gets it, such as Status
-	MayLag       bool          // a list of leases or members, which a follower gives without catching up first
-	OfKeys       bool          // a read of keys, as opposed to one of members or leases
-	Moves        bool          // a stream that follows the policy's advice by itself
-	Size         int           // how many bytes of values a write carries
-	Revokes      int64         // the ID of the lease that it revokes, or zero
-	Timeout      time.Duration // of a unary call, when it began; zero without a deadline
+	Kind           Kind
+	Serializable   bool          // a read that a member answers without the others
+	AtNewest       bool          // it must not be older than an earlier response
+	Ranged         bool          // a read that can return many keys
+	OfMember       bool          // it concerns the member that gets it, such as Status
+	MayLag         bool          // a list of leases or members, which a follower gives without catching up first
+	OfKeys         bool          // a read of keys, as opposed to one of members or leases
+	OfLease        bool          // a read of one lease, which the leader answers from its memory
+	Moves          bool          // a stream that follows the policy's advice by itself
+	HarmlessIfLate bool          // a write that does no harm if it is applied twice, or after its caller's later writes
+	Size           int           // how many bytes of values a write carries
+	Revokes        int64         // the ID of the lease that it revokes, or zero
+	Timeout        time.Duration // of a unary call, when it began; zero without a deadline
 }
 
 // Classify describes a unary RPC by its method and message.
@@ -51,6 +54,8 @@ func Classify(method string, message any) Request {
 		return Request{Kind: Write, Size: len(m.GetValue())}
 	case *pb.TxnRequest:
 		return classifyTxn(m)
+	case *pb.LeaseGrantRequest:
+		return Request{Kind: Write, HarmlessIfLate: m.GetID() == 0} // A copy leaves an empty lease, which expires.
 	case *pb.LeaseRevokeRequest:
 		return Request{Kind: Write, Revokes: m.GetID()}
 	case *pb.CompactionRequest:
@@ -69,9 +74,11 @@ func Classify(method string, message any) Request {
 func OfMethod(method string) Request {
 	k := kinds[method]
 	return Request{
-		Kind:     k,
-		OfMember: k == Job || method == pb.Maintenance_Status_FullMethodName || method == pb.Maintenance_Snapshot_FullMethodName,
-		MayLag:   method == pb.Lease_LeaseLeases_FullMethodName || method == pb.Cluster_MemberList_FullMethodName,
+		Kind:           k,
+		HarmlessIfLate: slices.Contains(authQueries, method),
+		OfMember:       k == Job || method == pb.Maintenance_Status_FullMethodName || method == pb.Maintenance_Snapshot_FullMethodName,
+		OfLease:        method == pb.Lease_LeaseTimeToLive_FullMethodName,
+		MayLag:         method == pb.Lease_LeaseLeases_FullMethodName || method == pb.Cluster_MemberList_FullMethodName,
 	}
 }
 

@@ -46,6 +46,7 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 	if u.options.ForGateway() {
 		r = r.Monotonic(method)
 	}
+	r.HarmlessIfLate = r.HarmlessIfLate || u.options.Leases.isSafeToRepeat(req)
 	if deadline, ok := ctx.Deadline(); ok {
 		r.Timeout = time.Until(deadline)
 	}
