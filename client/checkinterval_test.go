@@ -54,7 +54,7 @@ func TestClientsThatShareChecksEachGetTheirInterval(t *testing.T) {
 		dialer := grpc.WithContextDialer(picker.Dialer(c.Dial))
 		slow := openWithInterval(t, dialer, 2*time.Second)
 		defer slow.Close()
-		_, memberOfSlow := keepAlive(t, c, slow)
+		_, memberOfSlow := keepAliveAtLeader(t, c, slow)
 		expectChecks := func(when string, m *fakemember.Member, want int) {
 			if got := checksPerMinute(m); got < want-1 || got > want+1 {
 				t.Errorf("%s: %d checks a minute, want %d", when, got, want)
@@ -63,7 +63,7 @@ func TestClientsThatShareChecksEachGetTheirInterval(t *testing.T) {
 		expectChecks("alone", memberOfSlow, 30)
 		for interval, want := range map[time.Duration]int{time.Second: 60, 0: 120} {
 			fast := openWithInterval(t, dialer, interval)
-			_, memberOfFast := keepAlive(t, c, fast)
+			_, memberOfFast := keepAliveAtLeader(t, c, fast)
 			expectChecks("beside a faster client, whose member has", memberOfFast, want)
 			if got := checksPerMinute(memberOfSlow); got < 29 {
 				t.Errorf("beside a faster client: %d checks a minute, want at least 30", got)

@@ -187,7 +187,7 @@ func TestWriteAtAnEjectedMemberIsNotResent(t *testing.T) {
 	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
 		c.Set(func() { c.Members[0].Deaf = true }) // It passes its checks until it has the write.
 		time.AfterFunc(time.Second, func() {
-			c.Set(func() { c.Members[0].Lost = true })
+			c.Set(func() { c.Members[0].Lost, c.Members[0].Unreachable = true, true })
 			c.Elect(c.Members[1])
 		})
 		if _, err := cli.Put(t.Context(), "k", "v"); !client.OutcomeUnknown(err) {
@@ -210,8 +210,8 @@ func TestWriteOutlastsAHandover(t *testing.T) {
 	})
 }
 
-// What a lost leader was asked is never answered, on members that are healthy.
-func TestNewLeader(t *testing.T) {
+// A healthy member may still apply a write from the previous term, and otherwise ends it with its own timeout.
+func TestNewLeaderEndsNoWrite(t *testing.T) {
 	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
 		c.Set(func() {
 			for _, m := range c.Members {
@@ -228,17 +228,12 @@ func TestNewLeader(t *testing.T) {
 			t.Fatal("the Put has ended although there is no new leader")
 		}
 		c.Elect(c.Members[1])
-		if time.Sleep(1500 * time.Millisecond); len(ended) > 0 {
-			t.Error("the Put has ended although it may still be answered")
+		if time.Sleep(10 * time.Second); len(ended) > 0 {
+			t.Fatal("the Put has ended although it may still be applied")
 		}
-		time.Sleep(time.Second)
-		select {
-		case err := <-ended:
-			if !errors.Is(err, rpctypes.ErrTimeout) || !client.OutcomeUnknown(err) {
-				t.Errorf("the Put ended with %v", err)
-			}
-		default:
-			t.Error("the Put still waits for the old leader")
+		c.Set(func() { c.Members[0].Deaf = false })
+		if err := <-ended; err != nil {
+			t.Errorf("the Put ended with %v", err)
 		}
 	})
 }

@@ -43,8 +43,11 @@ func TestEndpointChangeDuringAnElection(t *testing.T) {
 				cli.SetEndpoints(between...)
 				cli.SetEndpoints("a:2379", "b:2379", "new:2379")
 			})
-			if err := putWithin(t, cli, 4*time.Second); !errors.Is(err, rpctypes.ErrTimeout) {
-				t.Errorf("by way of %v: the Put to the previous leader ended with %v", between, err)
+			ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+			defer cancel()
+			_, err := pb.NewLeaseClient(cli.ActiveConnection()).LeaseGrant(ctx, &pb.LeaseGrantRequest{})
+			if !errors.Is(err, rpctypes.ErrTimeout) {
+				t.Errorf("by way of %v: the grant at the previous leader ended with %v", between, err)
 			}
 		})
 	}

@@ -25,6 +25,14 @@ func keepAlive(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) (<-cha
 	return renewed, c.Members[(<-renewed).MemberId-1]
 }
 
+// keepAliveAtLeader first writes, as a grant would. The renewals of an idle client would begin at a follower.
+func keepAliveAtLeader(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) (<-chan *clientv3.LeaseKeepAliveResponse, *fakemember.Member) {
+	if err := putWithin(t, cli, time.Second); err != nil {
+		t.Fatal(err)
+	}
+	return keepAlive(t, c, cli)
+}
+
 // expectRenewals fails if the lease is lost within d.
 func expectRenewals(t *testing.T, renewed <-chan *clientv3.LeaseKeepAliveResponse, d time.Duration) {
 	t.Helper()
@@ -65,7 +73,7 @@ func TestUnansweredRenewalMovesToAnotherMember(t *testing.T) {
 // The old stream must outlast the replacements, or no renewal would ever be answered.
 func TestSlowRenewalsAreAnsweredAndCauseFewStreams(t *testing.T) {
 	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
-		renewed, at := keepAlive(t, c, cli)
+		renewed, at := keepAliveAtLeader(t, c, cli)
 		changeAll(c, func(m *fakemember.Member) { m.Deaf = true })
 		time.Sleep(4 * time.Second)
 		c.Set(func() { at.Deaf = false })

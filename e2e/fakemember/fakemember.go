@@ -72,15 +72,15 @@ type Member struct {
 	ProxyFor []*Member
 	// Frozen makes the member accept new connections but never read from them. Existing connections keep working.
 	Frozen bool
-	// CutOff imitates a partition from the other members: linearizable reads, Puts and logins block. Unlike with Lost,
-	// the member still answers serializable reads, creates watches and renews leases, and its shim still reports a
-	// quorum.
+	// CutOff imitates a partition from the other members: linearizable reads and logins block, and Puts time out after
+	// 7 s. Unlike with Lost, the member still answers serializable reads, creates watches and renews leases, and its shim
+	// still reports a quorum.
 	CutOff bool
-	// Lost imitates the loss of the quorum: all reads, Puts, watch creations and lease renewals block, and the member's
-	// shim reports no quorum.
+	// Lost imitates the loss of the quorum: all reads, Puts, grants, watch creations and lease renewals block, and the
+	// member's shim reports no quorum.
 	Lost bool
-	// Deaf imitates a follower that forwards to a failed leader: reads succeed, but Puts, watch creations and lease
-	// renewals block.
+	// Deaf imitates a follower that forwards to a failed leader: reads succeed, but Puts, grants, watch creations and
+	// lease renewals block.
 	Deaf bool
 	// Down makes the member refuse new connections.
 	Down bool

@@ -37,18 +37,33 @@ func (m *Member) receive(ctx context.Context, req any, info *grpc.UnaryServerInf
 			return nil, err
 		}
 	}
-	if method == "Range" || method == "Put" {
+	if method == "Range" || method == "Put" || method == "LeaseGrant" {
 		if err := m.quorum(ctx, method); err != nil {
 			return nil, err
 		}
 	}
-	if err := m.waitWhile(ctx, func() bool { return m.CutOff && needsQuorum(req) }); err != nil {
+	if err := m.waitWhileCutOff(ctx, method, needsQuorum(req)); err != nil {
 		return nil, err
 	}
 	if token != "" && method != "Authenticate" && !slices.Contains(tokens, token) {
 		return nil, rpctypes.ErrGRPCUserEmpty
 	}
 	return handle(ctx, req)
+}
+
+// requestTimeout is etcd's default.
+const requestTimeout = 7 * time.Second
+
+func (m *Member) waitWhileCutOff(ctx context.Context, method string, needsQuorum bool) error {
+	if method == "Put" {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, requestTimeout, rpctypes.ErrGRPCTimeout)
+		defer cancel()
+	}
+	if err := m.waitWhile(ctx, func() bool { return m.CutOff && needsQuorum }); err != nil {
+		return context.Cause(ctx)
+	}
+	return nil
 }
 
 func needsQuorum(req any) bool {

@@ -177,18 +177,18 @@ func (s situation) stuckAt(c inflight.CallState) (time.Time, bool) {
 		}
 		return at, applies
 	case s.verdict == abandon && c.Mutates():
-		return abandonWriteAt(c, s.upload), c.Timeout == 0
+		return earliestEnd(c, s.upload), c.Timeout == 0
 	case s.verdict == retire && c.Kind == rpc.Write:
-		return abandonWriteAt(c, s.upload), true
+		return earliestEnd(c, s.upload), true
 	case s.verdict != eject, leaderIsOnlySlow(s.health):
 		return time.Time{}, false
 	case c.Kind == rpc.Job, c.IsDownloading:
 		// They cannot be resumed, and most need no quorum. They end with the connection to a dead member.
 		return time.Time{}, false
 	case c.Kind == rpc.Write:
-		return abandonWriteAt(c, s.upload), !s.isLeftToItsMember(c)
+		return s.abandonWriteAt(c), true
 	}
-	return schedule.Later(s.health.Since.Add(abandonAfter), abandonWriteAt(c, s.upload)), true
+	return schedule.Later(s.health.Since.Add(abandonAfter), earliestEnd(c, s.upload)), true
 }
 
 // repeatAt returns when to move a read, a login or a download that has had no response. The times count from the call's

@@ -19,6 +19,8 @@ const (
 	// harmlessWriteGrace is how long a failed member may take to answer a write that is harmless if late. It delays no
 	// failover from a lost leader, because an election takes as long.
 	harmlessWriteGrace = time.Second
+	// longestRequestTimeout is etcd's at its longest election timeout, which is 50 s.
+	longestRequestTimeout = 105 * time.Second
 	// uploadPerByte is the time allowed for sending a write, which is 1 Mbit/s.
 	uploadPerByte = 8 * time.Microsecond
 )
@@ -31,8 +33,8 @@ func uploadTime(calls []inflight.CallState) (total time.Duration) {
 	return total
 }
 
-// abandonWriteAt returns the earliest time at which a write may be given up. upload is the [uploadTime] of its connection.
-func abandonWriteAt(c inflight.CallState, upload time.Duration) time.Time {
+// earliestEnd returns the earliest time at which a write may be given up. upload is the [uploadTime] of its connection.
+func earliestEnd(c inflight.CallState, upload time.Duration) time.Time {
 	if c.HarmlessIfLate {
 		return c.Started.Add(upload + harmlessWriteGrace)
 	}
@@ -44,14 +46,17 @@ func abandonAllWritesAt(calls []inflight.CallState) (latest time.Time) {
 	upload := uploadTime(calls)
 	for _, c := range calls {
 		if c.Mutates() {
-			latest = schedule.Later(latest, abandonWriteAt(c, upload))
+			latest = schedule.Later(latest, earliestEnd(c, upload))
 		}
 	}
 	return latest
 }
 
-// isLeftToItsMember reports whether an ejected member still answers, and so will end a write by itself. It knows its request
-// timeout, which grows with the election timeout, while we know only the default.
-func (s situation) isLeftToItsMember(c inflight.CallState) bool {
-	return !s.isSilent && !c.HarmlessIfLate
+// abandonWriteAt returns when to give up a write at an ejected member. One that still answers pings ends the write by itself.
+// It knows its request timeout, which grows with the election timeout, while we know only the default.
+func (s situation) abandonWriteAt(c inflight.CallState) time.Time {
+	if s.isSilent || c.HarmlessIfLate {
+		return earliestEnd(c, s.upload)
+	}
+	return c.Started.Add(s.upload + longestRequestTimeout)
 }
