@@ -123,8 +123,9 @@ type GRPCConfig struct {
 	// one IP address. Several URLs, separated by commas, let those clients fail over between gateways. By default, the
 	// member list is not changed.
 	//
-	// A job that defragments each listed URL would reach only one member. So if this is set and the cluster has several
-	// members, the gateway refuses a Defragment for five minutes after a successful one.
+	// Set it only for such clients. A tool that visits each listed URL then reaches the gateway every time, so
+	// "etcdctl endpoint health --cluster" misses a dead member. For the same reason, the gateway refuses Defragment, Hash
+	// and HashKV if this is set and the cluster has several members.
 	AdvertiseClientURL string
 	// MaxRequestBytes is the size of the largest request that the gateway accepts. The default is 16 MiB.
 	MaxRequestBytes int

@@ -20,9 +20,9 @@ import (
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
 
-	"github.com/quorumwise/quorumwise/client/gateway/internal/defrag"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/jsonapi"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memberjob"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/mux"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/picker"
@@ -74,15 +74,15 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 	}
 	m.sockets, m.closeSockets = context.WithCancel(context.Background())
 	maxRequestBytes := cmp.Or(c.GRPC.MaxRequestBytes, defaultMaxRequestBytes)
-	var guard *defrag.Guard
+	var guard *memberjob.Guard
 	if c.GRPC.AdvertiseClientURL != "" {
-		guard = defrag.NewGuard(p.log, func() int { return p.views.latest.Load().distinctMembers() })
+		guard = memberjob.NewGuard(func() int { return p.views.latest.Load().distinctMembers() })
 	}
 	m.calls = forward.NewServer(forward.Config{
-		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Log: p.log, Defrag: guard,
+		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Log: p.log, MemberJobs: guard,
 		AdvertiseURLs: c.GRPC.advertisedURLs(), OnPlainMemberList: func() { m.sawPlainMemberList.Store(true) },
 	})
-	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC, PrefersMember: c.Prefer == First || c.Prefer == Leader, Defrag: guard}
+	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC, PrefersMember: c.Prefer == First || c.Prefer == Leader, MemberJobs: guard}
 	m.http = newHTTPServer(address, m.calls, p.relay, api, func(r *http.Request) error {
 		if dependsOnRelay(r) {
 			m.needsRelay.Store(true)

@@ -6,7 +6,6 @@
 package forward
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -21,7 +20,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/client/gateway/internal/defrag"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memberjob"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 	"github.com/quorumwise/quorumwise/prober/incident"
 )
@@ -56,8 +55,8 @@ type Config struct {
 	AdvertiseURLs []string
 	// OnPlainMemberList is called when a client has been told the members' own URLs.
 	OnPlainMemberList func()
-	// Defrag is nil unless AdvertiseURLs is set.
-	Defrag *defrag.Guard
+	// MemberJobs is nil unless AdvertiseURLs is set.
+	MemberJobs *memberjob.Guard
 
 	// NewServer sets these.
 	work   *pending.Work
@@ -102,8 +101,8 @@ func (c *Config) forward(s grpc.ServerStream, name string, m *method) error {
 	switch {
 	case name == pb.Cluster_MemberList_FullMethodName:
 		return c.forwardMemberList(ctx, s)
-	case name == pb.Maintenance_Defragment_FullMethodName && c.Defrag.Applies():
-		return c.forwardDefragment(ctx, s)
+	case isMemberJob(name) && c.MemberJobs.Applies():
+		return memberjob.ErrRefused
 	case name == pb.Auth_Authenticate_FullMethodName:
 		return c.forwardLogin(ctx, s, client.logins.Load())
 	case name == healthpb.Health_Check_FullMethodName:
@@ -141,23 +140,6 @@ func receiveRequest(s grpc.ServerStream, request message) error {
 	return err
 }
 
-// forwardDefragment passes the call on, unless the guard refuses it.
-func (c *Config) forwardDefragment(ctx context.Context, s grpc.ServerStream) error {
-	request, response := &rawRequest{}, &rawResponse{}
-	if err := receiveRequest(s, request); err != nil {
-		return err
-	}
-	var failure error
-	refusal := c.Defrag.Do(connectionOf(ctx).remote.String(), func() bool {
-		failure = c.Channel.Invoke(ctx, pb.Maintenance_Defragment_FullMethodName, request, response, c.callerOf(ctx))
-		return failure == nil
-	})
-	if err := cmp.Or(refusal, failure); err != nil {
-		return err
-	}
-	return c.send(s, response)
-}
-
 // forwardLogin notes the result, but not the password.
 func (c *Config) forwardLogin(ctx context.Context, s grpc.ServerStream, seen *logins) error {
 	request, response := &pb.AuthenticateRequest{}, &pb.AuthenticateResponse{}
@@ -179,7 +161,7 @@ func (c *Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) err
 		c.OnPlainMemberList()
 		return s.SendMsg(list)
 	}
-	c.Defrag.NoteMemberList(len(list.GetMembers()))
+	c.MemberJobs.NoteMemberList(len(list.GetMembers()))
 	for _, member := range list.GetMembers() {
 		if len(member.GetClientURLs()) > 0 { // A member that has not started has none.
 			member.ClientURLs = c.AdvertiseURLs

@@ -38,17 +38,17 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/client/gateway/internal/defrag"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memberjob"
 )
 
 // Config says where requests go.
 type Config struct {
 	Channel         grpc.ClientConnInterface
-	MaxRequestBytes int           // The limit of Channel, for a request in the protobuf encoding.
-	ToMember        http.Handler  // It passes a request to a member as it is.
-	PrefersMember   bool          // The user has chosen which member ToMember takes, so that one gets Status, Defragment and the like.
-	Defrag          *defrag.Guard // It is the guard of Channel, and can be nil.
+	MaxRequestBytes int              // The limit of Channel, for a request in the protobuf encoding.
+	ToMember        http.Handler     // It passes a request to a member as it is.
+	PrefersMember   bool             // The user has chosen which member ToMember takes, so that one gets Status, Defragment and the like.
+	MemberJobs      *memberjob.Guard // It is the guard of Channel, and can be nil.
 
 	// Members returns the endpoints of the members, the healthiest first. Dial connects to one for HTTP/1.1.
 	Members func() []string
@@ -61,7 +61,7 @@ type Config struct {
 type Handler struct {
 	toMember        http.Handler
 	prefersMember   bool
-	defrag          *defrag.Guard
+	memberJobs      *memberjob.Guard
 	maxMessageBytes int
 	access          *accessCache
 	routes          map[dialect]*runtime.ServeMux
@@ -71,7 +71,7 @@ type Handler struct {
 // New returns a handler that has to be closed.
 func New(c Config) *Handler {
 	h := &Handler{
-		toMember: c.ToMember, prefersMember: c.PrefersMember, defrag: c.Defrag, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
+		toMember: c.ToMember, prefersMember: c.PrefersMember, memberJobs: c.MemberJobs, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
 		access: newAccessCache(accessProber{c.Members, c.Dial, c.HasGRPC}.probe), routes: make(map[dialect]*runtime.ServeMux),
 		budget: semaphore.NewWeighted(budgetBytes),
 	}
@@ -126,12 +126,17 @@ func (h *Handler) routeOf(r *http.Request) (path string, isTranslated bool) {
 	return path, r.Method == http.MethodPost && strings.HasPrefix(path, "/v3/") && !isForOneMember
 }
 
+// isMemberJob reports whether a route defragments or hashes the database of one member. Such a request can be relayed, also
+// as a WebSocket, and package forward would then not see it.
+func isMemberJob(path string) bool {
+	return path == "/v3/maintenance/defragment" || path == "/v3/maintenance/hash" || path == "/v3/maintenance/hashkv"
+}
+
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	path, isTranslated := h.routeOf(r)
-	isDefragment := path == defragmentPath && r.Method == http.MethodPost
-	if !isTranslated && isDefragment && h.defrag.Applies() {
-		h.relayDefragment(w, r)
+	if isMemberJob(path) && h.memberJobs.Applies() {
+		etcd35.writeError(w, status.Convert(memberjob.ErrRefused)) // The errors of 3.5 have the fields of all dialects.
 		return
 	}
 	if !isTranslated {
