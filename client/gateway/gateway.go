@@ -184,7 +184,8 @@ func (g *gateway) announce(ctx context.Context, given seeds.List) error {
 		return withWaitAdvice(err)
 	}
 	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
-		return fmt.Errorf("tell systemd that the gateway is ready: %w", err)
+		// A process can inherit the variable from a service that has ended. If systemd does wait, its timeout ends the gateway.
+		g.log.Warn("cannot tell systemd that the gateway is ready", "error", err, "remedy", "unset NOTIFY_SOCKET, unless systemd starts the gateway")
 	}
 	g.log.Info("listening", "address", g.listener.Addr().String(), "endpoints", endpoints, "max_connections", g.MaxConnections, "grpc", g.GRPC != nil)
 	return nil

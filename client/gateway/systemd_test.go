@@ -8,6 +8,8 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"google.golang.org/grpc/credentials/insecure"
@@ -55,4 +57,17 @@ func startActivated(t testing.TB, clients *net.TCPListener, member string, log i
 		cmd.Wait()
 	})
 	return cmd
+}
+
+func TestStaleNotifySocketIsOnlyLogged(t *testing.T) {
+	t.Setenv("NOTIFY_SOCKET", filepath.Join(t.TempDir(), "removed"))
+	logged := captureLog(t)
+	g := newGateway(Config{Endpoints: three, WaitForDNS: true}, listenOnLoopback(t))
+	if err := g.announce(t.Context(), nil); err != nil {
+		t.Errorf("the gateway ends with: %v", err)
+	}
+	g.flushLog()
+	if text := logged.String(); !strings.Contains(text, "NOTIFY_SOCKET") || !strings.Contains(text, "listening") {
+		t.Errorf("the log says:\n%s", text)
+	}
 }
