@@ -32,7 +32,7 @@ func (r *rawResponse) GetHeader() *pb.ResponseHeader {
 // EncodedSize lets the picker tell a read that is large from one that is slow.
 func (r *rawResponse) EncodedSize() int { return r.data.Len() }
 
-// codec passes raw messages through, and leaves the others to protobuf.
+// codec passes raw messages through, encodes logins itself (login.go), and leaves the others to protobuf.
 type codec struct{ encoding.CodecV2 }
 
 func newCodec() codec { return codec{encoding.GetCodecV2(proto.Name)} }
@@ -44,6 +44,8 @@ func (c codec) Marshal(m message) (mem.BufferSlice, error) {
 		return mem.BufferSlice{mem.SliceBuffer(raw.data)}, nil
 	case *rawResponse:
 		return raw.data, nil
+	case *pb.AuthenticateRequest:
+		return mem.BufferSlice{mem.SliceBuffer(marshalLogin(raw))}, nil
 	}
 	return c.CodecV2.Marshal(m)
 }
@@ -56,6 +58,8 @@ func (c codec) Unmarshal(data mem.BufferSlice, m message) error {
 	case *rawResponse:
 		data.Ref()
 		raw.data = data
+	case *pb.AuthenticateRequest:
+		return unmarshalLogin(data.Materialize(), raw)
 	default:
 		return c.CodecV2.Unmarshal(data, m)
 	}
