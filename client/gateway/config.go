@@ -115,8 +115,9 @@ type GRPCConfig struct {
 	// client's request for /version. It is called for each new connection, and should match [Config.Credentials].
 	// If it is nil, those requests use plain text.
 	MemberTLS func() (*tls.Config, error)
-	// LoopbackOnly makes [Run] return an error if it would listen on a TCP address other than a loopback address. By
-	// default, any address is allowed.
+	// LoopbackOnly makes [Run] return an error if it would listen on a TCP address other than a loopback address. A
+	// browser reaches loopback too, so the gateway then also refuses an HTTP request with an Origin other than its own local
+	// one. By default, any address and any origin that etcd admits is allowed.
 	LoopbackOnly bool
 	// AdvertiseClientURL replaces every member's client URLs in MemberList responses, which keeps clients that follow
 	// the member list on the gateway. The value "auto" stands for the URL of the listener, which must then be bound to

@@ -89,6 +89,7 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 		}
 		return m.prepareRelay(r.Context())
 	})
+	m.http.refusesWebPages = c.GRPC.LoopbackOnly
 	return m, nil
 }
 

@@ -30,6 +30,8 @@ type httpServer struct {
 	calls   *forward.Server
 	json    *jsonapi.Handler
 	relay   *relay.Relay
+	// refusesWebPages is set while only loopback protects a lent certificate.
+	refusesWebPages bool
 	// beforeRelay is called for each request that goes to a member, and can refuse it.
 	beforeRelay func(*http.Request) error
 	// endRequests cancels the contexts of all requests. Nothing else ends a WebSocket, whose connection the server forgets.
@@ -90,6 +92,10 @@ func (s *httpServer) serve(conn net.Conn) {
 
 // ServeHTTP implements http.Handler.
 func (s *httpServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if s.refusesWebPages && hasForeignOrigin(r) {
+		http.Error(w, foreignOriginRefusal, http.StatusForbidden)
+		return
+	}
 	if r.ProtoMajor == 2 && mux.IsGRPC(r.Header.Get("Content-Type")) {
 		s.calls.ServeHTTP(w, r)
 		return

@@ -17,7 +17,7 @@ import (
 
 // A client that reads to the end must not get a reset for the bytes that the server has not read.
 func TestLargeHeaderOfHTTP1GetsItsStatus(t *testing.T) {
-	g := startMixedGateway(t, 10, loopbackListener{listenOnLoopback(t)}).withHTTP1Client()
+	g := startMixedGateway(t, Config{MaxConnections: 10, GRPC: &GRPCConfig{}}, loopbackListener{listenOnLoopback(t)}).withHTTP1Client()
 	response, err := g.get("/health", http.Header{"Large": {strings.Repeat("x", 4*forward.MaxHeaderBytes)}})
 	if err != nil {
 		t.Fatal(err)

@@ -40,13 +40,18 @@ type dialableListener interface {
 
 // playMixed runs a test with a mixedGateway in a bubble, which ends well only if no goroutine is left.
 func playMixed(t *testing.T, maxConnections int, test func(mixedGateway)) {
+	playMixedWith(t, Config{MaxConnections: maxConnections, GRPC: &GRPCConfig{}}, test)
+}
+
+// playMixedWith adds the member and TLS to a configuration of the gRPC mode.
+func playMixedWith(t *testing.T, c Config, test func(mixedGateway)) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Second) }) // The picker releases its connections within a second.
-		test(startMixedGateway(t, maxConnections, fakemember.Listen()))
+		test(startMixedGateway(t, c, fakemember.Listen()))
 	})
 }
 
-func startMixedGateway(t *testing.T, maxConnections int, lis dialableListener) mixedGateway {
+func startMixedGateway(t *testing.T, c Config, lis dialableListener) mixedGateway {
 	member := fakemember.Listen()
 	etcd := &http.Server{Protocols: new(http.Protocols), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
@@ -74,7 +79,9 @@ func startMixedGateway(t *testing.T, maxConnections int, lis dialableListener) m
 	t.Cleanup(func() { etcd.Close() })
 
 	server, config := newTLS(t)
-	c := Config{Endpoints: three[:1], NoDiscovery: true, MaxConnections: maxConnections, GRPC: &GRPCConfig{ServerTLS: server}}
+	c.Endpoints = three[:1]
+	c.NoDiscovery = true
+	c.GRPC.ServerTLS = server
 	seeds, err := c.source().Read()
 	if err != nil {
 		t.Fatal(err)
