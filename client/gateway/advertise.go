@@ -3,6 +3,7 @@ package gateway
 import (
 	"fmt"
 	"net"
+	"net/url"
 	"strings"
 
 	"github.com/quorumwise/quorumwise/membership/endpoint"
@@ -20,41 +21,41 @@ func (c *GRPCConfig) scheme() endpoint.Scheme {
 	return endpoint.HTTP
 }
 
-// advertisedURLs splits AdvertiseClientURL. A client that follows the member list forgets its other endpoints, so it
-// can fail over between gateways only if each of them advertises all.
-func (c *GRPCConfig) advertisedURLs() []string {
+// advertisedURLs returns the URLs of AdvertiseClientURL as clients get them. A client that follows the member list forgets
+// its other endpoints, so it can fail over between gateways only if each of them advertises all.
+func (c *GRPCConfig) advertisedURLs() (urls []string, err error) {
 	if c.AdvertiseClientURL == "" {
-		return nil
+		return nil, nil
 	}
-	urls := strings.Split(c.AdvertiseClientURL, ",")
-	for i, url := range urls {
-		urls[i] = strings.TrimSpace(url)
+	for i, text := range strings.Split(c.AdvertiseClientURL, ",") {
+		e, isUsable := parseAdvertisedURL(strings.TrimSpace(text))
+		if !isUsable || e.Scheme != c.scheme() {
+			// A malformed URL can have a password anywhere, so the error shows no part of it.
+			return nil, fmt.Errorf("--advertise-client-url: URL %d is not usable: want %s://HOST:PORT, where clients reach this gateway, without quotes, a user or a path",
+				i+1, c.scheme())
+		}
+		urls = append(urls, e.String())
 	}
-	return urls
+	return urls, nil
+}
+
+// parseAdvertisedURL is stricter than [endpoint.Parse], whose default port is a member's and not the gateway's. Like etcd,
+// it takes only a scheme, a host and a port.
+func parseAdvertisedURL(text string) (e endpoint.Endpoint, isUsable bool) {
+	u, err := url.Parse(text)
+	if err != nil || u.Port() == "" || u.User != nil || u.RequestURI() != "/" {
+		return endpoint.Endpoint{}, false
+	}
+	e, err = endpoint.Parse(text)
+	return e, err == nil && !net.ParseIP(e.Host).IsUnspecified()
 }
 
 func (c *GRPCConfig) validateAdvertisedURLs() error {
 	if c.AdvertiseClientURL == advertiseOwnAddress {
 		return nil
 	}
-	for _, url := range c.advertisedURLs() {
-		if err := c.validateAdvertisedURL(url); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c *GRPCConfig) validateAdvertisedURL(url string) error {
-	e, err := endpoint.Parse(url)
-	if err != nil {
-		return fmt.Errorf("--advertise-client-url: %w", err)
-	}
-	host, _, _ := net.SplitHostPort(e.Address())
-	if e.Scheme != c.scheme() || net.ParseIP(host).IsUnspecified() {
-		return fmt.Errorf("--advertise-client-url %s: want %s://HOST:PORT, where clients reach this gateway", url, c.scheme())
-	}
-	return nil
+	_, err := c.advertisedURLs()
+	return err
 }
 
 // withAdvertisedURL returns the configuration with the URL of the listener in place of advertiseOwnAddress.
@@ -67,6 +68,6 @@ func (c *GRPCConfig) withAdvertisedURL(listener net.Addr) (*GRPCConfig, error) {
 			advertiseOwnAddress, listener, c.scheme())
 	}
 	resolved := *c
-	resolved.AdvertiseClientURL = fmt.Sprintf("%s://%v", c.scheme(), listener)
+	resolved.AdvertiseClientURL = (&url.URL{Scheme: string(c.scheme()), Host: listener.String()}).String()
 	return &resolved, nil
 }

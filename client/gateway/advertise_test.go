@@ -38,10 +38,25 @@ func TestAdvertisedURLIsNotGuessed(t *testing.T) {
 }
 
 func TestEachAdvertisedURLIsValidated(t *testing.T) {
-	for _, second := range []string{"", "auto", "b:2", "https://b:2", "http://0.0.0.0:2"} {
+	for _, second := range []string{
+		"", "auto", "b:2", "https://b:2", "http://0.0.0.0:2", "http://b", "http://[::1]", "http://b:", `"http://b:2"`, "http://b:2'",
+		"http://ann@b:2", "http://b:2/v3", "http://b:2 http://b:2",
+	} {
 		config := GRPCConfig{AdvertiseClientURL: "http://a:1," + second}
 		if err := config.validate(); err == nil || !strings.Contains(err.Error(), "--advertise-client-url") {
 			t.Errorf("%s: got %v, want an error that names the flag", config.AdvertiseClientURL, err)
+		}
+	}
+}
+
+func TestRefusalOfAnAdvertisedURLShowsNoPassword(t *testing.T) {
+	for _, url := range []string{
+		"http://ann:secret@a:1", "https://ann:secret@a:1", "ann:secret@a:1", "http://ann:secret@0.0.0.0:1", "http://ann:secret",
+		"http://ann:secret,x@a:1", "http://ann:1,secret@a:1", "http://ann:1/secret@a:1", "http://ann:secret%@a:1", "http://ann:1 secret x@a:1",
+	} {
+		config := GRPCConfig{AdvertiseClientURL: url}
+		if err := config.validate(); err == nil || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: got %v, want an error without the password", url, err)
 		}
 	}
 }

@@ -61,6 +61,10 @@ type grpcMode struct {
 }
 
 func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMode, error) {
+	advertised, err := c.GRPC.advertisedURLs()
+	if err != nil {
+		return nil, err
+	}
 	m := &grpcMode{
 		config: c, parts: p, endpoints: manual.NewBuilderWithScheme("gateway"), handoff: mux.NewHandoff(address),
 		refusals: rate.Sometimes{Interval: logInterval},
@@ -68,7 +72,6 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 	if given != nil {
 		m.start(given)
 	}
-	var err error
 	if m.channel, err = m.newChannel(); err != nil {
 		return nil, fmt.Errorf("--grpc: %w", err)
 	}
@@ -80,7 +83,7 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 	}
 	m.calls = forward.NewServer(forward.Config{
 		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Log: p.log, MemberJobs: guard,
-		AdvertiseURLs: c.GRPC.advertisedURLs(), OnPlainMemberList: func() { m.sawPlainMemberList.Store(true) },
+		AdvertiseURLs: advertised, OnPlainMemberList: func() { m.sawPlainMemberList.Store(true) },
 	})
 	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC, PrefersMember: c.Prefer == First || c.Prefer == Leader, MemberJobs: guard}
 	m.http = newHTTPServer(address, m.calls, p.relay, api, func(r *http.Request) error {

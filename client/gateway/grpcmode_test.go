@@ -146,6 +146,7 @@ func TestGRPCMemberListNamesTheGatewayOnRequest(t *testing.T) {
 		"":                       {"http://10.0.0.2:2379"},
 		"http://gateway:23790":   {"http://gateway:23790"},
 		"http://a:1, http://b:2": {"http://a:1", "http://b:2"},
+		"http://[::1]:23790/":    {"http://[::1]:23790"},
 	} {
 		playGRPC(t, Config{GRPC: &GRPCConfig{AdvertiseClientURL: advertised}}, func(s *story, conn *grpc.ClientConn) {
 			list, err := pb.NewClusterClient(conn).MemberList(s.Context(), &pb.MemberListRequest{})
