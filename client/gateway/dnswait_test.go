@@ -29,14 +29,17 @@ func failDNS(t *testing.T, fault testdns.Fault) {
 	t.Cleanup(func() { time.Sleep(time.Hour) })
 }
 
-// playWaiting starts a gateway with --wait-for-dns, whose members also have threeNames.
+// playWaiting starts a gateway with --wait-for-dns, whose members also have threeNames, with and without a final dot.
 func playWaiting(t *testing.T, c Config, fault testdns.Fault, tell func(*story)) {
 	c.WaitForDNS = true
 	playPrepared(t, c, func(s *story) {
 		failDNS(s.T, fault)
 		s.Routes = make(map[string][]*fakemember.Member)
 		for i, m := range s.Members {
-			s.Routes[m.Address], s.Routes[threeNames[i]] = s.Members[i:i+1], s.Members[i:i+1]
+			srvTarget := strings.Replace(threeNames[i], ":", ".:", 1)
+			for _, address := range []string{m.Address, threeNames[i], srvTarget} {
+				s.Routes[address] = s.Members[i : i+1]
+			}
 		}
 	}, tell)
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 	"github.com/quorumwise/quorumwise/picker"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/incident"
@@ -65,12 +66,13 @@ func (viewCollector) Collect(metrics chan<- prometheus.Metric) {
 // export changes only the series that differ between two views, so that a scrape never misses one.
 func export(earlier, current view) {
 	for _, m := range current.members {
-		states.WithLabelValues(m.Endpoint, string(m.State)).Set(1)
+		states.WithLabelValues(relay.EndpointLabel(m.Endpoint), string(m.State)).Set(1)
 	}
 	for _, m := range earlier.members {
 		// Behind a load balancer, several members have one endpoint.
-		if !slices.ContainsFunc(current.members, func(c prober.Member) bool { return c.Endpoint == m.Endpoint && c.State == m.State }) {
-			states.DeleteLabelValues(m.Endpoint, string(m.State))
+		label := relay.EndpointLabel(m.Endpoint)
+		if !slices.ContainsFunc(current.members, func(c prober.Member) bool { return relay.EndpointLabel(c.Endpoint) == label && c.State == m.State }) {
+			states.DeleteLabelValues(label, string(m.State))
 		}
 	}
 	causes := map[prober.Cause]float64{prober.CauseChecksFail: 0} // One series exists even if all is well.

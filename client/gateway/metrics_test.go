@@ -62,3 +62,30 @@ func TestEmbeddingProgramMayRegisterTheClientsMetrics(t *testing.T) {
 		t.Errorf("got status %d and the series %d times, want 200 and once", page.Code, n)
 	}
 }
+
+func TestFinalDotOfAnEndpointIsDialedButNotInItsLabel(t *testing.T) {
+	dotted := []string{"a.test.:2379", "b.test.:2379", "c.test.:2379"}
+	prepare := func(s *story) {
+		s.Cluster.Close()
+		s.Cluster = fakemember.New(dotted...)
+		s.Cleanup(s.Cluster.Close)
+	}
+	for _, mode := range []*GRPCConfig{nil, {}} {
+		playPrepared(t, Config{Endpoints: dotted, NoDiscovery: true, GRPC: mode}, prepare, func(s *story) {
+			if mode == nil {
+				defer s.connects().Close()
+			}
+			time.Sleep(2 * time.Second)
+			page := httptest.NewRecorder()
+			s.metricsHandler().ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+			if want := `quorumwise_gateway_members{endpoint="a.test:2379",state="healthy"} 1`; !strings.Contains(page.Body.String(), want) {
+				s.Errorf("/metrics lacks %s, and /health says:\n%s", want, s.healthPage())
+			}
+			for line := range strings.Lines(page.Body.String()) {
+				if strings.Contains(line, ".test.:") {
+					s.Errorf("a label has the final dot: %s", line)
+				}
+			}
+		})
+	}
+}

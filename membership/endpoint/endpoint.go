@@ -219,6 +219,16 @@ func (e Endpoint) Key() string {
 	return e.Address()
 }
 
+// WithoutFinalDot returns a host:port without the final dot of its name, and any other address unchanged. Do not dial the
+// result, because the dot keeps the resolver from trying its search domains.
+func WithoutFinalDot(address string) string {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil || !strings.HasSuffix(host, ".") {
+		return address
+	}
+	return net.JoinHostPort(strings.TrimSuffix(host, "."), port)
+}
+
 // DialAddress returns the address that a gRPC dialer receives for an entry of clientv3.Config.Endpoints. Unlike
 // [Parse], it neither validates the text nor adds a default port, because a custom dialer may accept any text.
 func DialAddress(text string) string {

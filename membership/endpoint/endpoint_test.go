@@ -124,3 +124,25 @@ func FuzzParseList(f *testing.F) {
 		}
 	})
 }
+
+func TestFinalDotIsKeptForDialing(t *testing.T) {
+	e, err := Parse("https://a.test.")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, dialed := range []string{e.Address(), e.Target(), e.String(), DialAddress(e.String())} {
+		if !strings.HasSuffix(dialed, "a.test.:2379") {
+			t.Errorf("%s lacks the final dot", dialed)
+		}
+	}
+}
+
+func TestOnlyANameLosesItsFinalDot(t *testing.T) {
+	for address, want := range map[string]string{
+		"a.test.:1": "a.test:1", "a.test:1": "a.test:1", "[::1]:1": "[::1]:1", "unix:a.": "unix:a.", "unix:///a.:1": "unix:///a.:1", "": "",
+	} {
+		if got := WithoutFinalDot(address); got != want {
+			t.Errorf("%q becomes %q, want %q", address, got, want)
+		}
+	}
+}

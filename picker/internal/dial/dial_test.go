@@ -93,6 +93,15 @@ func TestProxyExceptions(t *testing.T) {
 	}
 }
 
+func TestProxyExceptionCoversANameWithAFinalDot(t *testing.T) {
+	setProxy(t, "127.0.0.1:3128", ".near.test,exact.test.")
+	for address, want := range map[string]bool{"far.test.:1": true, "a.near.test.:1": false, "exact.test.:1": false} {
+		if got := proxyFor(address) != nil; got != want {
+			t.Errorf("%s has a proxy: %t, want %t", address, got, want)
+		}
+	}
+}
+
 func TestProxyVariablesInUpperCaseWinAsInGRPC(t *testing.T) {
 	t.Setenv("https_proxy", "lower.test:3128")
 	t.Setenv("no_proxy", "etcd.test")

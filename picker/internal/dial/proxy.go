@@ -42,11 +42,18 @@ func proxyFor(address string) *proxy {
 	if network, _ := endpoint.Network(address); network != "tcp" || !hasProxy() {
 		return nil
 	}
-	u, err := proxySettings().ProxyFunc()(&url.URL{Scheme: "https", Host: address})
-	if err != nil || u == nil {
+	u := proxyURL(address)
+	// The target of an SRV record has a final dot, which NO_PROXY usually lacks.
+	if u == nil || proxyURL(endpoint.WithoutFinalDot(address)) == nil {
 		return nil
 	}
 	return &proxy{address: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")), user: u.User}
+}
+
+// proxyURL returns nil if NO_PROXY matches the address as it is written, or if HTTPS_PROXY is invalid.
+func proxyURL(address string) *url.URL {
+	u, _ := proxySettings().ProxyFunc()(&url.URL{Scheme: "https", Host: address})
+	return u
 }
 
 // connect returns a tunnel to the address.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -19,5 +20,7 @@ func startCounting(address string) {
 	Departures.WithLabelValues(EndpointLabel(address), string(prober.Unhealthy))
 }
 
-// EndpointLabel cleans an address, because a socket path need not be UTF-8 but a label must.
-func EndpointLabel(address string) string { return strings.ToValidUTF8(address, "?") }
+// EndpointLabel is the same for a name with and without its final dot. A socket path need not be UTF-8, but a label must.
+func EndpointLabel(address string) string {
+	return strings.ToValidUTF8(endpoint.WithoutFinalDot(address), "?")
+}

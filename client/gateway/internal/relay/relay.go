@@ -85,7 +85,7 @@ func (r *Relay) SetView(v View) {
 	maps.DeleteFunc(r.order.failed, func(_ string, at time.Time) bool { return time.Since(at) > max(r.config.RetryDelay, redialPause) })
 	r.mu.Unlock()
 	for _, m := range v.Members {
-		disconnects.WithLabelValues(m.Endpoint, string(prober.Unhealthy)) // Prometheus sees no increase in a series that begins at 1.
+		disconnects.WithLabelValues(EndpointLabel(m.Endpoint), string(prober.Unhealthy)) // Prometheus sees no increase in a series that begins at 1.
 	}
 	r.eject()
 }
@@ -102,7 +102,7 @@ func (r *Relay) eject() {
 			c.noteSpared(r.view.Incidents)
 		case disconnect:
 			r.unregister(c)
-			disconnects.WithLabelValues(c.endpoint, string(cause.State)).Inc()
+			disconnects.WithLabelValues(EndpointLabel(c.endpoint), string(cause.State)).Inc()
 			c.noteClosed(r.view.Incidents, cause)
 			leaving = append(leaving, c)
 		}
@@ -147,7 +147,7 @@ func (r *Relay) unregister(c *connection) {
 	if _, ok := r.connections[c]; ok {
 		delete(r.connections, c)
 		r.order.release(c.endpoint)
-		openConnections.WithLabelValues(c.endpoint).Dec()
+		openConnections.WithLabelValues(EndpointLabel(c.endpoint)).Dec()
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"go.etcd.io/etcd/client/pkg/v3/srv"
 
@@ -19,7 +18,8 @@ import (
 // maxSRVRecords bounds the connections and checks that a DNS answer can cause.
 const maxSRVRecords = 32
 
-// Seed is an endpoint that the user has named, directly or in an SRV record.
+// Seed is an endpoint that the user has named, directly or in an SRV record. Its host keeps a final dot, without which
+// the resolver could try the search domains, and find another cluster.
 type Seed struct {
 	endpoint.Endpoint
 	share Share
@@ -84,15 +84,9 @@ func (s Source) parseEndpoints() (seeds List, err error) {
 		if e.IsSocket() {
 			return nil, fmt.Errorf("%s is a Unix socket: want the host and port of a member", e)
 		}
-		seeds = append(seeds, newSeed(e, unlisted))
+		seeds = append(seeds, Seed{e, unlisted})
 	}
 	return seeds, nil
-}
-
-// newSeed drops the final dot of a name, so that the endpoint label is the same however it is written.
-func newSeed(e endpoint.Endpoint, share Share) Seed {
-	e.Host = strings.TrimSuffix(e.Host, ".")
-	return Seed{e, share}
 }
 
 func (s Source) lookUpSRV() (seeds List, err error) {
@@ -105,7 +99,7 @@ func (s Source) lookUpSRV() (seeds List, err error) {
 		if err != nil {
 			continue // The target "." says that the service is not offered.
 		}
-		seed := newSeed(e, Share{record.Priority, record.Weight})
+		seed := Seed{e, Share{record.Priority, record.Weight}}
 		duplicate := slices.ContainsFunc(seeds, func(other Seed) bool { return other.Key() == seed.Key() })
 		if !duplicate && (s.AllowsPlainText || e.Scheme == endpoint.HTTPS) {
 			seeds = append(seeds, seed)

@@ -37,7 +37,7 @@ func TestSRVRecordsAreReadAgain(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		hosts.Store([]string{"a.test", "b.test"})
 		seeds := <-changed
-		const want = "b.test:2379 map[a.test:2379:{9 1} b.test:2379:{8 2}]"
+		const want = "b.test.:2379 map[a.test.:2379:{9 1} b.test.:2379:{8 2}]"
 		if got := fmt.Sprint(seeds[0].Address(), " ", seeds.Shares(seeds.Endpoints())); got != want {
 			t.Errorf("the first seed and the shares are %s, want %s", got, want)
 		}
@@ -50,7 +50,7 @@ func TestSRVRecordsAreReadAgain(t *testing.T) {
 func TestEndpointsAsPeopleWriteThem(t *testing.T) {
 	for text, want := range map[string]string{
 		"a:2379": "a:2379", " b:2379": "b:2379", "https://a:2379/": "a:2379", "[::1]:2379": "[::1]:2379", "https://[::1]:2379": "[::1]:2379",
-		"a.example.com.:2379": "a.example.com:2379", "'a'\r\nb,a:2379,": "a:2379 b:2379",
+		"a.example.com.:2379": "a.example.com.:2379", "'a'\r\nb,a:2379,": "a:2379 b:2379",
 	} {
 		seeds, err := Source{Endpoints: []string{text}}.Read()
 		if got := strings.Join(seeds.Addresses(), " "); err != nil || got != want {
