@@ -23,7 +23,7 @@ func ExampleRun() {
 	config := gateway.Config{
 		ListenAddr: freeAddress(),    // Use a fixed address in your program, such as "127.0.0.1:23790".
 		Endpoints:  []string{member}, // List every member. With only one, the gateway cannot fail over.
-		GRPC:       &gateway.GRPCConfig{AdvertiseClientURL: "auto"},
+		GRPC:       &gateway.GRPCConfig{},
 	}
 	ctx, stopGateway := context.WithCancel(context.Background())
 	tasks, ctx := errgroup.WithContext(ctx)

@@ -6,7 +6,7 @@
 //	err := gateway.Run(ctx, gateway.Config{
 //		ListenAddr: "127.0.0.1:23790",
 //		Endpoints:  []string{"a:2379", "b:2379", "c:2379"},
-//		GRPC:       &gateway.GRPCConfig{AdvertiseClientURL: "auto"},
+//		GRPC:       &gateway.GRPCConfig{},
 //	})
 //
 // [Run] blocks until ctx is done. Clients use 127.0.0.1:23790 as their only etcd endpoint.

@@ -25,7 +25,7 @@ var (
 	plainMemberList = prober.Warning{
 		Cause:  causeMemberList,
 		Detail: "a client has listed the members, and bypasses the gateway if it follows their URLs",
-		Remedy: "give --advertise-client-url, and then restart the clients that follow the member list",
+		Remedy: "if a client follows the member list, give --advertise-client-url, and then restart that client",
 	}
 )
 

@@ -1,5 +1,6 @@
 # The other scripts read this one. It starts a gateway with TLS for the cluster of "partition exec --tls --auth", and
 # sets $data to a new directory. If RESTART_AFTER is a number of seconds, the gateway restarts once at that time.
+# It advertises its URL, so that it also serves a program that follows the member list.
 
 # "openssl req -x509" marks a certificate as a CA's, which rustls rejects in a server. So it makes only the first.
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=test-ca -keyout test-ca.key -out test-ca.pem 2>/dev/null

@@ -38,7 +38,7 @@ func TestInstalledSecondGatewayFailsOverBesideTheFirst(t *testing.T) {
 			secondMetrics, err := c.Network().Listen(cluster.ClientHost, 23793)
 			must(t, err)
 			i.addSetting("QUORUMSHIM_ENDPOINTS=" + strings.Join(c.Endpoints(), ","))
-			i.addSetting("QUORUMSHIM_ADVERTISE_CLIENT_URL=http://127.0.0.1:23790\nQUORUMSHIM_METRICS_LISTEN=" + firstMetrics)
+			i.addSetting("QUORUMSHIM_ADVERTISE_CLIENT_URL=auto\nQUORUMSHIM_METRICS_LISTEN=" + firstMetrics)
 			i.addSecondGateway(secondMetrics)
 
 			i.startGateway(c)

@@ -53,7 +53,9 @@ func (s *site) installShim(m *host, password string) {
 	m.expect(`nsenter --mount --target $(systemctl show --value --property MainPID quorumshim) touch /var/lib/etcd/default/file 2>&1 | grep -o Read-only`, "Read-only")
 }
 
+// installGateways also takes the manual's step for clients that follow the member list.
 func (s *site) installGateways(h *host) {
+	h.appendTo(gatewaySettings, manual.CodeBlock(s.t, "install.md", "QUORUMSHIM_ADVERTISE_CLIENT_URL=auto"))
 	h.follow("sudo tee -a " + gatewaySettings + " <<EOF")
 	if s.setup == secure {
 		s.secureGateway(h)

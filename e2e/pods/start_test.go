@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/quorumwise/quorumwise/client"
@@ -107,6 +108,16 @@ func (ns *namespace) awaitProtection(a *application) {
 	})
 }
 
+// advertisingPatch returns the shipped patch as the manual edits it for an application that follows the member list.
+func advertisingPatch(t *testing.T) string {
+	const argument = "- --advertise-client-url=" + sidecarURL
+	before, after, found := strings.Cut(contentOf(t, gatewaySidecarPatch), "# "+argument)
+	if !found {
+		t.Fatalf("%s lacks the comment %q", gatewaySidecarPatch, argument)
+	}
+	return before + argument + after
+}
+
 // testJob requires that the sidecar serves an init container, lets its Job end, and meets the Pod Security level restricted.
 func testJob(ns *namespace) {
 	ns.startEtcd()
@@ -117,7 +128,7 @@ func testJob(ns *namespace) {
 	for _, a := range applicationsOn(recommended) {
 		job, manifest := "job/"+a.String(), a.manifest(ns.t, "testdata/job.yaml")
 		if a.entry == gateway { // The pod of an existing Job cannot be changed.
-			manifest = ns.runWithInput(manifest, "kubectl", "patch", "--local", "-f", "-", "--patch-file", gatewaySidecarPatch, "-o", "yaml")
+			manifest = ns.runWithInput(manifest, "kubectl", "patch", "--local", "-f", "-", "--patch", advertisingPatch(ns.t), "-o", "yaml")
 		}
 		began := time.Now()
 		ns.apply(manifest)

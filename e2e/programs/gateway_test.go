@@ -25,13 +25,22 @@ type gateway struct {
 	// socket stands for a socket unit of systemd. If it is nil, the gateway listens by itself.
 	socket *os.File
 
-	// flags override those of the page's command.
+	// command is taken from the manual, and has its addresses.
+	command string
+
+	// flags override those of the command.
 	flags []string
 }
 
 // newGateway reserves the addresses that stand for a port, and for the next one, which serves the metrics.
 func (s *stage) newGateway(port cluster.Port) *gateway {
-	return &gateway{stage: s, address: s.listen(gatewayHost, port), metrics: s.listen(gatewayHost, port+1)}
+	return &gateway{stage: s, address: s.listen(gatewayHost, port), metrics: s.listen(gatewayHost, port+1), command: recipe(s, "Programs")}
+}
+
+// advertising gives the gateway the page's command for programs that follow the member list, and returns it.
+func (g *gateway) advertising() *gateway {
+	g.command = recipe(g.stage, "Programs that follow the member list")
+	return g
 }
 
 // holdSocket listens in the gateway's place, as its socket unit does. While the gateway is down, connections
@@ -46,15 +55,15 @@ func (g *gateway) holdSocket() {
 	s.Cleanup(func() { g.socket.Close() })
 }
 
-// start runs the page's command, and returns when all members are healthy. The edits are pairs of old and new text.
-func (g *gateway) start(edits ...string) {
-	g.launch(edits...)
+// start runs the page's command, and returns when all members are healthy.
+func (g *gateway) start() {
+	g.launch()
 	g.awaitHealthy()
 }
 
 // launch is like start, but does not wait for the members.
-func (g *gateway) launch(edits ...string) {
-	s, args := g.stage, g.arguments(edits)
+func (g *gateway) launch() {
+	s, args := g.stage, g.arguments()
 	cmd, err := cluster.Role(s.cluster.Network(), gatewayHost, "shim", args...)
 	must(s, err)
 	if other := os.Getenv("QUORUMWISE_QUORUMSHIM"); other != "" {
@@ -69,7 +78,7 @@ func (g *gateway) launch(edits ...string) {
 }
 
 // arguments adapts the page's command to the addresses, certificates and passwords of the cluster.
-func (g *gateway) arguments(edits []string) []string {
+func (g *gateway) arguments() []string {
 	s := g.stage
 	var members []string
 	for _, m := range s.cluster.Members() {
@@ -77,8 +86,8 @@ func (g *gateway) arguments(edits []string) []string {
 		must(s, err)
 		members = append(members, address)
 	}
-	command := replace(s, recipe(s, "Programs"), edits...)
-	command = replace(s, command, pageMembers, strings.Join(members, ","), pageMetrics, g.metrics, "\\\n", "")
+	command := replace(s, g.command, pageMembers, strings.Join(members, ","), pageMetrics, g.metrics)
+	command = strings.ReplaceAll(command, "\\\n", "")
 	command = strings.ReplaceAll(command, "http://"+pageGateway, s.cluster.URL(g.address))
 	args := slices.Concat(strings.Fields(command)[1:], s.cluster.ClientFlags())
 	if g.socket == nil {

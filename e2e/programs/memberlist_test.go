@@ -29,10 +29,9 @@ func TestMemberListLeadsAwayFromTheGatewayUnlessItIsAdvertised(t *testing.T) {
 				t.Parallel()
 				s := newStage(t, cluster.Config{})
 				if advertised {
-					s.gateway.start()
-				} else {
-					s.gateway.start("--advertise-client-url http://"+pageGateway, "")
+					s.gateway.advertising()
 				}
+				s.gateway.start()
 				tt.start(s.newInstance("behind", s.gateway.address), value)
 
 				forwarded := regexp.MustCompile(`(?m)^grpc_server_started_total\{grpc_method="` + tt.stream + `",grpc_service="etcdserverpb.*\} [1-9]`)

@@ -21,7 +21,7 @@ func TestPatroniSeesNoOldRaftTerm(t *testing.T) {
 	t.Parallel()
 	s := newStage(t, cluster.Config{EtcdFlags: []string{"--snapshot-catchup-entries=10"}})
 	// Each gateway advertises only itself, which is the harder case: Patroni then retries at the same gateway.
-	gateways := []*gateway{s.gateway, s.secondGateway}
+	gateways := []*gateway{s.gateway.advertising(), s.secondGateway.advertising()}
 	for _, g := range gateways {
 		g.start()
 	}

@@ -16,6 +16,7 @@ func TestVault(t *testing.T) {
 	vault := setting(t, "QUORUMWISE_VAULT")
 	compare(t, program{
 		start:         func(in *instance) { startVault(in, vault) },
+		gateways:      func(s *stage) []*gateway { return []*gateway{s.gateway.advertising()} },
 		stream:        "LeaseKeepAlive",
 		failoverLimit: slowFailover,
 		cutLength:     20 * time.Second, // This outlasts the lease of the active node, which is 15 s.

@@ -14,7 +14,8 @@ spec:
         - --endpoints=http://etcd-client:2379 # Name a Service that has a cluster IP.
         - --wait-for-dns # Otherwise the gateway exits while that name does not resolve, and the kubelet delays its restarts.
         - --listen-addr=127.0.0.1:23790
-        - --advertise-client-url=http://127.0.0.1:23790
+        # Uncomment this only if the application follows the member list. It hides dead members from etcdctl.
+        # - --advertise-client-url=http://127.0.0.1:23790
         - --metrics-listen=:23791
         ports:
         - {name: gateway-metrics, containerPort: 23791}

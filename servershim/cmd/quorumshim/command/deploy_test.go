@@ -244,3 +244,13 @@ func TestDeployedShimsRestrictDraining(t *testing.T) {
 		}
 	}
 }
+
+// An advertised URL hides a dead member from etcdctl, so only those who need it should get it.
+func TestNoDeployedGatewayAdvertisesAURL(t *testing.T) {
+	setting := regexp.MustCompile(`(?m)^[^#\n]*(--advertise-client-url|QUORUMSHIM_ADVERTISE_CLIENT_URL)=.*`)
+	for name, text := range deployed(t) {
+		if line := setting.FindString(text); line != "" {
+			t.Errorf("%s has: %s", name, line)
+		}
+	}
+}
