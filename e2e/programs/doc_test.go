@@ -8,9 +8,10 @@
 //
 // That step installs the programs and sets these variables. A test whose variable is not set is skipped.
 //
-//	QUORUMWISE_PYTHON    a Python that has the module etcd3gw
+//	QUORUMWISE_PYTHON    a Python that has the modules etcd3gw and websocket
 //	QUORUMWISE_PATRONI   a directory into which Debian's Patroni and PostgreSQL are unpacked
 //	QUORUMWISE_PATRONI4  a directory into which pip has installed Patroni 4, with --target
+//	QUORUMWISE_ETCDCTL   the program etcdctl
 //	QUORUMWISE_VAULT     the program vault
 //	QUORUMWISE_COREDNS   the program coredns
 //	QUORUMWISE_TRAEFIK   the program traefik
