@@ -34,6 +34,7 @@ func TestOutcomeUnknown(t *testing.T) {
 		{status.Error(codes.Unavailable, "error reading from server: quorumwise: left etcd member 1: transport: Error while dialing"), true},
 		{status.Error(codes.ResourceExhausted, "grpc: received message larger than max (9 vs. 4)"), true}, // the answer
 		{status.Error(codes.Unknown, "raft proposal dropped"), false},
+		{status.Error(codes.Unknown, "auth: revision in header is old"), false},
 		{errors.New("anything else"), true},
 		{rpctypes.ErrTimeout, true},
 		{rpctypes.ErrTimeoutDueToLeaderFail, true},

@@ -81,7 +81,7 @@ func identity(h *pb.ResponseHeader) Report {
 // refused reports whether etcd found the caller without permission.
 func refused(err error) bool {
 	return is(err, rpctypes.ErrGRPCUserEmpty) || is(err, rpctypes.ErrGRPCPermissionDenied) ||
-		is(err, rpctypes.ErrGRPCInvalidAuthToken) || is(err, rpctypes.ErrGRPCAuthOldRevision)
+		is(err, rpctypes.ErrGRPCInvalidAuthToken) || IsOutdatedToken(err)
 }
 
 // is compares by text, since the codes changed between etcd's minor versions.

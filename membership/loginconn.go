@@ -71,7 +71,7 @@ func needsLogin(err error, token string) bool {
 		// Without a token etcd takes the common name of the client certificate for the user.
 		return IsAuthError(err)
 	}
-	return is(err, rpctypes.ErrGRPCInvalidAuthToken) || is(err, rpctypes.ErrGRPCAuthOldRevision)
+	return is(err, rpctypes.ErrGRPCInvalidAuthToken) || IsOutdatedToken(err)
 }
 
 // IsAuthError reports whether err is one of etcd's authentication or authorization errors: a missing or unknown user, a

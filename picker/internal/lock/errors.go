@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
@@ -36,8 +37,11 @@ func isLastingRejection(err error) bool {
 	return isRejection(err) && !isAboutToken(err) && !isOverload
 }
 
-// codeOf restores the code of etcd's errors, which grpc-proxy replaces by Unknown.
+// codeOf restores the code of etcd's errors, which grpc-proxy replaces by Unknown. So do some releases for an outdated token.
 func codeOf(err error) codes.Code {
+	if membership.IsOutdatedToken(err) {
+		return status.Code(rpctypes.ErrGRPCAuthOldRevision)
+	}
 	if named, isEtcds := errors.AsType[rpctypes.EtcdError](rpctypes.Error(err)); isEtcds {
 		return named.Code()
 	}

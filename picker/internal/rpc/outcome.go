@@ -22,7 +22,7 @@ var neverDone = []codes.Code{
 // OutcomeUnknown reports whether a write that has failed with err may have been applied, or may still be. The application
 // and the log both ask it, so that they agree.
 func OutcomeUnknown(err error) bool {
-	if err == nil {
+	if err == nil || membership.IsOutdatedToken(err) {
 		return false
 	}
 	var refusal rpctypes.EtcdError

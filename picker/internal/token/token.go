@@ -48,7 +48,7 @@ func FaultOf(reason string) Fault {
 	switch {
 	case is(rpctypes.ErrInvalidAuthToken):
 		return Unknown
-	case is(rpctypes.ErrAuthOldRevision), is(rpctypes.ErrUserEmpty):
+	case membership.MentionsOutdatedToken(reason), is(rpctypes.ErrUserEmpty):
 		return Useless
 	}
 	return NotAtFault
