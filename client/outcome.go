@@ -5,6 +5,7 @@ import "github.com/quorumwise/quorumwise/picker"
 // OutcomeUnknown reports whether a Put, Delete or Txn that failed with err may have been applied, or may still be.
 // It is true for a timeout, a cancelled context, a broken connection, a lost leader, and any error that it does not
 // recognize. It is false if err is nil, or shows that etcd has rejected the write or that no connection could be made.
+// For a client with [New] or [DialOptions], it is also false if the write was above Config.MaxCallSendMsgSize.
 //
 // A write with an unknown outcome can be applied minutes later, over newer data, if a partitioned follower has
 // forwarded it. So it is not safe to repeat a plain Put, even if you read the key first. Make the write idempotent

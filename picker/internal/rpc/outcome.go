@@ -37,9 +37,19 @@ func WasDroppedByRaft(err error) bool {
 	return status.Code(err) == codes.Unknown && strings.HasSuffix(err.Error(), "raft proposal dropped")
 }
 
-// wasNeverSent reports whether the write failed because there was no connection to send it on.
+// UnsentError marks the error of a request of which gRPC has sent nothing. It keeps the text and the status of that error.
+type UnsentError struct{ Err error }
+
+func (e UnsentError) Error() string { return e.Err.Error() }
+
+func (e UnsentError) Unwrap() error { return e.Err }
+
+// GRPCStatus keeps package status from making a new message of the whole text.
+func (e UnsentError) GRPCStatus() *status.Status { return status.Convert(e.Err) }
+
+// wasNeverSent reports whether the write was too large to send, or there was no connection to send it on.
 func wasNeverSent(err error) bool {
-	return errors.Is(err, clientv3.ErrNoAvailableEndpoints) || membership.Diagnose(err).NeverConnected
+	return errors.As(err, new(UnsentError)) || errors.Is(err, clientv3.ErrNoAvailableEndpoints) || membership.Diagnose(err).NeverConnected
 }
 
 // mayFollowApply reports whether etcd can return an error for a write that it has applied, or will apply.

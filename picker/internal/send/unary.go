@@ -5,7 +5,7 @@
 //	leases.go    which lease calls of the gateway are safe to repeat
 //	refusal.go   trying another member after one has rejected the token
 //	resend.go    keeping clientv3 from resending a write that an interceptor has timed out
-//	outcome.go   which error the caller sees
+//	outcome.go   which error the caller sees; sendlimit.go marks that of a request which is too large
 //	events.go    which calls are reported to the log; retried.go joins clientv3's retries to their first call
 //	stream.go    one gRPC stream that the policy tracks; progress.go shares its progress replies
 //	options.go   what the gateway's calls need beyond those of clientv3
@@ -128,7 +128,7 @@ func (u *unaryCall) release(ctx context.Context, c *inflight.Call, err error) re
 		return r
 	}
 	wasEnded := c.Err() != nil
-	r.err = outcome(ctx, c, err)
+	r.err = outcome(ctx, c, markIfAboveSendLimit(err, u.req, u.opts))
 	r.ended = wasEnded && r.err != inflight.ErrTokenRejected // That error stands for the answer of the member.
 	r.callerGaveUp = ctx.Err() != nil
 	_, hasDeadline := ctx.Deadline()
