@@ -89,6 +89,7 @@ func (p *publisher) current(ctx context.Context) view {
 func (p *publisher) close() {
 	p.settle()
 	scraped.Delete(p)
+	p.relay.SetView(relay.View{})
 	p.show(view{})
 }
 

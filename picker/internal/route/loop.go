@@ -176,6 +176,7 @@ func (l *Loop) retire(conn *inflight.Conn, all []candidate, wake *schedule.Sched
 	conn.Debug("a connection is closed", slog.String("reason", record.reasonForClosing().Error()), slog.Int("calls", len(t.Calls)))
 	conn.Close(record.reasonForClosing())
 	delete(l.conns, conn)
+	stopCounting(conn.Address)
 }
 
 func (r *connRecord) reasonForClosing() error {
@@ -202,6 +203,7 @@ func (l *Loop) Close() {
 			conn.AbandonWrite()
 		}
 		conn.CloseWithin(closeTimeout, errClosed)
+		stopCounting(conn.Address)
 	}
 }
 

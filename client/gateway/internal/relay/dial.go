@@ -134,6 +134,7 @@ func (r *Relay) register(c *connection) bool {
 		return false
 	}
 	r.connections[c] = struct{}{}
+	series.Hold(EndpointLabel(c.endpoint))
 	openConnections.WithLabelValues(EndpointLabel(c.endpoint)).Inc()
 	r.view.Incidents.Debug("a connection is relayed", c.attrs()...)
 	return true

@@ -17,8 +17,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/credentials"
-
-	"github.com/quorumwise/quorumwise/prober"
 )
 
 // reviewInterval is how often spared connections are looked at again.
@@ -80,13 +78,11 @@ func (r *Relay) Run(ctx context.Context) {
 func (r *Relay) SetView(v View) {
 	r.mu.Lock()
 	v.stallTolerance = r.config.StallTolerance
+	exportMembers(r.view.Members, v.Members)
 	r.view, r.order.first, r.order.shares = v, v.First, v.Shares
 	maps.DeleteFunc(r.order.lastTurn, func(endpoint string, _ int) bool { return indexOf(v.Members, endpoint) < 0 })
 	maps.DeleteFunc(r.order.failed, func(_ string, at time.Time) bool { return time.Since(at) > max(r.config.RetryDelay, redialPause) })
 	r.mu.Unlock()
-	for _, m := range v.Members {
-		disconnects.WithLabelValues(EndpointLabel(m.Endpoint), string(prober.Unhealthy)) // Prometheus sees no increase in a series that begins at 1.
-	}
 	r.eject()
 }
 
@@ -101,8 +97,8 @@ func (r *Relay) eject() {
 			signal(r.review)
 			c.noteSpared(r.view.Incidents)
 		case disconnect:
+			countDisconnect(EndpointLabel(c.endpoint), cause.State)
 			r.unregister(c)
-			disconnects.WithLabelValues(EndpointLabel(c.endpoint), string(cause.State)).Inc()
 			c.noteClosed(r.view.Incidents, cause)
 			leaving = append(leaving, c)
 		}
@@ -148,6 +144,7 @@ func (r *Relay) unregister(c *connection) {
 		delete(r.connections, c)
 		r.order.release(c.endpoint)
 		openConnections.WithLabelValues(EndpointLabel(c.endpoint)).Dec()
+		series.Release(EndpointLabel(c.endpoint))
 	}
 }
 
