@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -22,7 +23,11 @@ import (
 )
 
 const (
-	maxPageSize = 16 << 20 // about a hundred times the size of etcd's page
+	// Any client can add labels of any length to etcd's page. So only what we keep of it is limited, and the caller's
+	// deadline limits the rest. The lines that we want have about 100 bytes each, and 2 KiB in all.
+	maxLineSize   = 4 << 10
+	maxWantedSize = 1 << 20
+
 	dialTimeout = 20 * time.Second
 )
 
@@ -77,7 +82,7 @@ func (s *Scraper) ReadMetrics(ctx context.Context) (Reading, error) {
 	if resp.StatusCode != http.StatusOK {
 		return Reading{}, fmt.Errorf("%s/metrics: %s", s.base, resp.Status)
 	}
-	reading, err := parse(http.MaxBytesReader(nil, resp.Body, maxPageSize))
+	reading, err := parse(resp.Body)
 	if err != nil {
 		return Reading{}, fmt.Errorf("%s/metrics: %w", s.base, err)
 	}
@@ -105,23 +110,38 @@ func (s *Scraper) request(ctx context.Context, method, path string) (*http.Respo
 
 // parse reads the text format. To save CPU, only the few lines that matter reach the parser.
 func parse(page io.Reader) (Reading, error) {
-	var wanted bytes.Buffer
-	lines := bufio.NewScanner(page)
-	for lines.Scan() {
-		if isWanted(lines.Bytes()) {
-			wanted.Write(lines.Bytes())
-			wanted.WriteByte('\n')
-		}
-	}
-	if err := lines.Err(); err != nil {
+	wanted, err := wantedLines(page)
+	if err != nil {
 		return Reading{}, err
 	}
 	parser := expfmt.NewTextParser(model.UTF8Validation)
-	families, err := parser.TextToMetricFamilies(&wanted)
+	families, err := parser.TextToMetricFamilies(wanted)
 	if err != nil {
 		return Reading{}, err
 	}
 	return Extract(slices.Collect(maps.Values(families)))
+}
+
+// wantedLines returns the lines of the metrics that we use. It skips a line above maxLineSize without holding it in memory.
+func wantedLines(page io.Reader) (*bytes.Buffer, error) {
+	var wanted bytes.Buffer
+	lines := bufio.NewReaderSize(page, maxLineSize)
+	beginsLine := true
+	for wanted.Len() <= maxWantedSize {
+		part, continues, err := lines.ReadLine()
+		if err == io.EOF {
+			return &wanted, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		if beginsLine && !continues && isWanted(part) {
+			wanted.Write(part)
+			wanted.WriteByte('\n')
+		}
+		beginsLine = !continues
+	}
+	return nil, errors.New("the metrics of the disk and the member are too large to be etcd's")
 }
 
 func isWanted(line []byte) bool {

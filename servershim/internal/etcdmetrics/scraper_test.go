@@ -24,6 +24,11 @@ etcd_server_version{server_version="3.7.4"} 1
 go_goroutines 7
 `
 
+// lineWithLabel is what a client can add to etcd's page, with the header client-api-version.
+func lineWithLabel(size int) string {
+	return `etcd_server_client_requests_total{client_api_version="` + strings.Repeat("v", size) + "\"} 1\n"
+}
+
 func TestScrape(t *testing.T) {
 	for _, tt := range []struct {
 		status        int
@@ -32,7 +37,12 @@ func TestScrape(t *testing.T) {
 		{http.StatusOK, page, ""},
 		{http.StatusOK, strings.ReplaceAll(page, "\n", "\r\n"), ""},
 		{http.StatusOK, "<html>", "lack " + fsyncMetric},
-		{http.StatusOK, strings.Repeat("go_goroutines 7\n", 1<<20) + page, "too large"},
+		{http.StatusOK, strings.TrimSuffix(page, "\ngo_goroutines 7\n"), ""},
+		{http.StatusOK, lineWithLabel(70<<10) + page, ""},
+		{http.StatusOK, lineWithLabel(20<<20) + page, ""},
+		{http.StatusOK, strings.Repeat(lineWithLabel(1<<10), 20<<10) + page, ""},
+		{http.StatusOK, strings.Repeat("x", maxLineSize) + learnerMetric + " is no line of its own\n" + page, ""},
+		{http.StatusOK, strings.Repeat(learnerMetric+" 1\n", 1<<20) + page, "too large"},
 		{http.StatusNotFound, page, "404"},
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
