@@ -34,8 +34,8 @@ type Drain struct {
 }
 
 // Drain moves the leadership and the clients away from a member, if the cluster can do without it.
-// Clients get drainTime to move. Each step is reported to progress. The drain outlasts ctx, because
-// interrupted maintenance may take a while to stop: call [Drain.End].
+// Clients get drainTime to move. Each step is reported to progress, as one line in one write. The drain outlasts ctx,
+// because interrupted maintenance may take a while to stop: call [Drain.End].
 func (c *Client) Drain(ctx context.Context, member string, drainTime time.Duration, progress io.Writer) (*Drain, error) {
 	d := &Drain{client: c, progress: progress}
 	if err := d.vacate(ctx, member); err != nil {

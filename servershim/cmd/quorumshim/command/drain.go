@@ -44,7 +44,7 @@ minute, 2 if no endpoint answers, 3 for bad input.`,
 		Example: `  quorumshim drain m1 -- systemctl restart etcd
   quorumshim drain m1 --endpoints a:2379 -- etcdctl --endpoints a:2379 defrag`,
 		Args: memberAndCommand,
-		RunE: o.run,
+		RunE: withPrintableError(o.run),
 	}
 	o.cluster.register(cmd)
 	cmd.Flags().DurationVar(&o.drainTime, "drain-time", 5*time.Second, "how long clients have to leave before the command runs")
@@ -75,7 +75,7 @@ func (o *drainOptions) run(cmd *cobra.Command, args []string) error {
 	if err := requireLocalCluster(cmd, client); err != nil {
 		return err
 	}
-	drain, err := client.Drain(cmd.Context(), args[0], o.drainTime, cmd.ErrOrStderr())
+	drain, err := client.Drain(cmd.Context(), args[0], o.drainTime, printableLines{cmd.ErrOrStderr()})
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (o *drainOptions) run(cmd *cobra.Command, args []string) error {
 	if len(args) > 1 {
 		return runMaintenance(cmd, drain, args[1:])
 	}
-	cmd.PrintErrf("%s is draining; press Ctrl-C to end the drain\n", drain.Member)
+	cmd.PrintErrf("%s is draining; press Ctrl-C to end the drain\n", printable(drain.Member.String()))
 	<-cmd.Context().Done()
 	return nil
 }
@@ -100,7 +100,7 @@ func runMaintenance(cmd *cobra.Command, drain *admin.Drain, command []string) er
 	childErr := child.Wait()
 	recoveryErr := drain.AwaitRecovery(cmd.Context())
 	if childErr != nil && recoveryErr != nil {
-		cmd.PrintErrln(recoveryErr)
+		cmd.PrintErrln(printableError{recoveryErr})
 	}
 	return cmp.Or(childErr, recoveryErr)
 }

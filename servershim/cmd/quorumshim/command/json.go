@@ -2,6 +2,7 @@ package command
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"time"
 
@@ -58,7 +59,10 @@ func writeJSON(w io.Writer, members []admin.Member) error {
 	for i, m := range members {
 		rows[i] = newRow(m)
 	}
-	encoder := json.NewEncoder(w)
-	encoder.SetIndent("", "  ")
-	return encoder.Encode(rows)
+	encoded, err := json.MarshalIndent(rows, "", "  ")
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(w, printableJSON(string(encoded)))
+	return err
 }

@@ -33,4 +33,6 @@ func (l *logFlags) logger(w io.Writer) (*slog.Logger, error) {
 }
 
 // warn reports input that may not have the intended effect.
-func warn(cmd *cobra.Command, message string) { cmd.PrintErrln("quorumshim: warning:", message) }
+func warn(cmd *cobra.Command, message string) {
+	cmd.PrintErrln("quorumshim: warning:", printable(message))
+}

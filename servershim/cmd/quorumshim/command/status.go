@@ -55,7 +55,7 @@ With --without: 0 the member can be taken down, 1 it cannot, 2 no endpoint answe
   quorumshim status --endpoints a:2379 --cluster --watch
   quorumshim status --without b`,
 		Args: flagsOnly("--endpoints"),
-		RunE: o.run,
+		RunE: withPrintableError(o.run),
 	}
 	o.cluster.register(cmd)
 	f := cmd.Flags()
@@ -132,6 +132,6 @@ func (o *statusOptions) runWithout(ctx context.Context, cmd *cobra.Command, clie
 	if err := admin.MayLeave(members, m); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s may be taken down: the other members form a quorum.\n", m)
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s may be taken down: the other members form a quorum.\n", printable(m.String()))
 	return err
 }

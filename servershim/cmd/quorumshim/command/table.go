@@ -26,7 +26,7 @@ func writeTable(w io.Writer, members []admin.Member) error {
 		if m.SlowDisk {
 			reason = cmp.Or(reason, "slow disk")
 		}
-		fmt.Fprintln(table, strings.Join([]string{
+		cells := []string{
 			m.String(),
 			cmp.Or(endpointText(m), unknownCell),
 			cmp.Or(m.Version, unknownCell),
@@ -38,7 +38,11 @@ func writeTable(w io.Writer, members []admin.Member) error {
 			durationText(m.DiskLatency, latencyUnit),
 			cmp.Or(shimText(m), unknownCell),
 			reason,
-		}, "\t"))
+		}
+		for i, cell := range cells {
+			cells[i] = printable(cell)
+		}
+		fmt.Fprintln(table, strings.Join(cells, "\t"))
 	}
 	return table.Flush()
 }
@@ -56,7 +60,7 @@ func writeWarnings(w io.Writer, members []admin.Member) {
 		}
 	}
 	for _, warning := range order {
-		fmt.Fprintf(w, "\nwarning: %s: %s\n remedy: %s\n", admin.Names(affected[warning]), warning.Detail, warning.Remedy)
+		fmt.Fprintf(w, "\nwarning: %s: %s\n remedy: %s\n", printable(admin.Names(affected[warning])), printable(warning.Detail), printable(warning.Remedy))
 	}
 }
 
