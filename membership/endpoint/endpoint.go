@@ -96,7 +96,12 @@ func parseEntry(entry, defaultPort string) (Endpoint, error) {
 		default:
 			return Endpoint{}, errors.New("the scheme is not http, https, unix or unixs")
 		}
-		if _, path, _ := strings.Cut(rest, "/"); strings.ContainsAny(path, ":;") {
+		_, path, _ := strings.Cut(rest, "/")
+		if strings.Contains(path, "@") {
+			// What looks like the host and port is then part of a user and a password.
+			return Endpoint{}, errors.New("a password seems to contain a slash: remove the user and the password from the URL")
+		}
+		if strings.ContainsAny(path, ":;") {
 			return Endpoint{}, errors.New("another endpoint seems to follow without a comma")
 		}
 		authority, _, _ = strings.Cut(rest, "/")

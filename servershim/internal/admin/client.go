@@ -145,7 +145,7 @@ func (c *Client) logIn(ctx context.Context) error {
 		return login, login.Authenticate(ctx, conn)
 	})
 	if membership.IsAuthError(a.err) {
-		return fmt.Errorf("--user %s: %s", c.printableUser(), membership.Explain(a.err))
+		return fmt.Errorf("--user %s: %s", PrintableUser(c.config.User), membership.Explain(a.err))
 	}
 	if a.err == nil {
 		c.login, c.loggedIn = a.value, true
@@ -153,13 +153,13 @@ func (c *Client) logIn(ctx context.Context) error {
 	return nil
 }
 
-// printableUser hides what follows a colon. With --password that counts as part of the name, but it
-// may have been meant as a password.
-func (c *Client) printableUser() string {
-	if name, _, found := strings.Cut(c.config.User, ":"); found {
-		return name + ":..."
+// PrintableUser hides what follows a colon, a space or a similar separator in a user's name. It counts as part of the name,
+// but may have been meant as a password.
+func PrintableUser(user string) string {
+	if i := strings.IndexAny(user, ": \t\r\n=,;"); i >= 0 {
+		return user[:i+1] + "..."
 	}
-	return c.config.User
+	return user
 }
 
 // loginFor withholds the credentials from a plain-text client URL if every given endpoint uses TLS.
@@ -186,7 +186,7 @@ func (c *Client) refreshRoster(ctx context.Context) error {
 	case membership.IsAuthError(a.err) && c.config.User == "":
 		return fmt.Errorf("cannot list the members at %s: etcd requires a login: give --user", a.from)
 	case membership.IsAuthError(a.err) && !c.loggedIn:
-		return OutageError{fmt.Errorf("--user %s: cannot log in: no endpoint has quorum, or --command-timeout is too short", c.printableUser())}
+		return OutageError{fmt.Errorf("--user %s: cannot log in: no endpoint has quorum, or --command-timeout is too short", PrintableUser(c.config.User))}
 	}
 	err := fmt.Errorf("cannot list the members at %s: %s", a.from, membership.Explain(a.err))
 	if isUnavailable(a.err) {

@@ -48,7 +48,7 @@ func requireOneCluster(members []Member) error {
 }
 
 // Find returns the member with the given name, ID or client URL. Names and IDs come first, because
-// one member's name can be another's host name.
+// one member's name can be another's host name. Errors do not repeat the text, which may be a misplaced password.
 func Find(members []Member, text string) (Member, error) {
 	name := strings.Trim(text, " \t\r\n\"'")
 	matches := filter(members, func(m Member) bool { return name != "" && (name == m.Name || name == m.ID.String()) })
@@ -57,11 +57,11 @@ func Find(members []Member, text string) (Member, error) {
 	}
 	switch len(matches) {
 	case 0:
-		return Member{}, fmt.Errorf("no member %q: the cluster has %s", text, Names(members))
+		return Member{}, fmt.Errorf("there is no such member: the cluster has %s", Names(members))
 	case 1:
 		return matches[0], nil
 	default:
-		return Member{}, fmt.Errorf("%q matches the members %s: give a unique name or an ID", text, Names(matches))
+		return Member{}, fmt.Errorf("the name or URL matches the members %s: give a unique name or an ID", Names(matches))
 	}
 }
 

@@ -12,7 +12,6 @@ package command
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -53,13 +52,17 @@ func Run(args []string) int {
 
 // execute runs root, reports its error and returns the exit code.
 func execute(ctx context.Context, root *cobra.Command, args []string) int {
-	root.SetArgs(trimLineEndings(args))
+	args = trimLineEndings(args)
+	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return exitOK
 	}
 	if child, ok := errors.AsType[*exec.ExitError](err); ok && child.Exited() {
 		return child.ExitCode() // The command that drain ran has reported its own error.
+	}
+	if cmd == root && !root.Flags().Parsed() { // cobra looks for the command before it parses any flag.
+		err = hideUnknownCommand(root, args, err)
 	}
 	code := exitCode(err)
 	if variables := variablesInUse(cmd.Flags()); len(variables) > 0 && code != exitDegraded {
@@ -107,15 +110,22 @@ overrides its variable. The status and drain commands also read etcdctl's ETCDCT
 	cmd.AddCommand(newServeCommand(), newStatusCommand(), newDrainCommand(), newGatewayCommand(), newVersionCommand(),
 		newUnitCommand("systemd-announce-stop", announceStop, "the leadership is not handed over"),
 		newUnitCommand("systemd-linger", systemd.Host.Linger, "the gateways do not wait for other services"))
+	cmd.SetFlagErrorFunc(explainFlagError)
+	for _, subcommand := range cmd.Commands() {
+		subcommand.PreRunE = refuseMisplacedLogin // It runs after the environment has been applied.
+	}
 	return cmd
 }
 
 // flagsOnly refuses arguments other than the valid ones. Most often they are endpoints without their flag.
 func flagsOnly(endpointsFlag string, valid ...string) cobra.PositionalArgs {
-	return func(_ *cobra.Command, args []string) error {
-		if len(args) > 0 && !slices.Equal(args, valid) {
-			return fmt.Errorf("unexpected argument %q: name members with %s", args[len(args)-1], endpointsFlag)
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) >= len(valid) && slices.Equal(args[:len(valid)], valid) {
+			args = args[len(valid):]
 		}
-		return nil
+		if len(args) == 0 {
+			return nil
+		}
+		return refuseArguments(cmd, args, "name members with "+endpointsFlag)
 	}
 }

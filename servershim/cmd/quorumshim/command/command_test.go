@@ -24,7 +24,7 @@ func TestBadInput(t *testing.T) {
 		"serve --election-timeout soon":                                          "--election-timeout soon: want",
 		"serve --etcd-config no.yaml":                                            "--etcd-config: open no.yaml",
 		"drain":                                                                  "name the member",
-		"drain a true":                                                           `"true": want one member, and -- before the command`,
+		"drain a true":                                                           `"true": name one member, and write -- before the command`,
 		"drain a -- no-such-command":                                             "no-such-command",
 		"drain a --drain-time -1s":                                               "--drain-time -1s: want 0 or more",
 		"serve --etcd-endpoint a:1,b:1":                                          "a:1,b:1: want one host and port",

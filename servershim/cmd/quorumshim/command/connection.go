@@ -3,6 +3,8 @@ package command
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/quorumwise/quorumwise/servershim"
+	"github.com/quorumwise/quorumwise/servershim/internal/admin"
 )
 
 // connectionFlags are the flags with which every subcommand connects to etcd. They have etcdctl's names.
@@ -55,13 +58,17 @@ func (c *connectionFlags) resolve(cmd *cobra.Command) (err error) {
 	case strings.Contains(c.user, ":"):
 		c.user, c.password, _ = strings.Cut(c.user, ":")
 	default:
-		c.password, err = promptForPassword(cmd, c.user)
+		c.password, err = promptForPassword(cmd, admin.PrintableUser(c.user))
 	}
 	return err
 }
 
 func (c *connectionFlags) usePasswordFile(cmd *cobra.Command) (err error) {
-	if c.password, err = readPasswordFile(c.passwordFile); err != nil {
+	c.password, err = readPasswordFile(c.passwordFile)
+	if errors.Is(err, fs.ErrNotExist) && !filepath.IsAbs(c.passwordFile) {
+		return errors.New("--password-file: there is no such file (its name is not shown, as it may be the password): give the path of a file that contains the password")
+	}
+	if err != nil {
 		return fmt.Errorf("--password-file: %w", err)
 	}
 	if strings.TrimSpace(c.password) != c.password {

@@ -58,9 +58,12 @@ func memberAndCommand(cmd *cobra.Command, args []string) error {
 	case len(args) == 1:
 		return nil
 	case cmd.ArgsLenAtDash() != 1:
-		return fmt.Errorf("%q: want one member, and -- before the command", args[1])
+		return refuseArguments(cmd, args[1:], "name one member, and write -- before the command")
 	}
 	_, err := exec.LookPath(args[1])
+	if err != nil && !plainWord.MatchString(args[1]) {
+		return fmt.Errorf("cannot run the command after -- (%s): give the program and each of its arguments separately, and set variables with env", notShown)
+	}
 	return err
 }
 

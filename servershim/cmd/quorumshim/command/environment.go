@@ -2,7 +2,6 @@ package command
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -57,7 +56,7 @@ func (e environment) apply(flags *pflag.FlagSet, names []string) error {
 			value, _, _ = strings.Cut(value, ":") // The overridden password must not become part of the name.
 		}
 		if err := flags.Set(name, value); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", e.variable(name), err))
+			errs = append(errs, invalidValue(e.variable(name), flags.Lookup(name)))
 			continue
 		}
 		errs = append(errs, flags.SetAnnotation(name, sourceAnnotation, []string{e.variable(name)}))

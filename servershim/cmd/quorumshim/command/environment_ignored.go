@@ -33,8 +33,8 @@ func warnOfIgnoredFlags(log *slog.Logger, flags *pflag.FlagSet, reason string, n
 
 // settingName returns the name under which the user has set a flag.
 func settingName(flag *pflag.Flag) string {
-	if ownEnvironment.hasSet(flag) {
-		return ownEnvironment.variable(flag.Name)
+	if variables := flag.Annotations[sourceAnnotation]; len(variables) > 0 {
+		return variables[0]
 	}
 	return "--" + flag.Name
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/servershim"
+	"github.com/quorumwise/quorumwise/servershim/internal/admin"
 	"github.com/quorumwise/quorumwise/servershim/internal/buildinfo"
 	"github.com/quorumwise/quorumwise/servershim/internal/connect"
 )
@@ -116,7 +117,7 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 	o.warnOfOtherDiscovery(log, cmd.Flags())
 	if err := o.connection.resolve(cmd); errors.Is(err, errNoPassword) {
 		// Relaying and quorum checks need no login, and the variable may be meant for a shim.
-		log.Warn("--user has no password, so the gateway does not log in: give --password-file", "user", o.connection.user)
+		log.Warn("--user has no password, so the gateway does not log in: give --password-file", "user", admin.PrintableUser(o.connection.user))
 		o.connection.user = ""
 	} else if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/servershim"
+	"github.com/quorumwise/quorumwise/servershim/internal/admin"
 	"github.com/quorumwise/quorumwise/servershim/internal/connect"
 )
 
@@ -142,7 +143,7 @@ func (o *serveOptions) complete(cmd *cobra.Command) (err error) {
 	c.User, c.Password, c.PasswordSource = o.connection.user, o.connection.password, o.connection.passwordSource(c.Logger)
 	if errors.Is(err, errNoPassword) {
 		// Quorum checks need no login, so the shim is still useful.
-		c.Logger.Warn("--user has no password: give --password-file", "user", c.User)
+		c.Logger.Warn("--user has no password: give --password-file", "user", admin.PrintableUser(c.User))
 		return nil
 	}
 	return err
