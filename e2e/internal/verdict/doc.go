@@ -33,7 +33,8 @@
 //
 // [TimingRule] requires the following (checkTiming):
 //
-//   - No worker waits for longer than [Patience], which is 2 s, not counting leaderless time. Where a failover cannot
+//   - No worker waits for longer than [Patience], which is 2 s, not counting leaderless time. After a write that has
+//     failed at a lost leader, those count from its end, which must come within etcd's request timeout. Where a failover cannot
 //     help, the official client's longest wait is added to that limit. If the mutex is always contended, the other
 //     waits are also compared without it.
 //   - With the Lock and Campaign RPCs, no lock stays free for over 2 s while a contender waits, not counting leaderless
@@ -76,7 +77,7 @@
 // names its place in the manual, or explains a rare case itself.
 //
 // An exception drops no record. It sets [load.Record.Excepted], which play.json and the timeline show, so safety is
-// judged on everything. No exception lifts the 2 s limit of a failover.
+// judged on everything.
 //
 // The scenarios leader-cut, leaders-killed and leader-replaced show the exception for a lost leader, and
 // gateway-elections and rolling-restart that for a leader transfer. gateway-follower-cut shows the TCP relay's, and

@@ -12,6 +12,9 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
+// requestTimeout is etcd's default.
+const requestTimeout = 7 * time.Second
+
 // checkTiming applies the rules that a busy machine can break.
 func (t trial) checkTiming() []string {
 	bad := slices.Concat(t.checkConnections(), t.checkWaits(func(judge.Wait) bool { return false }))
@@ -37,8 +40,7 @@ func longestServed(waits []judge.Wait) (longest time.Duration) {
 	return longest
 }
 
-// checkWaits limits each wait that a failover ends, whatever the exceptions say. The others are compared with the
-// official client's.
+// checkWaits limits each wait that a failover ends. The others are compared with the official client's.
 func (t trial) checkWaits(leftOut func(judge.Wait) bool) (bad []string) {
 	officialExcepted := loss.ExceptedWaitsOf(t.official())
 	official := slices.DeleteFunc(t.waits(load.Official, t.judgedFrom()), func(w judge.Wait) bool {
@@ -55,6 +57,7 @@ func (t trial) checkWaits(leftOut func(judge.Wait) bool) (bad []string) {
 			}
 			allowed += officialServed
 		}
+		allowed += t.timeAtLostLeader(w)
 		if served(w) > max(allowed, served(worst)) {
 			worst = w
 		}
@@ -70,6 +73,21 @@ func (t trial) checkWaits(leftOut func(judge.Wait) bool) (bad []string) {
 		bad = append(bad, fmt.Sprintf("%s waited %.1f s, not counting leaderless time", worst.Worker, served(worst).Seconds()))
 	}
 	return bad
+}
+
+// timeAtLostLeader returns how much of a wait has passed, after the election, until a write of its worker failed at the lost
+// leader. No failover may end such a write before etcd's request timeout. The contenders of a mutex wait for each other's writes.
+func (t trial) timeAtLostLeader(w judge.Wait) (longest time.Duration) {
+	if t.Relay { // It closes the connection at once.
+		return 0
+	}
+	for _, l := range loss.All(t.ours(), t.play) {
+		holdsUp := l.Worker == w.Worker || isOf(l, habit.Mutex) && habit.Kind(w.Kind) == habit.Mutex
+		if holdsUp && l.Begin.Before(w.From.Add(w.For)) && t.wasAtLostLeader(l) {
+			longest = max(longest, min(l.End.Sub(w.From), requestTimeout)-w.Leaderless)
+		}
+	}
+	return longest
 }
 
 // failoverEnds reports whether another member could have ended a wait without failing a call.

@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +23,27 @@ func TestOnlyWritesMayWaitForAStalledLeader(t *testing.T) {
 	for worker, passes := range map[habit.Kind]bool{habit.Put: true, habit.Mutex: true, habit.Get: false, habit.Watch: false} {
 		if bad := (trial{Expectation: Expectation{WritesWait: true}, Facts: Facts{}, play: waiting(worker, 4, 4)}).checkTiming(); (len(bad) == 0) != passes {
 			t.Errorf("%s: %v, want to pass: %v", worker, bad, passes)
+		}
+	}
+}
+
+func TestFailoverOfAWriterCountsFromTheEndOfItsLostWrite(t *testing.T) {
+	for name, c := range map[string]struct {
+		worker             habit.Kind
+		began, ended, next float64
+		passes             bool
+	}{
+		"its next write follows":           {habit.Put, 0, 5, 6.5, true},
+		"its next write is late":           {habit.Put, 0, 5, 7.5, false},
+		"it outlasts the request timeout":  {habit.Put, 0, 10, 10, false},
+		"it began when the loss was known": {habit.Put, 0.5, 5, 5, false},
+		"a reader waits as long":           {habit.Get, 0, 5, 5, false},
+	} {
+		p := waiting(c.worker, c.next, 0)
+		p.Elections = 1
+		p = with(p, records{of(habit.Put, failure(load.Put, c.began, c.ended, context.DeadlineExceeded))}, nil)
+		if bad := (trial{Facts: named(atLeader, simulated), play: p}).checkTiming(); (len(bad) == 0) != c.passes {
+			t.Errorf("%s: %v, want to pass: %v", name, bad, c.passes)
 		}
 	}
 }
