@@ -261,6 +261,14 @@ func (f *fixture) renew(leases ...int64) {
 	synctest.Wait()
 }
 
+// renewAtFirstMember has the member of the first attempt accept the stream's token.
+func (f *fixture) renewAtFirstMember() {
+	f.Helper()
+	f.renew(0)
+	f.first.answer(0)
+	f.expectAnswers(0)
+}
+
 // startRace leaves renewals unanswered until there is a replacement, and returns that.
 func (f *fixture) startRace(leases ...int64) *fakeStream {
 	f.Helper()

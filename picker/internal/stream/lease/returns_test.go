@@ -22,9 +22,7 @@ func (f *fixture) elect(leader *fakeMember) {
 
 // electOther has the stream's member renew a lease, and then makes another member the leader.
 func (f *fixture) electOther() *fakeMember {
-	f.renew(0)
-	f.first.answer(0)
-	f.expectAnswers(0)
+	f.renewAtFirstMember()
 	leader := f.memberBesides(f.first.member)
 	f.elect(leader)
 	return leader

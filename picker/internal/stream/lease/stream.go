@@ -255,6 +255,7 @@ func (s *stream) onResponse(from *attempt, r *pb.LeaseKeepAliveResponse) {
 	now := time.Now()
 	answered, waited := from.sent.takeAnswered(now)
 	from.hasResponded = true
+	from.plan.NoteAccepted()
 	from.isOverloaded = waited.threatens(time.Duration(r.GetTTL()) * time.Second)
 	isFirst := answered.response == nil
 	switch {

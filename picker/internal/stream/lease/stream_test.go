@@ -438,16 +438,18 @@ func TestMessageOfAnotherTypeIsRejected(t *testing.T) {
 }
 
 // A replacement has the same token, so only the caller can help, by logging in.
-func TestOutdatedTokenEndsTheStreamOfTheGatewayDuringARace(t *testing.T) {
-	withStream(t, gateway, func(f *fixture) {
-		f.startRace(1)
-		f.first.fail(rpctypes.ErrGRPCAuthOldRevision)
-		f.expectEnd(rpctypes.ErrGRPCAuthOldRevision)
-	})
+func TestOutdatedTokenEndsANewStreamDuringARace(t *testing.T) {
+	for _, openedBy := range []caller{officialClient, gateway} {
+		withStream(t, openedBy, func(f *fixture) {
+			f.startRace(1)
+			f.first.fail(rpctypes.ErrGRPCAuthOldRevision)
+			f.expectEnd(rpctypes.ErrGRPCAuthOldRevision)
+		})
+	}
 }
 
 func TestReplacementTakesOverFromAStreamThatFailsDuringARace(t *testing.T) {
-	for openedBy, err := range map[caller]error{officialClient: rpctypes.ErrGRPCAuthOldRevision, gateway: rpctypes.ErrGRPCNoLeader} {
+	for openedBy, err := range map[caller]error{officialClient: rpctypes.ErrGRPCPermissionDenied, gateway: rpctypes.ErrGRPCNoLeader} {
 		withStream(t, openedBy, func(f *fixture) {
 			replacement := f.startRace(1)
 			f.first.fail(err)

@@ -31,7 +31,7 @@ const (
 	RetryNow
 	// LogIn means that the next attempt needs [Client.LogIn] first.
 	LogIn
-	// TellClient is like GiveUp, for a token that no member accepts. The gateway's client has to log in and ask again.
+	// TellClient is like GiveUp, for a token that is not worth another attempt. The client has to log in and ask again.
 	TellClient
 	// AwaitLogin is like TellClient, but the login alone would be enough. While another attempt is still open, the
 	// stream waits for that with [Client.AwaitLogin], for at most [Client.StayForToken] on an ejected member.
@@ -128,6 +128,9 @@ func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 	case p.isLeftToClientv3() && failed.isOpening && faultOf(f.Err) == token.Unknown:
 		// This member may lag behind the login that clientv3 has just made. KeepAliveOnce would return the error.
 		return tryOtherMember(failed, f)
+	case p.renewalsNeedLogin(failed, f):
+		_, elsewhere := tryOtherMember(failed, f) // If only a hedge was rejected, the next one avoids its member.
+		return TellClient, elsewhere
 	case p.isLeftToClientv3() && !failed.isOpening && send.CanReopen(f.Err):
 		// All clients renew at the leader. After its crash, their logins for new streams could outlast their leases.
 		return tryOtherMember(failed, f)
@@ -139,6 +142,25 @@ func (p *Planner) After(now time.Time, failed Plan, f Failure) (Step, Plan) {
 		return RetryLater, Plan{}
 	}
 	return p.afterRefusal(now, failed, f)
+}
+
+// renewalsNeedLogin reports whether a keepalive stream has to end at once, so that its client logs in. etcd checks the token
+// of each renewal, so every such stream is rejected when its JWT expires. Each further member would cost a round trip to
+// reject it too, and a short lease needs that time for the login.
+func (p *Planner) renewalsNeedLogin(failed Plan, f Failure) bool {
+	if p.kind != Renewals || faultOf(f.Err) == token.NotAtFault {
+		return false
+	}
+	if p.isLeftToClientv3() {
+		return true
+	}
+	if !failed.accepted {
+		return false // This member may have restarted, while the others still know the token.
+	}
+	// The token has expired or was revoked. A simple one expires at each member separately, so another member may still serve
+	// a client that never logs in again.
+	_, isSimple := token.ParseSimple(token.Of(p.ctx))
+	return !isSimple || p.WillLogIn()
 }
 
 // afterDeposed never gives up, because the caller must not get that error. The keepalive stream limits how long it recurs.

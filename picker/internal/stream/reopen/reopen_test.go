@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
@@ -127,10 +128,44 @@ func TestNewStreamWaitsASecondForAMemberThatIsNoLearner(t *testing.T) {
 }
 
 func TestLibraryOffersOnlyTheTokenOfANewKeepaliveStreamToEachMember(t *testing.T) {
-	for standing, attempts := range map[Standing]int{Unanswered: 3, Answered: 1} {
+	for standing, want := range map[Standing]history{Unanswered: {attempts: 3, last: GiveUp}, Answered: {attempts: 1, last: TellClient}} {
 		got := failUntilTheEnd(plannerOf(Renewals, nil), Failure{rpctypes.ErrGRPCInvalidAuthToken, standing, fakeMember{}})
-		if want := (history{attempts: attempts, last: GiveUp}); got != want {
+		if got != want {
 			t.Errorf("standing %d: got %+v, want %+v", standing, got, want)
+		}
+	}
+}
+
+// callerWithPassword is a client of the gateway whose latest login has succeeded.
+type callerWithPassword struct{ send.UnknownCaller }
+
+func (callerWithPassword) CanLogIn() bool { return true }
+
+func TestWhenTheGatewayOffersARejectedTokenToAnotherMember(t *testing.T) {
+	const jwt, simple = "header.claims.signature", "prefix.7"
+	other := context.Background()
+	clientv3 := metadata.AppendToOutgoingContext(other, rpctypes.MetadataClientAPIVersionKey, "3.7")
+	for name, tt := range map[string]struct {
+		kind        Kind
+		ctx         context.Context
+		wasAccepted bool
+		want        Step
+	}{
+		"an expired JWT of clientv3":             {Renewals, token.With(clientv3, jwt), true, TellClient},
+		"an expired JWT of another client":       {Renewals, token.With(other, jwt), true, TellClient},
+		"a revoked simple token of clientv3":     {Renewals, token.With(clientv3, simple), true, TellClient},
+		"a simple token of another client":       {Renewals, token.With(other, simple), true, RetryNow},
+		"a simple token at a restarted member":   {Renewals, token.With(clientv3, simple), false, RetryNow},
+		"a JWT at a member that has another key": {Renewals, token.With(clientv3, jwt), false, RetryNow},
+		"a watch, which can wait":                {Watch, token.With(clientv3, jwt), true, RetryNow},
+	} {
+		planner := Planner{Client: NewClient(tt.ctx, tt.kind, nil, send.Options{Caller: callerWithPassword{}})}
+		var failed Plan
+		if tt.wasAccepted {
+			failed.NoteAccepted()
+		}
+		if got, _ := planner.After(time.Now(), failed, Failure{rpctypes.ErrGRPCInvalidAuthToken, Answered, fakeMember{}}); got != tt.want {
+			t.Errorf("%s: got %q, want %q", name, got, tt.want)
 		}
 	}
 }
