@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,6 +38,9 @@ func (m *fakeMember) Pick(balancer.PickInfo) (balancer.PickResult, error) {
 
 // fakeChannel stands for gRPC. The real routing rules place and advise its streams.
 type fakeChannel struct {
+	grpc.ClientConnInterface
+	logins atomic.Int32 // How often clientv3 was asked to log in.
+
 	mu       sync.Mutex // Guards the following.
 	picker   balancer.Picker
 	rerouted chan struct{} // It is closed when the picker is replaced.
@@ -44,6 +48,13 @@ type fakeChannel struct {
 	refused  int           // How often it has.
 	openTime time.Duration // How long it takes to open a stream.
 	streams  []*fakeStream // All that were opened, oldest first.
+}
+
+// NewStream is called only to make clientv3 log in. That login lasts until its context ends.
+func (c *fakeChannel) NewStream(ctx context.Context, _ *grpc.StreamDesc, _ string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+	c.logins.Add(1)
+	<-ctx.Done()
+	return nil, status.FromContextError(ctx.Err()).Err()
 }
 
 func (c *fakeChannel) updateState(state balancer.State) {
@@ -206,7 +217,7 @@ func (f *fixture) open(ctx context.Context, by caller) (grpc.ClientStream, error
 		ctx = rpc.RequireLeader.ApplyTo(ctx)
 	}
 	options := map[caller]send.Options{gateway: {Caller: send.UnknownCaller{}}}[by]
-	return Open(ctx, f.channel.open, reopen.NewClient(ctx, reopen.Renewals, nil, options))
+	return Open(ctx, f.channel.open, reopen.NewClient(ctx, reopen.Renewals, f.channel, options))
 }
 
 // withStream runs a test in a bubble, which ends well only if the stream leaves no goroutine behind.

@@ -67,7 +67,7 @@ type stream struct {
 	err        error // Why the stream has ended, or nil.
 }
 
-// Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails.
+// Open opens a keepalive stream. Its goroutines end with ctx, or when RecvMsg fails. Only a login can outlast that failure.
 func Open(ctx context.Context, open send.Opener, client reopen.Client) (grpc.ClientStream, error) {
 	s := &stream{ctx: ctx, open: open, planner: reopen.Planner{Client: client}, hedgeDelay: minHedgeDelay}
 	s.changed.L = &s.mu
@@ -309,6 +309,7 @@ func (s *stream) onEnd(a *attempt, err error) {
 	case a == next && (step.Retries() || !s.Current.broken):
 		s.DropReplacement()
 	case step == reopen.TellClient: // The replacement has the same token, and the lease cannot wait.
+		s.logInEarlyIfDistant()
 		s.fail(err)
 	case a != next && next != nil && next.stream != nil:
 		s.promoteAndRestartTimer()
@@ -317,6 +318,17 @@ func (s *stream) onEnd(a *attempt, err error) {
 		a.advice, a.broken, a.needsPause = inflight.Ejected, true, step == reopen.RetryLater
 	default:
 		s.fail(err)
+	}
+}
+
+// logInEarlyIfDistant uses the 500 ms for which the library's clientv3 pauses before it logs in for its next stream. A hedge
+// shows that a round trip takes longer than that pause, so clientv3's own login will share this one, and etcd gets only one.
+// The time saved makes up for the second that a distant client's TTL loses, see [backlog.ttlOf].
+func (s *stream) logInEarlyIfDistant() {
+	isKeepAliveLoop := !s.planner.Options.ForGateway() && s.backlog.merges()
+	if isKeepAliveLoop && s.isHedging() {
+		// clientv3 cancels the context when it has its next stream, or is closed. Its own login reports any error.
+		go func() { _ = s.planner.LogIn(s.ctx) }()
 	}
 }
 

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"testing"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
@@ -61,4 +62,28 @@ func TestGatewayLooksForAMemberThatKnowsTheTokenAfterAMove(t *testing.T) {
 		f.newest().answer(1)
 		f.expectAnswers(1)
 	})
+}
+
+func TestOnlyADistantKeepAliveLoopLogsInDuringItsPause(t *testing.T) {
+	for name, tt := range map[string]struct {
+		openedBy caller
+		rtt      time.Duration
+		logins   int32
+	}{
+		"a distant KeepAlive":     {keepAliveLoop, 600 * time.Millisecond, 1},
+		"a near KeepAlive":        {keepAliveLoop, 400 * time.Millisecond, 0},
+		"a stub, with no pause":   {officialClient, 600 * time.Millisecond, 0},
+		"a client of the gateway": {gateway, 600 * time.Millisecond, 0},
+	} {
+		withStream(t, tt.openedBy, func(f *fixture) {
+			f.renewAtFirstMember()
+			f.renew(1)
+			f.sleep(tt.rtt)
+			f.first.fail(rpctypes.ErrGRPCInvalidAuthToken)
+			f.expectEnd(rpctypes.ErrGRPCInvalidAuthToken)
+			if got := f.channel.logins.Load(); got != tt.logins {
+				f.Errorf("%s: %d logins have begun, want %d", name, got, tt.logins)
+			}
+		})
+	}
 }
