@@ -13,6 +13,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -327,8 +328,8 @@ func TestNewWatchGetsHistoryFromALaggingSurvivor(t *testing.T) {
 	})
 }
 
-// If its stream ended, clientv3 would resume the watch from before the compaction.
-func TestQuietWatchBehindTheGatewayOutlastsACompactionAndAClusterRestart(t *testing.T) {
+// The restart could have been a restore, so the watch resumes from before the compaction, as clientv3's own would.
+func TestQuietWatchBehindTheGatewayEndsAfterACompactionAndAClusterRestart(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const outage = 10 * time.Second
 		c := start(t, cluster.Config{})
@@ -341,7 +342,8 @@ func TestQuietWatchBehindTheGatewayOutlastsACompactionAndAClusterRestart(t *test
 		for _, m := range c.Members() {
 			must(t, m.Start())
 		}
-		w.admin = leaderOf(t, c).Client()
-		w.expectEvent(w.events, w.put("quiet", "new"))
+		if r := w.nextNews(w.events); !errors.Is(r.Err(), rpctypes.ErrCompacted) {
+			t.Errorf("got %d events and %v, want the watch to end as compacted", len(r.Events), r.Err())
+		}
 	})
 }
