@@ -247,3 +247,18 @@ func TestIdleClientTakesNoLeaseOfTheNextLeaderForGone(t *testing.T) {
 		}
 	})
 }
+
+// The follower has forwarded the call to the frozen leader, and would wait for it whoever is elected.
+func TestTimeToLiveOutlastsAFrozenLeader(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c := startNearCluster(t, cluster.Config{})
+		cli := via.opener(t, c)()
+		lease, err := cli.Grant(t.Context(), 600)
+		must(t, err)
+		time.Sleep(30 * time.Second)
+		defer injectFault(t, fault.Frozen, c, leaderOf(t, c))()
+		if r, err := cli.TimeToLive(harnessContext(t, etcdRequestTimeout-time.Second), lease.ID); err != nil || r.TTL < 0 {
+			t.Errorf("got %v and %v for a live lease", r, err)
+		}
+	})
+}

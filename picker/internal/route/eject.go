@@ -22,7 +22,7 @@ const (
 	maxDiscardedTransfer = 3 * time.Second
 	// leaderNewsDelay is how much later than this client a member may learn of a new leader.
 	leaderNewsDelay = 200 * time.Millisecond
-	// forwardTimeout is when a login counts as unanswered after a leader change.
+	// forwardTimeout is when a login or a TimeToLive counts as unanswered after a leader change.
 	forwardTimeout = 500 * time.Millisecond
 	// A member that is being left is looked at again after an eighth of the time since its state
 	// changed, within these bounds. Calls do not wake the loop when they end.
@@ -246,14 +246,14 @@ func (s situation) isCostlyToRepeat(c inflight.CallState) bool {
 //
 // A write that is harmless if late ends abandonAfter after the leader change, or after the end of the outage if that is
 // later. Each repetition of a login costs a bcrypt. So a login ends when it has had no response for forwardTimeout, and not
-// before leaderNewsDelay after the change.
+// before leaderNewsDelay after the change. So does a TimeToLive, which a follower forwards and never sends again.
 func (s situation) orphanedAt(c inflight.CallState) (time.Time, bool) {
 	l := s.leadership
 	switch {
 	case c.HarmlessIfLate:
 		// While no member works, the silence says nothing about the write.
 		return schedule.Later(l.changed, l.recovered).Add(abandonAfter + s.upload), c.Routed.Before(l.changed) && l.lost.IsZero()
-	case c.Kind == rpc.Login:
+	case c.Kind == rpc.Login, c.OfLease:
 		return schedule.Later(l.mayHaveChanged.Add(leaderNewsDelay), c.Started.Add(forwardTimeout)), c.Routed.Before(l.mayHaveChanged)
 	}
 	return time.Time{}, false
