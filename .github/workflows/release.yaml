@@ -35,7 +35,7 @@ jobs:
         persist-credentials: false
     - uses: actions/setup-go@v6
       with:
-        go-version: 1.26.x
+        go-version: 1.27.x
         check-latest: true
         cache: false # Nothing that another run has written goes into a release.
     - name: Log in to the registry

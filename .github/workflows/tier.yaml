@@ -11,7 +11,7 @@ on:
       go:
         description: the minor version of Go
         type: string
-        default: '1.26'
+        default: '1.27'
 
 permissions:
   contents: read

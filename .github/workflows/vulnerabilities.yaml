@@ -21,6 +21,6 @@ jobs:
         persist-credentials: false
     - uses: actions/setup-go@v6
       with:
-        go-version: 1.26.x # As in the release, since the standard library is checked too.
+        go-version: 1.27.x # As in the release, since the standard library is checked too.
         check-latest: true
     - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
