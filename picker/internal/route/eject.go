@@ -250,6 +250,8 @@ func (s situation) isCostlyToRepeat(c inflight.CallState) bool {
 func (s situation) orphanedAt(c inflight.CallState) (time.Time, bool) {
 	l := s.leadership
 	switch {
+	case triesAnotherFollower(c, l):
+		return c.Started.Add(repeatSilence), true
 	case c.HarmlessIfLate:
 		// While no member works, the silence says nothing about the write.
 		return schedule.Later(l.changed, l.recovered).Add(abandonAfter + s.upload), c.Routed.Before(l.changed) && l.lost.IsZero()

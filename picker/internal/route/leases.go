@@ -29,3 +29,11 @@ func (r *routes) leaderMayBeReplaced(now time.Time) bool {
 	}
 	return now.Sub(r.calls[r.leader].conn.Quorum.Evidence().Shown) >= shortestElection
 }
+
+// triesAnotherFollower reports whether a TimeToLive is repeated if it gets no response although its leader stays. A follower
+// forwards it in an HTTP request of its own, and so can be unable to while it passes its checks.
+func triesAnotherFollower(c inflight.CallState, l leadership) bool {
+	isFirstAtFollower := c.OfLease && !c.AtLeader && c.Attempt == 0
+	leaderStays := l.lost.IsZero() && !c.Routed.Before(l.mayHaveChanged)
+	return isFirstAtFollower && leaderStays && c.Choices > 1
+}
