@@ -55,6 +55,37 @@ type Stream struct {
 
 // OpenStream opens a tracked stream.
 func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
+	c, s, err := openAtUsableMember(ctx, config)
+	opened := &Stream{ClientStream: s, caller: ctx, call: c, events: config.Events, endsWithCaller: config.Events == nil}
+	if opened.events == nil {
+		opened.events = events.NewStream(ctx, kindOfStream(c.Request), false)
+	}
+	if opened.events.OnOpen(c, err); err != nil {
+		return nil, opened.Fail(err)
+	}
+	return opened, nil
+}
+
+// openAtUsableMember opens a caller's first gRPC stream again if its member has to be left meanwhile, see [opening].
+func openAtUsableMember(ctx context.Context, config StreamConfig) (*inflight.Call, grpc.ClientStream, error) {
+	paced := Pauses{Endless: true}
+	for {
+		c := newStreamCall(ctx, config)
+		attempt := &opening{mover: config.Mover, end: c.End}
+		if config.Mover != nil && config.Replaces == nil {
+			c.Stream.Mover = attempt
+		}
+		s, err := config.Open(c)
+		if errors.Is(err, inflight.ErrUnverified) {
+			s, err = config.Open(c) // The next pick avoids that connection.
+		}
+		if hasLeft := attempt.finish(); !hasLeft || !paced.Wait(ctx) {
+			return c, s, err
+		}
+	}
+}
+
+func newStreamCall(ctx context.Context, config StreamConfig) *inflight.Call {
 	r := rpc.OfMethod(config.Method)
 	r.Moves = config.Mover != nil
 	if config.Options.ForGateway() {
@@ -70,18 +101,7 @@ func OpenStream(ctx context.Context, config StreamConfig) (*Stream, error) {
 	if config.Replaces != nil {
 		c.Stream.Replaces = config.Replaces.conn()
 	}
-	s, err := config.Open(c)
-	if errors.Is(err, inflight.ErrUnverified) {
-		s, err = config.Open(c) // The next pick avoids that connection.
-	}
-	opened := &Stream{ClientStream: s, caller: ctx, call: c, events: config.Events, endsWithCaller: config.Events == nil}
-	if opened.events == nil {
-		opened.events = events.NewStream(ctx, kindOfStream(r), false)
-	}
-	if opened.events.OnOpen(c, err); err != nil {
-		return nil, opened.Fail(err)
-	}
-	return opened, nil
+	return c
 }
 
 // maxBriefTimeout is the longest timeout of a keepalive stream that is taken for a single renewal. Any other stream with

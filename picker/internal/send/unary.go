@@ -8,6 +8,7 @@
 //	outcome.go   which error the caller sees; sendlimit.go marks that of a request which is too large
 //	events.go    which calls are reported to the log; retried.go joins clientv3's retries to their first call
 //	stream.go    one gRPC stream that the policy tracks; progress.go shares its progress replies
+//	opening.go   leaving a member while gRPC waits for room on its connection
 //	options.go   what the gateway's calls need beyond those of clientv3
 package send
 
