@@ -255,3 +255,37 @@ func (s startRevisions) HandleRPC(_ context.Context, event stats.RPCStats) {
 func (startRevisions) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context   { return ctx }
 func (startRevisions) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
 func (startRevisions) HandleConn(context.Context, stats.ConnStats)                       {}
+
+// Most of these streams get no response of their own, because they share the progress replies on their connection.
+func TestRollingRestartEndsNoQuietWatchAmongManyStreams(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		c, ctx := start(t, cluster.Config{}), harnessContext(t, 5*time.Minute)
+		w := &watchTest{T: t, cluster: c, admin: leaderOf(t, c).Client()}
+		cli := via.separateClients(t, c)()
+		var watches []clientv3.WatchChan
+		for range 50 {
+			watcher := clientv3.NewWatcher(cli)
+			defer watcher.Close()
+			events := watcher.Watch(ctx, "quiet", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
+			must(t, new(<-events).Err())
+			watches = append(watches, events)
+		}
+		passed := w.putRepeatedly("other", 10)[9]
+		time.Sleep(11 * time.Second)
+		must(t, errorOf(w.admin.Compact(ctx, passed)))
+
+		for _, m := range c.Members() {
+			m.Etcd().Kill()
+			must(t, m.Start())
+			must(t, m.Ready(ctx))
+			time.Sleep(30 * time.Second)
+		}
+		w.admin = leaderOf(t, c).Client()
+		w.putRepeatedly("quiet", 1)
+		for i, events := range watches {
+			if r := <-events; len(r.Events) != 1 {
+				t.Fatalf("watch %d has got %d events and the error %v, want one event", i, len(r.Events), r.Err())
+			}
+		}
+	})
+}

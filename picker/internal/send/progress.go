@@ -9,8 +9,8 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 )
 
-// progressLifetime is how long after its request the progress reply on one stream stands for the others on its connection.
-const progressLifetime = time.Second
+// ProgressLifetime is how long after its request the progress reply on one stream stands for the others on its connection.
+const ProgressLifetime = time.Second
 
 // progressSharing passes the progress replies of a watch stream to its connection.
 type progressSharing struct {
@@ -40,7 +40,7 @@ func (p *progressSharing) onResponse(c *inflight.Call, r *pb.WatchResponse) {
 // sharedProgress returns the revision in a recent reply on the connection, which may be nil, or else zero.
 func sharedProgress(now time.Time, conn *inflight.Conn) int64 {
 	if conn != nil {
-		if seen := conn.Progress.Load(); seen != nil && now.Sub(seen.Requested) < progressLifetime {
+		if seen := conn.Progress.Load(); seen != nil && now.Sub(seen.Requested) < ProgressLifetime {
 			return seen.Revision
 		}
 	}

@@ -64,7 +64,7 @@ func TestOnlyAFreshProgressReplyStandsForTheStreamsOfItsConnection(t *testing.T)
 			if got := beside.MemberRevision(time.Now()); got != tt.want {
 				t.Errorf("after %s, a stream on the connection gets revision %d, want %d", name, got, tt.want)
 			}
-			if other, old := elsewhere.MemberRevision(time.Now()), beside.MemberRevision(requested.Add(progressLifetime)); other != 0 || old != 0 {
+			if other, old := elsewhere.MemberRevision(time.Now()), beside.MemberRevision(requested.Add(ProgressLifetime)); other != 0 || old != 0 {
 				t.Errorf("after %s, another connection gets revision %d and a later tick %d, want none", name, other, old)
 			}
 		})

@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
@@ -205,7 +206,11 @@ func (a *attempt) deliver(opened *send.Stream, r *pb.WatchResponse) (continues, 
 // tick does the attempt's periodic work: it has the session request progress.
 func (a *attempt) tick() {
 	now := time.Now()
-	a.ticker.Reset(a.state.Tick(now, a.stream.MemberRevision(now)))
+	memberRevision := a.stream.MemberRevision(now)
+	if memberRevision != 0 { // This reply to another stream can save ours its own.
+		a.owner.lastResponse = schedule.Later(a.owner.lastResponse, now.Add(-send.ProgressLifetime))
+	}
+	a.ticker.Reset(a.state.Tick(now, memberRevision))
 	if a.state.Complete() {
 		a.revisionsLearnedSince = a.opened
 	}

@@ -63,7 +63,7 @@ type stream struct {
 
 	halfClosed   bool      // The client has called CloseSend.
 	hasBroken    bool      // The established stream has broken, and no member has created a watch for it since.
-	lastResponse time.Time // When a member last sent a response, or zero.
+	lastResponse time.Time // When a member last sent a response or a shared progress reply, or zero.
 
 	handover.Pair[*attempt]
 	latestOpen    *send.Stream // The gRPC stream that was opened last, which provides the header and the trailer.
