@@ -19,7 +19,8 @@ import (
 
 var seeds = flag.Int("seeds", 20, "how many sequences of faults TestRandomFaults plays, besides those that it names")
 
-// Whatever has happened to members, their clients are well 3 s after a majority is. -run 'TestRandomFaults/^7$' plays seed 7.
+// Whatever has happened to members, their clients are well 3 s after a majority is. Only a write that was sent earlier may
+// still wait. -run 'TestRandomFaults/^7$' plays seed 7.
 func TestRandomFaults(t *testing.T) {
 	played := map[int]bool{
 		44:   true,                         // A member returns in a round that spares it, and its stall must not become its RTT.
@@ -41,23 +42,29 @@ func (r faults) play(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) 
 	ctx, stop := context.WithCancel(t.Context())
 	defer func() { stop(); time.Sleep(time.Second) }() // in which the goroutines end
 	calls, well, longest, watched, endpoints := 0, 0, time.Duration(0), uint64(1), cli.Endpoints()
-	for range 2 {
-		go func() {
-			for ; ctx.Err() == nil; time.Sleep(250 * time.Millisecond) {
-				began := time.Now()
-				limited, cancel := context.WithTimeout(ctx, 5*time.Second)
-				c.Set(func() { calls++ })
-				_, putErr := cli.Put(limited, "k", "v")
-				_, getErr := cli.Get(limited, "k")
-				c.Set(func() {
-					if longest = max(longest, time.Since(began)); putErr == nil && getErr == nil {
-						well++
-					}
-				})
-				cancel()
+	var judgedFrom time.Time
+	call := func() {
+		began := time.Now()
+		limited, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		c.Set(func() { calls++ })
+		_, putErr := cli.Put(limited, "k", "v")
+		written := time.Now()
+		_, getErr := cli.Get(limited, "k")
+		c.Set(func() {
+			if began.Before(judgedFrom) {
+				longest = max(longest, time.Since(written))
+			} else if longest = max(longest, time.Since(began)); putErr == nil && getErr == nil {
+				well++
 			}
-		}()
+		})
 	}
+	go func() {
+		for ; ctx.Err() == nil; time.Sleep(250 * time.Millisecond) {
+			go call()
+			go call()
+		}
+	}()
 	go func() {
 		for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
 			if s, err := pb.NewWatchClient(cli.ActiveConnection()).Watch(ctx); err == nil && s.Send(&pb.WatchRequest{}) == nil {
@@ -94,7 +101,7 @@ func (r faults) play(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) 
 			_, astray = c.Puts()
 		}
 		known = far != leader && first <= leader
-		c.Set(func() { longest, well = 0, 0 })
+		c.Set(func() { longest, well, judgedFrom = 0, 0, time.Now() })
 		time.Sleep(time.Second)
 		puts, lost := c.Puts()
 		c.Set(func() {
