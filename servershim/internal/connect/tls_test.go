@@ -62,10 +62,9 @@ func TestPEMAsEditorsSaveIt(t *testing.T) {
 	for name, edit := range map[string]func(string) string{
 		"BOM":      func(s string) string { return "\ufeff" + s },
 		"CRLF":     func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") },
-		"indented": func(s string) string { return "  " + strings.ReplaceAll(s, "\n", "\n  ") },
 		"combined": func(s string) string { return "Bag Attributes\n" + s + key },
 	} {
-		files := Files{CA: save(t, edit(unrelated)+edit(certificate)), Cert: save(t, edit(certificate)), Key: save(t, edit(key))}
+		files := Files{CA: save(t, edit(unrelated+certificate)), Cert: save(t, edit(certificate)), Key: save(t, edit(key))}
 		if err := handshake(t, files, files); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -86,14 +85,14 @@ func TestBothSidesVerifyCertificates(t *testing.T) {
 func TestUnusableFileIsNamed(t *testing.T) {
 	certificate, key := selfSigned(t)
 	_, otherKey := selfSigned(t)
-	for want, files := range map[string]Files{
-		"file.pem contains no certificate": {CA: save(t, key)},
-		"file.pem is not a PEM file":       {CA: save(t, certificate[:100])},
-		"file.pem is empty":                {Cert: save(t, certificate), Key: save(t, "\ufeff\r\n")},
-		"file.pem are not a certificate":   {Cert: save(t, certificate), Key: save(t, otherKey)},
+	for want, cases := range map[string][]Files{
+		"file.pem contains no certificate": {{CA: save(t, key)}, {CA: save(t, certificate[:100])}, {CA: save(t, "  "+certificate)}},
+		"file.pem are not a certificate":   {{Cert: save(t, certificate), Key: save(t, "")}, {Cert: save(t, certificate), Key: save(t, otherKey)}},
 	} {
-		if _, err := files.ClientConfig(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
+		for i, files := range cases {
+			if _, err := files.ClientConfig(); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("case %d: got %v, want %q", i, err, want)
+			}
 		}
 	}
 }

@@ -74,7 +74,7 @@ func checkFile(setting, path string) error {
 	if path == "" {
 		return fmt.Errorf("%s is not set", setting)
 	}
-	if _, err := textfile.ReadBytes(path); err != nil {
+	if _, err := textfile.Read(path); err != nil {
 		return fmt.Errorf("%s: %w", setting, err)
 	}
 	return nil

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
-	"strings"
 
 	"github.com/quorumwise/quorumwise/servershim/internal/textfile"
 )
@@ -101,9 +100,6 @@ func readFile(path string, parse func(text string) error) error {
 	text, err := textfile.Read(path)
 	if err != nil {
 		return err
-	}
-	if strings.Contains(text, "\x00") {
-		return fmt.Errorf("%s: it is not a text file: save it as UTF-8", path)
 	}
 	if err := parse(text); err != nil {
 		return fmt.Errorf("%s: %w", path, err)

@@ -83,7 +83,7 @@ func TestUnusableFileIsExplained(t *testing.T) {
 		"ETCD_CONFIG_FILE=etcd.conf":   "neither etcd's YAML nor",
 		"\nETCD_ROOT_PASSWORD='secret": "line 2: a quote is not closed",
 		"ETCD_A=\"a\nETCD_B=b\"":       "line 1: a quote is not closed",
-		toUTF16("ETCD_NAME=a"):         "save it as UTF-8",
+		toUTF16("ETCD_NAME=a"):         "want UTF-8 text",
 		strings.Repeat("#", 5<<20):     "larger than 4 MiB",
 		strings.Repeat("ETCD_A=$ETCD_A$ETCD_A\n", 99): "expand to more than 1 MiB",
 

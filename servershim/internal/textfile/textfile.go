@@ -1,5 +1,4 @@
-// Package textfile is for the shim and the command line, and reads small text files in the same way whichever editor
-// has saved them.
+// Package textfile is for the shim and the command line, and reads small text files.
 package textfile
 
 import (
@@ -15,34 +14,32 @@ import (
 // maxSize is about twenty times the size of a system's CA bundle.
 const maxSize = 4 << 20
 
-// Concatenated files have byte order marks in the middle, and DOS tools append Ctrl-Z.
-var normalizer = strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n", "\ufeff", "", "\x1a", "")
+// notText holds the characters that a parser would silently take for part of a name, a value or a password.
+const notText = "\x00\r\x1a\ufeff"
 
-// Read returns the text of a UTF-8 or UTF-16 file, without byte order marks and with "\n" as the
-// line ending. Its errors name the file.
+// Read returns the text of a file, with "\n" as the line ending. The file is in UTF-8, or has a byte order mark that
+// says it is in UTF-16. Errors name the file.
 func Read(path string) (string, error) {
-	data, err := ReadBytes(path)
-	return Decode(data), err
-}
-
-// ReadBytes is like [os.ReadFile], but refuses a file of more than 4 MiB.
-func ReadBytes(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	defer file.Close()
 	data, err := io.ReadAll(io.LimitReader(file, maxSize+1))
+	if err != nil {
+		return "", err
+	}
 	if len(data) > maxSize {
-		return nil, fmt.Errorf("%s is larger than %d MiB: check the path", path, maxSize>>20)
+		return "", fmt.Errorf("%s is larger than %d MiB: check the path", path, maxSize>>20)
 	}
-	return data, err
-}
-
-// Decode converts the contents of a file as [Read] does.
-func Decode(data []byte) string {
-	if decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data); err == nil {
-		data = decoded
+	data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
 	}
-	return normalizer.Replace(string(data))
+	text := strings.ReplaceAll(string(data), "\r\n", "\n")
+	if i := strings.IndexAny(text, notText); i >= 0 {
+		return "", fmt.Errorf("%s: line %d has a control character or a stray byte order mark: want UTF-8 text with Unix or Windows line endings",
+			path, strings.Count(text[:i], "\n")+1)
+	}
+	return text, nil
 }

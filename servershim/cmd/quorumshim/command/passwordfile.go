@@ -28,7 +28,7 @@ func readPasswordFile(path string) (string, error) {
 		return "", err
 	case len(lines) == 0:
 		return "", fmt.Errorf("%s is empty", path)
-	case !utf8.ValidString(text) || strings.Contains(text, "\x00"):
+	case !utf8.ValidString(text): // Protobuf would refuse the login, with an error that does not name the file.
 		return "", fmt.Errorf("%s is not UTF-8 text: save it as UTF-8", path)
 	case len(lines) > 1:
 		return "", fmt.Errorf("%s has several lines: want the password alone", path)

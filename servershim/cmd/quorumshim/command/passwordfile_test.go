@@ -30,7 +30,7 @@ func testPasswordFileIsReadForEachLogin(t *testing.T) {
 	}{
 		{write("unix\n"), "unix", ""},
 		{write("\ufeffwindows \r\n \r\n"), "windows ", ""},
-		{write("old mac\r"), "old mac", ""},
+		{write("old mac\r"), "windows ", "control character"},
 		{write("\xff\xfeu\x001\x006\x00\r\x00\n\x00"), "u16", ""},
 		{write("bare"), "bare", ""},
 		{write("\r\n"), "bare", "is empty"},

@@ -124,7 +124,7 @@ func TestWrongPasswordIsBadInput(t *testing.T) {
 
 func TestUnusableCertificateFileIsBadInput(t *testing.T) {
 	member := "127.0.0.1:" + testport.Free(t)
-	for contents, want := range map[string]string{"": "ca.crt is empty", string(newCA(t, t.TempDir(), "ca").Cert.Raw): "ca.crt is in DER format"} {
+	for contents, want := range map[string]string{"": "ca.crt .*certificate.* PEM", string(newCA(t, t.TempDir(), "ca").Cert.Raw): `ca.crt: line \d+ has a control character`} {
 		file := tempFile(t, "ca.crt", contents)
 		expectExit(t, 3, want, "status", "--endpoints", member, "--shim-port", testport.Free(t), "--cacert", file)
 		expectExit(t, 3, want, "drain", "m1", "--endpoints", member, "--cacert", file)
