@@ -136,7 +136,7 @@ func parse(text string) (Config, error) {
 	}
 }
 
-var errNoSettings = errors.New("it contains no etcd settings: want the YAML file, environment file, systemd unit or pod manifest with etcd's client URLs")
+var errNoSettings = errors.New("it contains no etcd settings that the shim reads: want the YAML file, environment file, systemd unit or pod manifest with etcd's client URLs")
 
 // IsEmpty reports whether etcd has none of the settings that the shim reads.
 func (c Config) IsEmpty() bool {

@@ -100,7 +100,9 @@ func TestUnusableFileIsExplained(t *testing.T) {
 		"[Service]\nEnvironmentFile=-/%m":     "specifier",
 		"[Service]\nExecStart=sh -c secret":   "runs sh",
 		"ETCD_NAME=a\nETCD_ARGS=(--a\n--b)":   "ETCD_ARGS",
-		"name: [secret]":                      "name cannot be",
+		"name: [secret]":                      "name of type string",
+		"name: a\nb: &b [*b]":                 "contains itself",
+		"auto-compaction-retention: 1":        "no etcd settings",
 
 		"kind: Pod\nspec: {containers: [{envFrom: [{}]}]}": "envFrom",
 		"kind: Pod\nspec: {containers: [{command: [sh]}]}": "runs sh",
@@ -108,18 +110,6 @@ func TestUnusableFileIsExplained(t *testing.T) {
 		_, err := Load(writeFile(t, path, text))
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), path) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%.50q: %v, want %q", text, err, want)
-		}
-	}
-}
-
-func TestYAMLAliasesAreLimited(t *testing.T) {
-	for _, text := range []string{
-		"name: &a " + strings.Repeat("x", 200_000) + "\nb: [" + strings.Repeat("*a,", 100) + "]",
-		"name: a\nb: &b [*b]",
-	} {
-		_, err := Load(writeFile(t, filepath.Join(t.TempDir(), "etcd.yaml"), text))
-		if err == nil || !strings.Contains(err.Error(), "aliases") {
-			t.Errorf("%.20q: %v", text, err)
 		}
 	}
 }

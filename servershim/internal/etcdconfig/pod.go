@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+
+	"sigs.k8s.io/yaml"
 )
 
 var (
@@ -26,10 +28,10 @@ type container struct {
 
 // parsePod reads the container named etcd, or the only one, from a manifest such as kubeadm's.
 func parsePod(text string) (Config, error) {
-	pod, err := decodeYAML[struct {
+	var pod struct {
 		Spec struct{ Containers []container }
-	}](text)
-	if err != nil {
+	}
+	if err := yaml.Unmarshal([]byte(text), &pod); err != nil {
 		return Config{}, err
 	}
 	for _, c := range pod.Spec.Containers {

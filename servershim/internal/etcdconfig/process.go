@@ -15,8 +15,7 @@ const flagVariableNames = `(ETCD_\w*|DAEMON_|EXTRA_)?(ARGS|FLAGS|OPTS|OPTIONS)`
 
 var flagVariable = regexp.MustCompile("^" + flagVariableNames + "$")
 
-// maxExpansion limits the bytes that variable references or YAML aliases produce, which could
-// double on every line.
+// maxExpansion limits the bytes that variable references produce, which could double on every line.
 const maxExpansion = 1 << 20
 
 var errExpansion = errors.New("variables expand to more than 1 MiB")

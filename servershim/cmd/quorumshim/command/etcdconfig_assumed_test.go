@@ -54,7 +54,6 @@ func TestAssumedURLsCauseAWarningThatNamesTheFile(t *testing.T) {
 		"only comments":         {directory{"given": "# ETCD_NAME=a"}, "given"},
 		"unused variable":       {directory{"given": "ETCD_AUTO_COMPACTION_RETENTION=1"}, "given"},
 		"unused flag":           {directory{"given": `DAEMON_ARGS="--auto-compaction-retention=1"`}, "given"},
-		"unused YAML key":       {directory{"given": `auto-compaction-retention: "1"`}, "given"},
 		"unused in a drop-in":   {directory{"given": "[Service]\nEnvironment=ETCD_AUTO_COMPACTION_RETENTION=1"}, "given"},
 		"bare unit":             {directory{"given": "[Service]\nExecStart=/usr/bin/etcd"}, "given"},
 		"bare pod":              {directory{"given": "kind: Pod\nspec: {containers: [{name: etcd}]}"}, "given"},
