@@ -36,11 +36,10 @@ type Config struct {
 
 // Origin says where the settings come from, besides the file that [Load] was given.
 type Origin struct {
-	ConfigFile  string      // ETCD_CONFIG_FILE, which makes etcd ignore all other variables.
-	AbsentFiles []string    // The optional environment files of a unit that do not exist.
-	Wrapper     string      // The program that is started in place of etcd, and may add settings.
-	Foreign     ForeignKind // Empty unless the file only passes for a configuration of etcd.
-	workingDir  string      // That of etcd, if a unit or a pod names it.
+	ConfigFile  string   // ETCD_CONFIG_FILE, which makes etcd ignore all other variables.
+	AbsentFiles []string // The optional environment files of a unit that do not exist.
+	Wrapper     string   // The program that is started in place of etcd, and may add settings.
+	workingDir  string   // That of etcd, if a unit or a pod names it.
 }
 
 // Security names the TLS files of etcd's client port, and the clients that it admits.
@@ -67,6 +66,9 @@ var (
 	activeVariable = regexp.MustCompile(`(?m)^\s*(export\s+)?(ETCD_\w+|` + flagVariableNames + `)\s*=`)
 	// Distributions ship a file of comments alone, which leaves etcd with its defaults.
 	onlyComments = regexp.MustCompile(`^(\s*#.*)+\s*$`)
+	// A workload or a Compose file can pass for etcd's own, through a name or a script in it. Its keys are matched at the
+	// start of a line of YAML, or anywhere in JSON.
+	otherManifest = regexp.MustCompile(`(?m)(^[\s-]*kind|"kind")\s*:\s*["']?(StatefulSet|Deployment|DaemonSet)\b|(^\s*services|"services")\s*:`)
 )
 
 // Load reads a file in any of the formats, which it recognizes by the contents.
@@ -75,7 +77,7 @@ func Load(path string) (c Config, err error) {
 		if isUnit(text) {
 			c, err = loadUnit(path, text)
 		} else {
-			c, err = parseOrNameKind(text)
+			c, err = parse(text)
 		}
 		return err
 	})
@@ -129,12 +131,17 @@ func parse(text string) (Config, error) {
 		return Config{}, nil // The comments may mention a pod.
 	case podKind.MatchString(text):
 		return parsePod(text)
+	case otherManifest.MatchString(text): // This comes after the pod, which may name a workload as its owner.
+		return Config{}, errOtherManifest
 	case activeVariable.MatchString(text):
 		return parseEnvironment(text)
 	default:
 		return parseYAML(text)
 	}
 }
+
+var errOtherManifest = errors.New("the shim does not read a Kubernetes workload or a Compose file: give --etcd-endpoint and --listen " +
+	"instead of --etcd-config, and with TLS also --cacert, --cert, --key, --cert-file, --key-file and --trusted-ca-file")
 
 var errNoSettings = errors.New("it contains no etcd settings that the shim reads: want the YAML file, environment file, systemd unit or pod manifest with etcd's client URLs")
 

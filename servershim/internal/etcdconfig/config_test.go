@@ -88,9 +88,10 @@ func TestUnusableFileIsExplained(t *testing.T) {
 		strings.Repeat("ETCD_A=$ETCD_A$ETCD_A\n", 99): "expand to more than 1 MiB",
 
 		"apiVersion: v1\ncurrent-context: secret":                      "no etcd settings",
-		"services: {etcd: {image: secret}}":                            "a Compose file, which the shim does not read: give --etcd-endpoint",
-		"kind: Service\n---\nkind: StatefulSet":                        "a Kubernetes StatefulSet, which the shim does not read: give --etcd-endpoint",
-		`{"items": [{"kind": "Deployment"}]}`:                          "a Kubernetes Deployment",
+		"name: shop\nservices: {etcd: {image: secret}}":                "a Compose file: give --etcd-endpoint",
+		"kind: Service\n---\nkind: StatefulSet":                        "a Kubernetes workload",
+		"kind: StatefulSet\nscript: |\n  export ETCD_NAME=a":           "a Kubernetes workload",
+		`{"items": [{"kind": "Deployment"}]}`:                          "a Kubernetes workload",
 		"kind: Pod\nspec: {containers: [{name: web, args: [secret]}]}": "no etcd settings",
 
 		"[Service]\nNice=1":                   "no etcd settings",
@@ -136,7 +137,7 @@ func FuzzParse(f *testing.F) {
 	f.Add("auto-compaction-retention: 1")
 	f.Add("ETCD_LISTEN_CLIENT_URLS=http://localhost:1,https://[::1]:2,unix:///a,https://10.0.0.1:3,http://0.0.0.0:4")
 	f.Fuzz(func(t *testing.T, text string) {
-		if c, err := parseOrNameKind(text); err == nil {
+		if c, err := parse(text); err == nil {
 			checkAddresses(t, c)
 		}
 	})

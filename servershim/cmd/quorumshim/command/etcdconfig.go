@@ -73,8 +73,6 @@ func warnOfAssumptions(log *slog.Logger, etcd etcdconfig.Config, flags *pflag.Fl
 	}
 	flagsGiveAddresses := flags.Changed("etcd-endpoint") && flags.Changed("listen")
 	switch url := etcd.AssumedURL(); {
-	case etcd.Origin.Foreign != "":
-		log.Warn("the shim does not read this kind of file, so etcd's settings are assumed", "kind", etcd.Origin.Foreign, "remedy", etcdconfig.ForeignRemedy)
 	case url != "" && !flagsGiveAddresses:
 		log.Warn("etcd's configuration has no listen-client-urls, so they are assumed", "assumed", url,
 			"remedy", "give the file or systemd unit that sets them, or --etcd-endpoint and --listen")

@@ -112,9 +112,6 @@ func TestUnseenSettingsCauseAWarningDespiteFlags(t *testing.T) {
 		unit + "/usr/lib/etcd-wrapper --config-file etcd.yaml": "TLS restrictions",
 		unit + "/opt/etcd-v3.5.9-linux-amd64":                  "",
 
-		"name: shop\nservices: {etcd: {image: etcd}}":        `kind="Compose file" remedy="give --etcd-endpoint`,
-		"kind: StatefulSet\nscript: |\n  export ETCD_NAME=a": "StatefulSet",
-
 		"kind: Pod\nspec: {containers: [{command: [etcd-wrapper]}]}":                                                       "TLS restrictions",
 		"kind: Pod\nmetadata:\n ownerReferences:\n - kind: StatefulSet\nspec: {containers: [{command: [etcd, --name=a]}]}": "",
 	} {
