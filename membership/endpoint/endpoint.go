@@ -56,7 +56,7 @@ type Endpoint struct {
 }
 
 // Parse reads one endpoint: a URL, host:port, or a host, which gets [ClientPort]. It ignores
-// surrounding white space, quotes and commas, and the path of an HTTP URL.
+// surrounding white space and commas, and the path of an HTTP URL.
 func Parse(text string) (Endpoint, error) { return parseOne(text, ClientPort) }
 
 // ParseShim is like [Parse], but the default port is [ShimPort].
@@ -75,7 +75,7 @@ func parseOne(text, defaultPort string) (Endpoint, error) {
 	return list[0], nil
 }
 
-// parseEntry reads one entry of a list, from which separators and quotes have been removed.
+// parseEntry reads one entry of a list, from which separators have been removed.
 func parseEntry(entry, defaultPort string) (Endpoint, error) {
 	if len(entry) > maxLength {
 		return Endpoint{}, fmt.Errorf("it is longer than %d bytes", maxLength)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"unicode"
 )
 
 // userInfo matches "user:password@" in an HTTP URL. clientv3 ignores it, and it must not reach a log.
@@ -43,18 +42,12 @@ func parseList(values []string, defaultPort string) ([]Endpoint, error) {
 func splitList(text string) []string {
 	var entries []string
 	for field := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == '\n' || r == '\r' }) {
-		field = strings.TrimFunc(field, isPadding)
+		field = strings.TrimSpace(field)
 		if _, ok := cutSocket(field); ok && !strings.Contains(field, " unix") {
 			entries = append(entries, field) // A path may contain spaces.
 		} else {
-			entries = append(entries, strings.FieldsFunc(field, isPadding)...)
+			entries = append(entries, strings.Fields(field)...)
 		}
 	}
 	return entries
-}
-
-// isPadding reports whether r is white space, a quote or a byte order mark. Environment files,
-// unit files and pasted text leave these around a value.
-func isPadding(r rune) bool {
-	return unicode.IsSpace(r) || strings.ContainsRune("\"'“”‘’\ufeff", r)
 }

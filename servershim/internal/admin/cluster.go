@@ -50,7 +50,7 @@ func requireOneCluster(members []Member) error {
 // Find returns the member with the given name, ID or client URL. Names and IDs come first, because
 // one member's name can be another's host name. Errors do not repeat the text, which may be a misplaced password.
 func Find(members []Member, text string) (Member, error) {
-	name := strings.Trim(text, " \t\r\n\"'")
+	name := strings.TrimSpace(text) // endpoint.Parse ignores white space too, and must not take a name for a host.
 	matches := filter(members, func(m Member) bool { return name != "" && (name == m.Name || name == m.ID.String()) })
 	if e, err := endpoint.Parse(text); err == nil && len(matches) == 0 {
 		matches = filter(members, func(m Member) bool { return containsAddress(m.ClientURLs, e) })

@@ -69,7 +69,7 @@ func TestFind(t *testing.T) {
 	members[0].ClientURLs = endpoints(t, "http://m2:2379,http://service:2379")
 	members[1].ClientURLs = endpoints(t, "http://b:2379,http://[::1]:2379,http://service:2379")
 	for text, want := range map[string]string{
-		"m1": "m1", "m2": "m2", "'m1'\r": "m1", "2": "m2", "3": "3",
+		"m1": "m1", "m2": "m2", "m2\r": "m2", "2": "m2", "3": "3",
 		"[::1]:2379": "m2", "http://[::1]:2379/": "m2", " b:2379": "m2", "b": "m2",
 		"": "", "m4": "", "service:2379": "",
 	} {

@@ -50,7 +50,7 @@ func TestSRVRecordsAreReadAgain(t *testing.T) {
 func TestEndpointsAsPeopleWriteThem(t *testing.T) {
 	for text, want := range map[string]string{
 		"a:2379": "a:2379", " b:2379": "b:2379", "https://a:2379/": "a:2379", "[::1]:2379": "[::1]:2379", "https://[::1]:2379": "[::1]:2379",
-		"a.example.com.:2379": "a.example.com.:2379", "'a'\r\nb,a:2379,": "a:2379 b:2379",
+		"a.example.com.:2379": "a.example.com.:2379", "a\r\nb,a:2379,": "a:2379 b:2379",
 	} {
 		seeds, err := Source{Endpoints: []string{text}}.Read()
 		if got := strings.Join(seeds.Addresses(), " "); err != nil || got != want {

@@ -10,6 +10,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -52,8 +53,7 @@ func Run(args []string) int {
 
 // execute runs root, reports its error and returns the exit code.
 func execute(ctx context.Context, root *cobra.Command, args []string) int {
-	args = trimLineEndings(args)
-	root.SetArgs(args)
+	root.SetArgs(append([]string{}, args...)) // For cobra, nil means the arguments of the process.
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return exitOK
@@ -83,16 +83,6 @@ func exitCode(err error) int {
 	}
 }
 
-// trimLineEndings removes the CR that a script or variable from Windows leaves on an argument. The
-// command after "--" is not ours to change.
-func trimLineEndings(args []string) []string {
-	trimmed := append([]string{}, args...) // For cobra, nil means the arguments of the process.
-	for i := 0; i < len(trimmed) && trimmed[i] != "--"; i++ {
-		trimmed[i] = strings.TrimRight(trimmed[i], "\r")
-	}
-	return trimmed
-}
-
 func newCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "quorumshim",
@@ -112,9 +102,13 @@ overrides its variable. The status and drain commands also read etcdctl's ETCDCT
 		newUnitCommand("systemd-linger", systemd.Host.Linger, "the gateways do not wait for other services"))
 	cmd.SetFlagErrorFunc(explainFlagError)
 	for _, subcommand := range cmd.Commands() {
-		subcommand.PreRunE = refuseMisplacedLogin // It runs after the environment has been applied.
+		subcommand.PreRunE = checkValues // It runs after the environment has been applied.
 	}
 	return cmd
+}
+
+func checkValues(cmd *cobra.Command, args []string) error {
+	return cmp.Or(refuseMisplacedLogin(cmd, args), refuseLineEndings(cmd.Flags()))
 }
 
 // flagsOnly refuses arguments other than the valid ones. Most often they are endpoints without their flag.

@@ -78,28 +78,7 @@ func (e environment) variable(flag string) string {
 	return string(e) + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// value removes what environment files leave around a value: a line ending, spaces, and the quotes
-// that Docker keeps. Spaces and quotes can be part of a password.
-func (e environment) value(flag string) string {
-	value := strings.TrimRight(os.Getenv(e.variable(flag)), "\r\n")
-	switch flag {
-	case "password":
-		return value
-	case "user":
-		return unquote(value)
-	default:
-		return unquote(strings.TrimSpace(value))
-	}
-}
-
-func unquote(value string) string {
-	for _, quote := range []string{`"`, "'"} {
-		if len(value) >= 2 && strings.HasPrefix(value, quote) && strings.HasSuffix(value, quote) {
-			return value[1 : len(value)-1]
-		}
-	}
-	return value
-}
+func (e environment) value(flag string) string { return os.Getenv(e.variable(flag)) }
 
 func flagNames(flags *pflag.FlagSet) (names []string) {
 	flags.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })

@@ -32,19 +32,19 @@ func setVariables(t *testing.T, assignments string) {
 
 func TestFlagsFromTheEnvironment(t *testing.T) {
 	for _, tt := range []struct{ variables, command, flag, want string }{
-		{"ETCDCTL_ENDPOINTS=a:1\r", "status", "endpoints", "[a:1]"},
+		{"ETCDCTL_ENDPOINTS=a:1", "status", "endpoints", "[a:1]"},
 		{"ETCDCTL_ENDPOINTS=a:1 QUORUMSHIM_ENDPOINTS=b:1", "drain", "endpoints", "[b:1]"},
 		{"ETCDCTL_ENDPOINTS=a:1 QUORUMSHIM_ENDPOINTS=b:1", "drain --endpoints c:1", "endpoints", "[c:1]"},
-		{"ETCDCTL_CACERT=\"ca.pem\"\r", "drain", "cacert", "ca.pem"},
+		{"ETCDCTL_CACERT=ca.pem", "drain", "cacert", "ca.pem"},
 		{"ETCDCTL_CACERT=ca.pem", "status --endpoints http://a:1", "cacert", ""},
 		{"ETCDCTL_CACERT=ca.pem ETCDCTL_USER=root:secret", "status --endpoints http://a:1", "user", ""},
 		{"ETCDCTL_ENDPOINTS=https://b:1 ETCDCTL_PASSWORD=secret", "status --endpoints http://a:1", "password", ""},
 		{"ETCDCTL_ENDPOINTS=b:1 ETCDCTL_PASSWORD=secret", "status --endpoints http://a:1", "password", "secret"},
-		{"ETCDCTL_DIAL_TIMEOUT=3s\r\n", "status", "dial-timeout", "3s"},
+		{"ETCDCTL_DIAL_TIMEOUT=3s", "status", "dial-timeout", "3s"},
 		{"ETCDCTL_WRITE_OUT=simple", "status", "write-out", "table"},
 		{"ETCDCTL_USER=root:secret", "serve", "user", ""},
 		{"ETCDCTL_CERT=root.pem", "gateway", "cert", ""},
-		{"QUORUMSHIM_LISTEN=':1'\r", "serve", "listen", ":1"},
+		{"QUORUMSHIM_LISTEN=:1", "serve", "listen", ":1"},
 		{"QUORUMSHIM_PASSWORD=secret", "serve --password-file f", "password", ""},
 	} {
 		t.Run(tt.command+" "+tt.variables, func(t *testing.T) {
@@ -64,8 +64,8 @@ func TestUserAndPasswordSources(t *testing.T) {
 		{"", "--user a:b --password c", "a:b", "c"},
 		{"", "--user a --password-file FILE", "a", "from file "},
 		{"", "--user a:b --password-file FILE", "a:b", ""}, // It is refused.
-		{"ETCDCTL_USER=a:b\r", "", "a", "b"},
-		{"ETCDCTL_USER=a ETCDCTL_PASSWORD='b'\r", "", "a", "'b'"},
+		{"ETCDCTL_USER=a:b", "", "a", "b"},
+		{"ETCDCTL_USER=a ETCDCTL_PASSWORD='b'", "", "a", "'b'"},
 		{"ETCDCTL_PASSWORD=b", "--user a", "a", "b"},
 		{"ETCDCTL_USER=a:b", "--password c", "a", "c"},
 		{"ETCDCTL_USER=a ETCDCTL_PASSWORD=b", "--password-file FILE", "a", "from file "},
@@ -84,6 +84,22 @@ func TestUserAndPasswordSources(t *testing.T) {
 			if err := cmd.Execute(); c.user != tt.user || c.password != tt.password || (err != nil) != (tt.password == "") {
 				t.Errorf("got %q, %q, %v; want %q, %q", c.user, c.password, err, tt.user, tt.password)
 			}
+		})
+	}
+}
+
+func TestQuotesAndLineEndingsInAVariableAreRefused(t *testing.T) {
+	for assignment, want := range map[string]string{
+		"ETCDCTL_PASSWORD=secret\r":    "ETCDCTL_PASSWORD: the value has a line ending",
+		"QUORUMSHIM_PASSWORD=secret\n": "QUORUMSHIM_PASSWORD: the value has a line ending",
+		"QUORUMSHIM_CACERT=ca.pem\r":   "QUORUMSHIM_CACERT: the value has a line ending",
+		"QUORUMSHIM_CACERT='ca.pem'":   "open 'ca.pem'",
+		"QUORUMSHIM_DIAL_TIMEOUT=3s\r": "QUORUMSHIM_DIAL_TIMEOUT: want a duration.*without quotes or a line ending",
+	} {
+		t.Run(assignment, func(t *testing.T) {
+			confineCommands(t)
+			setVariables(t, assignment)
+			expectExit(t, exitBadInput, want, "status")
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -43,7 +44,20 @@ func invalidValue(setting string, flag *pflag.Flag) error {
 	if flag.Name == "log-level" {
 		expected = "debug, info, warn or error"
 	}
-	return fmt.Errorf("%s: want %s (the value is %s)", setting, expected, notShown)
+	return fmt.Errorf("%s: want %s, without quotes or a line ending (the value is %s)", setting, expected, notShown)
+}
+
+// refuseLineEndings fails for a value with a line break, which would unnoticeably become part of a password or a path.
+// Between endpoints, it is a separator.
+func refuseLineEndings(flags *pflag.FlagSet) error {
+	for _, name := range flagNames(flags) {
+		flag := flags.Lookup(name)
+		takesEndpoints := slices.Contains(endpointFlags, name) || name == "peer-shims"
+		if !takesEndpoints && strings.ContainsAny(flag.Value.String(), "\r\n") {
+			return fmt.Errorf("%s: the value has a line ending: remove it, or save the script that sets it with Unix line endings", settingName(flag))
+		}
+	}
+	return nil
 }
 
 // flagName matches the start of an argument, up to where a value may begin. A password can follow its flag directly.

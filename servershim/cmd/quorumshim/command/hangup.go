@@ -10,7 +10,7 @@ import (
 
 // isService reports whether args run a shim or a gateway. The other subcommands should simply end with their terminal.
 func isService(root *cobra.Command, args []string) bool {
-	cmd, _, err := root.Find(trimLineEndings(args))
+	cmd, _, err := root.Find(args)
 	return err == nil && (cmd.Name() == "serve" || cmd.Name() == "gateway")
 }
 

@@ -112,7 +112,7 @@ func TestHangupDrainsTheShimUntilAnotherSignalEndsIt(t *testing.T) {
 }
 
 func TestOnlyServicesCatchHangup(t *testing.T) {
-	for args, want := range map[string]bool{"serve": true, "gateway start --grpc": true, "gateway\r": true, "status": false, "drain -- serve": false, "": false} {
+	for args, want := range map[string]bool{"serve": true, "gateway start --grpc": true, "status": false, "drain -- serve": false, "": false} {
 		if got := isService(newCommand(), strings.Split(args, " ")); got != want {
 			t.Errorf("%q: got %v, want %v", args, got, want)
 		}

@@ -19,8 +19,8 @@ const notShown = "not shown, as it may contain a password"
 var (
 	// plainWord matches a name, a path, or an endpoint without a user.
 	plainWord = regexp.MustCompile(`^(https?://)?[\w./][\w./-]*(:\d+)?$`)
-	// loginSetting matches a flag or variable for the login, at the start of a value or after a space.
-	loginSetting = regexp.MustCompile(`(^|\s)(--?(user|password)([=\s]|$)|\w+_(USER|PASSWORD)=)`)
+	// loginSetting matches a flag or variable for the login, at the start of a value or after a space or a quote.
+	loginSetting = regexp.MustCompile(`(^|[\s"'])(--?(user|password)([=\s]|$)|\w+_(USER|PASSWORD)=)`)
 	// urlWithUser matches a URL that can have a password.
 	urlWithUser = regexp.MustCompile(`(?s)://.*@`)
 )

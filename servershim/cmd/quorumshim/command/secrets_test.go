@@ -41,6 +41,8 @@ func TestMistypedLoginShowsNoPassword(t *testing.T) {
 		"https://root:secret@a.invalid":      "not shown",
 		"--dial-timeout|--password=secret":   "--dial-timeout: want a duration",
 		"--cacert|--user=root:secret":        "--cacert: another flag or variable",
+		"--cacert|'--user=root:secret'":      "--cacert: another flag or variable",
+		"--user|root:secret\r":               "--user: the value has a line ending",
 		"--cacert|--password|secret":         "--cacert: another flag or variable",
 		"--user|--password=secret":           "--user: another flag or variable",
 		"--user=root --password secret":      "--user: another flag or variable",
