@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -122,7 +120,6 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 	} else if err != nil {
 		return err
 	}
-	o.dropUnknownSchemes(log)
 	secure, err := o.usesTLS()
 	if err != nil {
 		return fmt.Errorf("--endpoints: %w", err)
@@ -181,22 +178,6 @@ func (o *gatewayOptions) warnOfOtherDiscovery(log *slog.Logger, flags *pflag.Fla
 		warnOfIgnoredFlags(log, flags, "it needs --discovery-srv", "discovery-srv-name", "insecure-discovery")
 	} else if flag := flags.Lookup("endpoints"); flag.Changed {
 		warnOfIgnored(log, settingName(flag), "--discovery-srv names the members")
-	}
-}
-
-var schemePrefix = regexp.MustCompile(`[a-zA-Z][a-zA-Z0-9+.-]*://`)
-
-// dropUnknownSchemes accepts the URLs that 'etcd gateway' does, which uses only their host and port.
-func (o *gatewayOptions) dropUnknownSchemes(log *slog.Logger) {
-	for i, list := range o.config.Endpoints {
-		o.config.Endpoints[i] = schemePrefix.ReplaceAllStringFunc(list, func(prefix string) string {
-			switch endpoint.Scheme(strings.ToLower(strings.TrimSuffix(prefix, "://"))) {
-			case endpoint.HTTP, endpoint.HTTPS, endpoint.Unix, endpoint.Unixs:
-				return prefix
-			}
-			log.Warn("the scheme of an endpoint is ignored: write http:// or https://", "scheme", prefix)
-			return ""
-		})
 	}
 }
 

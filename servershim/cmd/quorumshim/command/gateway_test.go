@@ -27,6 +27,7 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 		"--listen-addr :" + port + " --endpoints localhost:" + port:                                                    "localhost:" + port + " is this gateway itself",
 		"--endpoints no-such.invalid:2379":                                                                             "--endpoints: no host name resolves, correct them or the DNS: lookup no-such.invalid",
 		"--endpoints unix:///run/etcd.sock":                                                                            "is a Unix socket: want the host and port",
+		"--endpoints htps://127.0.0.1:1":                                                                               "the scheme is not http, https",
 		"--cluster --no-discovery":                                                                                     "--cluster and --no-discovery contradict each other",
 		"--check-interval 5s":                                                                                          "--check-interval 5s: want 250ms to 2s",
 		"--stall-tolerance 1ms":                                                                                        "--stall-tolerance 1ms: want",
@@ -145,8 +146,6 @@ func TestGatewayWarnsAndRunsWithDoubtfulInput(t *testing.T) {
 	for _, tt := range []struct{ name, variables, scheme, flag, warning string }{
 		{"certificate with http", "", "http://", "--cacert=" + filepath.Join(dir, "ca.pem"), "--cacert"},
 		{"user without password", "QUORUMSHIM_USER=shim", "", "start", "--user has no password"},
-		{"tcp", "", "tcp://", "start", "tcp://"},
-		{"other scheme", "", "grpc://", "start", "grpc://"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			setVariables(t, tt.variables)
