@@ -5,19 +5,31 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/quorumwise/quorumwise/servershim/internal/textfile"
 )
 
+var indentedBlock = regexp.MustCompile(`(?m)^[ \t]+-----BEGIN`)
+
+// readPEM refuses an indented block, which encoding/pem would silently leave out of a bundle or a chain.
+func readPEM(path string) ([]byte, error) {
+	text, err := textfile.Read(path)
+	if indentedBlock.MatchString(text) {
+		return nil, fmt.Errorf("%s has an indented PEM block: remove the white space before its lines", path)
+	}
+	return []byte(text), err
+}
+
 // ReadCertificates returns the certificates in a PEM file. It is an error if there is none.
 func ReadCertificates(path string) ([]*x509.Certificate, error) {
-	text, err := textfile.Read(path)
+	text, err := readPEM(path)
 	if err != nil {
 		return nil, err
 	}
 	var certificates []*x509.Certificate
-	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if !strings.HasSuffix(block.Type, "CERTIFICATE") {
 			continue // The file may hold the key as well.
 		}
@@ -28,7 +40,7 @@ func ReadCertificates(path string) ([]*x509.Certificate, error) {
 		certificates = append(certificates, certificate)
 	}
 	if len(certificates) == 0 {
-		return nil, fmt.Errorf("%s contains no certificate: want PEM, with BEGIN CERTIFICATE and END CERTIFICATE lines that are not indented", path)
+		return nil, fmt.Errorf("%s contains no certificate: want PEM, with the lines BEGIN CERTIFICATE and END CERTIFICATE", path)
 	}
 	return certificates, nil
 }
@@ -51,17 +63,17 @@ func ReadPool(path string) (*x509.CertPool, error) {
 }
 
 func readKeyPair(certPath, keyPath string) (*tls.Certificate, error) {
-	certificate, err := textfile.Read(certPath)
+	certificate, err := readPEM(certPath)
 	if err != nil {
 		return nil, err
 	}
-	key, err := textfile.Read(keyPath)
+	key, err := readPEM(keyPath)
 	if err != nil {
 		return nil, err
 	}
-	pair, err := tls.X509KeyPair([]byte(certificate), []byte(key))
+	pair, err := tls.X509KeyPair(certificate, key)
 	if err != nil {
-		return nil, fmt.Errorf("%s and %s are not a certificate and its unencrypted key, in PEM that is not indented: %w", certPath, keyPath, err)
+		return nil, fmt.Errorf("%s and %s are not a certificate and its unencrypted key in PEM: %w", certPath, keyPath, err)
 	}
 	return &pair, nil
 }

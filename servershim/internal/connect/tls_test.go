@@ -86,7 +86,8 @@ func TestUnusableFileIsNamed(t *testing.T) {
 	certificate, key := selfSigned(t)
 	_, otherKey := selfSigned(t)
 	for want, cases := range map[string][]Files{
-		"file.pem contains no certificate": {{CA: save(t, key)}, {CA: save(t, certificate[:100])}, {CA: save(t, "  "+certificate)}},
+		"file.pem contains no certificate": {{CA: save(t, key)}, {CA: save(t, certificate[:100])}},
+		"file.pem has an indented":         {{CA: save(t, certificate+"  "+certificate)}},
 		"file.pem are not a certificate":   {{Cert: save(t, certificate), Key: save(t, "")}, {Cert: save(t, certificate), Key: save(t, otherKey)}},
 	} {
 		for i, files := range cases {
