@@ -21,7 +21,7 @@
 // # Limits of the comparison
 //
 // Where no failover is possible, one loss of the official client excuses all of quorumwise's losses of that kind in the
-// same run. Only the totals over many runs, which "partition run" prints, compare the numbers of losses. Likewise,
+// same run. Only the seeded search compares the numbers of losses, with those of the last release. Likewise,
 // [Compare] misses a needless wait of quorumwise that is shorter than some wait of the official client.
 //
 // The comparison can also be unfair to quorumwise. With thousands of watches and network latency, a run can end before
@@ -59,8 +59,8 @@
 //     The gateway's own warnings are not checked.
 package judge
 
-// Package e2e/internal/verdict decides which of these checks apply to a run, adds rules of its own, and computes the
-// totals. The rules of a simulated seed are in these files:
+// Package e2e/internal/verdict decides which of these checks apply to a run, and adds rules of its own.
+// The rules of a simulated seed are in these files:
 //
 //   - ownwrites.go has "own writes".
 //   - habitlosses.go has "losses without a fault", "losses of most clients" and "silent end".

@@ -77,8 +77,7 @@ Each scenario has one of these results:
 
 Exit status of 'run':
   0   The run succeeded.
-  1   A scenario failed or was broken, or none passed, or quorumwise lost significantly more calls,
-      watches or leases than the official client over all named scenarios.
+  1   A scenario failed or was broken, or none passed.
   2   The run could not start or was interrupted.`,
 		Version:       versions(nil),
 		SilenceErrors: true, SilenceUsage: true,

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/report"
 	"github.com/quorumwise/quorumwise/e2e/scenario"
 )
@@ -71,22 +70,12 @@ func (s runFlags) run(cmd *cobra.Command, patterns []string) error {
 	if err != nil {
 		return err
 	}
-	var totals verdict.Totals
 	if s.seeded.enabled() {
 		fmt.Fprint(cmd.OutOrStdout(), "\n", officialReport(results))
-	} else {
-		totals = totalsOf(results)
-	}
-	if len(totals) > 1 {
-		fmt.Fprint(cmd.OutOrStdout(), "\n", totals)
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n%s\n", report.Summary(results), page)
 	if cmd.Context().Err() != nil {
 		return errors.New("interrupted")
-	}
-	if len(totals.Failures()) > 0 {
-		fmt.Fprintln(cmd.ErrOrStderr(), "The run has failed by its totals, which are printed above the summary.")
-		return errFailed
 	}
 	if !report.Well(results) {
 		return errFailed

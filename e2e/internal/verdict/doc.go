@@ -5,7 +5,6 @@
 //     applies the rules (rules.go, timing.go, lockrpcs.go, recovery.go, and those of package judge) to the rest.
 //   - [JudgeSeed] judges one attempt of a seed (seed.go, guarantees.go).
 //   - A [Policy] says what several attempts amount to.
-//   - [Totals] judge the named scenarios of a whole run, for what depends on chance.
 //
 // # The rules of a named scenario
 //
@@ -95,14 +94,5 @@
 //   - In the simulation, [FailoverRule], [BlameRule], [LeakRule] and [CrashRule] fail at once. Any other rule must be broken
 //     again by three quarters of the repeats. Three attempts that cannot be judged are inconclusive ([Simulation]).
 //
-// # Totals
-//
-// In one attempt, chance can decide which client has a call at the faulty member. So [Totals] compare the losses of a
-// whole run, by kind, in the first judged attempt of each named scenario. In each attempt, they take the difference
-// between our losses without an exception and the official client's. The run fails if the sum of these differences
-// exceeds three times the root of the sum of their squares, which is three standard deviations between equal clients.
-// That takes at least ten attempts.
-//
-// Losses whose exception applies to either client are compared in the same way, in a row of their own. Two rows are
-// only reported: the writes that failed in elections, and the locks that stayed held after a failed Unlock or Resign.
+// A loss that is too rare for the repeats to confirm is left to package compare, which adds up the losses of many seeds.
 package verdict

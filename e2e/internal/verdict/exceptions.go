@@ -25,14 +25,14 @@ type exception struct {
 	// explanation says what happens in any other case, which takes an unusual deployment or several faults together.
 	explanation string
 	applies     func(trial, loss.Loss) bool
-	// It also applies to the official client, whose loss would otherwise excuse all of ours. The totals compare the two.
+	// It also applies to the official client, whose loss would otherwise excuse all of ours.
 	eitherClient bool
 	// It also applies to the lock RPCs that the library and the gRPC mode repeat until their deadline. That takes a
 	// cause which no repetition mends, such as a lease that is gone.
 	evenIfRepeated bool
 }
 
-// Name identifies an exception in records and totals.
+// Name identifies an exception in records and reports.
 type Name string
 
 // exceptions are all that there are. The first that applies to a loss names it.
@@ -55,11 +55,6 @@ var exceptions = []exception{
 		name: "the scenario declares it", applies: trial.isDeclared, evenIfRepeated: true,
 		explanation: "A named scenario can except a kind of loss for its own fault, and gives the reason there.",
 	},
-}
-
-// appliesToEitherClient reports whether chance decides which client has the losses of an exception.
-func (n Name) appliesToEitherClient() bool {
-	return slices.ContainsFunc(exceptions, func(e exception) bool { return e.name == n && e.eitherClient })
 }
 
 const (

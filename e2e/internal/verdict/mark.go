@@ -9,7 +9,7 @@ import (
 )
 
 // markExceptions returns a copy of the play in which each excepted loss names its exception. No record is dropped, so
-// safety is judged on all of them, and the totals count all.
+// safety is judged on all of them.
 func markExceptions(t trial) load.Play {
 	marked := t.play
 	marked.Apps = map[string][]load.Record{}

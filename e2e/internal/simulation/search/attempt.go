@@ -24,7 +24,6 @@ import (
 type attempt struct {
 	verdict.Attempt
 	Skipped  bool          // Its doubt is the reason.
-	Tally    verdict.Tally // Only a named scenario has one.
 	Figures  *compare.Play // Only a seed has them, if it was played to its end.
 	Timeline []simulation.Event
 	logs     string // The directory, which is kept only after a finding or on request.
@@ -42,10 +41,7 @@ func playOnce(t *testing.T, j job, dir string) attempt {
 		Attempt: verdict.Attempt{Findings: network.Findings(), Doubts: try.Why},
 		Skipped: try.Status == scenario.Skipped,
 	}
-	switch {
-	case !j.isSeed():
-		a.Tally = verdict.TallyOf(try.Play)
-	case try.Status == scenario.Passed, try.Status == scenario.Failed:
+	if j.isSeed() && (try.Status == scenario.Passed || try.Status == scenario.Failed) {
 		a.Figures = &compare.Play{
 			Ours: append(measure.Of(try.Play, load.Ours), network.Remarks()...), Official: measure.Of(try.Play, load.Official),
 		}

@@ -55,15 +55,6 @@ func (r result) hasFindings() bool {
 	return slices.ContainsFunc(r.attempts, func(a attempt) bool { return len(a.Findings) > 0 })
 }
 
-func totalsOf(results []result) (totals verdict.Totals) {
-	for _, r := range results {
-		if i := slices.IndexFunc(r.attempts, attempt.IsJudged); i >= 0 && !r.isSeed() {
-			totals = append(totals, r.attempts[i].Tally)
-		}
-	}
-	return totals
-}
-
 // seedsOf returns the seeds that were played to their end.
 func seedsOf(results []result) (seeds []compare.Seed) {
 	for _, r := range results {

@@ -44,9 +44,6 @@ func (s search) run(ctx context.Context, jobs iter.Seq[job]) (results []result, 
 		fmt.Fprintln(s.out, r)
 		return nil
 	})
-	if totals := totalsOf(results); len(totals) > 1 {
-		fmt.Fprint(s.out, totals)
-	}
 	s.printOfficialReport(results)
 	fmt.Fprintln(s.out, summary(results, time.Since(began)))
 	return results, err

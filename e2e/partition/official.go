@@ -7,7 +7,6 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/internal/compare"
 	"github.com/quorumwise/quorumwise/e2e/internal/draw"
 	"github.com/quorumwise/quorumwise/e2e/internal/measure"
-	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
 	"github.com/quorumwise/quorumwise/e2e/load"
 	"github.com/quorumwise/quorumwise/e2e/scenario"
 )
@@ -30,13 +29,3 @@ func officialReport(results []scenario.Result) string {
 }
 
 func isJudged(t scenario.Try) bool { return t.Status == scenario.Passed || t.Status == scenario.Failed }
-
-// totalsOf takes the first attempt of each named scenario that could be judged.
-func totalsOf(results []scenario.Result) (totals verdict.Totals) {
-	for _, r := range results {
-		if i := slices.IndexFunc(r.Tries, isJudged); i >= 0 {
-			totals = append(totals, verdict.TallyOf(r.Tries[i].Play))
-		}
-	}
-	return totals
-}
