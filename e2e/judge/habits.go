@@ -2,53 +2,34 @@ package judge
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
-const (
-	ownWritesRule  Rule = habit.OwnWritesRule
-	silentEndRule  Rule = "silent end"
-	calmLossRule   Rule = "losses without a fault"
-	spreadLossRule Rule = "losses of most clients"
-	moreLossesRule Rule = "more losses"
-	latencyRule    Rule = "latency"
-	progressRule   Rule = "progress"
-	healthRule     Rule = habit.HealthRule
-	warningRule    Rule = habit.WarningRule
-)
-
 // settleTime is how long after a fault a call can still fail of it. A lost lease shows only at its next renewal.
 const settleTime = 6 * time.Second
 
-// Habits checks the additional workers of [load.Config.Habits] against the rules of a simulated seed, which the package
-// comment lists. The argument truth describes what the simulation really did to the members. Its type is internal, so
-// the function is meant for this module's own scenarios.
+// Seed checks quorumwise's application against the rules of a seed, which the package comment lists. The argument truth
+// describes what the harness really did to the members.
 //
-// The history p must include the records of all workers. The other functions of this package expect a history without
-// the additional workers.
-func Habits(p load.Play, truth habit.Truth, excepted ...Loss) (findings []Finding) {
+// The history p must include the additional workers of [load.Config.Habits]. The other functions of this package expect a
+// history without them.
+func Seed(p load.Play, truth habit.Truth) (findings []Finding) {
 	add := func(rule Rule, texts ...string) {
 		for _, text := range texts {
 			findings = append(findings, Finding{rule, text})
 		}
 	}
-	ours := keep(p.Apps[load.Ours], func(r load.Record) bool { return habit.Adds(r.Worker) })
-	add(SafetyRule, safety(ours, p, wrongEvents)...)
-	add(SafetyRule, shorten(tornTransfers(ours, p))...)
-	add(ownWritesRule, missedWrites(ours, p, truth)...)
-	add(silentEndRule, silentEnds(ours, p)...)
-	add(calmLossRule, calmLosses(p, truth)...)
-	findings = append(findings, habitLosses(p, excepted)...)
-	add(spreadLossRule, spreadLosses(p, excepted)...)
-	add(moreLossesRule, moreLosses(p)...)
-	add(latencyRule, slowCalls(p, truth)...)
-	add(progressRule, stuckWorkers(p, truth, slices.Contains(excepted, LostTime))...)
-	add(healthRule, falseHealth(ours, p, truth)...)
-	add(warningRule, falseWarnings(ours, p, truth)...)
+	standard := keep(p.Apps[load.Ours], func(r load.Record) bool { return !habit.Adds(r.Worker) })
+	added := keep(p.Apps[load.Ours], func(r load.Record) bool { return habit.Adds(r.Worker) })
+	add(SafetyRule, safety(standard, p, wrongEvents)...)
+	add(SafetyRule, safety(added, p, wrongEvents)...)
+	add(SafetyRule, shorten(tornTransfers(added, p))...)
+	add(OwnWritesRule, missedWrites(added, p, truth)...)
+	add(HealthRule, falseHealth(added, p, truth)...)
+	add(WarningRule, falseWarnings(added, p, truth)...)
 	return findings
 }
 

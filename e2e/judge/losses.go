@@ -27,10 +27,6 @@ const (
 	LostQuietWatches = Loss(loss.QuietWatches)
 	// LostLeases stands for leases that were lost while their owner was trying to renew them.
 	LostLeases = Loss(loss.Leases)
-
-	// LostTime stands for waiting longer than the official client, or for watches that catch up later. Pass it to
-	// [Compare] to skip those two checks.
-	LostTime = Loss(loss.Time)
 )
 
 // Losses returns a message for each failed call, lost watch and lost lease of an application in the whole run, grouped
@@ -68,32 +64,22 @@ func describeLoss(r load.Record, p load.Play) string {
 // had no failed call in the run, quorumwise must have none, and likewise for lost watches and lost leases. Watches of
 // [load.QuietKey] must survive even if those of the official client do not.
 //
-// It returns a message for each kind of loss that violates this rule. It ignores the kinds in excepted, and records
-// that have [load.Record.Excepted] set.
-func NeverWorse(p load.Play, excepted ...Loss) (bad []string) {
-	worse := worseLosses(p, excepted)
-	for _, kind := range slices.Sorted(maps.Keys(worse)) {
-		bad = append(bad, worse[kind])
-	}
-	return bad
-}
-
-func worseLosses(p load.Play, excepted []Loss) map[Loss]string {
+// It returns a message for each kind of loss that violates this rule. It ignores records that have
+// [load.Record.Excepted] set.
+func NeverWorse(p load.Play) (bad []string) {
 	ours, official := unexceptedLosses(p.Apps[load.Ours], p), unexceptedLosses(p.Apps[load.Official], p)
 	officialFailedCalls := len(official[FailedReads])+len(official[FailedWrites])+len(official[FailedLocks]) > 0
 	tolerated := map[Loss]bool{
 		FailedReads:  officialFailedCalls,
 		FailedWrites: officialFailedCalls,
-		FailedLocks:  officialFailedCalls || slices.Contains(excepted, FailedWrites), // A lock begins with a write.
+		FailedLocks:  officialFailedCalls,
 		LostWatches:  len(official[LostWatches]) > 0,
 		LostLeases:   len(official[LostLeases]) > 0,
 	}
-	worse := map[Loss]string{}
-	for kind := range ours {
-		if len(ours[kind]) == 0 || tolerated[kind] || slices.Contains(excepted, kind) {
-			continue
+	for _, kind := range slices.Sorted(maps.Keys(ours)) {
+		if len(ours[kind]) > 0 && !tolerated[kind] {
+			bad = append(bad, fmt.Sprintf("%s: %d, official client %d; the first: %s", kind, len(ours[kind]), len(official[kind]), ours[kind][0]))
 		}
-		worse[kind] = fmt.Sprintf("%s: %d, official client %d; the first: %s", kind, len(ours[kind]), len(official[kind]), ours[kind][0])
 	}
-	return worse
+	return bad
 }

@@ -20,24 +20,20 @@ func TestNeverWorse(t *testing.T) {
 	)
 	for name, c := range map[string]struct {
 		ours, official records
-		excepted       []Loss
 		want           string
 	}{
 		"nothing is lost":            {ours: records{{What: load.Put}, opened, {What: load.QuietEvent}}},
 		"only our write fails":       {ours: records{write}, official: records{watch, lease}, want: "failed writes: 1, official client 0"},
 		"only our lock fails":        {ours: records{{What: load.Locked, Err: "timeout"}}, want: "failed locks: 1"},
-		"locks excuse no write":      {ours: records{write}, excepted: []Loss{FailedLocks}, want: "failed writes: 1"},
 		"both fail a call":           {ours: records{write}, official: records{read}},
 		"only our watch ends":        {ours: records{watch}, official: records{read}, want: "lost watches: 1"},
 		"only our lease is lost":     {ours: records{lease}, official: records{read}, want: "lost leases: 1"},
 		"both lose watch and lease":  {ours: records{watch, lease}, official: records{watch, lease}},
-		"an exception applies":       {ours: records{write}, excepted: []Loss{FailedWrites}},
-		"an exception is narrow":     {ours: records{read}, excepted: []Loss{FailedWrites}, want: "failed reads: 1"},
 		"a quiet watch stays silent": {ours: records{opened}, want: "never delivered"},
 		"both lose a quiet watch":    {ours: records{opened, ended}, official: records{opened, ended}, want: "compacted"},
 	} {
 		p := load.Play{Ended: time.Now(), Apps: map[string]records{load.Ours: c.ours, load.Official: c.official}}
-		got := strings.Join(NeverWorse(p, c.excepted...), "\n")
+		got := strings.Join(NeverWorse(p), "\n")
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

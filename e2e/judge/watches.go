@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorumwise/quorumwise/e2e/internal/loss"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -32,12 +31,6 @@ func watches(app []load.Record, p load.Play) []string { return describe(flaws(ap
 // wrongEvents describes the flaws that more time could not mend.
 func wrongEvents(app []load.Record, p load.Play) []string {
 	return describe(slices.DeleteFunc(flaws(app, p), func(f flaw) bool { return f.what == cutShort }), p)
-}
-
-// unfinishedWatches describes the watches that did not reach the final write.
-func unfinishedWatches(app []load.Record, p load.Play) []string {
-	excepted := loss.ExceptedWaitsOf(app)
-	return describe(slices.DeleteFunc(flaws(app, p), func(f flaw) bool { return f.what != cutShort || excepted.Cover(f.worker, f.at) }), p)
 }
 
 func describe(flaws []flaw, p load.Play) (bad []string) {

@@ -34,13 +34,6 @@ const (
 	Waited = "waited"
 )
 
-// These are values of judge.Rule, which package verdict has to tell apart. They are untyped for the same reason.
-const (
-	OwnWritesRule = "own writes"
-	HealthRule    = "health"
-	WarningRule   = "false warning"
-)
-
 // ClosedSilently is the error in the record of a watch whose channel was closed without one.
 const ClosedSilently = "the channel was closed without an error"
 

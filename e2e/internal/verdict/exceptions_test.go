@@ -57,7 +57,7 @@ func TestEachExceptionNeedsItsConditions(t *testing.T) {
 	wait := func(worker habit.Kind) load.Record { return of(worker, load.Record{Begin: at(1), End: at(3)}) }
 	broken, givenUp := call(io.EOF), call(context.DeadlineExceeded)
 	declared := situationOf(named(), loss.Locks, broken)
-	declared.Declared = []judge.Loss{judge.FailedWrites, judge.LostTime}
+	declared.Declared = []judge.Loss{judge.FailedWrites, judge.Loss(loss.Time)}
 	revoked := situationOf(named(), loss.Locks, lockRPC(0, load.Locked, 0, 7, concurrency.ErrElectionNotLeader))
 	revoked.Revoked = true
 	officialTurn := func(seconds float64) load.Record {

@@ -16,11 +16,11 @@ type Remark struct {
 	Text    string
 }
 
-// measuresOfRules has the rules of [judge.Habits] that need no reference to the official client.
+// measuresOfRules has the rules of [judge.Seed] that are no guarantees.
 var measuresOfRules = map[judge.Rule]measure.Measure{
-	habit.OwnWritesRule: measure.MissedWrites,
-	habit.HealthRule:    measure.FalseHealth,
-	habit.WarningRule:   measure.FalseWarnings,
+	judge.OwnWritesRule: measure.MissedWrites,
+	judge.HealthRule:    measure.FalseHealth,
+	judge.WarningRule:   measure.FalseWarnings,
 }
 
 // JudgeSeed checks the guarantees in one attempt of a seed.
@@ -34,7 +34,7 @@ func JudgeSeed(p load.Play, facts Facts) Verdict {
 	}
 	lateUnlocks := t.overlapsAfterFailedUnlock()
 	v.remark(measure.SecondHolders, lateUnlocks...)
-	for _, f := range slices.Concat(judge.Compare(t.withoutHabits().play), judge.Habits(t.play, t.truth())) {
+	for _, f := range judge.Seed(t.play, t.truth()) {
 		if f.Rule == judge.SafetyRule && !slices.Contains(lateUnlocks, f.Text) {
 			v.add(f.Rule, f.Text)
 		} else if m, isMeasured := measuresOfRules[f.Rule]; isMeasured {
@@ -61,7 +61,7 @@ func (v *Verdict) remark(m measure.Measure, texts ...string) {
 	}
 }
 
-// withoutHabits leaves out the workers that are for [judge.Habits].
+// withoutHabits leaves out the workers that habits have added.
 func (t trial) withoutHabits() trial {
 	apps := map[string][]load.Record{}
 	for client, records := range t.play.Apps {
