@@ -36,13 +36,6 @@ func kind(worker string) string {
 	return first
 }
 
-// Gaps returns the interruptions since the start of the fault whose duration is least or more.
-//
-// Deprecated: Use [Sum], which has the longest interruption of each kind.
-func Gaps(app []load.Record, p load.Play, least time.Duration) []Interruption {
-	return slices.DeleteFunc(interruptions(app, p, p.Fault), func(i Interruption) bool { return i.For < least })
-}
-
 // interruptions are the waits without their leaderless time.
 func interruptions(app []load.Record, p load.Play, from time.Time) (all []Interruption) {
 	for _, w := range waitsFrom(app, p, from) {

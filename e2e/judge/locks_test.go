@@ -76,8 +76,8 @@ func TestTwoHoldersByLockOrCampaignAreFound(t *testing.T) {
 func TestWaitInLockOrCampaignIsNoInterruption(t *testing.T) {
 	for kind, counts := range map[string]bool{"lock": true, "lockrpc": false, "campaign": false} {
 		s := contention(kind)
-		if sum := Sum(s.app, s.Play, s.Fault); (sum.Worst().For > 0) != counts || (sum.LongestWait.For > 0) != counts {
-			t.Errorf("%s: interrupted for %v and waited %v, want these to count: %v", kind, sum.Worst().For, sum.LongestWait, counts)
+		if sum := Sum(s.app, s.Play, s.Fault); (len(sum.Longest) > 0) != counts || (sum.LongestWait.For > 0) != counts {
+			t.Errorf("%s: interrupted for %v and waited %v, want these to count: %v", kind, sum.Longest, sum.LongestWait, counts)
 		}
 	}
 }

@@ -78,16 +78,6 @@ func (s *Summary) count(r load.Record, without spans) {
 	}
 }
 
-// Worst returns the longest interruption of any worker.
-func (s Summary) Worst() (worst Interruption) {
-	for _, i := range s.Longest {
-		if i.For > worst.For {
-			worst = i
-		}
-	}
-	return worst
-}
-
 // FailedCalls returns the sum of [Summary.Failed] over all kinds of worker.
 func (s Summary) FailedCalls() (sum int) {
 	for _, n := range s.Failed {

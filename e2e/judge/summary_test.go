@@ -64,11 +64,8 @@ func TestSum(t *testing.T) {
 	)
 	s.safety() // sorts
 	got := Sum(s.app, s.Play, s.Fault)
-	if worst := got.Worst(); worst.Worker != "put 1" || worst.For != time.Second {
-		t.Errorf("worst: %v", worst)
-	}
-	if gaps := Gaps(s.app, s.Play, 900*time.Millisecond); len(gaps) != 5 {
-		t.Errorf("gaps: %v", gaps)
+	if put := got.Longest["put"]; put.Worker != "put 1" || put.For != time.Second {
+		t.Errorf("the longest interruption of a put: %v", put)
 	}
 	if n := got.FailedCalls(); n != 5 {
 		t.Errorf("%d calls failed", n)

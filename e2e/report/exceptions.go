@@ -26,9 +26,6 @@ func (e exceptedLoss) String() string {
 func exceptedLosses(r scenario.Result) (all []exceptedLoss) {
 	sc, last := r.Scenario, r.Last()
 	exceptions, uses := slices.Clone(sc.Exceptions), verdict.Uses(last.Play)
-	if len(uses) == 0 {
-		exceptions = append(exceptions, last.Exceptions...) // The result was not made by package scenario.
-	}
 	if sc.Revoked != "" {
 		exceptions = append(exceptions, scenario.Exception{Loss: judge.LostLeases, Reason: sc.Revoked})
 	}

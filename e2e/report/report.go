@@ -25,13 +25,6 @@ type Run struct {
 	Versions string `json:"versions,omitempty"`
 }
 
-// Write is [WriteRun] for a run of which only the date is known.
-//
-// Deprecated: Use [WriteRun].
-func Write(dir string, results []scenario.Result) (page string, err error) {
-	return WriteRun(dir, Run{Date: time.Now()}, results)
-}
-
 // WriteRun writes index.html, results.json, junit.xml and one SCENARIO.svg per result into a directory. It
 // returns the path of the page.
 func WriteRun(dir string, run Run, results []scenario.Result) (page string, err error) {

@@ -32,7 +32,7 @@ func results() []scenario.Result {
 
 func TestWrite(t *testing.T) {
 	dir := t.TempDir()
-	page, err := Write(dir, results())
+	page, err := WriteRun(dir, Run{}, results())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
@@ -56,18 +55,8 @@ type Try struct {
 	// Why lists the reasons why the attempt did not pass.
 	Why []string
 
-	// Exceptions lists the exceptions that excused a loss in this attempt. Each affected record names its exception in
-	// [load.Record.Excepted].
-	Exceptions []Exception
-
 	findings []judge.Finding
 	remarks  []verdict.Remark
-}
-
-// Late reports whether the attempt failed only on timing rules, which an overloaded machine can cause. It has nothing
-// to do with late writes.
-func (t Try) Late() bool {
-	return len(t.findings) > 0 && !slices.ContainsFunc(t.findings, func(f judge.Finding) bool { return f.Rule != verdict.TimingRule })
 }
 
 // Last returns the last attempt.

@@ -3,7 +3,6 @@ package scenario
 import (
 	"github.com/quorumwise/quorumwise/e2e/internal/habit"
 	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
-	"github.com/quorumwise/quorumwise/e2e/judge"
 	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
@@ -24,9 +23,6 @@ func (sc Scenario) judge(p load.Play, facts verdict.Facts) Try {
 		t.Status, t.Why = Failed, v.Texts()
 	case len(v.Doubts) > 0:
 		t.Status, t.Why = Inconclusive, v.Doubts
-	}
-	for _, use := range verdict.Uses(v.Play) {
-		t.Exceptions = append(t.Exceptions, Exception{judge.Loss(use.Kind), string(use.Exception)})
 	}
 	return t
 }

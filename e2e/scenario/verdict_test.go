@@ -44,8 +44,9 @@ func TestVerdictOnLockRPCs(t *testing.T) {
 			load.Official: slices.Concat(base.Apps[load.Official], c.official),
 		}
 		got := Scenario{LockRPCs: true}.judge(p, verdict.Facts{})
-		if why := fmt.Sprint(got.Why); got.Status != c.want || got.Late() != c.late || !strings.Contains(why, c.why) {
-			t.Errorf("%s: %s %s, late: %v; want %s %q, late: %v", c.name, got.Status, why, got.Late(), c.want, c.why, c.late)
+		isLate := len(got.findings) == 1 && got.findings[0].Rule == verdict.TimingRule
+		if why := fmt.Sprint(got.Why); got.Status != c.want || isLate != c.late || !strings.Contains(why, c.why) {
+			t.Errorf("%s: %s %s, late: %v; want %s %q, late: %v", c.name, got.Status, why, isLate, c.want, c.why, c.late)
 		}
 	}
 }

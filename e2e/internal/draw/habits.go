@@ -22,7 +22,7 @@ func (p *Plan) drawHabits(seed uint) {
 		STM:       chance(seed, "stm", 0.3),
 		Ordering:  chance(seed, "ordering", 0.2),
 		ReadBack:  chance(seed, "read back", 0.2),
-		ReadPause: choose(seed, "read pause", weights[time.Duration]{0: 4, 2 * time.Second: 1, habit.MaxReadPause: 1}),
+		ReadPause: choose(seed, "read pause", weights[time.Duration]{0: 4, 2 * time.Second: 1, 15 * time.Second: 1}),
 	}
 	// The TCP relay closes the connection of a waiting call, after which only a new lease is safe.
 	h.LockRPCs = p.Entry != Gateway && chance(seed, "lock rpcs", 0.25)

@@ -44,9 +44,6 @@ type Set struct {
 // LargeKey is written once, before the applications start.
 const LargeKey = "/large-read"
 
-// MaxReadPause is the longest [Set.ReadPause] that the judge allows for.
-const MaxReadPause = 15 * time.Second
-
 // LockHaste brings the calls of one lease closer together, so that one can change the key of another. With the zero
 // value, a contender pauses between two calls and gives each Unlock or Resign the usual deadline.
 type LockHaste struct {

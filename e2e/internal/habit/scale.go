@@ -45,8 +45,8 @@ const (
 	Command     Kind = "command"
 )
 
-// CountedKinds have one worker for many leases or calls, so the judge compares the numbers of their losses.
-var CountedKinds = []Kind{LeaseHolder, Lister, LateWatch, LateLease, Command}
+// countedKinds have one worker for many leases or calls.
+var countedKinds = []Kind{LeaseHolder, Lister, LateWatch, LateLease, Command}
 
-// IsCounted reports whether the worker has one of the [CountedKinds].
-func IsCounted(worker string) bool { return slices.Contains(CountedKinds, KindOf(worker)) }
+// IsCounted reports whether the worker stands for many leases or calls.
+func IsCounted(worker string) bool { return slices.Contains(countedKinds, KindOf(worker)) }

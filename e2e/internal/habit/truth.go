@@ -10,11 +10,7 @@ import (
 type Truth struct {
 	Members int
 	RTT     time.Duration // from the clients to the members, and from there to the farthest peer
-	Lag     time.Duration // is added to that at one follower
 	Timers  Timers
-
-	// Steady is a time without a fault in which latencies are compared. It is zero if the run has none.
-	Steady Period
 
 	// Disturbed covers every fault and event that can make a call fail or a member look bad.
 	Disturbed []Period
@@ -71,14 +67,4 @@ func (t Truth) ImpairedFor(member uint64, at time.Time) (longest time.Duration) 
 		}
 	}
 	return longest
-}
-
-// AllImpairedIn returns for how much of a period the whole cluster was impaired.
-func (t Truth) AllImpairedIn(period Period) (sum time.Duration) {
-	for _, i := range t.Impaired {
-		if i.Member == AllMembers {
-			sum += i.Within(period).Length()
-		}
-	}
-	return sum
 }

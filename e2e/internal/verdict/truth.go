@@ -15,7 +15,7 @@ const readyLag = time.Second
 func (t trial) truth() habit.Truth {
 	plan, p := t.Plan, t.play
 	truth := habit.Truth{
-		Members: plan.Members, RTT: plan.Trip(), Lag: plan.Lag, Timers: plan.Timers, Warnings: JustifiedWarnings(plan),
+		Members: plan.Members, RTT: plan.Trip(), Timers: plan.Timers, Warnings: JustifiedWarnings(plan),
 	}
 	for _, i := range t.Incidents {
 		disturbed := i.Period
