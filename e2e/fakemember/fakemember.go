@@ -2,8 +2,8 @@
 // members. The fakes answer a few of etcd's RPCs, but store no keys and do not run Raft. They use no sockets, so they
 // work inside a [testing/synctest] bubble.
 //
-// The package serves quorumwise's own tests. To test an application against real etcd, start with
-// [github.com/quorumwise/quorumwise/e2e/partitiontest].
+// The package is a building block of quorumwise's own tests, without a promise of compatibility. To test an application
+// against real etcd, start with [github.com/quorumwise/quorumwise/e2e/partitiontest].
 //
 // Create a cluster with [New], use [Cluster.Dial] as the client's dialer, and inject faults with [Cluster.Set]:
 //

@@ -2,8 +2,8 @@
 // violations, measures how long an application was stalled, and compares quorumwise with the official client. That
 // comparison enforces the design goal that quorumwise is never worse than the official client.
 //
-// Package scenario runs these checks for you, so you need this package only to analyze a history yourself. It
-// understands only the workload of package [load]. To test your own application, start with
+// The package is a building block of the scenarios, without a promise of compatibility. It understands only the
+// workload of package [load]. To test your own application, start with
 // [github.com/quorumwise/quorumwise/e2e/partitiontest].
 //
 // The input is a [load.Play], the history of one run. It holds etcd's revision history and the records of two

@@ -2,7 +2,7 @@
 // writes, watches, renews leases and takes a lock, through quorumwise or the official client. The application records
 // each operation as a [Record], and package judge checks that history.
 //
-// You need this package only to build your own scenarios or to read their histories. To test your own application,
+// The package is a building block of the scenarios, without a promise of compatibility. To test your own application,
 // start with [github.com/quorumwise/quorumwise/e2e/partitiontest].
 //
 // Pass [Role] to [cluster.Main], start an application with [Start], and collect its records with [App.Stop]. Each

@@ -2,8 +2,8 @@
 // [Summary] return text for a terminal, and [WriteRun] writes an HTML page with timelines, JSON and JUnit XML. Reports
 // show waits in wall-clock time, and mark the part in which the cluster had no leader.
 //
-// You need this package only to write your own runner of scenarios, because "partition run" already writes these
-// reports. To test an application, start with [github.com/quorumwise/quorumwise/e2e/partitiontest].
+// The package is a building block of the partition command, without a promise of compatibility. To test an application,
+// start with [github.com/quorumwise/quorumwise/e2e/partitiontest].
 package report
 
 import (

@@ -2,7 +2,7 @@
 // A scenario starts an etcd cluster and two applications with the workload of package [load], one for each client. It
 // injects a fault, heals it, and checks what the applications have recorded.
 //
-// The partition command runs these scenarios, so you need this package only to define your own or to run them from Go.
+// The package is a building block of the partition command, without a promise of compatibility.
 // To test your own application, start with [github.com/quorumwise/quorumwise/e2e/partitiontest].
 //
 // [List] has the named scenarios, and [FromSeed] generates a random one. Pass either kind to [Run]:

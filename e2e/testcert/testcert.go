@@ -1,8 +1,8 @@
 // Package testcert is for quorumwise's own tests, and issues their X.509 certificates. Call [Issue] without an issuer
 // to create a certificate authority, and then with that authority for each client or server.
 //
-// To test an application with TLS, use [github.com/quorumwise/quorumwise/e2e/partitiontest.WithTLS] instead, which
-// creates the certificates for you.
+// The package is a building block, without a promise of compatibility. To test an application with TLS, use
+// [github.com/quorumwise/quorumwise/e2e/partitiontest.WithTLS] instead, which creates the certificates for you.
 package testcert
 
 // This package imports nothing from this module, so that the tests of every package can use it.
