@@ -231,7 +231,7 @@ func TestHandoverNeedsTheFlagAndTheAnnouncement(t *testing.T) {
 		"announced":   {flags: []string{"--handover=announced"}, announces: true, handsOver: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := start(t, cluster.Config{Shims: 3, ShimFlags: append(test.flags, "--drain-time=0", "--window=1s")})
+			c := start(t, cluster.Config{Shims: 3, ShimFlags: append(test.flags, "--drain-time=0")})
 			leader := awaitShims(t, c)
 			if test.announces {
 				must(t, leader.Shim().Signal(syscall.SIGUSR1))

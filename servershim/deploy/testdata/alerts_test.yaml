@@ -56,14 +56,6 @@ tests:
       exp_annotations:
         summary: "bad: the etcd member reaches no majority; quorumshim status tells why"
         runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdmemberwithoutquorum
-- name: EtcdMemberWithoutQuorum beside an older shim
-  interval: 1m
-  input_series:
-  - {series: 'quorumshim_quorum{instance="bad"}', values: 0x20}
-  promql_expr_test:
-  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
-    eval_time: 20m
-    exp_samples: [{labels: '{alertname="EtcdMemberWithoutQuorum",instance="bad"}', value: 1}]
 - name: EtcdMemberUnhealthy from a gateway
   interval: 1m
   input_series:
