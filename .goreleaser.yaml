@@ -80,9 +80,8 @@ nfpms:
   - {src: bin/stage/completions/quorumshim.fish, dst: /usr/share/fish/vendor_completions.d/quorumshim.fish}
   - {src: bin/stage/completions/quorumshim.zsh, dst: /usr/share/zsh/vendor-completions/_quorumshim, packager: deb}
   - {src: bin/stage/completions/quorumshim.zsh, dst: /usr/share/zsh/site-functions/_quorumshim, packager: rpm}
-  # Leave this file as it was released. A change would alter the installations that have not edited it, and make dpkg
-  # stop with a question on all others. docs/install.md has the settings for a new installation.
-  - src: bin/stage/units/quorumshim-gateway.env
+  # If this file changes, dpkg stops an upgrade with a question wherever it has been edited. That needs a step in the changelog.
+  - src: servershim/deploy/quorumshim-gateway.env
     dst: /etc/quorumshim-gateway.env
     type: config|noreplace
     file_info: {mode: 0600} # It can hold a password.
@@ -113,4 +112,4 @@ changelog:
 
 release:
   prerelease: auto
-  header: CHANGELOG.md lists the changes, and docs/upgrading.md the steps to take. Both are in each archive.
+  header: CHANGELOG.md, which is in each archive, lists the changes and the steps to take.

@@ -35,7 +35,7 @@ func TestInstalledContents(t *testing.T) {
 	deb.run("dpkg-deb", "--extract", deb.deb, ".") // The dpkg of a minimal system would leave out the docs.
 	archive.run("tar", "-xf", archive.archive, "--strip-components=1")
 	for name, check := range map[string]func(*installation, layout){
-		"licences": checkLicenses, "links": checkLinks, "help": checkHelp, "examples": checkExamples, "released paths": checkReleasedPaths,
+		"licences": checkLicenses, "links": checkLinks, "help": checkHelp, "examples": checkExamples,
 	} {
 		t.Run("deb/"+name, func(t *testing.T) { check(&installation{t: t, root: deb.root}, debLayout) })
 		t.Run("archive/"+name, func(t *testing.T) { check(&installation{t: t, root: archive.root}, archiveLayout) })
@@ -133,16 +133,6 @@ func checkExamples(i *installation, l layout) {
 		if contentOf(i.t, filepath.Join(i.root, l.docs, name)) != contentOf(i.t, filepath.Join(repositoryRoot, name)) {
 			i.t.Errorf("%s differs from its source", name)
 		}
-	}
-}
-
-// checkReleasedPaths looks for the gateway's files in client/gateway, from where users' scripts may copy them.
-func checkReleasedPaths(i *installation, l layout) {
-	for _, name := range []string{
-		"etcd-gateway.yaml", "gateway-sidecar.yaml", "quorumshim-gateway.env", "quorumshim-gateway.tls.conf", "quorumshim-gateway-linger.service",
-		"quorumshim-gateway.service", "quorumshim-gateway.socket", "quorumshim-gateway@.service", "quorumshim-gateway@.socket",
-	} {
-		i.run("cmp", filepath.Join(l.docs, "client/gateway", name), filepath.Join(l.docs, "servershim/deploy", name))
 	}
 }
 

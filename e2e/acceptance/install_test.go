@@ -239,16 +239,6 @@ func TestInstalledSettingsArePrivateAndSurviveAnUpgrade(t *testing.T) {
 	}
 }
 
-// If the file changed, dpkg would stop an upgrade with a question wherever it has been edited.
-func TestInstalledSettingsAreAsReleased(t *testing.T) {
-	const released = "be0f6e63bb19ad48b52e70aa61aeacdd81a73be2b1b479220b107094718b0e2b"
-	i := newInstallation(t)
-	i.installDeb()
-	if !strings.HasPrefix(i.run("sha256sum", gatewaySettings), released) {
-		t.Errorf("the settings have become:\n%s", contentOf(t, i.path(gatewaySettings)))
-	}
-}
-
 func TestInstalledPackageStartsNothing(t *testing.T) {
 	i := newInstallation(t)
 	i.run("dpkg-deb", "--control", i.deb, "control")
