@@ -51,7 +51,7 @@ jobs:
     steps:
     - uses: actions/checkout@v5
       with:
-        fetch-depth: 0 # The steps api, mixed and maintenance build earlier releases.
+        fetch-depth: 0 # The steps api, mixed and maintenance build the last release.
         persist-credentials: false
     - name: Let root use the runner's checkout
       run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -150,7 +150,7 @@ func (i *installation) startUnit(c *cluster.Cluster, unit string) string {
 		script += ". ." + file + "; "
 	}
 	script += "LISTEN_FDS=1 LISTEN_PID=$$ exec ." + i.unitSetting(unit, "ExecStart")
-	cmd := quorumshimBuild("/bin/sh").command(i.t, c, "-c", script)
+	cmd := executable("/bin/sh").command(i.t, c, "-c", script)
 	cmd.Dir, cmd.ExtraFiles = i.root, []*os.File{socket}
 	gateway, err := cluster.Spawn(cmd, i.path(unit+".log"))
 	must(i.t, err)

@@ -18,53 +18,55 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
-// quorumshimBuild is the path of a quorumshim binary.
-type quorumshimBuild string
+// executable is the path of a program.
+type executable string
 
 // currentBuild is the quorumshim in this test binary.
-const currentBuild quorumshimBuild = ""
+const currentBuild executable = ""
 
-func (b quorumshimBuild) command(t *testing.T, c *cluster.Cluster, args ...string) *exec.Cmd {
+func (e executable) command(t *testing.T, c *cluster.Cluster, args ...string) *exec.Cmd {
 	cmd, err := cluster.Role(c.Network(), cluster.ClientHost, "shim", args...)
 	must(t, err)
-	if b != currentBuild {
-		cmd.Path = string(b)
+	if e != currentBuild {
+		cmd.Path = string(e)
 	}
 	return cmd
 }
 
-func (b quorumshimBuild) spawn(t *testing.T, c *cluster.Cluster, args ...string) *cluster.Process {
-	p, err := cluster.Spawn(b.command(t, c, args...), filepath.Join(t.TempDir(), "log"))
+func (e executable) spawn(t *testing.T, c *cluster.Cluster, args ...string) *cluster.Process {
+	p, err := cluster.Spawn(e.command(t, c, args...), filepath.Join(t.TempDir(), "log"))
 	must(t, err)
 	t.Cleanup(func() {
 		p.Kill()
 		if t.Failed() {
-			t.Logf("quorumshim %s:\n%s", args, p.Output())
+			t.Logf("%s %s:\n%s", e, args, p.Output())
 		}
 	})
 	return p
 }
 
-// mixedRun uses the tools of one build on a cluster whose shims are of another.
+// mixedRun uses the library, the gateway and the commands of one build on a cluster whose shims are of another.
 type mixedRun struct {
 	*cluster.Cluster
 	t         *testing.T
-	tools     quorumshimBuild
+	tools     executable
+	library   *cluster.Process
 	endpoints string // The flag with its value.
 }
 
-func TestReleasedCommandsWorkWithCurrentOnes(t *testing.T) {
-	releases := filepath.SplitList(os.Getenv("RELEASED_QUORUMSHIMS"))
-	if len(releases) == 0 {
-		t.Skip("RELEASED_QUORUMSHIMS names no binaries: run .ci/run mixed")
+func TestReleasedProgramsWorkWithCurrentOnes(t *testing.T) {
+	dir := os.Getenv("QUORUMWISE_MIXED")
+	if dir == "" {
+		t.Skip("QUORUMWISE_MIXED names no directory: run .ci/run mixed")
 	}
-	for _, path := range releases {
-		t.Run(filepath.Base(path)+"/old tools", func(t *testing.T) { runMixed(t, quorumshimBuild(path), currentBuild) })
-		t.Run(filepath.Base(path)+"/old shims", func(t *testing.T) { runMixed(t, currentBuild, quorumshimBuild(path)) })
-	}
+	released, current := filepath.Join(dir, "released"), filepath.Join(dir, "current")
+	t.Run("released clients", func(t *testing.T) { runMixed(t, released, current) })
+	t.Run("released shims", func(t *testing.T) { runMixed(t, current, released) })
 }
 
-func runMixed(t *testing.T, tools, shims quorumshimBuild) {
+// runMixed takes the directories of two builds.
+func runMixed(t *testing.T, clientBuild, shimBuild string) {
+	tools, shims := executable(filepath.Join(clientBuild, "quorumshim")), executable(filepath.Join(shimBuild, "quorumshim"))
 	c := start(t, cluster.Config{})
 	for _, m := range c.Members() {
 		listen, err := c.Network().Listen(m.Name, cluster.ShimPort)
@@ -73,14 +75,18 @@ func runMixed(t *testing.T, tools, shims quorumshimBuild) {
 	}
 	r := mixedRun{Cluster: c, t: t, tools: tools, endpoints: "--endpoints=" + strings.Join(c.Endpoints(), ",")}
 	r.awaitHealthyShims()
+	r.library = executable(filepath.Join(clientBuild, "library")).spawn(t, c, c.Endpoints()...)
+	r.awaitLibrary("healthy=3 unhealthy=0 draining=0")
 	cli, health := r.startGateway()
 	first := c.Members()[0]
 	r.awaitWrite(cli, "the gateway relays to the first member", func(id uint64) bool { return id == first.ID() })
 
 	must(t, c.SetPeerFault(first, cluster.Fault{Drop: true}))
 	r.awaitWrite(cli, "the gateway fails over", func(id uint64) bool { return id != first.ID() })
+	r.awaitLibrary("healthy=2 unhealthy=1 draining=0")
 	must(t, c.SetPeerFault(first, cluster.Fault{}))
 	r.awaitHealthyShims()
+	r.awaitLibrary("healthy=3 unhealthy=0 draining=0")
 
 	r.drainOneMemberAtATime(health)
 	r.awaitHealthyShims()
@@ -95,6 +101,14 @@ func (r mixedRun) awaitHealthyShims() {
 	eventually(r.t, setupTimeout, "status shows three healthy members with shims", func() bool {
 		out, err := r.run("status", "--cluster", "-w", "json")
 		return err == nil && strings.Count(out, `"shim": "yes"`) == 3
+	})
+}
+
+// awaitLibrary waits for a successful write of the library while it sees the members in these states.
+func (r mixedRun) awaitLibrary(states string) {
+	before := len(r.library.Output())
+	eventually(r.t, setupTimeout, "the library writes with "+states, func() bool {
+		return strings.Contains(r.library.Output()[before:], "written=true "+states)
 	})
 }
 
@@ -137,7 +151,9 @@ func (r mixedRun) drainOneMemberAtATime(gatewayHealth string) {
 	leader, second := leaderOf(r.t, r.Cluster), followersOf(r.t, r.Cluster)[0]
 	drain := r.tools.spawn(r.t, r.Cluster, "drain", leader.Name, r.endpoints, "--drain-time=0")
 	defer drain.Stop(setupTimeout)
-	r.awaitPage(gatewayHealth, "drain", 1) // Only a heartbeat can tell the gateway so.
+	// Only a heartbeat can tell a client that a member is draining.
+	r.awaitPage(gatewayHealth, "drain", 1)
+	r.awaitLibrary("healthy=2 unhealthy=0 draining=1")
 	if leaderOf(r.t, r.Cluster) == leader {
 		r.t.Error("the drained member still leads")
 	}

@@ -23,7 +23,7 @@ const (
 func TestChoresNeedNoRestart(t *testing.T) {
 	s := newSite(t, secure)
 	s.install()
-	s.leaveOldDropIn()
+	s.leaveDropIn()
 	spare := s.addHost("d")
 	spare.installDeb(currentDeb)
 	remaining := []*host{s.app, s.members[0], s.members[1]}
@@ -52,8 +52,8 @@ func TestChoresNeedNoRestart(t *testing.T) {
 	leader.expectHandover(func() { leader.run("systemctl restart etcd") })
 }
 
-// leaveOldDropIn follows the manual's recipe on a host that has the drop-in of earlier releases, and turns discovery on.
-func (s *site) leaveOldDropIn() {
+// leaveDropIn follows the manual's recipe for keys on a host that has the drop-in tls.conf, and turns discovery on.
+func (s *site) leaveDropIn() {
 	s.app.run("sed -i /^QUORUMSHIM_PASSWORD=/d " + gatewaySettings)
 	s.app.appendTo(gatewaySettings, "QUORUMSHIM_CLUSTER=true")
 	s.app.run("cp /etc/quorumshim/* /; echo " + firstPassword + " >/gateway.password")

@@ -70,7 +70,7 @@ func (s *site) installGateways(h *host) {
 	}
 }
 
-// secureGateway uses the drop-in that the manual of earlier releases had, which must keep working.
+// secureGateway uses the drop-in tls.conf, which is for keys that only root may read.
 func (s *site) secureGateway(h *host) {
 	h.appendTo(gatewaySettings, "QUORUMSHIM_USER=gateway", "QUORUMSHIM_PASSWORD="+firstPassword)
 	h.run(`cd /usr/share/doc/quorumshim

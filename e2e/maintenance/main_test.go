@@ -34,7 +34,6 @@ const (
 	rootFileSystem input = "root"
 	currentDeb     input = "current.deb"
 	previousDeb    input = "previous.deb"
-	handoverDeb    input = "handover.deb"
 	currentEtcd    input = "etcd"
 )
 

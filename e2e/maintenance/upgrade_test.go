@@ -25,16 +25,16 @@ func TestUpgradedHostsRebootAndStayProtected(t *testing.T) {
 	s.installPreviousRelease()
 	s.underLoad("the upgrade", everyone, func() {
 		for _, h := range s.hosts() {
-			const listProcesses = "pidof quorumshim etcd"
-			before := h.run(listProcesses)
+			const listProcessesAndSettings = "pidof quorumshim etcd; grep ^QUORUMSHIM " + gatewaySettings
+			before := h.run(listProcessesAndSettings)
 			h.installDeb(currentDeb)
-			h.expect(listProcesses, before)
+			h.expect(listProcessesAndSettings, before)
 		}
 		for _, m := range s.members {
 			m.restartAfterUpgrade()
 		}
 	}).expectNoLoss(t)
-	s.app.restartAfterUpgrade() // The previous gateway makes calls wait for longer than the writers' deadline.
+	s.app.restartAfterUpgrade() // This ends all streams, so it is not done under load.
 	for _, h := range s.hosts() {
 		h.expect(s.listClientURLs(s.gateway), "http://a:2379 http://b:2379 http://c:2379")
 		h.expect("curl -s 127.0.0.1:23791/health || echo closed", "closed")
