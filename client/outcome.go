@@ -32,8 +32,3 @@ import "github.com/quorumwise/quorumwise/picker"
 // The result describes one attempt only. clientv3 itself retries Grant and Revoke, so their errors "lease already
 // exists" and "requested lease not found" can mean that an earlier attempt has succeeded.
 func OutcomeUnknown(err error) bool { return picker.OutcomeUnknown(err) }
-
-// IsOutcomeUnknown is the former name of [OutcomeUnknown].
-//
-// Deprecated: Use [OutcomeUnknown].
-func IsOutcomeUnknown(err error) bool { return OutcomeUnknown(err) }

@@ -62,9 +62,6 @@ func TestOutcomeUnknown(t *testing.T) {
 		if got := client.OutcomeUnknown(tt.err); got != tt.want {
 			t.Errorf("%v: %v, want %v", tt.err, got, tt.want)
 		}
-		if got := client.IsOutcomeUnknown(tt.err); got != tt.want {
-			t.Errorf("%v: the deprecated name returns %v, want %v", tt.err, got, tt.want)
-		}
 	}
 }
 

@@ -159,9 +159,6 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 		}
 	}
 	v.reported.HasPendingWarning = found.HasPendingWarning
-	if c.options.ForGateway() && v.reported.Warnings == nil {
-		v.reported.Warnings = found.Warnings // Released code tells a pending warning by a slice that is empty but not nil.
-	}
 	return v
 }
 

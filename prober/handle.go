@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober/internal/share"
-	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
 type shareKey = share.Key[settings]
@@ -27,13 +26,11 @@ var probers share.Registry[shareKey, *Prober]
 type Handle struct {
 	path share.Path
 
-	mu       sync.Mutex // Guards the following.
-	config   Config
-	shared   *share.Entry[shareKey, *Prober]
-	wanted   report      // What the user has set.
-	interest *time.Timer // It runs while [Handle.NoteInterest] has its effect, and is nil otherwise.
-	report   report      // What the prober has been told.
-	closed   bool
+	mu     sync.Mutex // Guards the following.
+	config Config
+	shared *share.Entry[shareKey, *Prober]
+	report report // What the user has set, and the prober has been told.
+	closed bool
 }
 
 // Open returns a handle on the shared prober for c, and starts that prober if necessary. It does not wait for the first
@@ -41,18 +38,10 @@ type Handle struct {
 func Open(c Config) *Handle {
 	c.Endpoints = sortedEndpoints(c.Endpoints)
 	c.StallTolerance = cmp.Or(c.StallTolerance, DefaultStallTolerance)
-	h := &Handle{config: c, path: share.PathOf(c.Identity, c.Credentials), wanted: report{silent: true}, report: report{silent: true}}
+	h := &Handle{config: c, path: share.PathOf(c.Identity, c.Credentials), report: report{silent: true}}
 	h.shared = probers.Join(h.key(), func() *Prober { return start(c, newMachine(time.Now(), c)) })
 	h.shared.Value.changeReport(noReport, h.report)
 	return h
-}
-
-// Use returns the shared prober for c and a function that releases it. It is [Open] for endpoints that never change.
-//
-// Deprecated: Use [Open].
-func Use(c Config) (*Prober, func()) {
-	h := Open(c)
-	return h.prober(), h.Close
 }
 
 // Snapshot returns the newest snapshot, and a channel that is closed when there is a newer one.
@@ -81,26 +70,17 @@ func (h *Handle) Retarget(endpoints []Endpoint, login *membership.Login) {
 func (h *Handle) SetIntervals(all time.Duration, members map[Endpoint]time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.wanted = report{intervals: newIntervals(all, members)}
-	h.reportLocked()
+	next := report{intervals: newIntervals(all, members)}
+	if !h.closed && !next.equal(h.report) {
+		h.shared.Value.changeReport(h.report, next)
+		h.report = next
+	}
 }
 
 // CheckNow schedules one check of every member, and does not wait for it. The checks start within 80 ms, or after the
 // current round. A member whose shim reports a quorum needs no check. Call CheckNow when something suggests a change,
 // such as a closed connection.
 func (h *Handle) CheckNow() { h.prober().checkNow() }
-
-// reportLocked tells the prober about a change in what this user wants.
-func (h *Handle) reportLocked() {
-	next := h.wanted
-	if h.interest != nil {
-		next.all = min(next.all, timing.Current)
-	}
-	if !h.closed && !next.equal(h.report) {
-		h.shared.Value.changeReport(h.report, next)
-		h.report = next
-	}
-}
 
 // Close releases the handle. Closing a prober's last handle stops the prober and waits for its goroutines. An
 // unresponsive member does not block Close, and a blocked log handler does so for 200 ms.
@@ -142,7 +122,6 @@ func (h *Handle) release() (unused *Prober) {
 		return nil
 	}
 	h.closed = true
-	h.stopInterestLocked()
 	return h.leave(h.shared)
 }
 

@@ -372,16 +372,12 @@ func TestChecksFollowTheUseOfAllUsers(t *testing.T) {
 				t.Errorf("%s: %d checks in a minute, want %d to %d", when, n, least, most)
 			}
 		}
-		first.SetUse(nil)
+		first.SetIntervals(time.Hour, nil)
 		expectChecks("while one user reports nothing", 239, 241)
-		second.SetUse(map[Endpoint]Usage{config.Endpoints[1]: Quiet})
+		second.SetIntervals(time.Hour, map[Endpoint]time.Duration{config.Endpoints[1]: 500 * time.Millisecond})
 		expectChecks("while one has a stream", 119, 121)
 		second.Close()
 		expectChecks("at rest", 2, 4)
-		first.NoteInterest()
-		expectChecks("for a reader", 119, 121)
-		time.Sleep(2 * time.Minute)
-		expectChecks("three minutes later", 2, 4)
 		first.SetIntervals(time.Hour, map[Endpoint]time.Duration{config.Endpoints[1]: 2 * time.Second})
 		expectChecks("every 2 s", 29, 31)
 	})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober/internal/evidence"
+	"github.com/quorumwise/quorumwise/prober/internal/timing"
 )
 
 // trait is something that a script can turn on for a member, or off with "not".
@@ -125,12 +126,7 @@ func (s *simulation) change(words []string) {
 		s.machine.setEndpoints(endpoints)
 		s.wakeAt = s.now
 	case "use": // For example: use a=busy b=quiet
-		uses := make(map[Endpoint]Usage)
-		for _, word := range words[1:] {
-			name, use, _ := strings.Cut(word, "=")
-			uses[Endpoint{Address: name}] = map[string]Usage{"quiet": Quiet, "busy": Busy}[use]
-		}
-		s.setIntervals(newIntervals(intervalsOf(uses, s.tolerance)))
+		s.setIntervals(s.intervalsOfUses(words[1:]))
 	case "every": // For example: every 5s b=333ms
 		members := make(map[Endpoint]time.Duration)
 		for _, word := range words[2:] {
@@ -372,4 +368,19 @@ func (s *simulation) sendHeartbeats() {
 
 func (s *simulation) isDue(interval time.Duration) bool {
 	return s.now.UnixMilli()%interval.Milliseconds() == 10
+}
+
+// intervalsOfUses is a shorthand for typical intervals. A busy member has all checked in each round, and a quiet one is
+// checked twice a second, or less often with a longer stall tolerance.
+func (s *simulation) intervalsOfUses(words []string) intervals {
+	all, members := timing.Idle, make(map[Endpoint]time.Duration)
+	for _, word := range words {
+		switch name, use, _ := strings.Cut(word, "="); use {
+		case "busy":
+			all = timing.Round
+		case "quiet":
+			members[Endpoint{Address: name}] = time.Duration(float64(timing.Current) * max(1, float64(s.tolerance)/float64(DefaultStallTolerance)))
+		}
+	}
+	return newIntervals(all, members)
 }

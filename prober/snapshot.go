@@ -97,13 +97,6 @@ type Member struct {
 	Outdated bool
 }
 
-// Judged reports whether any member has been given a state yet.
-//
-// Deprecated: Look at the State of each member.
-func (s *Snapshot) Judged() bool {
-	return slices.ContainsFunc(s.Members, func(m Member) bool { return !m.Since.IsZero() })
-}
-
 func (s *Snapshot) equal(other *Snapshot) bool {
 	sameCluster := s.Leader == other.Leader && s.Lost.Equal(other.Lost)
 	sameChecks := s.Resting == other.Resting && s.CheckTime == other.CheckTime

@@ -79,7 +79,7 @@ type Result struct {
 	Cluster membership.ID
 	// Warnings explains why failover cannot work with these endpoints. It is empty if discovery has found no problem.
 	Warnings []prober.Warning
-	// HasPendingWarning is true while a restart could still explain every problem. Warnings is then empty but not nil.
+	// HasPendingWarning is true while a restart could still explain every problem. Warnings is then empty.
 	HasPendingWarning bool
 }
 

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/membership"
-	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/incident"
 	"github.com/quorumwise/quorumwise/prober/internal/startup"
 	"github.com/quorumwise/quorumwise/prober/warn"
@@ -110,7 +109,7 @@ func (l *loop) publish(now time.Time, p plan, suspected *board, findings []findi
 	old, changes := l.published.Load(), suspected.Update(now, findings...)
 	next := &publication{plan: p, result: p.result(l.config.Endpoints), suspected: *suspected, outdated: make(chan struct{})}
 	if slices.ContainsFunc(findings, func(f finding) bool { return !isNote(f.Warning) }) {
-		next.result.Warnings = slices.DeleteFunc(append([]prober.Warning{}, suspected.Raised()...), isNote)
+		next.result.Warnings = slices.DeleteFunc(slices.Clone(suspected.Raised()), isNote)
 		next.result.HasPendingWarning = len(next.result.Warnings) == 0
 	}
 	for _, note := range filter(changes.Raised, isNote) {
