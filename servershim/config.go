@@ -7,8 +7,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
 )
@@ -83,10 +81,6 @@ type Config struct {
 	// WindowFloor is the minimum time for which a successful quorum check stays valid (--window). The default is
 	// 250 ms. See [Options.WindowFloor] for the limits.
 	WindowFloor time.Duration
-
-	// Registerer receives the metrics of a shim made by inproc.Attach. [Serve] ignores it, and
-	// serves its metrics at MetricsListen.
-	Registerer prometheus.Registerer
 
 	// Handover transfers the leadership away from this member when Serve's context is done, so that no write is dropped
 	// when etcd stops afterwards. The attempt takes at most 2.5 s, and at most half of a non-zero DrainTime, towards

@@ -49,29 +49,20 @@ type Etcd struct {
 // still answered by etcd itself, so they say nothing about the quorum. While the member is a learner, etcd rejects
 // all health calls, including those for the shim.
 func StartEtcd(cfg *embed.Config, opts servershim.Options) (*Etcd, error) {
-	with := *cfg
-	health, err := addHealth(&with, &opts)
-	if err != nil {
-		return nil, err
-	}
-	etcd, err := embed.StartEtcd(&with)
-	if err != nil {
-		health.Stop()
-		return nil, err
-	}
-	return startShim(etcd, health, opts), nil
-}
-
-// addHealth makes the etcd of cfg answer with the returned server, and completes opts from cfg.
-func addHealth(cfg *embed.Config, opts *servershim.Options) (*healthsvc.Server, error) {
 	opts.ElectionTimeout = cmp.Or(opts.ElectionTimeout, time.Duration(cfg.ElectionMs)*time.Millisecond)
 	if err := opts.Validate(); err != nil {
 		return nil, fmt.Errorf("inproc: %w", err)
 	}
 	health := healthsvc.NewServer()
 	health.SetDrainPolicy(opts.AllowDrain, opts.Logger) // etcd may serve before the shim exists.
-	cfg.GRPCAdditionalServerOptions = append(health.Intercept(), cfg.GRPCAdditionalServerOptions...)
-	return health, nil
+	withHealth := *cfg
+	withHealth.GRPCAdditionalServerOptions = append(health.Intercept(), cfg.GRPCAdditionalServerOptions...)
+	etcd, err := embed.StartEtcd(&withHealth)
+	if err != nil {
+		health.Stop()
+		return nil, err
+	}
+	return startShim(etcd, health, opts), nil
 }
 
 // startShim watches etcd from when it is ready until it stops.
@@ -105,14 +96,10 @@ func (e *Etcd) Drain() { e.shim.Drain() }
 // Close stops the shim and then etcd, so that etcd does not wait for open health streams. With
 // [servershim.Options.Handover], it calls [Etcd.Drain] first.
 func (e *Etcd) Close() {
-	e.stopShim()
-	e.Etcd.Close()
-}
-
-func (e *Etcd) stopShim() {
 	if e.handsOver {
 		e.Drain()
 	}
 	e.cancel()
 	e.wg.Wait()
+	e.Etcd.Close()
 }

@@ -4,7 +4,6 @@ package inproc
 
 import (
 	"context"
-	"net"
 	"net/url"
 	"testing"
 	"time"
@@ -18,7 +17,7 @@ import (
 	"github.com/quorumwise/quorumwise/servershim"
 )
 
-func TestAttachedShimFollowsItsMember(t *testing.T) {
+func TestShimFollowsTheAlarmsAndTheDrainOfItsMember(t *testing.T) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -29,28 +28,17 @@ func TestAttachedShimFollowsItsMember(t *testing.T) {
 	cfg.Dir, cfg.LogLevel, cfg.TickMs, cfg.ElectionMs = t.TempDir(), "panic", 10, 100
 	anywhere := []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
 	cfg.ListenClientUrls, cfg.ListenPeerUrls = anywhere, anywhere
-	shim, err := Attach(cfg, servershim.Config{ElectionTimeout: time.Second, AllowDrain: "none"})
-	must(err)
-	etcd, err := embed.StartEtcd(cfg)
+	etcd, err := StartEtcd(cfg, servershim.Options{ElectionTimeout: time.Second, AllowDrain: "none"})
 	must(err)
 	defer etcd.Close()
-	defer shim.Close()
-	must(shim.Start(etcd))
-	if shim.Start(etcd) == nil {
-		t.Error("a second Start succeeds")
-	}
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
+	conn, err := servershim.TLS{}.Dial(etcd.Clients[0].Addr().String(), "")
 	must(err)
-	served := make(chan error, 1)
-	go func() { served <- shim.Serve(lis) }()
+	defer conn.Close()
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	await := func(what string, at net.Listener, holds func(healthsvc.State) bool) {
+	await := func(what string, holds func(healthsvc.State) bool) {
 		t.Helper()
-		conn, err := servershim.TLS{}.Dial(at.Addr().String(), "")
-		must(err)
-		defer conn.Close()
 		for state, err := healthsvc.Ask(ctx, conn); !holds(state); state, err = healthsvc.Ask(ctx, conn) {
 			if time.Sleep(healthsvc.Beat); ctx.Err() != nil {
 				t.Fatalf("%s: %+v, %v", what, state, err)
@@ -64,13 +52,11 @@ func TestAttachedShimFollowsItsMember(t *testing.T) {
 		_, err := etcd.Server.Alarm(ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: member, Alarm: pb.AlarmType_CORRUPT})
 		must(err)
 	}
-	await("serving", etcd.Clients[0], func(s healthsvc.State) bool { return s.Serving })
+	await("serving", func(s healthsvc.State) bool { return s.Serving })
 	raiseAlarm(1)
-	await("another member is corrupt", lis, func(s healthsvc.State) bool { return s.Serving && len(s.Alarms) > 0 })
+	await("another member is corrupt", func(s healthsvc.State) bool { return s.Serving && len(s.Alarms) > 0 })
 	raiseAlarm(uint64(etcd.Server.MemberID()))
-	await("this member is corrupt", lis, func(s healthsvc.State) bool { return !s.Serving && s.Corrupt })
-	shim.Drain()
-	await("draining", lis, func(s healthsvc.State) bool { return s.Draining })
-	must(shim.Close())
-	must(<-served)
+	await("this member is corrupt", func(s healthsvc.State) bool { return !s.Serving && s.Corrupt })
+	etcd.Drain()
+	await("draining", func(s healthsvc.State) bool { return s.Draining })
 }
