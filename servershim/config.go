@@ -75,13 +75,6 @@ type Config struct {
 	// 10,000, or fewer if the file descriptor limit requires it.
 	MaxConnections int
 
-	// Interval is a fixed time between two quorum checks (--proof-interval). The default is 100 ms, or longer if the
-	// RTT between the members is high. See [Options.Interval] for the limits.
-	Interval time.Duration
-	// WindowFloor is the minimum time for which a successful quorum check stays valid (--window). The default is
-	// 250 ms. See [Options.WindowFloor] for the limits.
-	WindowFloor time.Duration
-
 	// Handover transfers the leadership away from this member when Serve's context is done, so that no write is dropped
 	// when etcd stops afterwards. The attempt takes at most 2.5 s, and at most half of a non-zero DrainTime, towards
 	// which it counts. It needs shims at the other members, and is off by default.

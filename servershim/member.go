@@ -14,9 +14,7 @@ import (
 // member is what the shim knows of its member: what came of the calls to it. It has no clock and
 // makes no calls.
 type member struct {
-	election      time.Duration // election timeout of the cluster
-	fixedInterval time.Duration // Options.Interval
-	fixedFloor    time.Duration // Options.WindowFloor
+	election time.Duration // election timeout of the cluster
 
 	checked   time.Time          // when the newest quorum check that passed began; zero: none has
 	failure   membership.Failure // why the newest check failed, if it did
@@ -151,10 +149,10 @@ func (m *member) answers(now time.Time) bool {
 // window is how old the newest quorum check may be. It grows with the way to the other members, so
 // that a cluster across regions is not called lost.
 //
-// It is three round trips of a check, but at most one election timeout and at least the floor, by default 250 ms. Distant
-// members get the pause between their checks on top, by default 400 ms, and a slow leader its allowance.
+// It is three round trips of a check, but at most one election timeout and at least 250 ms. Distant
+// members get the 400 ms of their pause between checks on top, and a slow leader its allowance.
 func (m *member) window() time.Duration {
-	return max(m.windowFloor(), min(3*m.roundTrip, m.election)) + m.distantPause() + m.slowLeaderAllowance()
+	return max(leastWindow, min(3*m.roundTrip, m.election)) + m.distantPause() + m.slowLeaderAllowance()
 }
 
 // syncsPerCheck is how many fsyncs a check can wait for: two of the WAL and two of a backend commit.

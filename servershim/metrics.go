@@ -7,7 +7,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
-	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/servershim/internal/buildinfo"
 )
 
@@ -18,11 +17,6 @@ type metrics struct {
 	checks                            prometheus.Histogram
 	failures, lateWakes               prometheus.Counter
 	transfers, failedTransfers        prometheus.Counter
-
-	// These repeat the values above under their earlier names.
-	quorumHeld   prometheus.Gauge
-	proofSeconds prometheus.Histogram
-	proofs       *prometheus.CounterVec
 }
 
 func newMetrics(registerer prometheus.Registerer, health *healthsvc.Server) *metrics {
@@ -36,12 +30,8 @@ func newMetrics(registerer prometheus.Registerer, health *healthsvc.Server) *met
 	counter := func(name, help string) prometheus.Counter {
 		return factory.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
-	histogram := func(name, help string) prometheus.Histogram {
-		return factory.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(0.0005, 2, 12)})
-	}
 	listeners := func() float64 { return float64(health.Listeners()) }
 	factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "quorumshim_listeners", Help: "Open Watch streams."}, listeners)
-	factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "quorumshim_watchers", Help: "Deprecated: use quorumshim_listeners."}, listeners)
 	m := &metrics{
 		quorum:          gauge("quorumshim_quorum", "1 while a quorum check begun within the window has passed."),
 		serving:         gauge("quorumshim_serving", "1 while etcd.serving is SERVING."),
@@ -49,23 +39,16 @@ func newMetrics(registerer prometheus.Registerer, health *healthsvc.Server) *met
 		corrupt:         gauge("quorumshim_corrupt", "1 while a CORRUPT alarm names the member."),
 		window:          gauge("quorumshim_window_seconds", "How long a quorum check stays valid."),
 		diskLatency:     gauge("quorumshim_disk_latency_seconds", "Recent duration of the member's WAL fsyncs; 0 if unknown."),
-		checks:          histogram("quorumshim_check_seconds", "Round trips of quorum checks that passed."),
 		failures:        counter("quorumshim_checks_failed_total", "Quorum checks that failed or were not answered in time."),
 		lateWakes:       counter("quorumshim_late_wakes_total", "Times that the shim itself stalled for over 100 ms."),
 		transfers:       counter("quorumshim_leader_transfers_total", "Times that this shim replaced a slow leader."),
 		failedTransfers: counter("quorumshim_leader_transfers_failed_total", "Failed attempts to replace a slow leader."),
+		checks: factory.NewHistogram(prometheus.HistogramOpts{
+			Name: "quorumshim_check_seconds", Help: "Round trips of quorum checks that passed.", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 12),
+		}),
 		unprotected: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "quorumshim_unprotected", Help: "1 while the shim has a warning with this cause. Its log names the remedy.",
 		}, []string{"cause"}),
-
-		quorumHeld:   gauge("quorumshim_quorum_held", "Deprecated: use quorumshim_quorum."),
-		proofSeconds: histogram("quorumshim_proof_seconds", "Deprecated: use quorumshim_check_seconds."),
-		proofs: factory.NewCounterVec(prometheus.CounterOpts{
-			Name: "quorumshim_proofs_total", Help: "Deprecated: use quorumshim_check_seconds_count and quorumshim_checks_failed_total.",
-		}, []string{"outcome"}),
-	}
-	for _, outcome := range []string{"completed", "late", "timeout", "failed"} {
-		m.proofs.WithLabelValues(outcome)
 	}
 	m.unprotected.WithLabelValues(string(healthsvc.CauseNoLogin)) // A vector without a series is not exported.
 	return m
@@ -73,7 +56,6 @@ func newMetrics(registerer prometheus.Registerer, health *healthsvc.Server) *met
 
 func (m *metrics) publish(state healthsvc.State) {
 	m.quorum.Set(oneIf(state.Quorum))
-	m.quorumHeld.Set(oneIf(state.Quorum))
 	m.serving.Set(oneIf(state.Serving))
 	m.learner.Set(oneIf(state.Learner))
 	m.corrupt.Set(oneIf(state.Corrupt))
@@ -82,22 +64,7 @@ func (m *metrics) publish(state healthsvc.State) {
 
 func (m *metrics) checkPassed(roundTrip, window time.Duration) {
 	m.checks.Observe(roundTrip.Seconds())
-	m.proofSeconds.Observe(roundTrip.Seconds())
 	m.window.Set(window.Seconds())
-	outcome := "completed"
-	if roundTrip > window {
-		outcome = "late"
-	}
-	m.proofs.WithLabelValues(outcome).Inc()
-}
-
-func (m *metrics) checkFailed(err error) {
-	m.failures.Inc()
-	outcome := "failed"
-	if membership.FailureOf(err).TimedOut() {
-		outcome = "timeout"
-	}
-	m.proofs.WithLabelValues(outcome).Inc()
 }
 
 func oneIf(b bool) float64 {

@@ -1,7 +1,6 @@
 package servershim
 
 import (
-	"cmp"
 	"fmt"
 	"log/slog"
 	"time"
@@ -11,10 +10,7 @@ import (
 	"github.com/quorumwise/quorumwise/healthsvc"
 )
 
-const (
-	defaultElectionTimeout = time.Second
-	minCheckInterval       = 10 * time.Millisecond
-)
+const defaultElectionTimeout = time.Second
 
 // Options configures a [Shim]. The zero value is valid, and selects the defaults.
 type Options struct {
@@ -37,15 +33,6 @@ type Options struct {
 	// [healthsvc.Server.SetDrainPolicy]. The default is "local,verified".
 	AllowDrain healthsvc.DrainPolicy
 
-	// Interval is a fixed time between two quorum checks. It can range from 10 ms to half of WindowFloor, or to half of
-	// ElectionTimeout if WindowFloor is zero, and is rounded to a multiple of [healthsvc.Beat]. The default is 100 ms,
-	// or longer if the RTT between the members is high.
-	Interval time.Duration
-	// WindowFloor is the minimum time for which a successful quorum check stays valid. The shim reports a loss of
-	// quorum when no check is valid any more. It can range from 20 ms to ElectionTimeout. The default is 250 ms, or 2.5
-	// times Interval if that is longer.
-	WindowFloor time.Duration
-
 	// Handover makes [Shim.Drain] first transfer the leadership, if this member has it, so that no write is dropped
 	// when etcd stops. It has the same requirements as MoveSlowLeader, and is off by default.
 	Handover bool
@@ -56,20 +43,9 @@ func (o Options) Validate() error {
 	if o.ElectionTimeout < 0 {
 		return fmt.Errorf("--election-timeout %v: want that of etcd", o.ElectionTimeout)
 	}
-	election := cmp.Or(o.ElectionTimeout, defaultElectionTimeout)
-	if outOfRange(o.WindowFloor, 2*minCheckInterval, election) {
-		return fmt.Errorf("--window %v: want from %v to the election timeout, %v", o.WindowFloor, 2*minCheckInterval, election)
-	}
-	if longest := cmp.Or(o.WindowFloor, election) / 2; outOfRange(o.Interval, minCheckInterval, longest) {
-		return fmt.Errorf("--proof-interval %v: want from %v to %v, half of --window or else of the election timeout",
-			o.Interval, minCheckInterval, longest)
-	}
 	if err := o.AllowDrain.Validate(); err != nil {
 		return fmt.Errorf("--allow-drain %w", err)
 	}
 	_, err := parsePeerShims(o.PeerShims)
 	return err
 }
-
-// outOfRange is false for zero, which selects the default.
-func outOfRange(d, lowest, highest time.Duration) bool { return d != 0 && (d < lowest || d > highest) }

@@ -3,15 +3,10 @@ package servershim
 import (
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestBadSettingsNameTheirFlag(t *testing.T) {
 	for want, cfg := range map[string]Config{
-		"--window 2s":             {WindowFloor: 2 * time.Second},
-		"--window -1s":            {WindowFloor: -time.Second},
-		"--proof-interval 1ms":    {Interval: time.Millisecond},
-		"--proof-interval 200ms":  {Interval: 200 * time.Millisecond, WindowFloor: 300 * time.Millisecond},
 		`--allow-drain "root"`:    {AllowDrain: "root"},
 		"--peer-shims":            {PeerShims: "a:2378,b:port"},
 		"--max-connections -1":    {MaxConnections: -1},

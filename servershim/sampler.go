@@ -49,7 +49,7 @@ func (p *sampler) step(ctx context.Context) {
 	var delaysFollowers bool
 	p.shim.update(func(m *member) {
 		m.sampled(reading, p.history.Latency())
-		delaysFollowers = m.slowLeaderAllowance() > m.windowFloor()
+		delaysFollowers = m.slowLeaderAllowance() > leastWindow
 	})
 	if delaysFollowers {
 		p.logSlowDisk(now, state)

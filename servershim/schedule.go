@@ -30,24 +30,14 @@ const (
 	never = time.Duration(math.MaxInt64)
 )
 
-// windowFloor is the least time for which a quorum check stays valid.
-func (m *member) windowFloor() time.Duration {
-	return cmp.Or(m.fixedFloor, max(leastWindow, m.fixedInterval*5/2))
-}
-
-// baseInterval is the time between two quorum checks where members are close together.
-func (m *member) baseInterval() time.Duration {
-	return cmp.Or(m.fixedInterval, min(checkInterval, m.windowFloor()/2))
-}
-
 // distantPause is added to the check interval and to the window of a distant member, which is then checked every
-// distantInterval. It is zero if the interval is configured. A member is distant if its fastest recent check took
+// distantInterval. A member is distant if its fastest recent check took
 // distantRoundTrip or more, because distance delays every check and a stall only some.
 func (m *member) distantPause() time.Duration {
-	if m.fixedInterval != 0 || m.fastestTrip() < distantRoundTrip {
+	if m.fastestTrip() < distantRoundTrip {
 		return 0
 	}
-	return distantInterval - m.baseInterval()
+	return distantInterval - checkInterval
 }
 
 // fastestTrip is the shortest of the recent round trips, or zero before the first.
@@ -62,7 +52,7 @@ func (m *member) fastestTrip() (fastest time.Duration) {
 
 // isOverdue reports whether the quorum check after the latest pass should have passed by now.
 func (m *member) isOverdue(now time.Time) bool {
-	return now.Sub(m.checked) > 2*m.baseInterval()+m.distantPause()+m.fastestTrip()
+	return now.Sub(m.checked) > 2*checkInterval+m.distantPause()+m.fastestTrip()
 }
 
 // quorumCheckInterval is the time from the latest quorum check to the next.
@@ -76,11 +66,11 @@ func (m *member) quorumCheckInterval(now time.Time) time.Duration {
 		return min(max(m.refused.Sub(m.learnerSince), minLearnerInterval), maxLearnerInterval)
 	case m.firstIsOut:
 		// The member may be distant, and would then log every further check too.
-		return cmp.Or(m.fixedInterval, distantInterval)
+		return distantInterval
 	case m.isOverdue(now):
-		return m.baseInterval()
+		return checkInterval
 	default:
-		return m.baseInterval() + m.distantPause()
+		return checkInterval + m.distantPause()
 	}
 }
 

@@ -101,26 +101,3 @@ func TestDistantMemberIsCheckedLessOften(t *testing.T) {
 		})
 	}
 }
-
-func TestConfiguredIntervalAndWindow(t *testing.T) {
-	const ms = time.Millisecond
-	for _, tt := range []struct {
-		opts                        Options
-		roundTrip, interval, window time.Duration
-	}{
-		{Options{}, ms, 100 * ms, 250 * ms},
-		{Options{WindowFloor: 800 * ms}, ms, 100 * ms, 800 * ms},
-		{Options{WindowFloor: 120 * ms}, ms, 60 * ms, 120 * ms},
-		{Options{Interval: 400 * ms}, ms, 400 * ms, 1000 * ms},
-		{Options{Interval: 100 * ms}, 60 * ms, 100 * ms, 250 * ms},
-	} {
-		m, now := &New(nil, healthsvc.NewServer(), tt.opts).member, time.Now()
-		for range 10 {
-			now = now.Add(time.Second)
-			m.passed(now.Add(-tt.roundTrip), now, 1)
-		}
-		if interval, window := m.quorumCheckInterval(now), m.window(); interval != tt.interval || window != tt.window {
-			t.Errorf("%+v: interval %v, window %v", tt, interval, window)
-		}
-	}
-}

@@ -40,8 +40,7 @@ func Serve(ctx context.Context, cfg Config) error {
 	defer flushLog()
 	registry := prometheus.NewRegistry()
 	opts := Options{
-		ElectionTimeout: cfg.ElectionTimeout, Interval: cfg.Interval, WindowFloor: cfg.WindowFloor,
-		MoveSlowLeader: cfg.MoveSlowLeader, PeerShims: cfg.PeerShims, AllowDrain: cfg.AllowDrain,
+		ElectionTimeout: cfg.ElectionTimeout, MoveSlowLeader: cfg.MoveSlowLeader, PeerShims: cfg.PeerShims, AllowDrain: cfg.AllowDrain,
 		Logger: log, Registerer: registry,
 	}
 	if err := opts.Validate(); err != nil {

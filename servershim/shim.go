@@ -74,9 +74,7 @@ func New(src Source, health *healthsvc.Server, opts Options) *Shim {
 	return &Shim{
 		src: src, opts: opts, health: health, log: log, flushLog: flushLog, metrics: metrics, states: newStateLog(log),
 		warnings: warnings{log: log, gauge: metrics.unprotected, boards: boards{}},
-		member: member{
-			election: cmp.Or(opts.ElectionTimeout, defaultElectionTimeout), fixedInterval: opts.Interval, fixedFloor: opts.WindowFloor,
-		},
+		member:   member{election: cmp.Or(opts.ElectionTimeout, defaultElectionTimeout)},
 	}
 }
 
@@ -217,7 +215,7 @@ func (s *Shim) checkQuorum(ctx context.Context, began time.Time) {
 }
 
 func (s *Shim) checkFailed(began time.Time, r membership.Report, err error) {
-	s.metrics.checkFailed(err)
+	s.metrics.failures.Inc()
 	s.update(func(m *member) { m.failed(began, r, err) })
 }
 

@@ -20,7 +20,6 @@ func TestBadInput(t *testing.T) {
 		"status --endpoints 127.0.0.1:1 --shim-port x":                           `--shim-port "x": want a number`,
 		"status --endpoints 127.0.0.1:1 --user :secret":                          "the name before the colon is empty",
 		"status --endpoints 127.0.0.1:1 --user a --password b --password-file c": "use one of them",
-		"serve --client-cert-auth":                                               "--client-cert-auth needs --trusted-ca-file",
 		"serve --election-timeout soon":                                          "--election-timeout soon: want",
 		"serve --etcd-config no.yaml":                                            "--etcd-config: open no.yaml",
 		"drain":                                                                  "name the member",

@@ -25,7 +25,6 @@ type serveOptions struct {
 	pprof           pprofFlag
 	etcdConfig      string
 	electionTimeout string
-	clientCertAuth  bool
 	handover        handoverMode
 }
 
@@ -95,16 +94,7 @@ func (o *serveOptions) register(f *pflag.FlagSet) {
 	f.StringVar(&c.PeerShims, "peer-shims", "", "`addresses` of the other shims, for --handover and --move-slow-leader (default: the members' hosts, at the port of --listen)")
 	f.StringVar((*string)(&c.AllowDrain), "allow-drain", "local,verified", "`clients` that may drain the member: none, or a list of local, verified (any trusted certificate) and cn=NAME")
 	f.DurationVar(&c.DrainTime, "drain-time", 5*time.Second, "how long to report draining after SIGTERM, while etcd is up")
-
-	f.BoolVar(&o.clientCertAuth, "client-cert-auth", false, "require client certificates")
-	f.DurationVar(&c.Interval, "proof-interval", 0, "fixed interval between quorum checks")
-	f.DurationVar(&c.WindowFloor, "window", 0, "minimum time for which a quorum check stays valid")
-	deprecate(f.Lookup("client-cert-auth"), "--trusted-ca-file alone has the same effect")
-	deprecate(f.Lookup("proof-interval"), "the default adapts to the RTT between members")
-	deprecate(f.Lookup("window"), "the default adapts to the RTT between members")
 }
-
-func deprecate(flag *pflag.Flag, advice string) { flag.Deprecated, flag.Hidden = advice, true }
 
 func (o *serveOptions) run(cmd *cobra.Command, _ []string) error {
 	if err := o.complete(cmd); err != nil {
@@ -135,9 +125,6 @@ func (o *serveOptions) complete(cmd *cobra.Command) (err error) {
 		if err := applyEtcdConfig(c, o.etcdConfig, cmd.Flags()); err != nil {
 			return fmt.Errorf("--etcd-config: %w", err)
 		}
-	}
-	if o.clientCertAuth && c.Server.CA == "" {
-		return errors.New("--client-cert-auth needs --trusted-ca-file to verify certificates with")
 	}
 	err = o.connection.resolve(cmd)
 	c.User, c.Password, c.PasswordSource = o.connection.user, o.connection.password, o.connection.passwordSource(c.Logger)

@@ -28,9 +28,8 @@ func serveConfig(t *testing.T, args ...string) servershim.Config {
 	return o.config
 }
 
-func TestDeprecatedServeFlags(t *testing.T) {
-	c := serveConfig(t, "--client-cert-auth", "--trusted-ca-file=ca.pem", "--window=400ms", "--proof-interval=50ms", "--election-timeout=2.5s")
-	if c.WindowFloor != 400*time.Millisecond || c.Interval != 50*time.Millisecond || c.ElectionTimeout != 2500*time.Millisecond {
+func TestElectionTimeoutMayBeADuration(t *testing.T) {
+	if c := serveConfig(t, "--election-timeout=2.5s"); c.ElectionTimeout != 2500*time.Millisecond {
 		t.Errorf("got %+v", c)
 	}
 }
