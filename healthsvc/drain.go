@@ -21,23 +21,15 @@ import (
 // so that a full server can be drained.
 const maxDrains = 100
 
-// headerHoldDrain is 1 in a Watch request that is meant to drain, whatever else its sender watches.
+// headerHoldDrain must be 1 in a Watch request of [Drain], so that no monitor drains a member by accident.
 const headerHoldDrain = "etcd-hold-drain"
 
 // Draining reports whether a client is draining the member, by keeping a Watch of [Drain] open. The drain takes effect
 // when the caller sets Draining in the state that it passes to [Server.Publish].
-//
-// A client that also watches all the other services is taken for a monitoring tool, and does not count. A Watch from
-// [HoldDrain] always counts.
 func (s *Server) Draining() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for d := range s.drains {
-		if d.holds(s.watches) {
-			return true
-		}
-	}
-	return false
+	return s.drains > 0
 }
 
 // SetDrainPolicy sets which clients may start a drain. Unless log is nil, it receives the
@@ -52,9 +44,8 @@ func (s *Server) SetDrainPolicy(policy DrainPolicy, log *slog.Logger) {
 func (s *Server) beginDrain(c caller) (end func(), err error) {
 	s.mu.Lock()
 	log := cmp.Or(s.drainLog, slog.New(slog.DiscardHandler))
-	watch := &drainWatch{caller: c, whileListed: s.state.Draining}
 	if err = s.mayDrain(c); err == nil {
-		s.drains[watch] = struct{}{}
+		s.drains++
 	}
 	s.mu.Unlock()
 
@@ -67,7 +58,7 @@ func (s *Server) beginDrain(c caller) (end func(), err error) {
 	began := time.Now()
 	return func() {
 		s.mu.Lock()
-		delete(s.drains, watch)
+		s.drains--
 		s.mu.Unlock()
 		log.Info("drain ended", "after", time.Since(began).Round(time.Millisecond), "event", "drain_ended")
 	}, nil
@@ -81,7 +72,11 @@ func (s *Server) mayDrain(c caller) error {
 				"client certificate of its --trusted-ca-file); SIGTERM to the shim always drains",
 			c.address, strings.Join(s.drainPolicy.rules(), ","))
 	}
-	if len(s.drains) >= maxDrains {
+	if !c.declaresDrain {
+		return status.Errorf(codes.InvalidArgument, "a Watch of %s drains the member: send the header '%s: 1' to do so, or use Check to observe a drain",
+			Drain, headerHoldDrain)
+	}
+	if s.drains >= maxDrains {
 		return status.Errorf(codes.ResourceExhausted, "%d clients already drain this member", maxDrains)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -15,11 +16,41 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/membership"
 )
+
+var localPeer = &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv6loopback}}
+
+// drainingFrom returns the context of a request with the header of [HoldDrain].
+func drainingFrom(t *testing.T, p *peer.Peer) context.Context {
+	return metadata.NewIncomingContext(peer.NewContext(t.Context(), p), metadata.Pairs(headerHoldDrain, "1"))
+}
+
+func TestWatchWithoutTheHeaderIsRefusedAndDrainsNothing(t *testing.T) {
+	srv := NewServer()
+	err := srv.Watch(&healthpb.HealthCheckRequest{Service: Drain}, &fakeStream{ctx: peer.NewContext(t.Context(), localPeer)})
+	if status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), "etcd-hold-drain: 1") || srv.Draining() {
+		t.Errorf("got %v, and the member drains: %v", err, srv.Draining())
+	}
+}
+
+func TestSecondDrainOutlastsTheFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := NewServer()
+		first, endFirst := context.WithCancel(drainingFrom(t, localPeer))
+		go srv.Watch(&healthpb.HealthCheckRequest{Service: Drain}, &fakeStream{ctx: first})
+		go srv.Watch(&healthpb.HealthCheckRequest{Service: Drain}, &fakeStream{ctx: drainingFrom(t, localPeer)})
+		synctest.Wait()
+		endFirst()
+		if synctest.Wait(); !srv.Draining() {
+			t.Error("the second drain has ended too")
+		}
+	})
+}
 
 func TestWhoMayDrainAMember(t *testing.T) {
 	at := func(address string) net.Addr {
@@ -44,7 +75,7 @@ func TestWhoMayDrainAMember(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			srv := NewServer()
-			ctx, cancel := context.WithCancel(peer.NewContext(t.Context(), &tt.peer))
+			ctx, cancel := context.WithCancel(drainingFrom(t, &tt.peer))
 			ended := make(chan error, 1)
 			go func() {
 				ended <- srv.Watch(&healthpb.HealthCheckRequest{Service: Drain}, &fakeStream{ctx: ctx, sent: make(chan struct{}, 9)})

@@ -69,7 +69,6 @@ func (p DrainPolicy) allows(c caller) bool {
 // caller is what the transport tells about a client.
 type caller struct {
 	address    string
-	host       string
 	local      bool   // it connects from this host
 	verified   bool   // its certificate was verified
 	commonName string // of the verified certificate
@@ -83,7 +82,7 @@ func callerOf(ctx context.Context) caller {
 		return caller{address: "unknown"}
 	}
 	from := ip(p.Addr)
-	c := caller{address: fmt.Sprint(p.Addr), host: from.String(), local: from.IsLoopback() || from.IsValid() && from == ip(p.LocalAddr)}
+	c := caller{address: fmt.Sprint(p.Addr), local: from.IsLoopback() || from.IsValid() && from == ip(p.LocalAddr)}
 	c.declaresDrain = slices.Contains(metadata.ValueFromIncomingContext(ctx, headerHoldDrain), "1")
 	if info, ok := p.AuthInfo.(credentials.TLSInfo); ok && len(info.State.VerifiedChains) > 0 {
 		c.verified = true

@@ -3,14 +3,12 @@ package healthsvc
 import (
 	"context"
 	"log/slog"
-	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 )
 
@@ -49,16 +47,12 @@ func TestDrainPolicy(t *testing.T) {
 	}
 }
 
-func TestDrainIsListedOnlyWhileTheMemberDrains(t *testing.T) {
+func TestDrainCanBeCheckedButIsNotListed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv, state := NewServer(), healthy
-		srv.Publish(state)
-		if list, err := srv.List(t.Context(), nil); err != nil || list.Statuses[Drain] != nil {
-			t.Errorf("List: %v, %v", list, err)
-		}
 		state.Draining = true
 		srv.Publish(state)
-		if list, err := srv.List(t.Context(), nil); list.GetStatuses()[Drain].GetStatus() != healthpb.HealthCheckResponse_SERVING {
+		if list, err := srv.List(t.Context(), nil); err != nil || list.Statuses[Drain] != nil {
 			t.Errorf("List during a drain: %v, %v", list, err)
 		}
 		answer, err := srv.Check(t.Context(), &healthpb.HealthCheckRequest{Service: Drain})
@@ -77,7 +71,7 @@ func TestDrainsAndRefusalsAreLogged(t *testing.T) {
 			t.Errorf("got %v, want a refusal", err)
 		}
 	}
-	end, err := srv.beginDrain(caller{address: "b:2", verified: true, commonName: "ops"})
+	end, err := srv.beginDrain(caller{address: "b:2", verified: true, commonName: "ops", declaresDrain: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +89,7 @@ func TestFullServerCanBeDrained(t *testing.T) {
 		for range maxListeners {
 			srv.listeners[new(listener)] = struct{}{}
 		}
-		ctx, cancel := context.WithCancel(peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv6loopback}}))
+		ctx, cancel := context.WithCancel(drainingFrom(t, localPeer))
 		defer cancel()
 		if err := srv.Watch(&healthpb.HealthCheckRequest{Service: Quorum}, &fakeStream{ctx: ctx}); status.Code(err) != codes.ResourceExhausted {
 			t.Errorf("one more listener: %v", err)

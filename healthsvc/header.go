@@ -124,7 +124,8 @@ func parseState(list *healthpb.HealthListResponse, md metadata.MD, now time.Time
 			Leader:   h.id(headerLeader),
 			Term:     h.number(headerTerm, 10),
 			Quorum:   serves(Quorum),
-			Draining: h.isSet(headerDraining) || serves(Drain), // Older shims list the service instead.
+			Draining: h.isSet(headerDraining),
+			Learner:  h.isSet(headerLearner),
 			Corrupt:  h.isSet(headerCorrupt),
 			Reason:   h.text(headerReason),
 			Alarms:   md.Get(headerAlarm),
@@ -137,9 +138,6 @@ func parseState(list *healthpb.HealthListResponse, md metadata.MD, now time.Time
 		Since:       h.ago(headerSince, now),
 		LeaderMoved: h.ago(headerLeaderMoved, now),
 	}
-	// Older shims do not send the header, and show a learner as a known member without a vote.
-	memberKnown := s.Member != 0 || !s.Checked.IsZero()
-	s.Learner = h.isSet(headerLearner) || memberKnown && !serves(Voter)
 	for _, text := range md.Get(headerWarning) {
 		s.Warnings = append(s.Warnings, parseWarning(text))
 	}

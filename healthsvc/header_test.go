@@ -6,15 +6,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc/health"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 )
 
 func TestAskReturnsThePublishedState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		want := healthy
-		want.Draining, want.Corrupt, want.Reason = true, true, "draining"
+		want.Draining, want.Corrupt, want.Learner, want.Reason = true, true, true, "draining"
 		want.DiskLatency, want.LeaderMoved = 1500*time.Microsecond, time.Now().Add(-time.Minute)
 		want.Warnings = []Warning{{CauseNoLogin, "no login", "give --user"}, {CauseNoTLS, "plain text", "a|b"}}
 		srv := NewServer()
@@ -22,17 +20,6 @@ func TestAskReturnsThePublishedState(t *testing.T) {
 		got, err := Ask(t.Context(), serve(t, srv))
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v, %v\nwant %+v", got, err, want)
-		}
-	})
-}
-
-func TestAskSeesTheDrainOfAnOlderShim(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		older := health.NewServer()
-		older.SetServingStatus(Quorum, healthpb.HealthCheckResponse_SERVING)
-		older.SetServingStatus(Drain, healthpb.HealthCheckResponse_SERVING)
-		if got, err := Ask(t.Context(), serve(t, older)); err != nil || !got.Draining {
-			t.Errorf("got %+v, %v; want a draining member", got, err)
 		}
 	})
 }

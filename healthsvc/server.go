@@ -33,11 +33,10 @@ type Server struct {
 	published time.Time
 	heartbeat string // the fields of state.Report
 	listeners map[*listener]struct{}
-	watches   watchCounts // of the listeners
 
 	drainPolicy DrainPolicy
-	drainLog    *slog.Logger             // nil: nothing is logged
-	drains      map[*drainWatch]struct{} // open Watch streams of Drain
+	drainLog    *slog.Logger // nil: nothing is logged
+	drains      int          // open Watch streams of Drain
 
 	refusalLog rate.Sometimes
 }
@@ -63,7 +62,6 @@ var errStopped = status.Error(codes.Unavailable, "the health server of this memb
 func NewServer() *Server {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Server{stop: cancel, done: ctx.Done(), listeners: make(map[*listener]struct{}),
-		watches: make(watchCounts), drains: make(map[*drainWatch]struct{}),
 		refusalLog: rate.Sometimes{Interval: 10 * time.Second}}
 }
 
@@ -111,7 +109,6 @@ func (s *Server) Publish(state State) {
 // listener is one Watch stream.
 type listener struct {
 	service string
-	caller  caller
 	answers chan *healthpb.HealthCheckResponse // holds the newest that was not sent yet
 	last    healthpb.HealthCheckResponse_ServingStatus
 
@@ -165,14 +162,13 @@ func (s *Server) expire(now time.Time) {
 // of [Quorum] also gets heartbeats, and a Watch of [Drain] requests a drain.
 func (s *Server) Watch(req *healthpb.HealthCheckRequest, stream healthpb.Health_WatchServer) error {
 	l := &listener{service: name(req), answers: make(chan *healthpb.HealthCheckResponse, 1), phase: rand.N(sparseInterval)}
-	l.caller = callerOf(stream.Context())
 	l.sparse = slices.Contains(metadata.ValueFromIncomingContext(stream.Context(), headerSparse), "1")
 	l.budget = regularBudget
 	if slices.Contains(metadata.ValueFromIncomingContext(stream.Context(), headerFleet), "1") {
 		l.budget = fleetBudget
 	}
 	if l.service == Drain {
-		end, err := s.beginDrain(l.caller)
+		end, err := s.beginDrain(callerOf(stream.Context()))
 		if err != nil {
 			return err
 		}
@@ -205,7 +201,6 @@ func (s *Server) enter(l *listener, stream healthpb.Health_WatchServer) error {
 	now := time.Now()
 	s.expire(now)
 	s.listeners[l] = struct{}{}
-	s.watches.add(l.caller, l.service, 1)
 	l.next = l.after(now, l.interval(len(s.listeners)))
 	s.tell(l)
 	return stream.SetHeader(s.state.headers(now))
@@ -215,7 +210,6 @@ func (s *Server) leave(l *listener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.listeners, l)
-	s.watches.add(l.caller, l.service, -1)
 }
 
 // Check implements [healthpb.HealthServer]. The empty service name means [Serving], and an unknown name fails with
@@ -232,9 +226,7 @@ func (s *Server) Check(ctx context.Context, req *healthpb.HealthCheckRequest) (*
 	return &healthpb.HealthCheckResponse{Status: state.status(service)}, nil
 }
 
-// List implements [healthpb.HealthServer]. It includes [Drain] while the member is draining, because older versions
-// of quorumshim detect a drain that way. It omits Drain at other times, so that a monitor that watches every listed
-// service does not start a drain.
+// List implements [healthpb.HealthServer]. It omits [Drain], which is not for monitors to watch.
 func (s *Server) List(ctx context.Context, _ *healthpb.HealthListRequest) (*healthpb.HealthListResponse, error) {
 	state, err := s.answer(ctx)
 	if err != nil {
@@ -243,9 +235,6 @@ func (s *Server) List(ctx context.Context, _ *healthpb.HealthListRequest) (*heal
 	statuses := make(map[string]*healthpb.HealthCheckResponse, len(services)+1)
 	for _, service := range services {
 		statuses[service] = &healthpb.HealthCheckResponse{Status: state.status(service)}
-	}
-	if state.Draining {
-		statuses[Drain] = &healthpb.HealthCheckResponse{Status: state.status(Drain)}
 	}
 	statuses[""] = statuses[Serving]
 	return &healthpb.HealthListResponse{Statuses: statuses}, nil

@@ -73,11 +73,11 @@ const (
 	// Live is SERVING while the shim runs, even if etcd is down. Use it for the shim's liveness probe.
 	Live = "etcd.live"
 	// Drain is SERVING while the member is draining. A Watch of this service itself drains the member, for as long as
-	// the stream is open: see [HoldDrain]. A Check has no such effect.
+	// the stream is open, and needs the header that [HoldDrain] sends. A Check has no such effect.
 	Drain = "etcd.drain"
 )
 
-// services are those that List always returns.
+// services are those that List returns.
 var services = []string{Serving, Quorum, Leader, Read, Write, Voter, Live}
 
 // State is what a shim knows about its member. A shim passes it to [Server.Publish], and a client gets it from

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
@@ -54,7 +55,8 @@ func TestFullShimAnswersChecksAndDrains(t *testing.T) {
 		}
 		watch := func(conn *grpc.ClientConn, service string, want codes.Code) {
 			t.Helper()
-			stream, err := healthpb.NewHealthClient(conn).Watch(t.Context(), &healthpb.HealthCheckRequest{Service: service})
+			ctx := metadata.AppendToOutgoingContext(t.Context(), "etcd-hold-drain", "1")
+			stream, err := healthpb.NewHealthClient(conn).Watch(ctx, &healthpb.HealthCheckRequest{Service: service})
 			if err == nil {
 				_, err = stream.Recv()
 			}
