@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -44,19 +43,6 @@ func Follow(ctx context.Context, conn grpc.ClientConnInterface, each func(r memb
 		}
 		each(r, interval)
 	}
-}
-
-// FollowSparsely is like [Follow], but asks for a heartbeat only every 2 s. This costs less CPU, but a stalled or
-// unreachable shim is noticed later, so use it for a member that you are not sending calls to. Older shims ignore
-// the request, and keep the usual interval.
-//
-// The shim still sends a change without waiting for the next heartbeat. However, it does so for at most 100 streams
-// per [Beat], and for sparse streams last, so a change can be delayed if the shim has more streams than that. See
-// [Server.Publish].
-//
-// Deprecated: Use [Follow], and follow only the members that you depend on.
-func FollowSparsely(ctx context.Context, conn grpc.ClientConnInterface, each func(r membership.Report, interval time.Duration)) error {
-	return Follow(metadata.AppendToOutgoingContext(ctx, headerSparse, "1"), conn, each)
 }
 
 // noShim finds out whether err says that the server has no such service.

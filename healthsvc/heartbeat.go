@@ -105,36 +105,16 @@ const maxInterval = 60_000 // ms; a server cannot make a client wait longer
 // to as much as 1 s, so use the one that [Follow] reports.
 const ShortestInterval = 100 * time.Millisecond
 
-// budget is how many heartbeats a second all listeners would get together at the interval of one of them.
-type budget int
+const longestInterval = time.Second
 
-const (
-	regularBudget budget = 2500
-	fleetBudget   budget = 1000 // For a listener whose request has headerFleet.
-)
-
-// interval is the shortest time between two heartbeats to one listener that stays within the budget.
-// It is never longer than 1 s. These are the most listeners for each interval:
-//
-//	interval  regularBudget  fleetBudget
-//	100 ms    250            100
-//	200 ms    500            200
-//	500 ms    1,250          500
-func (b budget) interval(listeners int) time.Duration {
-	for _, d := range []time.Duration{ShortestInterval, 200 * time.Millisecond, 500 * time.Millisecond} {
-		if time.Duration(listeners) <= time.Duration(b)*d/time.Second {
-			return d
+// heartbeatInterval keeps a shim at 1,000 heartbeats a second for as long as it can. Clients also take the interval as a
+// measure of their number.
+func heartbeatInterval(listeners int) time.Duration {
+	const perListener = time.Millisecond
+	for _, interval := range []time.Duration{ShortestInterval, 200 * time.Millisecond, 500 * time.Millisecond} {
+		if time.Duration(listeners)*perListener <= interval {
+			return interval
 		}
 	}
-	return time.Second
+	return longestInterval
 }
-
-// sparseInterval replaces that for a listener whose request has headerSparse. It is longer than any other.
-const sparseInterval = 2 * time.Second
-
-// headerSparse is 1 in a Watch request of a client that does not depend on the member at the moment.
-const headerSparse = "etcd-sparse-heartbeats"
-
-// headerFleet is 1 in a Watch request of a client that accepts longer intervals where many listen. Others would take
-// the last heartbeat of a lost leader for a reason to leave its followers.
-const headerFleet = "etcd-fleet-heartbeats"

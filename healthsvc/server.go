@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
 
@@ -78,31 +76,25 @@ func (s *Server) Listeners() int {
 
 // Publish replaces the member's state, and sends the heartbeats that are due. It never blocks on a client.
 //
-// If the state has changed, each call also notifies up to 100 streams that have no heartbeat due, and takes those
-// of [FollowSparsely] last. Later calls notify the rest. With one call per [Beat], a change thus reaches 1,000
-// streams within 200 ms.
+// If the state has changed, each call also notifies up to 100 streams that have no heartbeat due. Later calls notify
+// the rest. With one call per [Beat], a change thus reaches 1,000 streams within 200 ms.
 func (s *Server) Publish(state State) {
 	now := time.Now()
 	heartbeat := string(encode(state.Report))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.state, s.published, s.heartbeat = state, now, heartbeat
-	var urgent, patient []*listener // They have a change to learn, and no heartbeat due.
+	toldEarly := 0
 	for l := range s.listeners {
 		changed := state.status(l.service) != l.last || l.service == Quorum && l.heartbeat != heartbeat
 		switch {
 		case l.service == Quorum && !now.Before(l.next):
-			l.next = l.after(now, l.interval(len(s.listeners)))
+			l.next = l.after(now, heartbeatInterval(len(s.listeners)))
 			s.tell(l)
-		case changed && l.sparse:
-			patient = append(patient, l)
-		case changed:
-			urgent = append(urgent, l)
+		case changed && toldEarly < maxChanges:
+			toldEarly++
+			s.tell(l)
 		}
-	}
-	waiting := append(urgent, patient...)
-	for _, l := range waiting[:min(len(waiting), maxChanges)] {
-		s.tell(l)
 	}
 }
 
@@ -116,16 +108,6 @@ type listener struct {
 	heartbeat string        // newest that it was told
 	next      time.Time     // when its next heartbeat is due
 	phase     time.Duration // random, so that the heartbeats of all are spread over the interval
-	sparse    bool          // see headerSparse
-	budget    budget
-}
-
-// interval is the time between its heartbeats, given how many listen.
-func (l *listener) interval(listeners int) time.Duration {
-	if l.sparse {
-		return sparseInterval
-	}
-	return l.budget.interval(listeners)
 }
 
 // after is when the heartbeat after one at now is due, at most every later.
@@ -139,7 +121,7 @@ func (s *Server) tell(l *listener) {
 	l.last, l.heartbeat = s.state.status(l.service), s.heartbeat
 	answer := &healthpb.HealthCheckResponse{Status: l.last}
 	if l.service == Quorum {
-		fields := appendUint([]byte(s.heartbeat), fieldInterval, uint64(l.interval(len(s.listeners)).Milliseconds()))
+		fields := appendUint([]byte(s.heartbeat), fieldInterval, uint64(heartbeatInterval(len(s.listeners)).Milliseconds()))
 		answer.ProtoReflect().SetUnknown(fields)
 	}
 	select {
@@ -161,12 +143,7 @@ func (s *Server) expire(now time.Time) {
 // Watch implements [healthpb.HealthServer]. It sends the current status of a service, and then its changes. A Watch
 // of [Quorum] also gets heartbeats, and a Watch of [Drain] requests a drain.
 func (s *Server) Watch(req *healthpb.HealthCheckRequest, stream healthpb.Health_WatchServer) error {
-	l := &listener{service: name(req), answers: make(chan *healthpb.HealthCheckResponse, 1), phase: rand.N(sparseInterval)}
-	l.sparse = slices.Contains(metadata.ValueFromIncomingContext(stream.Context(), headerSparse), "1")
-	l.budget = regularBudget
-	if slices.Contains(metadata.ValueFromIncomingContext(stream.Context(), headerFleet), "1") {
-		l.budget = fleetBudget
-	}
+	l := &listener{service: name(req), answers: make(chan *healthpb.HealthCheckResponse, 1), phase: rand.N(longestInterval)}
 	if l.service == Drain {
 		end, err := s.beginDrain(callerOf(stream.Context()))
 		if err != nil {
@@ -201,7 +178,7 @@ func (s *Server) enter(l *listener, stream healthpb.Health_WatchServer) error {
 	now := time.Now()
 	s.expire(now)
 	s.listeners[l] = struct{}{}
-	l.next = l.after(now, l.interval(len(s.listeners)))
+	l.next = l.after(now, heartbeatInterval(len(s.listeners)))
 	s.tell(l)
 	return stream.SetHeader(s.state.headers(now))
 }

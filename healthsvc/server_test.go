@@ -116,15 +116,7 @@ func TestHeartbeatsOfManyAreRarerAndSpread(t *testing.T) {
 		1: 100 * time.Millisecond, 100: 100 * time.Millisecond, 101: 200 * time.Millisecond,
 		500: 500 * time.Millisecond, 501: time.Second, 9999: time.Second,
 	} {
-		if got := fleetBudget.interval(listeners); got != want {
-			t.Errorf("%d listeners of a fleet: %v, want %v", listeners, got, want)
-		}
-	}
-	for listeners, want := range map[int]time.Duration{
-		1: 100 * time.Millisecond, 250: 100 * time.Millisecond, 251: 200 * time.Millisecond,
-		1250: 500 * time.Millisecond, 1251: time.Second, 9999: time.Second,
-	} {
-		if got := regularBudget.interval(listeners); got != want {
+		if got := heartbeatInterval(listeners); got != want {
 			t.Errorf("%d listeners: %v, want %v", listeners, got, want)
 		}
 	}
@@ -164,62 +156,6 @@ func TestHeartbeatsOfManyAreRarerAndSpread(t *testing.T) {
 		synctest.Wait()
 		if srv.Listeners() != 0 {
 			t.Error("listeners stay")
-		}
-	})
-}
-
-func TestSparseListenersGetFewHeartbeatsAndEveryChange(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		srv := NewServer()
-		srv.Publish(healthy)
-		got := make(chan membership.Report, 1000)
-		go FollowSparsely(t.Context(), serve(t, srv), func(r membership.Report, interval time.Duration) {
-			if interval != 2*time.Second {
-				t.Errorf("interval %v", interval)
-			}
-			got <- r
-		})
-		synctest.Wait()
-		<-got
-		for range 20 * time.Second / Beat {
-			time.Sleep(Beat)
-			srv.Publish(healthy)
-		}
-		if synctest.Wait(); len(got) != 10 {
-			t.Errorf("%d heartbeats in 20 s, want 10", len(got))
-		}
-		for len(got) > 0 {
-			<-got
-		}
-		lost := healthy
-		lost.Quorum = false
-		srv.Publish(lost)
-		if synctest.Wait(); len(got) != 1 || (<-got).Quorum {
-			t.Error("the loss of the quorum was not told at once")
-		}
-	})
-}
-
-func TestSparseListenersLearnOfAChangeLast(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		srv := NewServer()
-		srv.Publish(healthy)
-		sparse := metadata.NewIncomingContext(t.Context(), metadata.Pairs(headerSparse, "1"))
-		toRegular, toSparse := make(chan struct{}, 1000), make(chan struct{}, 1000)
-		for range maxChanges {
-			go srv.Watch(&healthpb.HealthCheckRequest{Service: Quorum}, &fakeStream{ctx: sparse, sent: toSparse})
-			go srv.Watch(&healthpb.HealthCheckRequest{Service: Quorum}, &fakeStream{ctx: t.Context(), sent: toRegular})
-		}
-		lost := healthy
-		lost.Quorum = false
-		for _, wantSparse := range []int{0, maxChanges} {
-			synctest.Wait()
-			srv.Publish(lost)
-			synctest.Wait()
-			// Each has had a first heartbeat.
-			if regular, sparse := len(toRegular)-maxChanges, len(toSparse)-maxChanges; regular != maxChanges || sparse != wantSparse {
-				t.Errorf("%d regular and %d sparse listeners know, want %d and %d", regular, sparse, maxChanges, wantSparse)
-			}
 		}
 	})
 }

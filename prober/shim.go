@@ -7,7 +7,6 @@ import (
 
 	"github.com/cenkalti/backoff/v4"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
@@ -26,10 +25,6 @@ const (
 	// firstHeartbeatTimeout leaves time for a name lookup whose first DNS server is down.
 	firstHeartbeatTimeout = 15 * time.Second
 )
-
-// headerFleet asks a shim to lengthen its interval, up to 1 s, so that it sends at most 1,000 heartbeats a second. The
-// interval then tells a client how many others there are. See docs/health-protocol.md.
-const headerFleet = "etcd-fleet-heartbeats"
 
 // shimAddresses returns where to look for a member's shim, in order. A configured address is the only one. Otherwise the
 // shim may be beside the member on port 2378, or embedded in it on the client port. Through a load balancer, only the
@@ -84,7 +79,7 @@ func (c *memberConn) listen(ctx context.Context, address string, deliver func(ev
 	c.endHeartbeats.Store(&cancel)
 	silence := time.AfterFunc(firstHeartbeatTimeout, cancel)
 	defer silence.Stop()
-	_ = healthsvc.Follow(metadata.AppendToOutgoingContext(ctx, headerFleet, "1"), conn, func(report membership.Report, interval time.Duration) {
+	_ = healthsvc.Follow(ctx, conn, func(report membership.Report, interval time.Duration) {
 		heard = true
 		silence.Reset(timing.Memory)
 		deliver(heartbeat{Shim: address, Report: report, Interval: interval})
