@@ -1,102 +1,48 @@
 package healthsvc
 
 import (
+	"strings"
 	"time"
 
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/quorumwise/quorumwise/healthsvc/internal/heartbeatpb"
 	"github.com/quorumwise/quorumwise/membership"
 )
 
-// The fields of a heartbeat, as in the package's documentation.
-const (
-	fieldCluster protowire.Number = 1001 + iota
-	fieldMember
-	fieldLeader
-	fieldTerm
-	fieldLearner
-	fieldDraining
-	fieldAlarms
-	fieldReason
-	fieldInterval
-	fieldCorrupt
-)
+//go:generate protoc --go_out=internal/heartbeatpb --go_opt=paths=source_relative heartbeat.proto
 
 // encode returns the fields of a heartbeat, but for the interval.
 func encode(r membership.Report) []byte {
-	var b []byte
-	for i, id := range []membership.ID{r.Cluster, r.Member, r.Leader} {
-		b = protowire.AppendTag(b, fieldCluster+protowire.Number(i), protowire.Fixed64Type)
-		b = protowire.AppendFixed64(b, uint64(id))
-	}
-	b = appendUint(b, fieldTerm, r.Term)
-	b = appendUint(b, fieldLearner, protowire.EncodeBool(r.Learner))
-	b = appendUint(b, fieldDraining, protowire.EncodeBool(r.Draining))
-	b = appendUint(b, fieldCorrupt, protowire.EncodeBool(r.Corrupt))
-	for _, alarm := range r.Alarms {
-		b = appendText(b, fieldAlarms, alarm)
-	}
-	return appendText(b, fieldReason, r.Reason)
+	// Marshal fails only for text that is not UTF-8, and the reason can quote a server's error.
+	fields, _ := proto.Marshal(&heartbeatpb.Heartbeat{
+		Cluster: uint64(r.Cluster), Member: uint64(r.Member), Leader: uint64(r.Leader), Term: r.Term,
+		Learner: r.Learner, Draining: r.Draining, Corrupt: r.Corrupt, Answers: r.Answers,
+		Alarms: r.Alarms, Reason: strings.ToValidUTF8(r.Reason, "?"),
+	})
+	return fields
 }
 
-func appendUint(b []byte, field protowire.Number, v uint64) []byte {
-	return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), v)
-}
-
-func appendText(b []byte, field protowire.Number, s string) []byte {
-	return protowire.AppendString(protowire.AppendTag(b, field, protowire.BytesType), s)
+// appendInterval completes the result of [encode].
+func appendInterval(fields []byte, interval time.Duration) []byte {
+	fields, _ = proto.MarshalOptions{}.MarshalAppend(fields, &heartbeatpb.Heartbeat{IntervalMs: uint64(interval.Milliseconds())})
+	return fields
 }
 
 // decode reads a heartbeat. It reports false for an answer that is none.
-func decode(resp *healthpb.HealthCheckResponse) (r membership.Report, interval time.Duration, ok bool) {
-	r.Quorum = resp.GetStatus() == healthpb.HealthCheckResponse_SERVING
-	for b := []byte(resp.ProtoReflect().GetUnknown()); len(b) > 0; {
-		field, kind, n := protowire.ConsumeTag(b)
-		if n < 0 {
-			return r, 0, false
-		}
-		b = b[n:]
-		var number uint64
-		var text []byte
-		switch kind {
-		case protowire.Fixed64Type:
-			number, n = protowire.ConsumeFixed64(b)
-		case protowire.VarintType:
-			number, n = protowire.ConsumeVarint(b)
-		case protowire.BytesType:
-			text, n = protowire.ConsumeBytes(b)
-		default:
-			n = protowire.ConsumeFieldValue(field, kind, b)
-		}
-		if n < 0 {
-			return r, 0, false
-		}
-		b = b[n:]
-		switch field {
-		case fieldCluster:
-			r.Cluster = membership.ID(number)
-		case fieldMember:
-			r.Member = membership.ID(number)
-		case fieldLeader:
-			r.Leader = membership.ID(number)
-		case fieldTerm:
-			r.Term = number
-		case fieldLearner:
-			r.Learner = number != 0
-		case fieldDraining:
-			r.Draining = number != 0
-		case fieldCorrupt:
-			r.Corrupt = number != 0
-		case fieldAlarms:
-			r.Alarms = append(r.Alarms, string(text))
-		case fieldReason:
-			r.Reason = string(text)
-		case fieldInterval:
-			interval = time.Duration(min(number, maxInterval)) * time.Millisecond
-		}
+func decode(resp *healthpb.HealthCheckResponse) (_ membership.Report, interval time.Duration, ok bool) {
+	var beat heartbeatpb.Heartbeat
+	if err := proto.Unmarshal(resp.ProtoReflect().GetUnknown(), &beat); err != nil || beat.IntervalMs == 0 {
+		return membership.Report{}, 0, false
 	}
-	return r, interval, interval > 0
+	report := membership.Report{
+		Quorum:  resp.GetStatus() == healthpb.HealthCheckResponse_SERVING,
+		Cluster: membership.ID(beat.Cluster), Member: membership.ID(beat.Member), Leader: membership.ID(beat.Leader), Term: beat.Term,
+		Learner: beat.Learner, Draining: beat.Draining, Corrupt: beat.Corrupt, Answers: beat.Answers,
+		Alarms: beat.Alarms, Reason: beat.Reason,
+	}
+	return report, time.Duration(min(beat.IntervalMs, maxInterval)) * time.Millisecond, true
 }
 
 const maxInterval = 60_000 // ms; a server cannot make a client wait longer

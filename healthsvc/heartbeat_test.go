@@ -10,36 +10,28 @@ import (
 	"github.com/quorumwise/quorumwise/membership"
 )
 
-func decodeFields(fields []byte) (membership.Report, time.Duration, bool) {
+func roundTrip(r membership.Report, interval time.Duration) (membership.Report, time.Duration, bool) {
 	resp := new(healthpb.HealthCheckResponse)
-	resp.ProtoReflect().SetUnknown(fields)
+	resp.ProtoReflect().SetUnknown(appendInterval(encode(r), interval))
 	return decode(resp)
 }
 
-func TestHeartbeatCarriesCorruption(t *testing.T) {
-	for _, corrupt := range []bool{false, true} {
-		want := membership.Report{Member: 2, Alarms: []string{"CORRUPT"}, Corrupt: corrupt}
-		if got, _, ok := decodeFields(appendUint(encode(want), fieldInterval, 100)); !ok || !reflect.DeepEqual(got, want) {
+func TestHeartbeatCarriesEachFlag(t *testing.T) {
+	for _, want := range []membership.Report{{}, {Learner: true}, {Draining: true}, {Corrupt: true}, {Answers: true}} {
+		if got, _, ok := roundTrip(want, time.Second); !ok || !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
 }
 
-func FuzzHeartbeat(f *testing.F) {
-	valid := appendUint(encode(healthy.Report), fieldInterval, 100)
-	f.Add(valid)
-	f.Add(valid[:len(valid)/2])
-	f.Add(appendUint(nil, fieldInterval, 1<<63))
-	f.Fuzz(func(t *testing.T, fields []byte) {
-		report, interval, ok := decodeFields(fields)
-		if !ok {
-			return
-		}
-		if interval <= 0 || interval > time.Minute {
-			t.Errorf("interval %v", interval)
-		}
-		if again, _, ok := decodeFields(appendUint(encode(report), fieldInterval, 1)); !ok || !reflect.DeepEqual(again, report) {
-			t.Errorf("%+v is decoded as %+v", report, again)
-		}
-	})
+func TestHeartbeatOutlastsAReasonThatIsNotUTF8(t *testing.T) {
+	if got, _, ok := roundTrip(membership.Report{Reason: "a\xff"}, time.Second); !ok || got.Reason != "a?" {
+		t.Errorf("got %+v, and a heartbeat: %v", got, ok)
+	}
+}
+
+func TestShimCannotAnnounceAnIntervalAboveAMinute(t *testing.T) {
+	if _, interval, _ := roundTrip(membership.Report{}, time.Hour); interval != time.Minute {
+		t.Errorf("got %v", interval)
+	}
 }

@@ -121,8 +121,7 @@ func (s *Server) tell(l *listener) {
 	l.last, l.heartbeat = s.state.status(l.service), s.heartbeat
 	answer := &healthpb.HealthCheckResponse{Status: l.last}
 	if l.service == Quorum {
-		fields := appendUint([]byte(s.heartbeat), fieldInterval, uint64(heartbeatInterval(len(s.listeners)).Milliseconds()))
-		answer.ProtoReflect().SetUnknown(fields)
+		answer.ProtoReflect().SetUnknown(appendInterval([]byte(s.heartbeat), heartbeatInterval(len(s.listeners))))
 	}
 	select {
 	case <-l.answers:

@@ -25,21 +25,7 @@
 //
 // Check and List return statuses and headers, and Watch streams the changes of a status. A Watch of "etcd.quorum"
 // also repeats the status periodically, so that a client can detect a stalled or unreachable shim. These heartbeats
-// have extra fields, which standard health clients ignore:
-//
-//	message HealthCheckResponse {
-//	  ServingStatus status = 1;
-//	  fixed64 cluster = 1001;
-//	  fixed64 member = 1002;
-//	  fixed64 leader = 1003;
-//	  uint64 term = 1004;
-//	  bool learner = 1005;
-//	  bool draining = 1006;
-//	  repeated string alarms = 1007;
-//	  string reason = 1008;       // why the status is not SERVING
-//	  uint64 interval_ms = 1009;  // when the next heartbeat is due
-//	  bool corrupt = 1010;        // a CORRUPT alarm names this member
-//	}
+// have extra fields, which standard health clients ignore. The file heartbeat.proto beside this package has their schema.
 //
 // docs/health-protocol.md in the repository specifies the whole protocol.
 package healthsvc

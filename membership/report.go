@@ -53,4 +53,7 @@ type Report struct {
 	Revision int64
 	// Corrupt is true if a CORRUPT alarm names this member.
 	Corrupt bool
+	// Answers is true if the member answers its shim's serializable reads, while its quorum checks time out. Only heartbeats
+	// include it, and false means that this is not known.
+	Answers bool
 }

@@ -180,7 +180,7 @@ func (m *member) state(now time.Time) healthsvc.State {
 	if s.Quorum {
 		s.Fault = membership.Explain(m.unsaid)
 	} else {
-		s.Reason = m.reason()
+		s.Reason, s.Answers = m.reason(), m.answersWithoutQuorum()
 	}
 	return s
 }
@@ -191,14 +191,17 @@ func (m *member) servesReads(now time.Time) bool {
 	return m.refusesAllCalls() || now.Sub(m.read) <= readInterval+m.election
 }
 
-// reason is why there is no quorum. The prober recognizes a reason that begins with "the member answers".
+// answersWithoutQuorum reports whether reads have gone on passing after the quorum checks began to time out.
+func (m *member) answersWithoutQuorum() bool { return !m.failure.HasCause() && m.isOverdue(m.read) }
+
+// reason is why there is no quorum.
 func (m *member) reason() string {
 	switch {
 	case m.failure.HasCause():
 		return m.failure.String()
-	case m.identifying && m.isOverdue(m.read):
+	case m.identifying && m.answersWithoutQuorum():
 		return "the member answers, and the first quorum check waits for its metrics"
-	case m.isOverdue(m.read): // it went on after checks had ended
+	case m.answersWithoutQuorum():
 		return "the member answers, but does not reach a majority in time"
 	case m.checked.IsZero():
 		return "the member has not answered yet"

@@ -228,6 +228,9 @@ func TestReasons(t *testing.T) {
 			if s.Why() != tt.why || s.Learner != tt.member.report.Learner {
 				t.Errorf("%+v, want %q", s, tt.why)
 			}
+			if want := tt.member.err == context.DeadlineExceeded; s.Answers != want {
+				t.Errorf("%q: Answers is %v, want %v", tt.why, s.Answers, want)
+			}
 			if !s.Quorum && tt.member.statuses.Load() > 0 {
 				t.Error("asked for its status without a quorum: a removed member panics")
 			}

@@ -1,7 +1,6 @@
 package evidence
 
 import (
-	"strings"
 	"time"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
@@ -23,13 +22,14 @@ type shimState struct {
 	lastHeartbeat time.Time
 	interval      time.Duration
 	quorum        bool      // According to the latest heartbeat.
-	reason        string    // Why not.
+	reason        string    // Why not, for display only.
+	answers       bool      // See [membership.Report.Answers].
 	vouchesUntil  time.Time // When the latest good heartbeat ceases, or has ceased, to replace checks.
 }
 
 func (s *shimState) record(now time.Time, beat Heartbeat) {
 	s.lastHeartbeat, s.interval = now, beat.Interval
-	s.quorum, s.reason = beat.Report.Quorum, beat.Report.Reason
+	s.quorum, s.reason, s.answers = beat.Report.Quorum, beat.Report.Reason, beat.Report.Answers
 	if s.quorum {
 		s.vouchesUntil = now.Add(s.interval + max(s.interval/2, timing.Deadline))
 	} else if s.vouches(now) {
@@ -41,10 +41,9 @@ func (s shimState) present(now time.Time) bool { return now.Sub(s.lastHeartbeat)
 
 func (s shimState) reportsNoQuorum(now time.Time) bool { return s.present(now) && !s.quorum }
 
-// saysMemberAnswers reads the reason, because a heartbeat has no field for this. The text is from member.reason in package
-// servershim, and released shims send it too.
+// saysMemberAnswers is false if the shim does not say. The member is then pinged like one without a shim.
 func (s shimState) saysMemberAnswers(now time.Time) bool {
-	return s.reportsNoQuorum(now) && strings.HasPrefix(s.reason, "the member answers")
+	return s.reportsNoQuorum(now) && s.answers
 }
 
 // vouches reports whether a good heartbeat lets the member pass a round without a check. It does so for one and a half
