@@ -1,12 +1,15 @@
 package command
 
 import (
+	"cmp"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
@@ -118,4 +121,60 @@ func TestSpaceAroundAPasswordIsPointedOut(t *testing.T) {
 func TestUnsupportedEtcdctlVariableIsNamed(t *testing.T) {
 	t.Setenv("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", "true")
 	expectExit(t, 2, "ETCDCTL_INSECURE_SKIP_TLS_VERIFY is ignored", "status", "--endpoints", "127.0.0.1:"+testport.Free(t), "--shim-port", testport.Free(t))
+}
+
+// parsedFlag returns the value that a command would run with.
+func parsedFlag(t *testing.T, command, flag string, args ...string) string {
+	t.Helper()
+	root := newCommand()
+	cmd, _, err := root.Find([]string{command})
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd.Args, cmd.RunE = nil, func(*cobra.Command, []string) error { return nil }
+	root.SetArgs(append([]string{command}, args...))
+	if err := root.Execute(); err != nil {
+		t.Fatal(err)
+	}
+	return cmd.Flag(flag).Value.String()
+}
+
+func TestEachFlagHasAVariable(t *testing.T) {
+	examples := map[string]string{"string": "a", "stringArray": "a", "stringSlice": "a", "int": "7", "duration": "7s"}
+	ofFlag := map[string]string{"log-level": "debug"}
+	for _, cmd := range newCommand().Commands() {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			t.Run(cmd.Name()+"/"+f.Name, func(t *testing.T) {
+				example := cmp.Or(ofFlag[f.Name], examples[f.Value.Type()], strconv.FormatBool(f.DefValue != "true"))
+				want := parsedFlag(t, cmd.Name(), f.Name, "--"+f.Name+"="+example)
+				t.Setenv("QUORUMSHIM_"+strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_")), example)
+				if got := parsedFlag(t, cmd.Name(), f.Name); got != want || got == f.DefValue {
+					t.Errorf("the variable gives %q, and the flag gives %q", got, want)
+				}
+			})
+		})
+	}
+}
+
+func TestEtcdctlVariablesSetTheirFlags(t *testing.T) {
+	for _, v := range []struct{ variable, flag, example string }{
+		{"ETCDCTL_ENDPOINTS", "endpoints", "a:2379,b:2379"},
+		{"ETCDCTL_CACERT", "cacert", "ca.pem"},
+		{"ETCDCTL_CERT", "cert", "client.pem"},
+		{"ETCDCTL_KEY", "key", "client.key"},
+		{"ETCDCTL_USER", "user", "name:secret"},
+		{"ETCDCTL_PASSWORD", "password", "secret"},
+		{"ETCDCTL_DIAL_TIMEOUT", "dial-timeout", "3s"},
+		{"ETCDCTL_COMMAND_TIMEOUT", "command-timeout", "3s"},
+	} {
+		for _, command := range []string{"status", "drain"} {
+			t.Run(command+"/"+v.variable, func(t *testing.T) {
+				want := parsedFlag(t, command, v.flag, "--"+v.flag+"="+v.example)
+				t.Setenv(v.variable, v.example)
+				if got := parsedFlag(t, command, v.flag); got != want {
+					t.Errorf("the variable gives %q, and the flag gives %q", got, want)
+				}
+			})
+		}
+	}
 }

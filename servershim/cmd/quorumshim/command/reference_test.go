@@ -14,15 +14,19 @@ import (
 
 var repository = os.DirFS("../../../..")
 
-// referenceSection returns the text of docs/reference.md between a heading and the next one.
 func referenceSection(t *testing.T, heading string) string {
-	page, err := fs.ReadFile(repository, "docs/reference.md")
+	return manualSection(t, "docs/reference.md", heading)
+}
+
+// manualSection returns the text between a heading and the next one.
+func manualSection(t *testing.T, path, heading string) string {
+	page, err := fs.ReadFile(repository, path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, found := strings.Cut(strings.ReplaceAll(string(page), "\r", ""), "# "+heading+"\n")
 	if !found {
-		t.Fatalf("docs/reference.md has no section %q", heading)
+		t.Fatalf("%s has no section %q", path, heading)
 	}
 	section, _, _ := strings.Cut(rest, "\n#")
 	return section
@@ -122,5 +126,30 @@ func TestReferenceListsJSONFields(t *testing.T) {
 		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); !strings.Contains(section, "`"+name+"`") {
 			t.Errorf("docs/reference.md does not list the JSON field %s", name)
 		}
+	}
+}
+
+func TestReferenceListsLabelsOfClientMetrics(t *testing.T) {
+	section := strings.NewReplacer("`", "", ", ", ",").Replace(referenceSection(t, "Client metrics"))
+	metrics := regexp.MustCompile(`fqName: "(\w+)".*variableLabels: ({.*?})`).FindAllStringSubmatch(describeClientMetrics(), -1)
+	if len(metrics) == 0 {
+		t.Fatal("the client describes no metric")
+	}
+	for _, metric := range metrics {
+		if cell := strings.TrimSuffix(metric[1]+" "+metric[2], " {}"); !strings.Contains(section, "| "+cell+" |") {
+			t.Errorf("docs/reference.md needs a row for %s", cell)
+		}
+	}
+}
+
+// Clients in other languages spell the headers out.
+func TestProtocolPageListsTheHeaders(t *testing.T) {
+	const page = "docs/health-protocol.md"
+	documented := regexp.MustCompile(`etcd-[a-z-]+`).FindAllString(manualSection(t, page, "Headers"), -1)
+	sent := findInSource(t, `\bheader\w+ += "(etcd-[a-z-]+)"`)
+	slices.Sort(documented)
+	slices.Sort(sent)
+	if !slices.Equal(documented, sent) {
+		t.Errorf("%s lists %v, but the code has %v", page, documented, sent)
 	}
 }

@@ -3,8 +3,12 @@
 package command
 
 import (
+	"bytes"
+	"encoding/json"
+	"maps"
 	"net"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -65,4 +69,34 @@ func TestAShimWithoutACertificateBesideTLS(t *testing.T) {
 		"--endpoints", "https://"+address, "--shim-port", port, "--cacert", filepath.Join(dir, "ca.pem"))
 	expectExit(t, 0, "etcd uses TLS and the shim does not.*\n remedy: .*--cert-file",
 		"status", "--endpoints", address, "--shim-port", port, "--cacert", filepath.Join(dir, "ca.pem"))
+}
+
+func TestStatusJSONHasEachField(t *testing.T) {
+	member := startStubMembers(t, 1)[0]
+	port, _ := startStubShim(t, member)
+	var out bytes.Buffer
+	cmd := newCommandWithLongTimeouts(t)
+	cmd.SetOut(&out)
+	cmd.SetArgs([]string{"status", "-w", "json", "--shim-port", port, "--endpoints", "127.0.0.1:" + testport.Free(t) + "," + member.address})
+	if err := cmd.Execute(); err == nil {
+		t.Error("status succeeded although an endpoint is down")
+	}
+	var rows []map[string]json.RawMessage
+	if err := json.Unmarshal(out.Bytes(), &rows); err != nil || len(rows) != 2 {
+		t.Fatalf("got %s (%v), want an array of two objects", &out, err)
+	}
+	// Only the endpoint that is down has "why". All other fields come from the healthy member.
+	fields := map[string]json.RawMessage{"why": rows[0]["why"]}
+	maps.Copy(fields, rows[1])
+	const timestamp = `"\d{4}-\d\d-\d\dT.+"`
+	for name, want := range map[string]string{
+		"endpoint": `"` + member.address + `"`, "name": `"m1"`, "cluster": `"c1"`, "member": `"1"`, "version": `"3.7.4"`,
+		"leader": `"1"`, "is_leader": "true", "learner": "false", "term": "2", "serving": "true", "quorum": "true",
+		"state": `"healthy"`, "since": timestamp, "checked": timestamp, "round_trip_ns": `\d+`, "shim": `"yes"`, "why": `".+"`,
+		"warnings": `(?s)\[\s*{\s*"cause": "\w+",\s*"detail": ".+",\s*"remedy": ".+"\s*}\s*\]`,
+	} {
+		if !regexp.MustCompile("^" + want + "$").Match(fields[name]) {
+			t.Errorf("%s is %s, want %s", name, fields[name], want)
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"context"
 	"net"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -18,6 +20,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/servershim/internal/admin"
 	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
@@ -130,5 +133,17 @@ func TestUnusableCertificateFileIsBadInput(t *testing.T) {
 		expectExit(t, 3, want, "drain", "m1", "--endpoints", member, "--cacert", file)
 		expectExit(t, 3, want, "serve", "--etcd-endpoint", member, "--cert-file", file, "--key-file", file)
 		expectExit(t, 3, want, "gateway", "--endpoints", member, "--cert", file, "--key", file)
+	}
+}
+
+func TestStatusJSONOfASlowDisk(t *testing.T) {
+	var out bytes.Buffer
+	if err := writeJSON(&out, []admin.Member{{DiskLatency: time.Second, SlowDisk: true}}); err != nil {
+		t.Fatal(err)
+	}
+	for _, field := range []string{`"disk_latency_ns": 1000000000`, `"slow_disk": true`} {
+		if !strings.Contains(out.String(), field) {
+			t.Errorf("no %s in %s", field, &out)
+		}
 	}
 }

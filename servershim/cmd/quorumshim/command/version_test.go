@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 
@@ -45,5 +46,15 @@ func TestMetricsShowTheRelease(t *testing.T) {
 		t.Run(d.args, func(t *testing.T) {
 			awaitPage(t, startDaemon(t, d.args)+"/metrics", d.buildInfo+`{goversion="go[^"]+",version="v1.2.3"} 1`)
 		})
+	}
+}
+
+func TestVersionCommand(t *testing.T) {
+	var out bytes.Buffer
+	cmd := newCommand()
+	cmd.SetOut(&out)
+	cmd.SetArgs([]string{"version"})
+	if err := cmd.Execute(); err != nil || !strings.HasPrefix(out.String(), "quorumshim version ") {
+		t.Errorf("got %q, %v", &out, err)
 	}
 }
