@@ -12,6 +12,8 @@
 //	}
 //
 // If etcd requires authentication, wrap the connection for Status and List with [Login.Conn].
+//
+// This package is a building block without a promise of compatibility. Only the types that the promised packages expose have one.
 package membership
 
 import "strconv"

@@ -17,6 +17,8 @@
 //     With clientv3, also pass grpc.WithDisableServiceConfig, because its resolver would select round robin.
 //
 // [Dial] and [LastOptions] are optional additions. [Snapshot] returns the members' health as the channel sees it.
+//
+// This package is a building block without a promise of compatibility.
 package picker
 
 // # Structure

@@ -42,6 +42,8 @@
 //	all but excluded  unknown    no member has had a quorum for 5 s
 //	any               excluded   it is a learner, is being drained, is corrupt, was removed or is in another cluster
 //	excluded          unknown    the reason for its exclusion has ended
+//
+// This package is a building block without a promise of compatibility. Only the types that the promised packages expose have one.
 package prober
 
 // # Structure

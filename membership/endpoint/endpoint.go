@@ -6,6 +6,8 @@
 // clientv3.
 //
 // [ConnectParams] is the reconnection backoff that those components share.
+//
+// This package is a building block without a promise of compatibility.
 package endpoint
 
 import (

@@ -5,6 +5,8 @@
 // To use it with a prober of your own, call [Open], and pass the Endpoints of each new [Handle.Result] to
 // [prober.Handle.SetEndpoints]. Discovery repeats in the background until [Handle.Close]. Pass the prober's snapshots
 // to [Handle.Observe], so that it repeats sooner when a member fails.
+//
+// This package is a building block without a promise of compatibility.
 package discovery
 
 // A survey (survey.go) asks addresses which member answers there. Pure functions interpret the

@@ -5,6 +5,8 @@
 // call, stream or lease is lost. It ends when all members are back, calls succeed, and nothing has gone wrong for a few
 // seconds. A [Log] gathers its cost meanwhile, and writes one summary. So the number of lines does not grow with the number
 // of calls, watches or clients. docs/troubleshooting.md explains the lines to operators.
+//
+// This package is a building block without a promise of compatibility.
 package incident
 
 // The files are:

@@ -4,6 +4,8 @@
 // While members restart, a correct set-up looks like a wrong one: a name leads to one member or to none, a load balancer
 // omits the leader, or a stranger has an old address. But a wrong set-up stays as it is. So a finding that a restart can
 // explain becomes a warning only when it has outlasted [RestartTime] without a change.
+//
+// This package is a building block without a promise of compatibility.
 package warn
 
 import (

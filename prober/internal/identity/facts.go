@@ -42,8 +42,8 @@ func (f *facts) onStatus(status Status) {
 	}
 }
 
-// onHeartbeat keeps what Status said about corruption until a shim that can see alarms reports none. Older shims do not
-// say which member an alarm names, and a shim without a login sees neither alarms nor the leader.
+// onHeartbeat keeps what Status said about corruption until a shim that can see alarms reports none. A shim without a login
+// sees neither alarms nor the leader.
 func (f *facts) onHeartbeat(report membership.Report) {
 	f.learner, f.draining = report.Learner, report.Draining
 	f.alarmed = slices.Contains(report.Alarms, pb.AlarmType_CORRUPT.String())

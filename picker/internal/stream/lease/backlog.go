@@ -50,10 +50,9 @@ const notQueued = -1
 // member busy for longer than the leases last. So a repetition is *merged* into the pending renewal of its lease, and etcd
 // gets only that.
 //
-// A repetition gets a copy of the response, in the order of the requests. clientv3 and jetcd need none, but some callers look
-// like them and count their responses: a stub on their connection, and an older version of our library. That library has at
-// most maxBacklog requests under way. Beyond that number there are no copies, so that a slow client soon gets to the
-// responses that it needs.
+// A repetition gets a copy of the response, in the order of the requests. clientv3 and jetcd need none, but a stub on their
+// connection looks like them, and can count its responses. Beyond maxBacklog requests there are no copies, so that a slow
+// client soon gets to the responses that it needs.
 //
 // On the caller's own connection, the repetitions would go on renewing the lease while the responses are held up. Here a late
 // response is *stale*: the TTL has been running since etcd got the first request. [backlog.ttlOf] keeps the caller from

@@ -7,6 +7,8 @@
 //
 // [Run] handles signals, reads the environment and can change process-wide settings such as the default logger. To
 // run a shim or a gateway beside other work in one process, use [servershim.Serve] or [gateway.Run].
+//
+// This package is a building block without a promise of compatibility.
 package command
 
 import (

@@ -8,5 +8,5 @@ import (
 )
 
 // handoverSignal announces that etcd is about to stop. A Go program ignores this signal unless it asks for it, so the
-// systemd unit can also send it to an older shim that has not been restarted since an upgrade.
+// systemd unit can also send it to a shim without --handover=announced.
 var handoverSignal os.Signal = syscall.SIGUSR1
