@@ -43,14 +43,13 @@ const (
 	hasShim     trait = "shim"         // Turning it off closes the stream.
 	shimSilent  trait = "shim-silent"
 	shimWrong   trait = "shim-wrong"     // It reports no quorum.
-	shimOld     trait = "shim-old"       // It does not say whom an alarm names.
 	shimNoLogin trait = "shim-anonymous" // It knows no ID, leader or alarm.
 	draining    trait = "draining"
 )
 
 var traits = []trait{
 	cut, frozen, down, resetting, slowStatus, learner, corrupt, removed, foreign, stale, proxied, denied, refusing, loggingIn, unknownUser,
-	hasShim, shimSilent, shimWrong, shimOld, shimNoLogin, draining, forced, balancing, oldTerm,
+	hasShim, shimSilent, shimWrong, shimNoLogin, draining, forced, balancing, oldTerm,
 }
 
 // forcedAtRevision is where the history of a forced member ends.
@@ -359,7 +358,7 @@ func (s *simulation) sendHeartbeats() {
 		}
 		r.Quorum = !slices.ContainsFunc([]trait{cut, frozen, down, learner, shimWrong}, func(t trait) bool { return member.is[t] })
 		r.Revision = 0
-		r.Draining, r.Corrupt, r.Reason = member.is[draining], r.Corrupt && !member.is[shimOld], "timeout"
+		r.Draining, r.Reason = member.is[draining], "timeout"
 		if s.isDue(member.interval) {
 			s.deliver(mem.serial, heartbeat{Shim: owner, Report: r, Interval: member.interval})
 		}
