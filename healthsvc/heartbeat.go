@@ -11,38 +11,39 @@ import (
 	"github.com/quorumwise/quorumwise/membership"
 )
 
-//go:generate protoc --go_out=internal/heartbeatpb --go_opt=paths=source_relative heartbeat.proto
+//go:generate protoc --go_out=internal/heartbeatpb --go_opt=paths=source_relative,default_api_level=API_OPAQUE heartbeat.proto
 
 // encode returns the fields of a heartbeat, but for the interval.
 func encode(r membership.Report) []byte {
 	// Marshal fails only for text that is not UTF-8, and the reason can quote a server's error.
-	fields, _ := proto.Marshal(&heartbeatpb.Heartbeat{
+	fields, _ := proto.Marshal(heartbeatpb.Heartbeat_builder{
 		Cluster: uint64(r.Cluster), Member: uint64(r.Member), Leader: uint64(r.Leader), Term: r.Term,
 		Learner: r.Learner, Draining: r.Draining, Corrupt: r.Corrupt, Answers: r.Answers,
 		Alarms: r.Alarms, Reason: strings.ToValidUTF8(r.Reason, "?"),
-	})
+	}.Build())
 	return fields
 }
 
 // appendInterval completes the result of [encode].
 func appendInterval(fields []byte, interval time.Duration) []byte {
-	fields, _ = proto.MarshalOptions{}.MarshalAppend(fields, &heartbeatpb.Heartbeat{IntervalMs: uint64(interval.Milliseconds())})
+	beat := heartbeatpb.Heartbeat_builder{IntervalMs: uint64(interval.Milliseconds())}.Build()
+	fields, _ = proto.MarshalOptions{}.MarshalAppend(fields, beat)
 	return fields
 }
 
 // decode reads a heartbeat. It reports false for an answer that is none.
 func decode(resp *healthpb.HealthCheckResponse) (_ membership.Report, interval time.Duration, ok bool) {
 	var beat heartbeatpb.Heartbeat
-	if err := proto.Unmarshal(resp.ProtoReflect().GetUnknown(), &beat); err != nil || beat.IntervalMs == 0 {
+	if err := proto.Unmarshal(resp.ProtoReflect().GetUnknown(), &beat); err != nil || beat.GetIntervalMs() == 0 {
 		return membership.Report{}, 0, false
 	}
 	report := membership.Report{
 		Quorum:  resp.GetStatus() == healthpb.HealthCheckResponse_SERVING,
-		Cluster: membership.ID(beat.Cluster), Member: membership.ID(beat.Member), Leader: membership.ID(beat.Leader), Term: beat.Term,
-		Learner: beat.Learner, Draining: beat.Draining, Corrupt: beat.Corrupt, Answers: beat.Answers,
-		Alarms: beat.Alarms, Reason: beat.Reason,
+		Cluster: membership.ID(beat.GetCluster()), Member: membership.ID(beat.GetMember()), Leader: membership.ID(beat.GetLeader()), Term: beat.GetTerm(),
+		Learner: beat.GetLearner(), Draining: beat.GetDraining(), Corrupt: beat.GetCorrupt(), Answers: beat.GetAnswers(),
+		Alarms: beat.GetAlarms(), Reason: beat.GetReason(),
 	}
-	return report, time.Duration(min(beat.IntervalMs, maxInterval)) * time.Millisecond, true
+	return report, time.Duration(min(beat.GetIntervalMs(), maxInterval)) * time.Millisecond, true
 }
 
 const maxInterval = 60_000 // ms; a server cannot make a client wait longer
