@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -11,7 +12,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -39,23 +39,23 @@ func readPasswordFile(path string) (string, error) {
 const (
 	// rejectionLogInterval is the least time between two lines about a rejected password, which is tried every 10 s.
 	rejectionLogInterval = time.Minute
-	// readTimeout is how long a login waits for the file, which can be on a network file system that hangs.
+	// readTimeout is how long logins wait for one read of the file, which can be on a network file system that hangs.
 	readTimeout = time.Second
 )
 
 // passwordFile is a [membership.PasswordSource] that reads --password-file for each login, so that a new password needs no restart.
 type passwordFile struct {
-	path  string
-	read  func(path string) (string, error) // It is [rereadPasswordFile], except in tests.
-	reads singleflight.Group                // A read cannot be interrupted, so logins share the one in flight.
+	path string
+	read func(path string) (string, error) // It is [rereadPasswordFile], except in tests.
 
 	log        *slog.Logger
 	logging    sync.Mutex // It is held while a rejection is being logged.
 	rejections rate.Sometimes
 
-	mu       sync.Mutex // Guards the following fields.
-	last     string     // The latest password that could be read.
-	fallback error      // Why the latest login has got the last password instead of the file's, or nil.
+	mu       sync.Mutex      // Guards the following fields.
+	last     string          // The latest password that could be read.
+	reading  context.Context // That of the read in flight, or nil. See [passwordFile.startRead].
+	fallback error           // Why the latest login has got the last password instead of the file's, or nil.
 }
 
 // passwordSource returns nil unless resolve has read the password from a file.
@@ -72,32 +72,41 @@ func (c *connectionFlags) passwordSource(log *slog.Logger) membership.PasswordSo
 // Password falls back to the last password, because the file may be in the middle of being replaced, or may have been
 // removed on purpose after the start.
 func (f *passwordFile) Password() string {
-	var err error
-	select {
-	case result := <-f.reads.DoChan(f.path, f.refresh):
-		err = result.Err
-	case <-time.After(readTimeout):
-		err = fmt.Errorf("reading %s takes over %v", f.path, readTimeout)
-	}
+	read := f.startRead()
+	<-read.Done()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.fallback = err
+	f.fallback = context.Cause(read)
+	if errors.Is(f.fallback, context.Canceled) {
+		f.fallback = nil
+	}
 	return f.last
 }
 
-// noValue is the result that singleflight requires.
-type noValue = any
-
-// refresh stores the password itself, so that a read that ends too late for one login serves the next.
-func (f *passwordFile) refresh() (noValue, error) {
-	password, err := f.read(f.path)
-	if err != nil {
-		return nil, err
-	}
+// startRead returns a context that ends with the read, or after readTimeout. Its cause is the read's error, or
+// [context.Canceled] after a success. A read cannot be interrupted, so logins share the one in flight, and its deadline.
+func (f *passwordFile) startRead() context.Context {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.last = password
-	return nil, nil
+	if f.reading != nil {
+		return f.reading
+	}
+	tooSlow := fmt.Errorf("reading %s takes over %v", f.path, readTimeout)
+	ctx, end := context.WithCancelCause(context.Background())
+	timeout := time.AfterFunc(readTimeout, func() { end(tooSlow) })
+	f.reading = ctx
+	go func() {
+		defer timeout.Stop()
+		password, err := f.read(f.path)
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if err == nil {
+			f.last = password
+		}
+		f.reading = nil
+		end(err)
+	}()
+	return ctx
 }
 
 // Rejected names the file in the log. While the log blocks, further rejections are dropped instead of piling up.

@@ -57,7 +57,7 @@ func testPasswordFileIsReadForEachLogin(t *testing.T) {
 	}
 }
 
-func TestLoginsOutlastAPasswordFileThatHangs(t *testing.T) {
+func TestLoginsDoNotWaitForAPasswordFileThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reads atomic.Int32
 		mended, log := make(chan struct{}), new(output)
@@ -68,14 +68,13 @@ func TestLoginsOutlastAPasswordFileThatHangs(t *testing.T) {
 			return "new", nil
 		}
 		began := time.Now()
-		const logins = 100
-		for range logins {
+		for range 100 {
 			if got := source.Password(); got != "old" {
 				t.Errorf("got %q, want the last password", got)
 			}
 		}
-		if waited := time.Since(began); waited != logins*readTimeout {
-			t.Errorf("the logins have waited %v in all, want %v each", waited, readTimeout)
+		if waited := time.Since(began); waited != readTimeout {
+			t.Errorf("the logins have waited %v in all, want %v", waited, readTimeout)
 		}
 		if n := reads.Load(); n != 1 {
 			t.Errorf("%d reads hang, want 1", n)
