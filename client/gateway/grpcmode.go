@@ -263,7 +263,7 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 	grpcConnections.Inc()
 	defer grpcConnections.Dec()
 	if spoken == mux.GRPC {
-		m.handoff.Serve(forward.Count(client))
+		m.handoff.Serve(m.calls.Count(client))
 	} else {
 		m.http.serve(client)
 	}

@@ -55,6 +55,7 @@ type httpClientKey struct{}
 func newHTTPServer(address net.Addr, calls *forward.Server, toMembers *relay.Relay, api jsonapi.Config, beforeRelay func(*http.Request) error) *httpServer {
 	s := &httpServer{handoff: mux.NewHandoff(address), calls: calls, relay: toMembers, beforeRelay: beforeRelay}
 	api.Channel, api.ToMember, api.Members, api.Dial = calls.Local(), http.HandlerFunc(s.passToMember), toMembers.Endpoints, toMembers.DialEndpoint
+	api.AdmitRequest = calls.AdmitRequest
 	s.json = jsonapi.New(api)
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
@@ -85,7 +86,7 @@ func (s *httpServer) close() {
 
 // serve returns when the connection has ended.
 func (s *httpServer) serve(conn net.Conn) {
-	client := httpClient{forward.Count(conn), conn, sync.OnceValue(s.relay.NewHTTPClient)}
+	client := httpClient{s.calls.Count(conn), conn, sync.OnceValue(s.relay.NewHTTPClient)}
 	s.handoff.Serve(client)
 	client.toMember().Close()
 }

@@ -2,18 +2,29 @@ package forward
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 	protobuf "google.golang.org/protobuf/proto"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 )
 
 // rawRequest is an encoded message that can be sent several times.
 type rawRequest struct{ data []byte }
 
 // rawResponse is an encoded message in gRPC's own buffers. It can be sent once, without a copy.
-type rawResponse struct{ data mem.BufferSlice }
+type rawResponse struct {
+	data mem.BufferSlice
+	held *memory.Hold // It is set only for a large response to the JSON API, which releases it.
+}
+
+func (r *rawResponse) discard() {
+	r.data.Free()
+	r.held.Release()
+}
 
 // maxHeaderField is more than the four numbers of a response header take.
 const maxHeaderField = 64
@@ -32,13 +43,39 @@ func (r *rawResponse) GetHeader() *pb.ResponseHeader {
 // EncodedSize lets the picker tell a read that is large from one that is slow.
 func (r *rawResponse) EncodedSize() int { return r.data.Len() }
 
-// codec passes raw messages through, encodes logins itself (login.go), and leaves the others to protobuf.
-type codec struct{ encoding.CodecV2 }
+// sizeOf returns the encoded size of a message.
+func sizeOf(m message) int {
+	switch m := m.(type) {
+	case *rawRequest:
+		return len(m.data)
+	case *rawResponse:
+		return m.data.Len()
+	}
+	return protobuf.Size(m.(protobuf.Message))
+}
 
-func newCodec() codec { return codec{encoding.GetCodecV2(proto.Name)} }
+// encode returns a message whose size is known, and to which a buffer can be added.
+func encode(m message) (*rawResponse, error) {
+	if raw, isRaw := m.(*rawResponse); isRaw {
+		return raw, nil
+	}
+	data, err := codec{}.Marshal(m)
+	if err != nil {
+		return nil, status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
+	}
+	return &rawResponse{data: data}, nil
+}
+
+// codec passes raw messages through, encodes logins itself (login.go), and leaves the others to protobuf.
+//
+// gRPC's own codec would take a buffer of 1 MiB from its pool for any message above 32 KiB, and clear it.
+type codec struct{}
+
+// Name implements encoding.CodecV2.
+func (codec) Name() string { return proto.Name }
 
 // Marshal implements encoding.CodecV2.
-func (c codec) Marshal(m message) (mem.BufferSlice, error) {
+func (codec) Marshal(m message) (mem.BufferSlice, error) {
 	switch raw := m.(type) {
 	case *rawRequest:
 		return mem.BufferSlice{mem.SliceBuffer(raw.data)}, nil
@@ -47,21 +84,27 @@ func (c codec) Marshal(m message) (mem.BufferSlice, error) {
 	case *pb.AuthenticateRequest:
 		return mem.BufferSlice{mem.SliceBuffer(marshalLogin(raw))}, nil
 	}
-	return c.CodecV2.Marshal(m)
+	data, err := protobuf.Marshal(m.(protobuf.Message))
+	return mem.BufferSlice{mem.SliceBuffer(data)}, err
 }
 
 // Unmarshal implements encoding.CodecV2.
-func (c codec) Unmarshal(data mem.BufferSlice, m message) error {
+func (codec) Unmarshal(data mem.BufferSlice, m message) error {
 	switch raw := m.(type) {
 	case *rawRequest:
 		raw.data = data.Materialize()
+		return nil
 	case *rawResponse:
 		data.Ref()
 		raw.data = data
+		return nil
 	case *pb.AuthenticateRequest:
 		return unmarshalLogin(data.Materialize(), raw)
-	default:
-		return c.CodecV2.Unmarshal(data, m)
 	}
-	return nil
+	whole := data.MaterializeToBuffer(scratch)
+	defer whole.Free()
+	return protobuf.Unmarshal(whole.ReadOnlyData(), m.(protobuf.Message))
 }
+
+// scratch has the buffers in which a message of several frames is joined, in each power of two from 4 KiB to 4 MiB.
+var scratch, _ = mem.NewBinaryTieredBufferPool(12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22)

@@ -30,16 +30,16 @@ func TestHeaderOfARawResponse(t *testing.T) {
 func TestLoginPassesUnchangedIfItIsNotUTF8(t *testing.T) {
 	const sent = "\x0a\x03b\xe4r\x12\x02\xff\xfe\x18\x07" // A name, a password, and a field of a later release.
 	var login pb.AuthenticateRequest
-	if err := newCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(sent)}, &login); err != nil || login.Name != "b\xe4r" || login.Password != "\xff\xfe" {
+	if err := (codec{}).Unmarshal(mem.BufferSlice{mem.SliceBuffer(sent)}, &login); err != nil || login.Name != "b\xe4r" || login.Password != "\xff\xfe" {
 		t.Fatalf("got the name %q and the password %q (%v)", login.Name, login.Password, err)
 	}
-	if forwarded, err := newCodec().Marshal(&login); err != nil || string(forwarded.Materialize()) != sent {
+	if forwarded, err := (codec{}).Marshal(&login); err != nil || string(forwarded.Materialize()) != sent {
 		t.Errorf("the member gets %q (%v), want %q", forwarded.Materialize(), err, sent)
 	}
 }
 
 func TestTruncatedLoginIsRefused(t *testing.T) {
-	if err := newCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer("\x0a\x03b")}, &pb.AuthenticateRequest{}); err == nil {
+	if err := (codec{}).Unmarshal(mem.BufferSlice{mem.SliceBuffer("\x0a\x03b")}, &pb.AuthenticateRequest{}); err == nil {
 		t.Error("the login was decoded")
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 	"github.com/quorumwise/quorumwise/picker"
 )
@@ -26,6 +27,7 @@ type connection struct {
 	open   context.Context // It ends when the connection is closed.
 	remote net.Addr
 	calls  openCalls
+	memory *memory.Client
 	logins atomic.Pointer[logins] // The connections of one JSON client share them, see [tokenIndex].
 
 	manyCallsWarning rate.Sometimes
@@ -43,15 +45,33 @@ func (c trackedConn) Close() error {
 	return c.Conn.Close()
 }
 
+// maxWrite divides a long write, so that a client which reads it slowly does not look like one that has stopped.
+const maxWrite = 64 << 10
+
+// Write implements net.Conn.
+func (c trackedConn) Write(p []byte) (written int, err error) {
+	for part := range slices.Chunk(p, maxWrite) {
+		n, err := c.Conn.Write(part)
+		written += n
+		c.local.memory.NoteWritten(n)
+		if err != nil {
+			return written, err
+		}
+	}
+	return written, nil
+}
+
 // LocalAddr implements net.Conn.
 func (c trackedConn) LocalAddr() net.Addr { return c.local }
 
-// Count prepares a connection for the server, which counts its calls and notes its logins.
-func Count(conn net.Conn) net.Conn {
+// Count prepares a connection for the server, which counts its calls and its memory, and notes its logins.
+func (s *Server) Count(conn net.Conn) net.Conn {
 	open, onClose := context.WithCancel(context.Background())
 	local := &connection{Addr: conn.LocalAddr(), open: open, remote: conn.RemoteAddr(), manyCallsWarning: rate.Sometimes{Interval: manyCallsInterval}}
 	local.logins.Store(&logins{})
-	return trackedConn{conn, local, onClose}
+	tracked := trackedConn{conn, local, onClose}
+	local.memory = memory.NewClient(func(held memory.Bytes) { s.config.evict(tracked, held) })
+	return tracked
 }
 
 func connectionOf(ctx context.Context) *connection {

@@ -8,19 +8,18 @@ package forward
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	_ "google.golang.org/grpc/encoding/gzip" // etcd accepts compressed calls too.
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/memberjob"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 	"github.com/quorumwise/quorumwise/prober/incident"
 )
@@ -33,9 +32,9 @@ const (
 	// MaxHeaderBytes is needed because HPACK headers can expand several thousandfold.
 	MaxHeaderBytes = 16 << 10
 
-	// The windows are static, so a client that stops reading costs one StreamWindow for each of its streams, and one
-	// response for each of its calls. gRPC frees the window of a connection as data arrives, whoever reads it, so such
-	// a client holds up no other.
+	// The windows are static, so a client that stops reading costs one StreamWindow for each of its streams, besides the
+	// responses that package memory bounds. gRPC frees the window of a connection as data arrives, whoever reads it, so
+	// such a client holds up no other.
 	StreamWindow, ConnWindow = 256 << 10, 16 << 20
 
 	// readBuffer is small because each client connection keeps its own. Larger frames bypass it.
@@ -59,14 +58,16 @@ type Config struct {
 	MemberJobs *memberjob.Guard
 
 	// NewServer sets these.
-	work   *pending.Work
-	health *healthMonitor
-	spent  *spentPool
+	work     *pending.Work
+	health   *healthMonitor
+	spent    *spentPool
+	memory   *memory.Budget
+	limitLog *limitLog
 }
 
 // CallOptions returns the default call options that the channel needs.
 func CallOptions() []grpc.CallOption {
-	return []grpc.CallOption{grpc.ForceCodecV2(newCodec()), grpc.MaxCallRecvMsgSize(math.MaxInt32)}
+	return []grpc.CallOption{grpc.ForceCodecV2(codec{}), grpc.MaxCallRecvMsgSize(math.MaxInt32)}
 }
 
 var errTooManyCalls = status.Errorf(codes.ResourceExhausted,
@@ -96,6 +97,7 @@ func (c *Config) forward(s grpc.ServerStream, name string, m *method) error {
 		c.noteEnd(s.Context(), incident.OtherCall, tooManyCalls)
 		return errTooManyCalls
 	}
+	respondUncompressedOnLoopback(s.Context())
 	md, _ := metadata.FromIncomingContext(s.Context())
 	ctx := metadata.NewOutgoingContext(s.Context(), callerHeaders(md))
 	switch {
@@ -118,32 +120,10 @@ func (c *Config) forward(s grpc.ServerStream, name string, m *method) error {
 	}
 }
 
-func (c *Config) forwardUnary(ctx context.Context, s grpc.ServerStream, name string, request, response message) error {
-	if err := c.invoke(ctx, s, name, request, response); err != nil {
-		return err
-	}
-	return c.send(s, response)
-}
-
-func (c *Config) invoke(ctx context.Context, s grpc.ServerStream, name string, request, response message) error {
-	if err := receiveRequest(s, request); err != nil {
-		return err
-	}
-	return c.Channel.Invoke(ctx, name, request, response, c.callerOf(ctx))
-}
-
-func receiveRequest(s grpc.ServerStream, request message) error {
-	err := s.RecvMsg(request)
-	if err == io.EOF {
-		return status.Error(codes.Internal, "quorumwise: the call has no request message")
-	}
-	return err
-}
-
 // forwardLogin notes the result, but not the password.
 func (c *Config) forwardLogin(ctx context.Context, s grpc.ServerStream, seen *logins) error {
 	request, response := &pb.AuthenticateRequest{}, &pb.AuthenticateResponse{}
-	if err := c.invoke(ctx, s, pb.Auth_Authenticate_FullMethodName, request, response); err != nil {
+	if _, err := c.invoke(ctx, s, pb.Auth_Authenticate_FullMethodName, request, response); err != nil {
 		seen.noteFailure(err)
 		return err
 	}
@@ -154,7 +134,7 @@ func (c *Config) forwardLogin(ctx context.Context, s grpc.ServerStream, seen *lo
 // forwardMemberList keeps the clients that follow the member list on the gateway.
 func (c *Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) error {
 	list := &pb.MemberListResponse{}
-	if err := c.invoke(ctx, s, pb.Cluster_MemberList_FullMethodName, &rawRequest{}, list); err != nil {
+	if _, err := c.invoke(ctx, s, pb.Cluster_MemberList_FullMethodName, &rawRequest{}, list); err != nil {
 		return err
 	}
 	if len(c.AdvertiseURLs) == 0 {
@@ -168,62 +148,4 @@ func (c *Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) err
 		}
 	}
 	return s.SendMsg(list)
-}
-
-var bothWays = &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
-
-func (c *Config) forwardStream(ctx context.Context, client grpc.ServerStream, name string, m *method) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	member, err := c.Channel.NewStream(ctx, bothWays, name, grpc.WaitForReady(true), c.callerOf(ctx))
-	if err != nil {
-		return err
-	}
-	switch name {
-	case pb.Watch_Watch_FullMethodName:
-		member = &watchStream{ClientStream: member}
-	case pb.Lease_LeaseKeepAlive_FullMethodName:
-		member = newRenewalStream(member, c.work)
-	}
-	go forwardRequests(client, member, m) // It can end only after the handler, which closes the client's stream.
-	var responder latestMember
-	for {
-		response := m.newResponse()
-		if err := member.RecvMsg(response); err == io.EOF {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		responder.sign(response)
-		if err := c.send(client, response); err != nil {
-			return err
-		}
-	}
-}
-
-// latestMember is the ID in the latest response of a watch stream.
-type latestMember uint64
-
-// sign completes the header of a response that the picker has made itself, as for a cancellation. It names no member.
-func (l *latestMember) sign(response message) {
-	switch r, _ := response.(*pb.WatchResponse); {
-	case r.GetHeader().GetMemberId() != 0:
-		*l = latestMember(r.Header.MemberId)
-	case r.GetHeader() != nil:
-		r.Header.MemberId = uint64(*l)
-	}
-}
-
-// forwardRequests leaves errors to the other direction. gRPC ends the client's stream if a request is bad.
-func forwardRequests(client grpc.ServerStream, member grpc.ClientStream, m *method) {
-	for {
-		request := m.newRequest()
-		err := client.RecvMsg(request)
-		if err == io.EOF {
-			_ = member.CloseSend()
-		}
-		if err != nil || member.SendMsg(request) != nil {
-			return
-		}
-	}
 }

@@ -39,14 +39,17 @@ func (c loginChannel) NewStream(_ context.Context, _ *grpc.StreamDesc, _ string,
 }
 
 // countingListener gives all connections the same remote address, as a Unix socket does.
-type countingListener struct{ *fakemember.Listener }
+type countingListener struct {
+	*fakemember.Listener
+	server *Server
+}
 
 func (l countingListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return Count(conn), nil
+	return l.server.Count(conn), nil
 }
 
 // testClient is one connection to the server.
@@ -61,7 +64,7 @@ func serving(t *testing.T, test func(t *testing.T, connect func() testClient)) {
 	synctest.Test(t, func(t *testing.T) {
 		channel, listener := loginChannel{make(chan caller, 1)}, fakemember.Listen()
 		server := NewServer(Config{Channel: channel, MaxRequestBytes: 1 << 10})
-		go server.Serve(countingListener{listener})
+		go server.Serve(countingListener{listener, server})
 		t.Cleanup(server.Stop)
 		dial := func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
 		test(t, func() testClient {

@@ -8,12 +8,11 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/membership"
 )
 
@@ -21,15 +20,30 @@ import (
 // those from the network, so limits, metrics, logins and the member list work alike.
 type localChannel struct {
 	config *Config
-	codec  codec
 	tokens *tokenIndex
 }
 
-// Local returns a channel for the handlers of an HTTP server whose connections [Count] has wrapped. The context of a
+// Local returns a channel for the handlers of an HTTP server whose connections [Server.Count] has wrapped. The context of a
 // call must derive from that of an HTTP request, whose connection is the caller. The only call option is [BeforeDecode].
 func (s *Server) Local() grpc.ClientConnInterface {
-	return localChannel{config: &s.config, codec: newCodec(), tokens: &s.tokens}
+	return localChannel{config: &s.config, tokens: &s.tokens}
 }
+
+// AdmitRequest counts the body of an HTTP request until release is called, or refuses it for lack of memory.
+func (s *Server) AdmitRequest(r *http.Request, size memory.Bytes) (release func(), err error) {
+	return s.config.admitRequest(peer.NewContext(r.Context(), peerOf(r.Context())), size)
+}
+
+// peerOf takes the context of an HTTP request.
+func peerOf(ctx context.Context) *peer.Peer {
+	client := ctx.Value(http.LocalAddrContextKey).(*connection)
+	return &peer.Peer{Addr: client.remote, LocalAddr: client}
+}
+
+type localCallKey struct{}
+
+// isJSON reports whether the context is that of a call on [Server.Local].
+func isJSON(ctx context.Context) bool { return ctx.Value(localCallKey{}) != nil }
 
 type userAgentKey struct{}
 
@@ -42,7 +56,8 @@ func WithUserAgent(ctx context.Context, agent string) context.Context {
 type BeforeDecode struct {
 	grpc.EmptyCallOption
 	// Wait is called in the receiver's goroutine with the encoded size of each response. Its error replaces the response.
-	Wait func(size int) error
+	// It takes over the memory of a large response, and has to release that when the client has been sent the text.
+	Wait func(size int, held *memory.Hold) error
 }
 
 // Invoke implements grpc.ClientConnInterface.
@@ -64,7 +79,10 @@ func (l localChannel) Invoke(ctx context.Context, name string, request, response
 // NewStream implements grpc.ClientConnInterface.
 func (l localChannel) NewStream(ctx context.Context, _ *grpc.StreamDesc, name string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	call := l.newCall(ctx, opts)
-	go call.run(name) // It ends with ctx.
+	go func() { // It ends with ctx.
+		call.run(name)
+		context.AfterFunc(ctx, call.discardUnread)
+	}()
 	return call, nil
 }
 
@@ -73,7 +91,7 @@ type localCall struct {
 	localChannel
 	ctx                 context.Context // As the server's handler sees it.
 	cancel              context.CancelCauseFunc
-	requests, responses chan mem.BufferSlice
+	requests, responses chan *rawResponse
 	err                 error // The result of the handler. It is set before responses is closed.
 	beforeDecode        BeforeDecode
 }
@@ -82,16 +100,15 @@ type localCall struct {
 // the connection that made that login from now on, see [tokenIndex].
 func (l localChannel) newCall(ctx context.Context, opts []grpc.CallOption) *localCall {
 	md, _ := metadata.FromOutgoingContext(ctx)
-	client := ctx.Value(http.LocalAddrContextKey).(*connection)
 	if agent, isKnown := ctx.Value(userAgentKey{}).(string); isKnown {
 		md = metadata.Join(md, metadata.Pairs("user-agent", agent)) // gRPC replaces it on the way to a member.
 	}
-	ctx = peer.NewContext(metadata.NewIncomingContext(ctx, md), &peer.Peer{Addr: client.remote, LocalAddr: client})
+	ctx = peer.NewContext(metadata.NewIncomingContext(ctx, md), peerOf(ctx))
 	if issuer := l.tokens.find(membership.TokenOf(md)); issuer != nil {
 		connectionOf(ctx).logins.Store(issuer)
 	}
-	call := &localCall{localChannel: l, requests: make(chan mem.BufferSlice, 1), responses: make(chan mem.BufferSlice, 1)}
-	call.ctx, call.cancel = context.WithCancelCause(ctx)
+	call := &localCall{localChannel: l, requests: make(chan *rawResponse, 1), responses: make(chan *rawResponse, 1)}
+	call.ctx, call.cancel = context.WithCancelCause(context.WithValue(ctx, localCallKey{}, call))
 	for _, o := range opts {
 		if hook, ok := o.(BeforeDecode); ok {
 			call.beforeDecode = hook
@@ -110,44 +127,41 @@ func (c *localCall) run(name string) {
 	}
 }
 
-// encode avoids gRPC's pool for a watch response, which may have to wait. The pool takes 1 MiB for anything above 32 KiB.
-func (c *localCall) encode(m message) (mem.BufferSlice, error) {
-	response, isWatch := m.(*pb.WatchResponse)
-	if !isWatch {
-		return c.codec.Marshal(m)
+// discardUnread frees the responses of a stream whose client has left.
+func (c *localCall) discardUnread() {
+	for unread := range c.responses {
+		unread.discard()
 	}
-	encoded, err := proto.Marshal(response)
-	return mem.BufferSlice{mem.SliceBuffer(encoded)}, err
 }
 
-func (c *localCall) send(to chan<- mem.BufferSlice, m message) error {
-	encoded, err := c.encode(m)
+func (c *localCall) send(to chan<- *rawResponse, m message) error {
+	encoded, err := encode(m)
 	if err != nil {
-		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
+		return err
 	}
 	select {
 	case to <- encoded:
 		return nil
 	case <-c.ctx.Done():
-		encoded.Free()
+		encoded.discard()
 		return status.FromContextError(c.ctx.Err()).Err()
 	}
 }
 
-func (c *localCall) decode(encoded mem.BufferSlice, m message) error {
-	defer encoded.Free()
-	if err := c.codec.Unmarshal(encoded, m); err != nil {
+func (c *localCall) decode(encoded *rawResponse, m message) error {
+	defer encoded.data.Free()
+	if err := (codec{}).Unmarshal(encoded.data, m); err != nil {
 		return status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
 	}
 	return nil
 }
 
-func (c *localCall) decodeResponse(encoded mem.BufferSlice, m message) error {
-	if wait := c.beforeDecode.Wait; wait != nil {
-		if err := wait(encoded.Len()); err != nil {
-			encoded.Free()
-			return err
-		}
+func (c *localCall) decodeResponse(encoded *rawResponse, m message) error {
+	if wait := c.beforeDecode.Wait; wait == nil {
+		encoded.held.Release()
+	} else if err := wait(encoded.data.Len(), encoded.held); err != nil {
+		encoded.discard()
+		return err
 	}
 	return c.decode(encoded, m)
 }
@@ -201,8 +215,8 @@ func (s localServerStream) RecvMsg(m message) error {
 		if !open {
 			return io.EOF
 		}
-		if limit := s.call.config.MaxRequestBytes; encoded.Len() > limit {
-			err := status.Errorf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d): send less, or raise the gateway's --max-request-bytes", encoded.Len(), limit)
+		if limit := s.call.config.MaxRequestBytes; encoded.data.Len() > limit {
+			err := status.Errorf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d): send less, or raise the gateway's --max-request-bytes", encoded.data.Len(), limit)
 			s.call.cancel(err)
 			return err
 		}

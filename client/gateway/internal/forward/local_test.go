@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"testing"
@@ -14,12 +15,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 )
 
 // newHTTPConnection returns the context that net/http gives the requests of a new connection.
-func newHTTPConnection(t *testing.T) context.Context {
+func newHTTPConnection(t *testing.T, server *Server) context.Context {
 	conn, _ := net.Pipe()
-	return context.WithValue(t.Context(), http.LocalAddrContextKey, Count(conn).LocalAddr())
+	return context.WithValue(t.Context(), http.LocalAddrContextKey, server.Count(conn).LocalAddr())
 }
 
 func withToken(ctx context.Context, token string) context.Context {
@@ -35,14 +38,14 @@ func TestTokenJoinsTheConnectionsOfOneCaller(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	logIn(newHTTPConnection(t), "first")
-	if _, err := pb.NewWatchClient(server.Local()).Watch(withToken(newHTTPConnection(t), "ann/first")); err != nil {
+	logIn(newHTTPConnection(t, server), "first")
+	if _, err := pb.NewWatchClient(server.Local()).Watch(withToken(newHTTPConnection(t, server), "ann/first")); err != nil {
 		t.Fatal(err)
 	}
 	watch := <-channel.callers
-	logIn(withToken(newHTTPConnection(t), "Bearer ann/first"), "second")
-	logIn(newHTTPConnection(t), "of another client")
-	logIn(withToken(newHTTPConnection(t), "ann/made up"), "of a third")
+	logIn(withToken(newHTTPConnection(t, server), "Bearer ann/first"), "second")
+	logIn(newHTTPConnection(t, server), "of another client")
+	logIn(withToken(newHTTPConnection(t, server), "ann/made up"), "of a third")
 	if user, newest := watch.UserOf("ann/first"), watch.NewestToken("ann"); user != "ann" || newest != "ann/second" {
 		t.Errorf("the watch is of %q, whose newest token is %q", user, newest)
 	}
@@ -52,8 +55,8 @@ func TestLocalResponseWaitsBeforeItIsDecoded(t *testing.T) {
 	server := NewServer(Config{Channel: loginChannel{}, MaxRequestBytes: 1 << 10})
 	defer server.Stop()
 	response, seen := &pb.AuthenticateResponse{}, 0
-	refuse := BeforeDecode{Wait: func(size int) error { seen = size; return context.Canceled }}
-	err := server.Local().Invoke(newHTTPConnection(t), pb.Auth_Authenticate_FullMethodName, &pb.AuthenticateRequest{Name: "ann"}, response, refuse)
+	refuse := BeforeDecode{Wait: func(size int, _ *memory.Hold) error { seen = size; return context.Canceled }}
+	err := server.Local().Invoke(newHTTPConnection(t, server), pb.Auth_Authenticate_FullMethodName, &pb.AuthenticateRequest{Name: "ann"}, response, refuse)
 	if err != context.Canceled || seen < len("ann") || response.GetToken() != "" {
 		t.Errorf("got %v and %v after a wait for %d bytes", response, err, seen)
 	}
@@ -91,9 +94,9 @@ func (s silentStream) RecvMsg(message) error {
 func TestLocalStreamEndsWithItsCallerOrALargeRequest(t *testing.T) {
 	for size, want := range map[int]codes.Code{1: codes.Canceled, 2 << 10: codes.ResourceExhausted} {
 		synctest.Test(t, func(t *testing.T) {
-			server := NewServer(Config{Channel: silentChannel{}, MaxRequestBytes: 1 << 10})
+			server := NewServer(Config{Channel: silentChannel{}, MaxRequestBytes: 1 << 10, Log: slog.New(slog.DiscardHandler)})
 			defer server.Stop()
-			ctx, leave := context.WithCancel(newHTTPConnection(t))
+			ctx, leave := context.WithCancel(newHTTPConnection(t, server))
 			stream, err := pb.NewWatchClient(server.Local()).Watch(ctx)
 			if err != nil {
 				t.Fatal(err)

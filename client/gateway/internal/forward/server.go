@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 )
 
@@ -16,7 +17,7 @@ import (
 var anyPings = keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}
 
 // Server takes calls in three ways: on connections of gRPC's own transport, as requests of an HTTP/2 server, and
-// from within the process ([Server.Local]). All connections must have been wrapped by [Count].
+// from within the process ([Server.Local]). All connections must have been wrapped by [Server.Count].
 type Server struct {
 	config Config
 	native *grpc.Server
@@ -28,13 +29,15 @@ type Server struct {
 // NewServer returns a server that has to be stopped.
 func NewServer(c Config) *Server {
 	c.work, c.health, c.spent = pending.New(), &healthMonitor{channel: c.Channel}, &spentPool{}
+	c.memory = memory.NewBudget(memory.LimitOfProcess())
+	c.limitLog = newLimitLog()
 	s := &Server{config: c}
 	common := []grpc.ServerOption{
 		grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 			name, _ := grpc.MethodFromServerStream(stream)
 			return s.config.handle(stream, name)
 		}),
-		grpc.ForceServerCodecV2(newCodec()),
+		grpc.ForceServerCodecV2(codec{}),
 		grpc.MaxRecvMsgSize(c.MaxRequestBytes),
 	}
 	s.overHTTP = grpc.NewServer(common...)

@@ -79,7 +79,7 @@ func playWatches(t *testing.T, responses []*pb.WatchResponse, tell func(*watchSt
 
 func (s *watchStory) reconnect() {
 	conn, _ := net.Pipe()
-	s.client = Count(conn).LocalAddr().(*connection)
+	s.client = s.server.Count(conn).LocalAddr().(*connection)
 }
 
 // open opens a watch stream, acts on it, and returns a function that returns its end, or nil while it is open.

@@ -1,15 +1,14 @@
 package forward
 
 import (
-	"context"
 	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/mem"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 )
 
@@ -75,33 +74,19 @@ func (s *renewalStream) RecvMsg(m message) error {
 	return err
 }
 
-// largeResponse is the size from which a response may have to wait for the client's flow control.
-const largeResponse = 16 << 10
-
-// maxQueued is the longest that a queued response counts as work, so that a lost one does not delay a stop days later.
+// maxQueued is the longest that a queued response counts as work, so that an unread one does not delay a stop days later.
 const maxQueued = 10 * time.Second
 
-// markerSpace is never written. It only has the capacity without which gRPC would not return a buffer to its pool.
-var markerSpace = make([]byte, 0, largeResponse)
-
-// send passes a response to the client, and counts a large one as work until gRPC has written it. SendMsg only queues a
-// message, so a download can go on long after its handler has returned. The only sign of its end is that gRPC frees its
-// buffers. So the response gets an empty buffer at its end, whose pool tells us of that.
-func (c *Config) send(client grpc.ServerStream, response message) error {
-	if raw, isRaw := response.(*rawResponse); isRaw && raw.data.Len() >= largeResponse {
-		// gRPC does not free what is still queued when a connection ends, nor always when a call is cancelled.
-		queued, written := context.WithTimeout(connectionOf(client.Context()).open, maxQueued)
-		c.work.Begin()
-		context.AfterFunc(queued, c.work.End)
-		raw.data = append(raw.data, mem.NewBuffer(new(markerSpace), notifyingPool{onPut: written}))
+// beginDelivery counts a large response that is queued for its client. A watch resumes by itself, so its events do not count.
+func (c *Config) beginDelivery(kind memory.Kind) (end func()) {
+	if kind == memory.Watches {
+		return func() {}
 	}
-	return client.SendMsg(response)
+	c.work.Begin()
+	overdue := time.AfterFunc(maxQueued, c.work.End)
+	return func() {
+		if overdue.Stop() {
+			c.work.End()
+		}
+	}
 }
-
-type notifyingPool struct {
-	mem.NopBufferPool
-	onPut func()
-}
-
-// Put implements mem.BufferPool.
-func (p notifyingPool) Put(*[]byte) { p.onPut() }

@@ -14,6 +14,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
+// bodyCopies counts the text of a request and its decoded message.
+const bodyCopies = 2
+
 // requestBody gives the generated handlers the messages of one request. It is read completely beforehand, so that a
 // member can still get it. The exception is an open body: that of a stream whose client may send more at any time.
 type requestBody struct {

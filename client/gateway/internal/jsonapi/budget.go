@@ -6,6 +6,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/status"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 )
 
 // A response takes several times its size while it is decoded and turned into JSON. So large ones wait for their turn in the
@@ -25,10 +27,14 @@ type share struct {
 	budget *semaphore.Weighted
 	ctx    context.Context // That of the request.
 	held   int64
+	// response is what the latest response takes of the gateway's memory. It is held until the client has been sent the text.
+	response *memory.Hold
 }
 
 // acquire waits until a response may be translated.
-func (s *share) acquire(size int) error {
+func (s *share) acquire(size int, response *memory.Hold) error {
+	s.response.Release()
+	s.response = response
 	if size <= smallBytes {
 		return nil
 	}
@@ -50,6 +56,7 @@ func (s *share) release() {
 // serve runs the generated handlers, and releases the share whenever they have finished a response.
 func (s *share) serve(routes http.Handler, w http.ResponseWriter, r *http.Request) {
 	defer s.release()
+	defer func() { s.response.Release() }()
 	routes.ServeHTTP(releasingWriter{w, s}, r)
 }
 
@@ -62,6 +69,10 @@ type releasingWriter struct {
 // Write implements http.ResponseWriter.
 func (w releasingWriter) Write(p []byte) (int, error) {
 	w.share.release()
+	response := w.share.response
+	w.share.response = nil
+	response.Deliver()
+	defer response.Release()
 	return w.ResponseWriter.Write(p)
 }
 

@@ -42,9 +42,9 @@ func (c *costlyChannel) Invoke(_ context.Context, _ string, _, response message,
 	case *pb.WatchResponse:
 		r.Events = []*mvccpb.Event{{Kv: kv}}
 	default:
-		return wait(100)
+		return wait(100, nil)
 	}
-	if err := wait(c.size); err != nil {
+	if err := wait(c.size, nil); err != nil {
 		return err
 	}
 	c.started.Add(1)

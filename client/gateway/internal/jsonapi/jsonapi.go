@@ -40,6 +40,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/memberjob"
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 )
 
 // Config says where requests go.
@@ -50,6 +51,8 @@ type Config struct {
 	PrefersMember   bool             // The user has chosen which member ToMember takes, so that one gets Status, Defragment and the like.
 	MemberJobs      *memberjob.Guard // It is the guard of Channel, and can be nil.
 
+	// AdmitRequest counts the memory of a large body until release is called, or returns the status that refuses it.
+	AdmitRequest func(r *http.Request, size memory.Bytes) (release func(), err error)
 	// Members returns the endpoints of the members, the healthiest first. Dial connects to one for HTTP/1.1.
 	Members func() []string
 	Dial    func(ctx context.Context, endpoint string) (net.Conn, error)
@@ -63,6 +66,7 @@ type Handler struct {
 	prefersMember   bool
 	memberJobs      *memberjob.Guard
 	maxMessageBytes int
+	admitRequest    func(*http.Request, memory.Bytes) (release func(), err error)
 	access          *accessCache
 	routes          map[dialect]*runtime.ServeMux
 	budget          *semaphore.Weighted // See [share].
@@ -73,7 +77,7 @@ func New(c Config) *Handler {
 	h := &Handler{
 		toMember: c.ToMember, prefersMember: c.PrefersMember, memberJobs: c.MemberJobs, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
 		access: newAccessCache(accessProber{c.Members, c.Dial, c.HasGRPC}.probe), routes: make(map[dialect]*runtime.ServeMux),
-		budget: semaphore.NewWeighted(budgetBytes),
+		budget: semaphore.NewWeighted(budgetBytes), admitRequest: c.AdmitRequest,
 	}
 	for _, d := range dialects {
 		h.routes[d] = newRoutes(d, observedChannel{c.Channel})
@@ -163,6 +167,14 @@ func (h *Handler) translate(w http.ResponseWriter, r *http.Request, path string,
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	body := newRequestBody(w, r, path, h.maxMessageBytes, cancel)
+	if r.ContentLength >= memory.SmallRequest && r.ContentLength <= int64(h.maxMessageBytes) {
+		release, err := h.admitRequest(r, memory.Bytes(r.ContentLength)*bodyCopies)
+		if err != nil {
+			body.refuse(d, err)
+			return
+		}
+		defer release()
+	}
 	if err := body.load(); err != nil {
 		body.refuse(d, err)
 		return

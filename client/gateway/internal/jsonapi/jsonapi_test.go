@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
 )
 
@@ -61,8 +62,9 @@ func onStageWith(t *testing.T, channel func(*stage) grpc.ClientConnInterface, te
 		s := &stage{T: t, listener: fakemember.Listen()}
 		handler := New(Config{
 			Channel: channel(s), MaxRequestBytes: testMaxRequestBytes, Members: func() []string { return []string{"a", "b"} }, Dial: s.dial,
-			HasGRPC:  func(context.Context) bool { return true },
-			ToMember: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(passedOn) }),
+			HasGRPC:      func(context.Context) bool { return true },
+			AdmitRequest: func(*http.Request, memory.Bytes) (func(), error) { return func() {}, nil },
+			ToMember:     http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(passedOn) }),
 		})
 		defer handler.Close()
 		server := &http.Server{Handler: handler, Protocols: new(http.Protocols)}
