@@ -48,7 +48,7 @@ var figures = []figure{
 	{"lone-write", "latency of one Put after a pause", bench.LoneWrite},
 	{"leases", "CPU use of the members for the leases of one client, and the most leases that it keeps", bench.Leases},
 	{"gateway-cost", "throughput and latency through the gateway", bench.GatewayCost},
-	{"json-memory", "peak memory of the gateway while it translates large responses into JSON", bench.JSONMemory},
+	{"memory", "peak memory of the gateway in bursts of calls and with clients that stop reading; needs Linux and 10 GiB", bench.Memory},
 }
 
 func main() {

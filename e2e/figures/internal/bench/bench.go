@@ -39,7 +39,8 @@ func Roles() map[string]func() {
 	roles["fleet"] = fleetMain
 	roles["service"] = serviceMain
 	roles["writer"] = serviceMain // The name keeps its log apart.
-	roles["speed"] = speedMain
+	roles[speedApp{}.role()] = appMain[speedApp]
+	roles[memoryApp{}.role()] = appMain[memoryApp]
 	return roles
 }
 
@@ -103,6 +104,9 @@ func medianWait(plays []load.Play, client, kind string) string {
 	}
 	return fmt.Sprintf("%.2f s (%.2f)", w.For.Seconds(), w.Leaderless.Seconds())
 }
+
+// unsupportedCell stands for a figure that a route cannot have, because it lacks the call.
+const unsupportedCell = "n/a"
 
 // printHeader starts a table whose first labels columns hold text and whose other columns hold numbers.
 func printHeader(out io.Writer, labels int, columns ...string) {

@@ -72,11 +72,11 @@ func openWithShims(b *testbed, cfg clientv3.Config) (*clientv3.Client, error) {
 }
 
 func startGateway(ctx context.Context, b *testbed) (*cluster.Process, string, error) {
-	return cluster.Gateway(ctx, b.network, "gateway", "shim", b.endpoints, filepath.Join(b.dir, "gateway.log"), "--prefer", "first")
+	return cluster.Gateway(ctx, b.network, "gateway", "shim", b.endpoints, filepath.Join(b.dir, "gateway.log"), string(relayGateway), "--prefer", "first")
 }
 
 func startGRPCGateway(ctx context.Context, b *testbed) (*cluster.Process, string, error) {
-	return cluster.Gateway(ctx, b.network, "grpc-gateway", "shim", b.endpoints, filepath.Join(b.dir, "grpc-gateway.log"), "--grpc")
+	return cluster.Gateway(ctx, b.network, "grpc-gateway", "shim", b.endpoints, filepath.Join(b.dir, "grpc-gateway.log"), string(grpcGateway))
 }
 
 // haproxyConfig makes HAProxy close a member's sessions after two failed checks of /health. It prefers the first

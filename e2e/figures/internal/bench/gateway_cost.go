@@ -4,28 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
-
-// route is a way from the official client to a member.
-type route struct {
-	name    string
-	role    string   // of the proxy, for [cluster.Role]
-	command []string // of the proxy; nil is a direct connection
-	env     []string // further variables of the proxy
-}
 
 // The indexes of the routes that are compared.
 const (
@@ -34,21 +21,13 @@ const (
 	grpcMode
 )
 
-var routes = []route{
-	direct:     {name: "Direct"},
-	otherProxy: {name: "`etcd grpc-proxy`", role: "etcd", command: []string{"grpc-proxy", "start"}},
-	grpcMode:   {name: "`--grpc`", role: "shim", command: []string{"gateway", "--grpc"}},
-	{name: "Relay", role: "shim", command: []string{"gateway"}},
-	{name: "`etcd gateway`", role: "etcd", command: []string{"gateway", "start"}},
-}
+var routes = []proxyKind{direct: {name: "Direct"}, otherProxy: grpcProxy, grpcMode: callGateway, tcpRelay, etcdGateway}
 
 const (
 	// routeTurn is long enough for several of the largest lists.
 	routeTurn = 500 * time.Millisecond
 
-	listPrefix    = "/list/"
-	listKeys      = 10_000
-	listValueSize = 1000
+	listKeys = 10_000
 )
 
 // costRow is a call and how many of them are in flight.
@@ -66,14 +45,9 @@ var costRows = []costRow{
 	{"1 MB list", 1, listOf(1000)}, {"1 MB list", 8, listOf(1000)}, {"10 MB list", 1, listOf(listKeys)},
 }
 
-func listKey(i int) string { return fmt.Sprintf("%s%05d", listPrefix, i) }
-
 func listOf(keys int) func() clientv3.Op {
 	return func() clientv3.Op { return clientv3.OpGet(listKey(0), clientv3.WithRange(listKey(keys))) }
 }
-
-// memoryRow selects the table of the proxies' memory with --only.
-var memoryRow = costRow{name: "memory", concurrent: watchers}
 
 // GatewayCost compares the routes to a cluster of one member, so that none of them can gain by its choice
 // of member. The routes take turns, so that other load on the machine affects all of them alike.
@@ -81,7 +55,7 @@ func GatewayCost(ctx context.Context, c Config) error {
 	if c.Runs < 1 {
 		return fmt.Errorf("--runs %d: gateway-cost needs at least 1", c.Runs)
 	}
-	rows, err := selectRows(c.Only, append(slices.Clip(costRows), memoryRow))
+	rows, err := selectRows(c.Only, costRows)
 	if err != nil {
 		return err
 	}
@@ -90,46 +64,7 @@ func GatewayCost(ctx context.Context, c Config) error {
 		return err
 	}
 	defer b.close()
-	if rows[len(rows)-1].name != memoryRow.name {
-		return b.printCallRates(ctx, c, rows)
-	}
-	if err := b.printCallRates(ctx, c, rows[:len(rows)-1]); err != nil {
-		return err
-	}
-	return b.printProxyMemory(ctx, c)
-}
-
-// openRoute returns the address for clients, and the proxy, which is nil for a direct connection.
-func (b *testbed) openRoute(ctx context.Context, r route) (address string, proxy *cluster.Process, err error) {
-	if r.command == nil {
-		return b.endpoints[0], nil, nil
-	}
-	dir, err := os.MkdirTemp(b.dir, "proxy-")
-	if err != nil {
-		return "", nil, err
-	}
-	host := filepath.Base(dir)
-	if address, err = b.network.Listen(host, cluster.GatewayPort); err != nil {
-		return "", nil, err
-	}
-	cmd, err := cluster.Role(b.network, host, r.role, slices.Concat(r.command, []string{"--listen-addr", address, "--endpoints", b.endpoints[0]})...)
-	if err != nil {
-		return "", nil, err
-	}
-	cmd.Env = append(cmd.Env, r.env...)
-	cmd.Dir = dir // grpc-proxy keeps its data in the working directory.
-	if proxy, err = cluster.Spawn(cmd, filepath.Join(dir, "log")); err != nil {
-		return "", nil, err
-	}
-	if awaitListener(ctx, address) {
-		return address, proxy, nil
-	}
-	proxy.Kill()
-	return "", nil, fmt.Errorf("%s does not listen: %s", r.name, proxy.Output())
-}
-
-func officialClient(address string) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()})
+	return b.printCallRates(ctx, c, rows)
 }
 
 func (b *testbed) printCallRates(ctx context.Context, c Config, rows []costRow) error {
@@ -138,12 +73,14 @@ func (b *testbed) printCallRates(ctx context.Context, c Config, rows []costRow) 
 	}
 	var clients []*clientv3.Client
 	for _, r := range routes {
-		address, proxy, err := b.openRoute(ctx, r)
-		if err != nil {
-			return err
-		}
-		if proxy != nil {
-			defer proxy.Kill()
+		address := b.endpoints[0]
+		if r.command != nil {
+			p, err := b.startProxy(ctx, r)
+			if err != nil {
+				return err
+			}
+			defer p.Kill()
+			address = p.address
 		}
 		cli, err := officialClient(address)
 		if err != nil {
@@ -254,79 +191,4 @@ func ratioTo(other int, rounds []round) string {
 	}
 	slices.Sort(ratios)
 	return fmt.Sprintf("%.2f (%.2f-%.2f)", ratios[len(ratios)/2], ratios[0], ratios[len(ratios)-1])
-}
-
-func (b *testbed) printProxyMemory(ctx context.Context, c Config) error {
-	if runtime.GOOS != "linux" {
-		fmt.Fprintln(c.Out, "Memory is left out, because it needs Linux.")
-		return nil
-	}
-	fmt.Fprintf(c.Out, "Resident memory with %d clients, each with a connection and a watch. The program file includes etcd here.\n\n", watchers)
-	printHeader(c.Out, 1, "Proxy", "Resident", "Without the program file")
-	for _, r := range routes[direct+1:] {
-		status, err := b.statusWithWatchers(ctx, r)
-		if err != nil {
-			return fmt.Errorf("%s: %w", r.name, err)
-		}
-		cells := []string{r.name}
-		for _, field := range []string{"VmRSS:", "RssAnon:"} {
-			var kibibytes float64
-			_, rest, _ := strings.Cut(status, field)
-			if _, err := fmt.Sscan(rest, &kibibytes); err != nil {
-				return fmt.Errorf("%s of %s: %w", field, r.name, err)
-			}
-			cells = append(cells, fmt.Sprintf("%.0f MB", kibibytes*1024/1e6))
-		}
-		printRow(c.Out, cells...)
-	}
-	return nil
-}
-
-// statusWithWatchers returns the kernel's status file of a new proxy, after events have reached all its clients.
-func (b *testbed) statusWithWatchers(ctx context.Context, r route) (string, error) {
-	const key, events = "/watched", 20
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
-	defer cancel()
-	address, proxy, err := b.openRoute(ctx, r)
-	if err != nil {
-		return "", err
-	}
-	defer proxy.Kill()
-	watches := make([]clientv3.WatchChan, watchers)
-	var opening errgroup.Group
-	opening.SetLimit(20)
-	for i := range watches {
-		cli, err := officialClient(address)
-		if err != nil {
-			return "", errors.Join(err, opening.Wait())
-		}
-		defer cli.Close()
-		opening.Go(func() error {
-			watches[i] = cli.Watch(ctx, key, clientv3.WithCreatedNotify())
-			return receive(watches[i])
-		})
-	}
-	if err := opening.Wait(); err != nil {
-		return "", err
-	}
-	for range events {
-		if _, err := b.Members()[0].Client().Put(ctx, key, value); err != nil {
-			return "", err
-		}
-		for _, watch := range watches {
-			if err := receive(watch); err != nil {
-				return "", err
-			}
-		}
-	}
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", proxy.Pid()))
-	return string(status), err
-}
-
-func receive(watch clientv3.WatchChan) error {
-	response, open := <-watch
-	if !open {
-		return errors.New("a watch ended or timed out")
-	}
-	return response.Err()
 }

@@ -2,11 +2,7 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
@@ -63,7 +59,7 @@ func compareSpeed(ctx context.Context, c Config, subject string) error {
 		if app.Endpoints, err = place(ctx, b.network, b.Cluster, app.RTT); err != nil {
 			return err
 		}
-		if err := b.runSpeedApp(ctx, c.Out, app); err != nil {
+		if err := b.runApp(ctx, c.Out, app); err != nil {
 			return err
 		}
 	}
@@ -94,31 +90,4 @@ func place(ctx context.Context, n cluster.Network, c *cluster.Cluster, apart tim
 		endpoints = append(endpoints, endpoint)
 	}
 	return endpoints, nil
-}
-
-// runSpeedApp runs the application in its own process, so that it does not delay the relays in this one.
-func (b *testbed) runSpeedApp(ctx context.Context, out io.Writer, app speedApp) error {
-	arg, err := json.Marshal(app)
-	if err != nil {
-		return err
-	}
-	cmd, err := cluster.Role(b.network, "application", "speed", string(arg))
-	if err != nil {
-		return err
-	}
-	cmd.Stdout = out
-	p, err := cluster.Spawn(cmd, filepath.Join(b.dir, "speed.log"))
-	if err != nil {
-		return err
-	}
-	defer p.Kill()
-	select {
-	case <-p.Done:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	if text, err := os.ReadFile(p.Log); err != nil || len(text) > 0 || !cmd.ProcessState.Success() {
-		return endedEarly(p)
-	}
-	return nil
 }

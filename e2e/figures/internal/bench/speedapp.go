@@ -2,9 +2,7 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"log/slog"
 	"os"
 	"slices"
 	"time"
@@ -31,18 +29,7 @@ type speedApp struct {
 	Runs      int
 }
 
-func speedMain() {
-	slog.SetLogLoggerLevel(slog.LevelError)
-	var app speedApp
-	err := json.Unmarshal([]byte(os.Args[1]), &app)
-	if err == nil {
-		err = app.run()
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-}
+func (speedApp) role() string { return "speed" }
 
 // run leaves its clients open, since the process ends with it.
 func (a speedApp) run() error {

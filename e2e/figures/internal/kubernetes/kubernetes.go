@@ -111,7 +111,7 @@ func (t trial) run(ctx context.Context, program, dir string) (*user, error) {
 	}
 	switch t.route {
 	case viaRelay, viaGRPC:
-		flags := []string{"--cluster", "--prefer", "first"}
+		flags := []string{"--cluster", "--grpc=false", "--prefer", "first"}
 		if t.route == viaGRPC {
 			flags = []string{"--cluster", "--grpc"}
 		}
