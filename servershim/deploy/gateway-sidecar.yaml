@@ -32,7 +32,6 @@ spec:
           limits: {memory: 512Mi} # docs/kubernetes.md says how to size it.
         env:
         - {name: GOMEMLIMIT, value: 400MiB} # Keep it at about 80 % of the memory limit.
-        - {name: GOGC, value: "200"} # GOMEMLIMIT turns the gateway's own tuning off, and Go's default costs more CPU time.
         securityContext:
           runAsNonRoot: true
           runAsUser: 65532 # The image's default user is root.

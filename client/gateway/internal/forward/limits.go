@@ -47,10 +47,10 @@ func (c *Config) admitRequest(ctx context.Context, size memory.Bytes) (release f
 }
 
 // reserve waits for memory, and returns a status if the call cannot have any.
-func (c *Config) reserve(ctx context.Context, account *memory.Account, size memory.Bytes) (*memory.Hold, error) {
-	began := time.Now()
-	held, err := c.memory.Reserve(ctx, account, size)
-	if waited := time.Since(began); waited >= longMemoryWait {
+func (c *Config) reserve(ctx context.Context, account *memory.Account, size memory.Bytes, began time.Time) (*memory.Hold, error) {
+	queued := time.Now()
+	held, err := c.memory.Reserve(ctx, account, size, began)
+	if waited := time.Since(queued); waited >= longMemoryWait {
 		c.limitLog.waits.Do(func() {
 			c.Log.Warn("large reads wait until clients have taken earlier responses", "event", "memory_limit", "client", connectionOf(ctx).remote.String(),
 				"waited", waited.Round(time.Millisecond), "remedy", "read in pages, or raise GOMEMLIMIT and the gateway's memory")

@@ -3,6 +3,7 @@ package forward
 import (
 	"context"
 	"io"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -20,7 +21,7 @@ func (c *Config) forwardStream(ctx context.Context, client grpc.ServerStream, na
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if name == pb.KV_RangeStream_FullMethodName {
-		held, err := c.reserve(ctx, connectionOf(ctx).memory.Account(memory.Downloads), listChunk)
+		held, err := c.reserve(ctx, connectionOf(ctx).memory.Account(memory.Downloads), listChunk, time.Now())
 		if err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -72,6 +73,7 @@ func (c *Config) invoke(ctx context.Context, s grpc.ServerStream, name string, r
 // sent again. It waits outside the picker, so it takes neither a stream nor memory at a member.
 func (u *unaryCall) read(ctx context.Context, kind memory.ReadKind) (*memory.Hold, error) {
 	account := connectionOf(ctx).memory.Account(memory.Calls)
+	began := time.Now()
 	held, err := u.readWithinRoom(ctx, account, kind)
 	size, isTooLarge := refusedSize(err)
 	if !isTooLarge {
@@ -80,7 +82,7 @@ func (u *unaryCall) read(ctx context.Context, kind memory.ReadKind) (*memory.Hol
 	if u.compresses {
 		size *= assumedCompression
 	}
-	if held, err = u.reserve(ctx, account, costOf(u.client, size)); err != nil {
+	if held, err = u.reserve(ctx, account, costOf(u.client, size), began); err != nil {
 		return nil, err
 	}
 	if err := u.attempt(ctx, math.MaxInt32); err != nil {

@@ -18,9 +18,12 @@ const (
 )
 
 // share returns how much an account may hold, and still be granted more. A few responses at once keep a connection busy.
-// Streams get more, because most of what they reserve is a guess.
+// Watches get more, because each waits for its member's next pass whatever the size of its history.
 func (k Kind) share(limit Bytes) Bytes {
-	return limit / [kinds]Bytes{Calls: 8, Downloads: 4, Watches: 2}[k]
+	if k == Watches {
+		return limit / 2
+	}
+	return limit / 8
 }
 
 // progressBytes is how much a connection has to take to count as reading. The replies to its pings do not add up to that.
@@ -62,6 +65,7 @@ type Account struct {
 
 	held            Bytes
 	waiters         []*waiter // Oldest first.
+	waitsSince      time.Time // When the call of the waiter began that put it into the queue.
 	deliveries      int       // How many of its holds wait for the client.
 	deliveringSince time.Time // When that count last left zero.
 	isEvicted       bool      // Its connection is being closed.

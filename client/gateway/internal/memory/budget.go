@@ -44,7 +44,7 @@ type Budget struct {
 	mu         sync.Mutex // Guards the following, and all accounts and holds.
 	used       Bytes      // The sum of [Budget.counted] over the holders.
 	holders    map[*Account]struct{}
-	queue      []*Account // Those that have waiters, in the order in which they began to wait or were last served.
+	queue      []*Account // Those that have waiters, the oldest first.
 	servesLast bool       // The next turn is that of the end of the queue.
 	stallTimer *time.Timer
 
@@ -82,12 +82,12 @@ func (b *Budget) Charge(a *Account, size Bytes) *Hold {
 }
 
 // Reserve waits until both the budget and the account have room. A reservation may exceed that room, so that no response
-// is too large to be served.
-func (b *Budget) Reserve(ctx context.Context, a *Account, size Bytes) (*Hold, error) {
+// is too large to be served. began is when the call arrived, which decides its place in the queue.
+func (b *Budget) Reserve(ctx context.Context, a *Account, size Bytes, began time.Time) (*Hold, error) {
 	w := &waiter{hold: &Hold{budget: b, account: a}, size: size, decided: make(chan error, 1)}
 	b.update(func() {
 		if len(a.waiters) == 0 {
-			b.queue = append(b.queue, a)
+			b.enqueue(a, began)
 		}
 		a.waiters = append(a.waiters, w)
 	})
@@ -166,6 +166,15 @@ func (b *Budget) update(change func()) {
 	if len(b.queue) > 0 && b.stallTimer == nil {
 		b.stallTimer = time.AfterFunc(stallCheckInterval, b.checkStalls)
 	}
+}
+
+func (b *Budget) enqueue(a *Account, began time.Time) {
+	place := len(b.queue)
+	for place > 0 && b.queue[place-1].waitsSince.After(began) {
+		place--
+	}
+	a.waitsSince = began
+	b.queue = slices.Insert(b.queue, place, a)
 }
 
 // nextInTurn returns an account that waits and is below its share, or nil. The two ends of the queue alternate. So nobody

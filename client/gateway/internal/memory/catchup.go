@@ -37,7 +37,7 @@ type CatchUp struct {
 // BeginCatchUp waits until a stream may ask for history. The reservation ends by itself unless [CatchUp.End] comes first.
 func (b *Budget) BeginCatchUp(ctx context.Context, a *Account) (*CatchUp, error) {
 	b.update(func() { b.catchUps.open++ })
-	hold, err := b.Reserve(ctx, a, guessed)
+	hold, err := b.Reserve(ctx, a, guessed, time.Now())
 	if err != nil {
 		b.update(b.catchUps.close)
 		return nil, err

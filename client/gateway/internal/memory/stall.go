@@ -16,7 +16,7 @@ const (
 	stallCheckInterval = 100 * time.Millisecond
 	// maxDownloadStall is how long new downloads wait behind the unread ones of their own connection. A program may read
 	// those only after a new one, and would hang.
-	maxDownloadStall = 10 * time.Second
+	maxDownloadStall = time.Minute
 )
 
 var errUnreadDownloads = status.Error(codes.ResourceExhausted,
@@ -52,7 +52,7 @@ func (b *Budget) refuseBlockedDownloads(now time.Time) {
 }
 
 // chooseEvictions returns the stalled accounts that have to go, the largest first. They may stay while they hold up nobody,
-// or together hold at most half of the budget, because the other half then still turns over. So a client that is the only
+// or together hold at most half of the budget, because the other half then still turns over. So an account that is the only
 // one to stall is never evicted.
 func (b *Budget) chooseEvictions(now time.Time) []*Account {
 	isHeldUp := func(a *Account) bool { return a.held < a.kind.share(b.limit) && a.stalledFor(now) < minStall }

@@ -11,12 +11,15 @@ import (
 // resident. With it, the heap grows by 16 MiB plus a quarter between two collections.
 const gcPercent, ballastBytes = 25, 64 << 20
 
-// tuneHeap leaves the settings of the operator alone. The result restores the previous ones.
+// ballastPart limits the ballast to a part of GOMEMLIMIT, as its divisor, because it counts towards that limit.
+const ballastPart = 6
+
+// tuneHeap leaves the operator's GOGC alone. The result restores the previous setting.
 func tuneHeap() (restore func()) {
-	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
+	if os.Getenv("GOGC") != "" {
 		return func() {}
 	}
-	ballast := make([]byte, ballastBytes)
+	ballast := make([]byte, min(ballastBytes, debug.SetMemoryLimit(-1)/ballastPart))
 	previous := debug.SetGCPercent(gcPercent)
 	return func() {
 		debug.SetGCPercent(previous)

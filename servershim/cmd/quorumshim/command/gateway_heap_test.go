@@ -8,7 +8,7 @@ import (
 func TestHeapIsTunedUnlessTheOperatorHasDoneSo(t *testing.T) {
 	const operators = 77
 	defer debug.SetGCPercent(debug.SetGCPercent(operators))
-	for variable, want := range map[string]int{"GOGC": operators, "GOMEMLIMIT": operators, "UNRELATED": gcPercent} {
+	for variable, want := range map[string]int{"GOGC": operators, "GOMEMLIMIT": gcPercent, "UNRELATED": gcPercent} {
 		t.Setenv("GOGC", "")
 		t.Setenv("GOMEMLIMIT", "")
 		t.Setenv(variable, "77")
