@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"time"
 
@@ -121,6 +122,8 @@ func (a memoryApp) measure(ctx context.Context) (result burstResult, err error) 
 }
 
 func (a memoryApp) connect(ctx context.Context, sockets *valve) ([]rawConn, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
 	conns := make([]rawConn, a.Row.connections())
 	var dials errgroup.Group
 	dials.SetLimit(concurrentDials)
@@ -130,7 +133,10 @@ func (a memoryApp) connect(ctx context.Context, sockets *valve) ([]rawConn, erro
 			return err
 		})
 	}
-	return conns, dials.Wait()
+	if err := dials.Wait(); err != nil {
+		return nil, fmt.Errorf("open %d connections, which needs a limit of open files of 2.5 times as many: %w", len(conns), err)
+	}
+	return conns, nil
 }
 
 // burst is many concurrent calls.

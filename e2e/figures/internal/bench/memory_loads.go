@@ -91,7 +91,7 @@ type transport string
 
 const (
 	sharedGRPC   transport = "gRPC shared"   // one connection for each client
-	separateGRPC transport = "gRPC separate" // one connection for each call
+	separateGRPC transport = "gRPC separate" // one connection for each call, up to maxConnections
 	// Without TLS, etcd serves JSON only on HTTP/1, where each concurrent call needs a connection.
 	separateJSON transport = "JSON"
 )
@@ -141,13 +141,23 @@ func (r memoryRow) String() string {
 
 func (r memoryRow) clients() int { return max(1, r.Load.Stalled) }
 
-func (r memoryRow) calls() int { return r.clients() * r.Load.Count * int(r.Scale) }
+// maxConnections fits a limit of 20,000 open files, with which the gateway accepts 8,750 clients. It closes further
+// connections before they carry a call, which would test that limit and not its memory.
+const maxConnections = 8000
+
+func (r memoryRow) calls() int {
+	calls := r.clients() * r.Load.Count * int(r.Scale)
+	if r.Transport == separateJSON {
+		return min(calls, maxConnections)
+	}
+	return calls
+}
 
 func (r memoryRow) connections() int {
 	if r.Transport == sharedGRPC {
 		return r.clients()
 	}
-	return r.calls()
+	return min(r.calls(), maxConnections)
 }
 
 // size describes the calls, such as "200 of 5 MB".
