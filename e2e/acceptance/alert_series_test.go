@@ -52,7 +52,7 @@ func startScrapeTargets(t *testing.T, c *cluster.Cluster, endpoints []string) sc
 		case "grpc":
 			args = append(args, "--grpc")
 		case "relay":
-			args = append(args, "--cluster") // It needs that behind a load balancer.
+			args = append(args, "--grpc=false", "--cluster") // The relay needs --cluster behind a load balancer.
 		}
 		cmd, err := cluster.Role(c.Network(), cluster.ClientHost, role, args...)
 		must(t, err)

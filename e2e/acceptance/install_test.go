@@ -216,6 +216,7 @@ func TestInstalledGatewayFailsOverInItsMode(t *testing.T) {
 		})
 		t.Run(name+"/an existing installation keeps the relay", func(t *testing.T) {
 			i, c := newInstallation(t), start(t, cluster.Config{})
+			i.addSetting("QUORUMSHIM_GRPC=false")
 			i.addSetting("QUORUMSHIM_ENDPOINTS=" + strings.Join(c.Endpoints(), ","))
 			install(i)
 			if partitionAFollower(t, c, i.startGateway(c)) {

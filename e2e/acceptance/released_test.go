@@ -118,7 +118,7 @@ func (r mixedRun) startGateway() (*clientv3.Client, string) {
 	must(r.t, err)
 	metrics, err := r.Network().Listen(cluster.ClientHost, cluster.ShimPort)
 	must(r.t, err)
-	r.tools.spawn(r.t, r.Cluster, "gateway", r.endpoints, "--prefer=first", "--listen-addr", address, "--metrics-listen", metrics)
+	r.tools.spawn(r.t, r.Cluster, "gateway", r.endpoints, "--grpc=false", "--prefer=first", "--listen-addr", address, "--metrics-listen", metrics)
 	health := "http://" + metrics + "/health"
 	r.awaitPage(health, " healthy", 3)
 	cfg := r.ClientConfig()

@@ -83,12 +83,18 @@ func withoutSettings(env []string) []string {
 // Gateway starts a gateway for the endpoints on a host, and waits until it listens. It returns the process and the
 // host:port for clients. The role "shim" runs the quorumwise gateway, and "etcd" runs etcd's own gateway. The output is
 // appended to the file named by log.
+//
+// The quorumwise gateway gets --grpc=false unless the flags name its mode, because its default depends on the network
+// and on the release.
 func Gateway(ctx context.Context, n Network, host, role string, endpoints []string, log string, flags ...string) (*Process, string, error) {
 	address, err := n.Listen(host, GatewayPort)
 	if err != nil {
 		return nil, "", err
 	}
 	args := append([]string{"gateway", "start", "--listen-addr", address, "--endpoints", strings.Join(endpoints, ",")}, flags...)
+	if role != "etcd" && !slices.ContainsFunc(flags, namesMode) {
+		args = append(args, "--grpc=false")
+	}
 	cmd, err := Role(n, host, role, args...)
 	if err != nil {
 		return nil, "", err
@@ -102,6 +108,8 @@ func Gateway(ctx context.Context, n Network, host, role string, endpoints []stri
 	}
 	return p, address, nil
 }
+
+func namesMode(flag string) bool { return flag == "--grpc" || strings.HasPrefix(flag, "--grpc=") }
 
 // awaitListener waits until the process accepts connections. On an error, the process has ended.
 func (p *Process) awaitListener(ctx context.Context, n Network, name, address string) error {

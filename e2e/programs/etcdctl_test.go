@@ -30,7 +30,7 @@ func TestEtcdctlSeesADeadMemberThroughTheFirstGatewayOfTheManual(t *testing.T) {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t, cluster.Config{})
-			s.gateway.command = firstCommand(t, page) + " --metrics-listen " + pageMetrics
+			s.gateway.command = firstCommand(t, page) + " --grpc --metrics-listen " + pageMetrics
 			s.gateway.start()
 			expectHealthy := func(members, exitCode int) {
 				t.Helper()
