@@ -46,7 +46,7 @@ const proxyWithoutMember = "a proxy answers, but its member does not"
 // These explanations also set a field of [Diagnosis].
 const (
 	nothingListens  = "nothing listens there"
-	unknownCA       = "the server's certificate is signed by a CA that we do not trust"
+	unknownCA       = "the server's certificate is signed by a CA that we do not trust: give that CA with --cacert, or in Go with RootCAs"
 	speaksPlainText = "the server speaks plain text, not TLS: start it with --cert-file and --key-file, or use http"
 	notEtcd         = "what answers there is not etcd: give the address of its client URL"
 )
