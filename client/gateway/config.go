@@ -92,7 +92,8 @@ type Config struct {
 	// is as many as the process's file descriptor limit allows.
 	MaxConnections int
 
-	// GRPC turns on the gRPC mode. If it is nil, the gateway is a TCP relay.
+	// GRPC turns on the gRPC mode. If it is nil, the gateway is a TCP relay, even where the command would forward calls
+	// by default.
 	GRPC *GRPCConfig
 
 	// WaitForDNS keeps the gateway running if no endpoint resolves at startup, or if DiscoverySRV has no usable record.
@@ -148,6 +149,15 @@ func (c *GRPCConfig) validateListener(address net.Addr) error {
 		return fmt.Errorf("--lend-certificate would lend it to everybody who reaches %v: listen on loopback, or require client certificates with --trusted-ca-file", address)
 	}
 	return nil
+}
+
+// exposesPlainText reports whether calls that the members want encrypted reach the gateway over the network without TLS.
+func (c Config) exposesPlainText(listener net.Addr) bool {
+	if c.GRPC == nil || c.GRPC.ServerTLS != nil {
+		return false
+	}
+	tcp, isTCP := listener.(*net.TCPAddr)
+	return isTCP && !tcp.IP.IsLoopback() && c.Credentials.Info().SecurityProtocol == "tls"
 }
 
 func (c Config) validate() error {

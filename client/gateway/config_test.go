@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"crypto/tls"
+	"net"
 	"strings"
 	"testing"
 
@@ -23,6 +25,40 @@ func TestPlainTextToTLSEndpointsIsLogged(t *testing.T) {
 		output := captureLog(t)
 		newGateway(c.config, fakemember.Listen()).views.close()
 		if warned := strings.Contains(output.String(), "Config.Credentials"); warned != c.warns {
+			t.Errorf("%s: warned is %v, want %v", name, warned, c.warns)
+		}
+	}
+}
+
+// listenerAt claims an address without opening a socket.
+type listenerAt struct {
+	net.Listener
+	address net.Addr
+}
+
+func (l listenerAt) Addr() net.Addr { return l.address }
+
+func TestPlainTextBeyondLoopbackBeforeTLSMembersIsLogged(t *testing.T) {
+	secure := credentials.NewTLS(nil)
+	anywhere, loopback := &net.TCPAddr{IP: net.IPv4zero}, &net.TCPAddr{IP: net.IPv6loopback}
+	for name, c := range map[string]struct {
+		config  Config
+		address net.Addr
+		warns   bool
+	}{
+		"all addresses":       {Config{Credentials: secure, GRPC: &GRPCConfig{}}, anywhere, true},
+		"one address":         {Config{Credentials: secure, GRPC: &GRPCConfig{}}, &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true},
+		"loopback":            {Config{Credentials: secure, GRPC: &GRPCConfig{}}, loopback, false},
+		"Unix socket":         {Config{Credentials: secure, GRPC: &GRPCConfig{}}, &net.UnixAddr{Name: "gateway.sock"}, false},
+		"a certificate":       {Config{Credentials: secure, GRPC: &GRPCConfig{ServerTLS: &tls.Config{}}}, anywhere, false},
+		"members without TLS": {Config{GRPC: &GRPCConfig{}}, anywhere, false},
+		"relay":               {Config{Credentials: secure}, anywhere, false},
+	} {
+		output := captureLog(t)
+		g := newGateway(c.config, listenerAt{address: c.address})
+		g.views.close()
+		g.flushLog()
+		if warned := strings.Contains(output.String(), "--cert-file"); warned != c.warns {
 			t.Errorf("%s: warned is %v, want %v", name, warned, c.warns)
 		}
 	}

@@ -165,6 +165,10 @@ func newGateway(c Config, lis net.Listener) *gateway {
 	}
 	g.dial = g.dialMember
 	g.log, g.flushLog = incident.NonBlocking(slog.Default())
+	if c.exposesPlainText(lis.Addr()) {
+		g.log.Warn("the members speak TLS, but the gateway serves plain text beyond loopback, so its clients' passwords and data cross the network unencrypted",
+			"address", lis.Addr().String(), "remedy", "give --cert-file and --key-file, or listen on loopback")
+	}
 	g.relay = relay.New(c.forRelay(g.dial, g.noteRefusal))
 	g.views = newPublisher(g.relay, c.Prefer, g.log)
 	if !c.WaitForDNS {

@@ -57,7 +57,8 @@ type grpcMode struct {
 	needsRelay   atomic.Bool // Some client has depended on the relay's failover.
 	refusals     rate.Sometimes
 
-	sawTLS, sawPlainMemberList atomic.Bool // See [grpcMode.findings].
+	// These hold the address of the latest client that has caused a warning, or nil. See [grpcMode.findings].
+	tlsClient, memberListClient atomic.Pointer[string]
 }
 
 func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMode, error) {
@@ -83,7 +84,7 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 	}
 	m.calls = forward.NewServer(forward.Config{
 		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Log: p.log, MemberJobs: guard,
-		AdvertiseURLs: advertised, OnPlainMemberList: func() { m.sawPlainMemberList.Store(true) },
+		AdvertiseURLs: advertised, OnPlainMemberList: func(client string) { m.memberListClient.Store(&client) },
 	})
 	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC, PrefersMember: c.Prefer == First || c.Prefer == Leader, MemberJobs: guard}
 	m.http = newHTTPServer(address, m.calls, p.relay, api, func(r *http.Request) error {
@@ -251,7 +252,7 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 		return
 	}
 	if spoken == mux.TLS {
-		m.sawTLS.Store(true)
+		m.tlsClient.Store(new(raw.RemoteAddr().String()))
 		m.needsRelay.Store(true)
 		if m.prepareRelay(ctx) != nil {
 			client.Close()

@@ -14,20 +14,24 @@ const (
 	causeMemberList prober.Cause = "member_list"
 )
 
-// These warnings of the gRPC mode are about what a client has done. They never end, because the gateway cannot tell whether
-// that client is still unprotected: one that has followed the member list never comes back.
-var (
-	tlsRelayed = prober.Warning{
+// tlsRelayed is about what a client has done. It never ends, because the gateway cannot tell whether that client is still
+// unprotected.
+func tlsRelayed(client string) prober.Warning {
+	return prober.Warning{
 		Cause:  causeTLSRelayed,
-		Detail: "a client has spoken TLS, so its connection was only relayed, and is closed in a failover",
-		Remedy: "give the gateway --cert-file and --key-file",
+		Detail: fmt.Sprintf("the client at %s has spoken TLS, so its connection was only relayed, and is closed in a failover", client),
+		Remedy: "give the gateway --grpc, --cert-file and --key-file, or --grpc=false if clients log in by certificate",
 	}
-	plainMemberList = prober.Warning{
+}
+
+// plainMemberList never ends either, because a client that has followed the member list does not come back.
+func plainMemberList(client string) prober.Warning {
+	return prober.Warning{
 		Cause:  causeMemberList,
-		Detail: "a client has listed the members, and bypasses the gateway if it follows their URLs",
+		Detail: fmt.Sprintf("the client at %s has listed the members, and bypasses the gateway if it follows their URLs", client),
 		Remedy: "if a client follows the member list, give --advertise-client-url, and then restart that client",
 	}
-)
+}
 
 // relayedToBalancer is the warning for relayed connections while members share the address of a load balancer.
 func relayedToBalancer(usesAdvertisedURLs bool) prober.Warning {
@@ -48,11 +52,11 @@ const advertisedURLWait = warn.RestartTime + 10*time.Second
 
 // findings returns what the gRPC mode has to warn of, besides the picker's warnings.
 func (m *grpcMode) findings(members []prober.Member) (all []warn.Finding[prober.Warning]) {
-	if m.sawTLS.Load() {
-		all = append(all, warn.Certain(tlsRelayed)...)
+	if client := m.tlsClient.Load(); client != nil {
+		all = append(all, warn.Certain(tlsRelayed(*client))...)
 	}
-	if m.sawPlainMemberList.Load() {
-		all = append(all, warn.Certain(plainMemberList)...)
+	if client := m.memberListClient.Load(); client != nil {
+		all = append(all, warn.Certain(plainMemberList(*client))...)
 	}
 	surplus := len(members) - len(byEndpoint(members)) // So many have no address apart from that of a load balancer.
 	if surplus == 0 {

@@ -53,7 +53,7 @@ type Config struct {
 	// AdvertiseURLs, unless it is empty, replaces the client URLs in the member list.
 	AdvertiseURLs []string
 	// OnPlainMemberList is called when a client has been told the members' own URLs.
-	OnPlainMemberList func()
+	OnPlainMemberList func(client string)
 	// MemberJobs is nil unless AdvertiseURLs is set.
 	MemberJobs *memberjob.Guard
 
@@ -138,7 +138,7 @@ func (c *Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) err
 		return err
 	}
 	if len(c.AdvertiseURLs) == 0 {
-		c.OnPlainMemberList()
+		c.OnPlainMemberList(connectionOf(ctx).remote.String())
 		return s.SendMsg(list)
 	}
 	c.MemberJobs.NoteMemberList(len(list.GetMembers()))
