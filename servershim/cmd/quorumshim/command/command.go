@@ -99,7 +99,7 @@ overrides its variable. The status and drain commands also read etcdctl's ETCDCT
 		PersistentPreRunE: applyEnvironment,
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
 	}
-	cmd.AddCommand(newServeCommand(), newStatusCommand(), newDrainCommand(), newGatewayCommand(), newVersionCommand(),
+	cmd.AddCommand(newServeCommand(), newStatusCommand(), newDrainCommand(), newGatewayCommand(), newVersionCommand(), newGRPCProxyCommand(),
 		newUnitCommand("systemd-announce-stop", announceStop, "the leadership is not handed over"),
 		newUnitCommand("systemd-linger", systemd.Host.Linger, "the gateways do not wait for other services"))
 	cmd.SetFlagErrorFunc(explainFlagError)

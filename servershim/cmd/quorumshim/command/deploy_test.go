@@ -184,7 +184,7 @@ func TestImageHoldsWhatIsBuilt(t *testing.T) {
 func TestDeployedMetricsExist(t *testing.T) {
 	member, shim, gateway := listen(t, "", "", nil), testport.Free(t), testport.Free(t)
 	start(t, "serve", "--etcd-endpoint", member, "--listen", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+shim, "--drain-time", "0")
-	start(t, "gateway", "--endpoints", member, "--listen-addr", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+gateway)
+	start(t, "gateway", "--grpc=false", "--endpoints", member, "--listen-addr", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+gateway)
 	files, ofClient := deployed(t), describeClientMetrics()
 	eventually(t, func() error { // Some series exist only after the first check.
 		var exported []byte

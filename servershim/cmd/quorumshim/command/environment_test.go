@@ -14,8 +14,14 @@ import (
 	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
 
+// childVariable makes the test program act as quorumshim.
+const childVariable = "QUORUMWISE_ACT_AS_QUORUMSHIM"
+
 // The tests must not pick up the cluster, the credentials, the proxy or systemd's sockets in the developer's shell.
 func init() {
+	if os.Getenv(childVariable) != "" {
+		return // Its parent has removed those, and a test may have set others.
+	}
 	foreign := regexp.MustCompile(`^(ETCDCTL_|QUORUMSHIM_|LISTEN_|NOTIFY_SOCKET$|(?i:https?_proxy)$)`)
 	for _, entry := range os.Environ() {
 		if name, _, _ := strings.Cut(entry, "="); foreign.MatchString(name) {

@@ -28,7 +28,11 @@ func explainFlagError(cmd *cobra.Command, err error) error {
 	if letters := unknown.GetSpecifiedShortnames(); letters != "" {
 		return unknownShortFlag(cmd, letters)
 	}
-	return unknownFlag(cmd, "--"+unknown.GetSpecifiedName())
+	name := unknown.GetSpecifiedName()
+	if advice, isOfProxy := grpcProxyFlags[name]; isOfProxy && cmd.Name() == "gateway" {
+		return fmt.Errorf("--%s is a flag of etcd's grpc-proxy: %s", name, advice)
+	}
+	return unknownFlag(cmd, "--"+name)
 }
 
 // expectedValues describes the types of flags that pflag can refuse. The only flag of another such type is --log-level.

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -31,19 +29,24 @@ type gatewayOptions struct {
 	pprof      pprofFlag
 }
 
-func newGatewayCommand() *cobra.Command {
-	var o gatewayOptions
+func newGatewayCommand() *cobra.Command { return new(gatewayOptions).command() }
+
+// command returns the command whose flags fill o.
+func (o *gatewayOptions) command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gateway",
 		Short: "Run a proxy that provides failover for etcd clients in any language",
 		Long: `Run a proxy that provides failover for etcd clients in any language.
 
+By default, the gateway runs as with --grpc if the members speak plain text, it listens on loopback, and
+neither a certificate setting nor --prefer is given. Otherwise it runs as with --grpc=false, and logs why.
+
 With --grpc, the gateway serves etcd's gRPC and JSON APIs, and forwards each call to a healthy member.
 The client's connection, watches and leases survive a failover. Clients log in to etcd with their own
-passwords. The gateway terminates their TLS, so etcd sees only the gateway's certificate. Every client
-would gain the permissions of --cert, so that flag also requires --lend-certificate.
+passwords. With --cert-file the gateway terminates their TLS, so etcd sees only the gateway's certificate.
+Every client would gain the permissions of --cert, so that flag also requires --lend-certificate.
 
-Without --grpc it replaces 'etcd gateway start', with the same flags and defaults. It relays TCP, so TLS
+With --grpc=false it replaces 'etcd gateway start', with the same flags and defaults. It relays TCP, so TLS
 runs from the client to the member, and it fails over by closing the connection. If the members are behind
 a load balancer, the relay needs --cluster to fail over.
 
@@ -52,8 +55,8 @@ enabled, give --user, which is only for the gateway's own checks. The log and /h
 cannot work, and why.
 
 SIGHUP stops the gateway like SIGTERM. Certificates and the password file are read again without a signal.`,
-		Example: `  quorumshim gateway --grpc --endpoints a:2379,b:2379,c:2379
-  quorumshim gateway --grpc --endpoints etcd.default.svc:2379 --user gateway --password-file password.txt
+		Example: `  quorumshim gateway --endpoints a:2379,b:2379,c:2379
+  quorumshim gateway --endpoints etcd.default.svc:2379 --user gateway --password-file password.txt
   quorumshim gateway --endpoints https://127.0.0.1:2379 --cluster --prefer first --cacert ca.pem --cert client.pem --key client.key`,
 		Args:              flagsOnly("--endpoints", "start"), // as etcd has it
 		PersistentPreRunE: applyGatewayEnvironment,
@@ -101,6 +104,7 @@ func applyGatewayEnvironment(cmd *cobra.Command, args []string) error {
 }
 
 func (o *gatewayOptions) run(cmd *cobra.Command) error {
+	whyRelay := o.chooseMode(cmd.Flags())
 	if o.grpc.enabled {
 		defer tuneHeap()() // This comes first: Go would clear the ballast if it overlapped memory that has been freed.
 	}
@@ -136,6 +140,10 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 	if c.GRPC, err = o.grpc.config(cmd.Flags(), connect.Files(o.connection.files), secure); err != nil {
 		return err
 	}
+	if err := o.grpc.logLending(log, connect.Files(o.connection.files)); err != nil {
+		return err
+	}
+	whyRelay.log(log)
 	c.User, c.Password, c.DialTimeout = o.connection.user, o.connection.password, o.connection.dialTimeout
 	c.PasswordSource = o.connection.passwordSource(log)
 	// Registering fails only if another gateway of this process already reports the version.
@@ -147,9 +155,8 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 
 // warnOfUnusedAddresses names the addresses that give way to the first socket that systemd passes.
 func warnOfUnusedAddresses(log *slog.Logger, flags *pflag.FlagSet) {
-	// The package activation cannot count the sockets without taking them over.
-	sockets, _ := strconv.Atoi(os.Getenv("LISTEN_FDS"))
-	if sockets < 1 || os.Getenv("LISTEN_PID") != strconv.Itoa(os.Getpid()) {
+	sockets := passedSockets()
+	if sockets < 1 {
 		return
 	}
 	if flag := flags.Lookup("listen-addr"); flag.Changed {
@@ -163,7 +170,7 @@ func warnOfUnusedAddresses(log *slog.Logger, flags *pflag.FlagSet) {
 // warnOfOtherMode names the settings of the relay in the gRPC mode, and the reverse.
 func (o *gatewayOptions) warnOfOtherMode(log *slog.Logger, flags *pflag.FlagSet) {
 	if o.grpc.enabled {
-		warnOfIgnoredFlags(log, flags, "with --grpc it applies only to relayed connections, such as WebSocket, and not to gRPC calls", "prefer", "retry-delay")
+		warnOfIgnoredFlags(log, flags, "in the gRPC mode it applies only to relayed connections, such as WebSocket, and not to gRPC calls", "prefer", "retry-delay")
 		return
 	}
 	warnOfIgnoredFlags(log, flags, "it needs --grpc", grpcOnlyFlags...)

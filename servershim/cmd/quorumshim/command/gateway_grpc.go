@@ -3,6 +3,7 @@ package command
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 
 	"github.com/spf13/pflag"
 
@@ -20,16 +21,16 @@ type grpcFlags struct {
 }
 
 func (g *grpcFlags) register(f *pflag.FlagSet) {
-	f.BoolVar(&g.enabled, "grpc", false, "forward each gRPC or JSON call instead of relaying TCP, so that connections, watches and leases survive a failover")
+	f.BoolVar(&g.enabled, "grpc", false, "forward each gRPC or JSON call instead of relaying TCP, so that connections, watches and leases survive a failover (default: on if the members speak plain text, the gateway listens on loopback, and neither a certificate setting nor --prefer is given)")
 	f.StringVar(&g.server.Cert, "cert-file", "", "with --grpc, serve TLS with this certificate `file` (default: plain text)")
 	f.StringVar(&g.server.Key, "key-file", "", "private key `file` for --cert-file")
 	f.StringVar(&g.server.CA, "trusted-ca-file", "", "with --grpc, require client certificates signed by a CA in this `file`; without --grpc, an alias of --cacert, as in 'etcd gateway'")
 	f.BoolVar(&g.lendCertificate, "lend-certificate", false, "with --grpc, give every client the permissions that --cert has in etcd")
-	f.StringVar(&g.advertiseClientURL, "advertise-client-url", "", "with --grpc, replace the client URLs in etcd's member list with this `URL`, which keeps clients with AutoSync on the gateway, but hides dead members from etcdctl and makes defragmentation and hashes fail; 'auto' means the gateway's listen address, and a comma-separated list of URLs names several gateways")
-	f.IntVar(&g.maxRequestBytes, "max-request-bytes", 0, "with --grpc, refuse requests of more than this `number` of bytes (default: 16 MiB)")
+	f.StringVar(&g.advertiseClientURL, "advertise-client-url", "", "in the gRPC mode, replace the client URLs in etcd's member list with this `URL`, which keeps clients with AutoSync on the gateway, but hides dead members from etcdctl and makes defragmentation and hashes fail; 'auto' means the gateway's listen address, and a comma-separated list of URLs names several gateways")
+	f.IntVar(&g.maxRequestBytes, "max-request-bytes", 0, "in the gRPC mode, refuse requests of more than this `number` of bytes (default: 16 MiB)")
 }
 
-// config returns nil without --grpc. member holds the files for the connections to etcd.
+// config returns nil for the relay. member holds the files for the connections to etcd.
 func (g *grpcFlags) config(flags *pflag.FlagSet, member connect.Files, secure bool) (*gateway.GRPCConfig, error) {
 	if !g.enabled {
 		return nil, refuseGRPCFlags(flags)
@@ -64,6 +65,25 @@ func refuseGRPCFlags(flags *pflag.FlagSet) error {
 	return nil
 }
 
+// logLending names the etcd user that clients become. It warns if they need no certificate of their own for that.
+func (g *grpcFlags) logLending(log *slog.Logger, member connect.Files) error {
+	if !g.enabled || member.Cert == "" {
+		return nil
+	}
+	chain, err := connect.ReadCertificates(member.Cert)
+	if err != nil {
+		return fmt.Errorf("--cert: %w", err)
+	}
+	log = log.With("common_name", chain[0].Subject.CommonName, "cert", member.Cert)
+	if g.server.CA != "" {
+		log.Info("lending the certificate to every client that --trusted-ca-file admits: a call without a token runs as the etcd user in its common name")
+		return nil
+	}
+	log.Warn("lending the certificate to every local client: a call without a token runs as the etcd user in its common name",
+		"remedy", "unless that is intended, lend a certificate that names no etcd user, or require client certificates with --trusted-ca-file")
+	return nil
+}
+
 // checkLending makes sure that no client gains a permission by accident. etcd sees only the gateway's
 // certificate: that admits the call, and its common name is the user of a call without a token.
 func (g *grpcFlags) checkLending(member connect.Files) error {
@@ -71,7 +91,7 @@ func (g *grpcFlags) checkLending(member connect.Files) error {
 	case g.server.CA != "" && g.server.Cert == "":
 		return fmt.Errorf("--trusted-ca-file %s: with --grpc it is the CA of the gateway's clients, and needs --cert-file and --key-file; give etcd's CA as --cacert", g.server.CA)
 	case member.Cert != "" && !g.lendCertificate:
-		return fmt.Errorf("--cert %s: with --grpc, every client would act with this certificate at etcd: add --lend-certificate if that is intended, or leave out --grpc so that clients use their own", member.Cert)
+		return fmt.Errorf("--cert %s: with --grpc, every client would act with this certificate at etcd: use --grpc=false so that clients keep their own, or add --lend-certificate only if every client may have its permissions", member.Cert)
 	case member.Cert == "" && g.lendCertificate:
 		return errors.New("--lend-certificate: there is no certificate to lend: give --cert and --key with https endpoints, or remove it")
 	}

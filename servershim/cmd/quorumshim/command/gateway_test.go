@@ -2,12 +2,18 @@ package command
 
 import (
 	"context"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/quorumwise/quorumwise/servershim/internal/testport"
 )
@@ -44,7 +50,7 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 		"--cert /no/such --key /no/such":                                                                               "--cacert, --cert, --key: open /no/such: no such file",
 		"--cacert " + filepath.Join(dir, "ca.key"):                                                                     "--cacert, --cert, --key:",
 		"--cert-file server.pem":                                                                                       "--cert-file has no effect on the TCP relay: add --grpc",
-		"--grpc " + certificate:                                                                                        "every client would act with this certificate at etcd: add --lend-certificate",
+		"--grpc " + certificate:                                                                                        "every client would act with this certificate at etcd: use --grpc=false so that clients keep their own, or add --lend-certificate only if",
 		"--grpc --lend-certificate --listen-addr :0 " + certificate:                                                    "would lend it to everybody who reaches",
 		"--grpc --lend-certificate":                                                                                    "there is no certificate to lend",
 		"--grpc --trusted-ca-file ca.pem":                                                                              "it is the CA of the gateway's clients, and needs --cert-file",
@@ -52,6 +58,9 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 		"--grpc --advertise-client-url https://gateway:23790":                                                          "want http://HOST:PORT",
 		"--grpc --advertise-client-url http://0.0.0.0:23790":                                                           "want http://HOST:PORT, where clients reach this gateway",
 		"--grpc --max-request-bytes -1":                                                                                "--max-request-bytes -1: want a positive number",
+		"--endpoints https://127.0.0.1:1 --advertise-client-url auto":                                                  "--advertise-client-url has no effect on the TCP relay: add --grpc",
+		"--lend-certificate " + certificate:                                                                            "--lend-certificate has no effect on the TCP relay: add --grpc",
+		"--max-request-bytes -1":                                                                                       "--max-request-bytes -1: want a positive number",
 		"--prefer moon":                                                                                                "--prefer moon: want any, first or leader",
 		"stop":                                                                                                         `unexpected argument "stop": name members with --endpoints`,
 	} {
@@ -101,7 +110,7 @@ func TestGatewayWithOneEndpointWarns(t *testing.T) {
 	for flag, warnings := range map[string]int{"--cluster=false": 1, "--no-discovery": 1, "--cluster": 0} {
 		t.Run(flag, func(t *testing.T) {
 			metrics := "127.0.0.1:" + testport.Free(t)
-			log, stop := start(t, "gateway", "--listen-addr", "127.0.0.1:0", "--metrics-listen", metrics, "--endpoints", members[0].address, flag)
+			log, stop := start(t, "gateway", "--grpc=false", "--listen-addr", "127.0.0.1:0", "--metrics-listen", metrics, "--endpoints", members[0].address, flag)
 			if warnings == 0 {
 				awaitPage(t, "http://"+metrics+"/health", members[1].address+" healthy")
 			} else {
@@ -128,7 +137,7 @@ func TestGatewayCAFlagWinsOverBothVariables(t *testing.T) {
 
 func TestGatewayTellsItsHealth(t *testing.T) {
 	member, metrics := listen(t, "", "", nil), testport.Free(t)
-	log, _ := start(t, "gateway", "--listen-addr", "127.0.0.1:0", "--endpoints", member, "--metrics-listen", "127.0.0.1:"+metrics)
+	log, _ := start(t, "gateway", "--grpc=false", "--listen-addr", "127.0.0.1:0", "--endpoints", member, "--metrics-listen", "127.0.0.1:"+metrics)
 	says(t, log, "etcd member is healthy")
 	client, err := net.Dial("tcp", says(t, log, `msg=listening address=(\S+)`)[1])
 	if err != nil {
@@ -155,4 +164,65 @@ func TestGatewayWarnsAndRunsWithDoubtfulInput(t *testing.T) {
 			says(t, log, "etcd member is healthy")
 		})
 	}
+}
+
+func TestGatewayWithoutThePrivateCANamesTheFlag(t *testing.T) {
+	dir := t.TempDir()
+	newCA(t, dir, "ca").issue("server", "127.0.0.1", time.Hour)
+	endpoints := "https://" + listen(t, dir, "server", nil) + ",https://" + listen(t, dir, "server", nil)
+	log, _ := start(t, "gateway", "--listen-addr", "127.0.0.1:0", "--endpoints", endpoints)
+	says(t, log, "level=WARN .*signed by a CA that we do not trust: give that CA with --cacert")
+}
+
+func TestGatewayLogsTheNameThatItLends(t *testing.T) {
+	t.Chdir(t.TempDir())
+	authority := newCA(t, ".", "ca")
+	authority.issue("server", "127.0.0.1", time.Hour)
+	authority.issue("root", "", time.Hour)
+	lending := "gateway --grpc --listen-addr 127.0.0.1:0 --cacert ca.pem --cert root.pem --key root.key --lend-certificate --endpoints " + listen(t, ".", "server", nil)
+	for flags, want := range map[string]string{
+		"": `level=WARN msg="lending the certificate to every local client.* common_name=root .*remedy=.*--trusted-ca-file`,
+		" --cert-file server.pem --key-file server.key --trusted-ca-file ca.pem": `level=INFO msg="lending the certificate .* common_name=root `,
+	} {
+		log, stop := start(t, strings.Fields(lending+flags)...)
+		says(t, log, want)
+		stop()
+	}
+}
+
+func TestGatewayWarningsNameTheClient(t *testing.T) {
+	members, metrics := startStubMembers(t, 2), "127.0.0.1:"+testport.Free(t)
+	log, _ := start(t, "gateway", "--listen-addr", "127.0.0.1:0", "--metrics-listen", metrics, "--endpoints", members[0].address+","+members[1].address)
+	address := says(t, log, `msg=listening address=(\S+)`)[1]
+	dial := func() net.Conn {
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		return conn
+	}
+	expectWarning := func(cause string, client net.Conn) {
+		named := "the client at " + regexp.QuoteMeta(client.LocalAddr().String()) + " "
+		says(t, log, "level=WARN .*"+named+".* cause="+cause)
+		awaitPage(t, "http://"+metrics+"/health", "warning "+cause+": "+named)
+	}
+
+	withTLS := dial()
+	if _, err := io.WriteString(withTLS, "\x16\x03\x01"); err != nil {
+		t.Fatal(err)
+	}
+	expectWarning("tls_relayed", withTLS)
+
+	listing := dial()
+	channel, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return listing, nil }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer channel.Close()
+	if _, err := pb.NewClusterClient(channel).MemberList(t.Context(), &pb.MemberListRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	expectWarning("member_list", listing)
 }

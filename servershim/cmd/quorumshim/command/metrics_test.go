@@ -76,7 +76,7 @@ func TestGRPCGatewayRoutesAndMetrics(t *testing.T) {
 func TestBuildInfoAndProfiles(t *testing.T) {
 	for args, metric := range map[string]string{
 		"serve --listen 127.0.0.1:0 --drain-time 0 --drop-late-writes=false --etcd-endpoint": "quorumshim_build_info",
-		"gateway --listen-addr 127.0.0.1:0 --endpoints":                                      "quorumwise_gateway_build_info",
+		"gateway --grpc=false --listen-addr 127.0.0.1:0 --endpoints":                         "quorumwise_gateway_build_info",
 	} {
 		t.Run(metric, func(t *testing.T) {
 			url := startDaemon(t, args, "--enable-pprof")

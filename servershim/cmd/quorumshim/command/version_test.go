@@ -27,7 +27,7 @@ func TestVersionShowsTheRelease(t *testing.T) {
 // daemons are the commands that serve metrics. Each ends with the flag that names a member.
 var daemons = []struct{ args, buildInfo string }{
 	{"serve --listen 127.0.0.1:0 --drain-time 0 --drop-late-writes=false --etcd-endpoint", "quorumshim_build_info"},
-	{"gateway --listen-addr 127.0.0.1:0 --endpoints", "quorumwise_gateway_build_info"},
+	{"gateway --grpc=false --listen-addr 127.0.0.1:0 --endpoints", "quorumwise_gateway_build_info"},
 	{"gateway --grpc --listen-addr 127.0.0.1:0 --endpoints", "quorumwise_gateway_build_info"},
 }
 
