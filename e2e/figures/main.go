@@ -47,7 +47,8 @@ var figures = []figure{
 	{"noise", "like calls, but compares two official clients to show the measurement error", bench.Noise},
 	{"lone-write", "latency of one Put after a pause", bench.LoneWrite},
 	{"leases", "CPU use of the members for the leases of one client, and the most leases that it keeps", bench.Leases},
-	{"gateway-cost", "throughput and latency through the gateway", bench.GatewayCost},
+	{"features", "rate and CPU use of each feature: directly, through the library, the gateway and grpc-proxy", bench.Features},
+	{"relay", "like features, for Gets, Puts and lists through the TCP relay", bench.Relay},
 	{"memory", "peak memory of the gateway in bursts of calls and with clients that stop reading; needs Linux and 10 GiB", bench.Memory},
 }
 
@@ -60,6 +61,8 @@ func main() {
 	flag.IntVar(&c.Clients, "clients", 1000, "number of clients in watchers; if given, it also replaces the 100 clients with which service measures CPU use")
 	flag.IntVar(&c.Quota, "quota", 0, "CPU quota of each member in capacity, in `percent` of a core; the default is 10 to 20, which suits two cores")
 	flag.StringVar(&c.Etcd, "etcd", "", "`path` of the etcd binary for leases; the default is the built-in etcd")
+	flag.DurationVar(&c.Turn, "turn", 150*time.Millisecond, "how long each route is measured in a round of features and relay")
+	flag.StringVar(&c.Profile, "profile", "", "write CPU profiles of the gateway and the library for each row of features and relay to this `directory`")
 	flag.Func("only", "measure only the rows that match this `regexp`, such as leader-cut or '^0 ms'", func(text string) (err error) {
 		c.Only, err = regexp.Compile(text)
 		return err

@@ -28,6 +28,8 @@ type Config struct {
 	StartRate int            // clients of a fleet that start in a second
 	Quota     int            // each member's percentage of a core in capacity; zero selects the defaults
 	Etcd      string         // the path of an etcd binary for leases; empty selects the built-in one
+	Turn      time.Duration  // how long a route is measured at a time in features and relay
+	Profile   string         // the directory for their CPU profiles; empty means none
 	Only      *regexp.Regexp // selects rows by name; nil selects all
 	Dir       string         // for data and logs
 	Out       io.Writer
@@ -41,6 +43,7 @@ func Roles() map[string]func() {
 	roles["writer"] = serviceMain // The name keeps its log apart.
 	roles[speedApp{}.role()] = appMain[speedApp]
 	roles[memoryApp{}.role()] = appMain[memoryApp]
+	roles[featureApp{}.role()] = appMain[featureApp]
 	return roles
 }
 

@@ -28,19 +28,21 @@ func createRequest(create *pb.WatchCreateRequest) *pb.WatchRequest {
 	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}
 }
 
-// writeList writes the first keys under [listPrefix], with the given number of them in each revision.
-func writeList(ctx context.Context, cli *clientv3.Client, keys, valueSize, perRevision int) error {
+// writeKeys writes the keys with the numbers below count, perRevision of them at a time, and returns the last revision.
+func writeKeys(ctx context.Context, cli *clientv3.Client, key func(int) string, count, valueSize, perRevision int) (revision int64, err error) {
 	value := strings.Repeat("v", valueSize)
-	puts := make([]clientv3.Op, keys)
+	puts := make([]clientv3.Op, count)
 	for i := range puts {
-		puts[i] = clientv3.OpPut(listKey(i), value)
+		puts[i] = clientv3.OpPut(key(i), value)
 	}
 	for batch := range slices.Chunk(puts, perRevision) {
-		if _, err := cli.Txn(ctx).Then(batch...).Commit(); err != nil {
-			return fmt.Errorf("write the keys: %w", err)
+		response, err := cli.Txn(ctx).Then(batch...).Commit()
+		if err != nil {
+			return 0, fmt.Errorf("write the keys: %w", err)
 		}
+		revision = response.Header.Revision
 	}
-	return nil
+	return revision, nil
 }
 
 // expectCount keeps a route from looking good by delivering less than it should.

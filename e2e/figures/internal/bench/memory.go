@@ -153,7 +153,7 @@ func (r memoryRow) run(ctx context.Context, dir string, kind proxyKind) (run mem
 		return run, err
 	}
 	defer p.Kill()
-	if err := writeList(ctx, b.Members()[0].Client(), r.Load.Keys, r.Load.ValueSize, r.Load.keysPerRevision()); err != nil {
+	if _, err := writeKeys(ctx, b.Members()[0].Client(), listKey, r.Load.Keys, r.Load.ValueSize, r.Load.keysPerRevision()); err != nil {
 		return run, err
 	}
 	clock.Sleep(ctx, time.Second) // The proxy connects to all members.

@@ -47,7 +47,7 @@ type rawConn interface {
 // dial returns an established connection, which reads from its socket only while the valve is open.
 func (t transport) dial(ctx context.Context, address string, v *valve) (rawConn, error) {
 	dialSocket := func(ctx context.Context, address string) (net.Conn, error) {
-		socket, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		socket, err := dialTCP(ctx, address)
 		return valvedConn{socket, v}, err
 	}
 	if t == separateJSON {

@@ -55,20 +55,21 @@ func (b *testbed) printIdleRow(ctx context.Context, out io.Writer, kind proxyKin
 			return errors.Join(err, opening.Wait())
 		}
 		defer cli.Close()
-		opening.Go(func() error {
-			watches[i] = cli.Watch(ctx, key, clientv3.WithCreatedNotify())
-			return receive(watches[i])
+		opening.Go(func() (err error) {
+			watches[i], err = openWatch(ctx, cli, key)
+			return err
 		})
 	}
 	if err := opening.Wait(); err != nil {
 		return err
 	}
 	for range events {
-		if _, err := b.Members()[0].Client().Put(ctx, key, value); err != nil {
+		written, err := b.Members()[0].Client().Put(ctx, key, value)
+		if err != nil {
 			return err
 		}
 		for _, watch := range watches {
-			if err := receive(watch); err != nil {
+			if err := receiveEvents(watch, 1, written.Header.Revision); err != nil {
 				return err
 			}
 		}
@@ -83,12 +84,4 @@ func (b *testbed) printIdleRow(ctx context.Context, out io.Writer, kind proxyKin
 	}
 	printRow(out, kind.name, resident.String(), anonymous.String(), ((anonymous - withoutClients) / watchers).String())
 	return nil
-}
-
-func receive(watch clientv3.WatchChan) error {
-	response, open := <-watch
-	if !open {
-		return errors.New("a watch ended or timed out")
-	}
-	return response.Err()
 }

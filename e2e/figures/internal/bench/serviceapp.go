@@ -148,7 +148,7 @@ func (s *service) openStreams(ctx context.Context, ttl int) error {
 		return err
 	}
 	responses := s.cli.Watch(ctx, quietKey, clientv3.WithCreatedNotify())
-	if err := receive(responses); err != nil {
+	if _, err := nextResponse(responses); err != nil {
 		return err
 	}
 	go s.followStreams(session, responses)

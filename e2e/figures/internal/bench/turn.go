@@ -54,13 +54,14 @@ func (k callKind) through(cli *clientv3.Client) caller {
 
 // pace is how fast one turn went.
 type pace struct {
-	rate float64 // calls a second
-	p99  time.Duration
-	cpu  time.Duration // of this process, for each call
+	calls int
+	rate  float64 // calls a second
+	p99   time.Duration
+	cpu   time.Duration // of this process, for each call
 }
 
 func measureTurn(length time.Duration, concurrent int, call caller) (pace, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), length+10*time.Second)
 	defer cancel()
 	took := make([][]time.Duration, concurrent)
 	errs := make([]error, concurrent)
@@ -82,8 +83,9 @@ func measureTurn(length time.Duration, concurrent int, call caller) (pace, error
 	all := slices.Concat(took...)
 	slices.Sort(all)
 	return pace{
-		rate: float64(len(all)) / time.Since(began).Seconds(),
-		p99:  all[len(all)*99/100],
-		cpu:  cpu / time.Duration(len(all)),
+		calls: len(all),
+		rate:  float64(len(all)) / time.Since(began).Seconds(),
+		p99:   all[len(all)*99/100],
+		cpu:   cpu / time.Duration(len(all)),
 	}, cmp.Or(errs...)
 }
