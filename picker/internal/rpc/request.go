@@ -45,11 +45,15 @@ type Request struct {
 	Timeout        time.Duration // of a unary call, when it began; zero without a deadline
 }
 
-// Classify describes a unary RPC by its method and message.
+// Classify describes an RPC that has a single request by its method and that message.
 func Classify(method string, message any) Request {
 	switch m := message.(type) {
 	case *pb.RangeRequest:
-		return Request{Kind: Read, OfKeys: true, Serializable: m.GetSerializable(), Ranged: isRanged(m)}
+		r := Request{Kind: Read, OfKeys: true, Serializable: m.GetSerializable(), Ranged: isRanged(m)}
+		if method == pb.KV_RangeStream_FullMethodName {
+			r.Kind = Download
+		}
+		return r
 	case *pb.PutRequest:
 		return Request{Kind: Write, Size: len(m.GetValue())}
 	case *pb.TxnRequest:
@@ -85,7 +89,7 @@ func OfMethod(method string) Request {
 // Monotonic keeps time from going back for a client that was written for one member. That concerns the reads which a
 // member may answer by itself.
 func (r Request) Monotonic(method string) Request {
-	r.AtNewest = r.Serializable || method == pb.Lease_LeaseLeases_FullMethodName || method == pb.KV_RangeStream_FullMethodName
+	r.AtNewest = r.Serializable || method == pb.Lease_LeaseLeases_FullMethodName
 	return r
 }
 
@@ -122,6 +126,10 @@ func QuorumRead() *pb.RangeRequest {
 }
 
 func isRanged(r *pb.RangeRequest) bool { return len(r.GetRangeEnd()) > 0 }
+
+// IsStreamedList reports whether the request is a RangeStream. That is placed like a Range, but cannot move after its first
+// chunk.
+func (r Request) IsStreamedList() bool { return r.Kind == Download && r.OfKeys }
 
 // IsPointRead reports whether most of the request's latency is the wait for the read index.
 func (r Request) IsPointRead() bool { return r.Kind == Read && !r.Serializable && !r.Ranged }

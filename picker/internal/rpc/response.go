@@ -21,3 +21,20 @@ func ResponseSize(message any) (bytes int) {
 	}
 	return bytes
 }
+
+// encodedChunk is a response of RangeStream that the gateway passes on without decoding it.
+type encodedChunk interface{ ChunkHeader() *pb.ResponseHeader }
+
+// chunk is a response of RangeStream, decoded or not. gRPC gives it no narrower type.
+type chunk = any
+
+// ChunkHeader returns the header in a response of RangeStream. Only the last one of a list has a header.
+func ChunkHeader(c chunk) *pb.ResponseHeader {
+	switch c := c.(type) {
+	case encodedChunk:
+		return c.ChunkHeader()
+	case *pb.RangeStreamResponse:
+		return c.GetRangeResponse().GetHeader()
+	}
+	return nil
+}

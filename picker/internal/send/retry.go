@@ -108,7 +108,8 @@ func (r result) mayBeAheadOfMember() bool {
 //
 //   - Its connection has not let it out, see [inflight.ErrUnverified].
 //   - Raft has dropped the proposal of a write, a login or a compaction, which is then in no log.
-//   - A login or a read-only Txn has failed as unavailable ([rpc.IsTransient]). clientv3 treats both as writes.
+//   - A login, a read-only Txn or a streamed list has failed as unavailable ([rpc.IsTransient]), as etcd fails reads when
+//     the leader changes. clientv3 treats the first two as writes, and retries no stream.
 func (r result) isLeftOutByClientv3() bool {
 	switch {
 	case !r.sent:
@@ -119,7 +120,7 @@ func (r result) isLeftOutByClientv3() bool {
 		return r.Kind == rpc.Write || r.Kind == rpc.Login || r.method == pb.KV_Compact_FullMethodName
 	}
 	readOnlyTxn := r.Kind == rpc.Read && r.method == pb.KV_Txn_FullMethodName
-	return (readOnlyTxn || r.Kind == rpc.Login) && rpc.IsTransient(r.err)
+	return (readOnlyTxn || r.Kind == rpc.Login || r.IsStreamedList()) && rpc.IsTransient(r.err)
 }
 
 // isRetriedByClientv3 reports whether clientv3 would resend the request, and that is safe.

@@ -40,6 +40,20 @@ type StreamConfig struct {
 	Attempt int
 	// Events is that of the caller's stream. If it is nil, this gRPC stream gets one of its own.
 	Events *events.Stream
+
+	// request is nil unless the stream's single request is known, see [StreamConfig.WithRequest].
+	request *rpc.Request
+	pauses  Pauses // These pace the repetitions of a download.
+}
+
+// WithRequest returns the configuration for a stream whose only request is m, which then decides where the stream goes.
+func (config StreamConfig) WithRequest(m message) StreamConfig {
+	r := rpc.Classify(config.Method, m)
+	if config.Options.ForGateway() {
+		r = r.Monotonic(config.Method)
+	}
+	config.request = &r
+	return config
 }
 
 // Stream is a gRPC stream that the policy tracks. It ends with the context that it was opened with.
@@ -87,10 +101,10 @@ func openAtUsableMember(ctx context.Context, config StreamConfig) (*inflight.Cal
 
 func newStreamCall(ctx context.Context, config StreamConfig) *inflight.Call {
 	r := rpc.OfMethod(config.Method)
-	r.Moves = config.Mover != nil
-	if config.Options.ForGateway() {
-		r = r.Monotonic(config.Method)
+	if config.request != nil {
+		r = *config.request
 	}
+	r.Moves = config.Mover != nil
 	c := inflight.NewCall(ctx, r)
 	c.Attempt, c.Refusers = config.Attempt, config.Refusers
 	c.Stream = &inflight.StreamInfo{
@@ -161,6 +175,9 @@ func (s *Stream) RecvMsg(m any) error {
 		s.call.Observe(r.GetHeader())
 		s.progress.onResponse(s.call, r)
 	}
+	if s.call.IsStreamedList() {
+		s.call.Observe(rpc.ChunkHeader(m))
+	}
 	return nil
 }
 
@@ -173,7 +190,7 @@ func (s *Stream) Fail(err error) error {
 }
 
 // Repetition takes the result of the first RecvMsg of a download, and the configuration that it was opened with. It reports
-// whether the request should be sent to another member, and returns the configuration for that.
+// whether the request should be sent again, after any pause that this needs, and returns the configuration for that.
 //
 // A stream that the policy has ended is repeated even if err is nil, because the rest of its responses would not arrive.
 func (s *Stream) Repetition(config StreamConfig, err error) (_ StreamConfig, repeats bool) {
@@ -186,6 +203,13 @@ func (s *Stream) Repetition(config StreamConfig, err error) (_ StreamConfig, rep
 	switch step {
 	case repeatAtOnce:
 		config.Attempt, repeats = config.Attempt+1, true
+	case repeatAfterPause:
+		config.Attempt++
+		repeats = config.pauses.Wait(s.caller)
+	case repeatAtNewestMember:
+		atNewest := s.call.Request
+		atNewest.AtNewest = true
+		config.request, repeats = &atNewest, true
 	case repeatAtOtherMember:
 		config.Refusers, repeats = s.Refused(config.Refusers)
 	}

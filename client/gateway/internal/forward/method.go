@@ -68,6 +68,7 @@ func knownMethods() map[string]method {
 	known[elections+"Observe"] = method{oneRequest: true, newRequest: newMessage[rawRequest], newResponse: newMessage[leaderResponse]}
 	maps.Copy(known, map[string]method{
 		pb.KV_Range_FullMethodName:             {unary: true, newRequest: newMessage[pb.RangeRequest]},
+		pb.KV_RangeStream_FullMethodName:       {oneRequest: true, newRequest: newMessage[pb.RangeRequest]},
 		pb.KV_Put_FullMethodName:               {unary: true, newRequest: newMessage[pb.PutRequest]},
 		pb.KV_Txn_FullMethodName:               {unary: true, newRequest: newMessage[pb.TxnRequest]},
 		pb.KV_Compact_FullMethodName:           {unary: true, newRequest: newMessage[pb.CompactionRequest]},
