@@ -50,6 +50,8 @@ func TestWhatFollowsAFailure(t *testing.T) {
 		{"a serializable read that has succeeded", result{Request: local, sent: true}, returnResult, returnResult},
 		{"a login that found no connection", result{Request: rpc.Request{Kind: rpc.Login}, err: unavailable}, returnResult, repeatAfterPause},
 		{"a download that the policy has ended", result{Request: rpc.Request{Kind: rpc.Download}, sent: true, ended: true}, repeatAtOnce, repeatAtOnce},
+		{"a streamed list at a change of the leader", result{Request: rpc.Request{Kind: rpc.Download, OfKeys: true}, err: rpctypes.ErrGRPCLeaderChanged, sent: true}, repeatAfterPause, repeatAfterPause},
+		{"a snapshot at a member that failed", result{Request: rpc.Request{Kind: rpc.Download}, err: unavailable, sent: true}, returnResult, returnResult},
 		{"a read that has succeeded", result{Request: read, sent: true}, returnResult, returnResult},
 		{"the same with an old term", result{Request: read, sent: true, oldTerm: true}, returnResult, repeatAtOtherMember},
 		{"a member's status with an old term", result{Request: rpc.OfMethod(pb.Maintenance_Status_FullMethodName), sent: true, oldTerm: true}, returnResult, returnResult},
