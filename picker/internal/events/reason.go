@@ -52,6 +52,9 @@ const (
 	Refused            incident.Reason = "refused"
 	GatewayStop        incident.Reason = "gateway_stop"
 
+	// For a stream that cannot leave its member:
+	FutureRevision incident.Reason = "future_revision"
+
 	// For the failures that we have not caused:
 	Deadline        incident.Reason = "deadline"
 	Canceled        incident.Reason = "canceled"
@@ -73,6 +76,7 @@ func init() {
 	incident.Declare(incident.Ended, incident.Watch, Token, Refused, Compacted)
 	incident.Declare(incident.Ended, incident.KeepAliveStream, NoMember)
 	incident.Declare(incident.Ended, incident.ObserveStream, NoMember, Refused)
+	incident.Declare(incident.Ended, incident.OtherStream, MemberLeft)
 	for _, kind := range []incident.Kind{incident.Read, incident.Write, incident.Lock} {
 		incident.Declare(incident.Failed, kind, Deadline, Timeout, NoLeader, Unavailable, NoSpace, Corrupt, TooManyRequests)
 	}

@@ -56,8 +56,9 @@ type Call struct {
 	spare     send
 	spareBusy atomic.Bool
 
-	wait          atomic.Pointer[Wait] // That of the latest send, until it has a response. It is nil without a simple token.
-	isDownloading atomic.Bool          // See NoteDownloading.
+	wait           atomic.Pointer[Wait]      // That of the latest send, until it has a response. It is nil without a simple token.
+	isDownloading  atomic.Bool               // See NoteDownloading.
+	receivingSince atomic.Pointer[time.Time] // It is nil unless the caller of a download waits for a message.
 
 	mu      sync.Mutex // Guards the fields below, which describe the latest send and the next.
 	conn    *Conn
@@ -222,8 +223,14 @@ func (c *Call) policy() Policy {
 	return cmp.Or(c.placed.Policy, c.heldBy)
 }
 
-// NoteDownloading records that the response to a download has begun.
-func (c *Call) NoteDownloading() { c.isDownloading.Store(true) }
+// NoteDownloading records that the response to a download has begun, and that its caller waits for a message from now on.
+func (c *Call) NoteDownloading(now time.Time) {
+	c.isDownloading.Store(true)
+	c.receivingSince.Store(&now)
+}
+
+// NoteReceived records that the caller of a download no longer waits for a message.
+func (c *Call) NoteReceived() { c.receivingSince.Store(nil) }
 
 // WasSent reports whether our policy has given the call to a member.
 func (c *Call) WasSent() bool {
@@ -337,6 +344,9 @@ type CallState struct {
 	Mover   Mover // See StreamInfo.
 	// IsDownloading is true for a download whose response has begun, so that it cannot be repeated.
 	IsDownloading bool
+	// ReceivingSince is when the caller of such a download began to wait for the next message. It is zero while it does not.
+	ReceivingSince time.Time
+	FailIfSilent   bool // See StreamInfo.
 }
 
 // state requires the lock of the connection.
@@ -345,6 +355,10 @@ func (s *send) state() CallState {
 	state := CallState{Call: c, Request: c.Request, Placement: s.placed, Attempt: c.Attempt, IsDownloading: c.isDownloading.Load()}
 	if c.Stream != nil {
 		state.Mover = c.Stream.Mover
+		state.FailIfSilent = c.Stream.FailIfSilent
+	}
+	if since := c.receivingSince.Load(); since != nil {
+		state.ReceivingSince = *since
 	}
 	return state
 }

@@ -34,4 +34,6 @@ type StreamInfo struct {
 	IsBrief bool
 	// FailWithoutMembers ends the wait for a connection with [ErrNoMember], once no member has had one for a while.
 	FailWithoutMembers bool
+	// FailIfSilent lets the policy end a download that is under way, once its ejected member has long been silent.
+	FailIfSilent bool
 }

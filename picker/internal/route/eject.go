@@ -92,6 +92,7 @@ func (v verdict) advice() inflight.Advice {
 type ejection struct {
 	stuck    []*inflight.Call // end these because of the member's state
 	orphaned []*inflight.Call // end these because they wait for a previous leader
+	silent   []*inflight.Call // end these downloads because their member is lost
 	next     time.Time
 }
 
@@ -108,6 +109,8 @@ func planEjection(now time.Time, v verdict, at candidate, t inflight.Traffic, l 
 			e.stuck = append(e.stuck, c.Call)
 		case due(s.orphanedAt(c)):
 			e.orphaned = append(e.orphaned, c.Call)
+		case due(s.silentAt(c)):
+			e.silent = append(e.silent, c.Call)
 		}
 	}
 	if v >= vacate && len(t.Calls) > 0 {
@@ -120,24 +123,25 @@ func planEjection(now time.Time, v verdict, at candidate, t inflight.Traffic, l 
 // situation is what all calls on a member have in common. Its rules return when to end a call,
 // or false for never. The zero time means at once.
 type situation struct {
-	now         time.Time
-	verdict     verdict
-	health      prober.Member
-	isSilent    bool // the connection answers no ping
-	leadership  leadership
-	lastBulk    time.Time
-	pace        inflight.Pace
-	oldestRead  time.Time     // when it began
-	ranges      int           // how many reads of ranges are in flight
-	downloading bool          // a download accounts for the bytes that arrive
-	upload      time.Duration // see uploadTime
+	now          time.Time
+	verdict      verdict
+	health       prober.Member
+	isSilent     bool // the connection answers no ping
+	leadership   leadership
+	lastBulk     time.Time
+	lastReceived time.Time // when the connection last received a byte
+	pace         inflight.Pace
+	oldestRead   time.Time     // when it began
+	ranges       int           // how many reads of ranges are in flight
+	downloading  bool          // a download accounts for the bytes that arrive
+	upload       time.Duration // see uploadTime
 }
 
 func newSituation(now time.Time, v verdict, at candidate, t inflight.Traffic, l leadership) situation {
 	s := situation{
 		now: now, oldestRead: now,
 		verdict: v, health: at.health, isSilent: at.isSilent(), leadership: l,
-		lastBulk: t.LastBulk, pace: t.Pace, upload: uploadTime(t.Calls),
+		lastBulk: t.LastBulk, lastReceived: t.LastReceived, pace: t.Pace, upload: uploadTime(t.Calls),
 	}
 	for _, c := range t.Calls {
 		s.downloading = s.downloading || c.IsDownloading
@@ -158,7 +162,8 @@ func newSituation(now time.Time, v verdict, at candidate, t inflight.Traffic, l 
 //     that is only busy keeps its reads, see [busyUntil].
 //   - A write at an ejected member or a removed endpoint ends when giving it up is safe, see writes.go. At a draining
 //     member it may finish.
-//   - A download that is under way and a job such as Defragment never end, because they cannot be resumed.
+//   - A download that is under way and a job such as Defragment stay, because they cannot be resumed. But see
+//     [situation.silentAt].
 //   - Any other call ends abandonAfter after the ejection, and the application has to start it again. It may change
 //     something, as MoveLeader does, so it gets at least as long as a write.
 //

@@ -151,6 +151,7 @@ func (l *Loop) apply(c candidate, v verdict, t inflight.Traffic, why error, choi
 	wake.WakeIfPending(plan.next)
 	endCalls(plan.stuck, why)
 	endCalls(plan.orphaned, errLeaderLost)
+	endCalls(plan.silent, silenceError{c.conn.Address})
 	for _, call := range t.Calls {
 		switch {
 		case call.Mover == nil:

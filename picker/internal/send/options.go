@@ -15,6 +15,9 @@ type Options struct {
 	Leases *GeneratedLeases
 	// HasFixedToken is set if the library was given a token, and so cannot log in when a member refuses that.
 	HasFixedToken bool
+	// AnswersKeepalive is set if the channel's owner answers the keepalive pings of its callers itself, so that those cannot
+	// show a lost member. The policy then ends a download whose member is lost.
+	AnswersKeepalive bool
 }
 
 // ForGateway is the one test for whether the picker serves the gateway. There is then no clientv3 above it, and each client

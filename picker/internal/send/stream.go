@@ -109,7 +109,7 @@ func newStreamCall(ctx context.Context, config StreamConfig) *inflight.Call {
 	c.Attempt, c.Refusers = config.Attempt, config.Refusers
 	c.Stream = &inflight.StreamInfo{
 		Mover: config.Mover, Elsewhere: config.Elsewhere, OverloadsFollower: config.OverloadsFollower,
-		FailWithoutMembers: failsWithoutMembers(ctx, config),
+		FailWithoutMembers: failsWithoutMembers(ctx, config), FailIfSilent: config.Options.AnswersKeepalive,
 	}
 	c.Stream.IsBrief = isBrief(ctx, r)
 	if config.Replaces != nil {
@@ -164,7 +164,8 @@ func (s *Stream) RecvMsg(m any) error {
 	if s.call.Kind == rpc.Download {
 		// A download must not be ended once it has begun, which the headers show long before a large message is complete.
 		_, _ = s.Header() // RecvMsg reports any error.
-		s.call.NoteDownloading()
+		s.call.NoteDownloading(time.Now())
+		defer s.call.NoteReceived()
 	}
 	s.progress.onRead()
 	if err := s.ClientStream.RecvMsg(m); err != nil {
