@@ -1,6 +1,10 @@
 package resume
 
-import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+import (
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
 
 // A client of the gateway can write at one member and then watch at another, which lags. If its Put has returned revision 10
 // and the watch is created at 8, it would get its own write as an event, which cannot happen on a connection to one member.
@@ -12,6 +16,10 @@ import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 // maxProgressRetries limits how often a client's progress request is repeated, in case the member never reaches its
 // revision.
 const maxProgressRetries = 8
+
+// quickRepeat is the pause before the first of those repetitions. It is about as long as a follower lags on a healthy
+// cluster. The later ones are catchUpInterval apart.
+const quickRepeat = 5 * time.Millisecond
 
 // NotBefore sets the newest revision that the client may have seen, or zero. The watches that it creates from now on begin
 // after that revision, unless they name their own. Its progress requests are repeated until a reply has reached it.
@@ -65,4 +73,19 @@ func (st *Stream) skipSeenRevisions(w *watch, created *pb.ResponseHeader) {
 // revision of its own write.
 func (st *Stream) needsLaterReply(revision int64) bool {
 	return revision < st.session.notBefore && st.progress.clientReplies < maxProgressRetries
+}
+
+// deservesQuickRepeat reports whether a reply that needs a later one is held back, and its request repeated after
+// quickRepeat. A cache that got it would wait for its own next request, which takes 100 ms in Kubernetes.
+//
+// That is only for the first reply to a request, so a member that lags for longer hardly delays the client's notification. And
+// it is never for two replies in a row, or a client that sends requests in quick succession would get none.
+func (p *progress) deservesQuickRepeat(followsHeldReply bool) bool {
+	return p.clientReplies == 1 && !followsHeldReply
+}
+
+// repeatsNotification reports whether the client has had a notification for its latest request, which it does from the second
+// reply on, and a further reply would tell it nothing new. clientv3 would pass that to every watch of the stream.
+func (st *Stream) repeatsNotification(revision int64) bool {
+	return st.progress.clientReplies > 2 && revision == st.session.deliveredRevision
 }

@@ -154,8 +154,8 @@ func TestLaggingMemberDoesNotTakeTheClientBackInTime(t *testing.T) {
 	}
 	w.settle()
 	w.tick()
-	if w.settle(); !slices.Equal(watch.progress, []int64{3, 4}) {
-		t.Errorf("got the progress replies %v, want the member's own and then one at 4", watch.progress)
+	if w.settle(); !slices.Equal(watch.progress, []int64{4}) {
+		t.Errorf("got the progress replies %v, want only one, at 4", watch.progress)
 	}
 }
 

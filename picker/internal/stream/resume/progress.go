@@ -44,7 +44,8 @@ type progress struct {
 	clientWaits   bool      // The client has had no sufficient reply since its latest request.
 	clientUnsent  int       // How many of its requests are held until the stream is complete.
 	clientMissed  bool      // A reply for it could not be passed on or was too old, so the next tick repeats its request.
-	clientReplies int       // How many replies it has had since its latest request.
+	clientReplies int       // How many replies there have been for it since its latest request.
+	repeatsSoon   bool      // The latest of them was held back, see [progress.deservesQuickRepeat].
 	clientReplied bool      // It has had a reply since the previous tick, which does not yet show in clientActive.
 	clientActive  time.Time // When it last sent a request or had a reply.
 }
@@ -59,6 +60,7 @@ func (st *Stream) Tick(now time.Time, memberRevision int64) time.Duration {
 	p.stalled = p.awaitsReply && p.caughtUp && st.session.Undelivered() == 0 && !st.startsInTheFuture()
 	if p.clientMissed {
 		p.clientMissed, p.clientUnsent = false, max(p.clientUnsent, 1)
+		st.sendClientProgressRequests() // While it is unsent, the session would add a request, and the client get two replies.
 	}
 	if !st.isCompleteThrough(memberRevision) {
 		st.RequestProgress(now)
@@ -93,7 +95,11 @@ func (st *Stream) isCompleteThrough(revision int64) bool {
 // RetryInterval reports whether a response is a progress reply that has left the client waiting for another. If so, it
 // returns how soon to call [Stream.Tick], which repeats the request.
 func (st *Stream) RetryInterval(r *pb.WatchResponse) (_ time.Duration, retries bool) {
-	return catchUpInterval, st.progress.clientMissed && r.GetWatchId() == noWatch
+	retries = st.progress.clientMissed && r.GetWatchId() == noWatch
+	if st.progress.repeatsSoon {
+		return quickRepeat, retries
+	}
+	return catchUpInterval, retries
 }
 
 // Stalled reports whether the member has sent nothing for a whole tick after a progress request.
@@ -109,6 +115,10 @@ func (st *Stream) startsInTheFuture() bool {
 	}
 	return false
 }
+
+// IsHeldByFutureWatch reports whether only a watch at a future revision keeps progress replies from advancing the quiet
+// watches. A member whose replies are unreliable gets no request at all.
+func (st *Stream) IsHeldByFutureWatch() bool { return st.peer.isTrusted() && st.startsInTheFuture() }
 
 // RequestProgress asks the member through which revision the watches are complete. It does nothing if the reply would be
 // unreliable, or could be confused with one for the client. An application's request can still get an additional response,
@@ -173,10 +183,12 @@ func (st *Stream) sendProgressRequest() {
 }
 
 // onProgressReply advances the watches to the revision of a reply. In the client's turn it also passes the reply on, unless
-// that would take the client back to an older revision.
+// that would take the client back to an older revision, or notbefore.go has a reason to hold it back.
 func (st *Stream) onProgressReply(r *pb.WatchResponse) {
 	s, p, revision := st.session, &st.progress, r.GetHeader().GetRevision()
 	p.replies++
+	followsHeldReply := p.repeatsSoon
+	p.repeatsSoon = false
 	if !st.coversAllWatches(revision) {
 		if p.takesClientReplies() {
 			st.sendProgressRequest()
@@ -193,7 +205,12 @@ func (st *Stream) onProgressReply(r *pb.WatchResponse) {
 	default:
 		behind := st.needsLaterReply(revision)
 		p.clientReplies++
-		p.clientWaits, p.clientMissed, p.clientReplied, s.deliveredRevision = behind, behind, true, revision
+		p.clientWaits, p.clientMissed = behind, behind
+		p.repeatsSoon = behind && p.deservesQuickRepeat(followsHeldReply)
+		if p.repeatsSoon || behind && st.repeatsNotification(revision) {
+			return
+		}
+		p.clientReplied, s.deliveredRevision = true, revision
 		for _, sub := range st.active {
 			sub.watch.lastNotified = revision
 		}
