@@ -34,10 +34,13 @@ type unreachableMember struct {
 
 // observeReachability returns the members that are unreachable now, given those that were in the previous step. While the
 // cluster has no quorum, the checks prove nothing. A suspect member has missed its latest check, and so is not shown yet.
+//
+// A fallback connection is left out, because it stands for no member. Behind a load balancer it has the address of them all,
+// and it stops working whenever the one that it has reached is lost.
 func observeReachability(previous []unreachableMember, statuses []conns.Status, snapshot *prober.Snapshot, wake *schedule.Schedule) (current []unreachableMember) {
 	for _, s := range statuses {
 		passesChecks := s.Member == prober.Healthy || s.Member == prober.Suspect
-		if s.Working || !passesChecks {
+		if s.Working || s.Fallback || !passesChecks {
 			continue
 		}
 		u := unreachableMember{conn: s.Conn, endpoint: s.Endpoint}
