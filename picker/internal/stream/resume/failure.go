@@ -98,3 +98,14 @@ func (s *Session) deliverFailure(sub *subscription) {
 		s.finishFirstPending()
 	}
 }
+
+// HasCompactedWatch reports whether the member has reported a watch as compacted, and no key read can bring that back. Only
+// another stream then keeps the watch alive.
+func (st *Stream) HasCompactedWatch() bool {
+	for _, sub := range st.failed {
+		if sub.failure.GetCompactRevision() != 0 && st.isFailureFinal(sub) {
+			return true
+		}
+	}
+	return false
+}

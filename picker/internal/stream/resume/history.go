@@ -33,6 +33,11 @@ func (p *Position) LeadsTo(h *pb.ResponseHeader, keptRunning bool) bool {
 	return !p.isForeign(h) && termFits && h.GetRevision() >= p.revision
 }
 
+// IsAheadOf reports whether a header comes from the same cluster, and has a lower revision.
+func (p *Position) IsAheadOf(h *pb.ResponseHeader) bool {
+	return !p.isForeign(h) && h.GetRevision() < p.revision
+}
+
 // header returns a header for a response that the session creates itself.
 func (p *Position) header(revision int64) *pb.ResponseHeader {
 	return &pb.ResponseHeader{ClusterId: p.cluster, RaftTerm: p.term, Revision: revision}

@@ -39,6 +39,7 @@ type attempt struct {
 
 	hasResponded           bool // The member has sent at least one response.
 	hasArrived             bool // It has worked as the current attempt, and that has been reported.
+	hasReportedHold        bool // It has been reported that watches cannot leave it, see noteHeldWatches.
 	isForNewWatch          bool // It was opened only because a new watch was rejected.
 	loggingIn, awaitsLogin bool // The goroutine of logIn is running, or that of awaitLogin has been started.
 	sending, reading       bool // The goroutine of sendRequests, or that of readKeys, is running.
@@ -214,6 +215,7 @@ func (a *attempt) tick() {
 	if a.state.Complete() {
 		a.revisionsLearnedSince = a.opened
 	}
+	a.owner.noteHeldWatches()
 }
 
 // startIO starts a goroutine for the requests and one for the key reads that the session has queued, unless they are

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 
 	"github.com/quorumwise/quorumwise/picker/internal/events"
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 	"github.com/quorumwise/quorumwise/prober/incident"
@@ -21,6 +22,8 @@ var (
 	errWatchRefused = reopenError(events.Refused, "the next member has refused one of its watches", refusalRemedy)
 	errOtherHistory = reopenError(events.OtherHistory,
 		"the cluster lacks the history that its watches have seen, as after a restore from a snapshot", restoreRemedy)
+	errLowerRevision = reopenError(events.OtherHistory,
+		"the next member has a lower revision than its watches have seen, although the client has stayed connected to the cluster", divergenceRemedy)
 	errUnconfirmedHistory = reopenError(events.OtherHistory,
 		"the member reports an older state than its watches have seen, as after a restore from a snapshot, and has refused the read that would confirm that", restoreRemedy)
 	errNotResumable = reopenError(events.NotResumable, "it has to move, and the server has not said from which revision it could continue",
@@ -31,8 +34,9 @@ var (
 )
 
 const (
-	refusalRemedy = "check that the client's user may still read the watched keys; etcd checks that only when a watch is created or moves"
-	restoreRemedy = "after a restore, the client has to log in, read its keys again and watch from that revision; otherwise check that the endpoints lead to one cluster"
+	refusalRemedy    = "check that the client's user may still read the watched keys; etcd checks that only when a watch is created or moves"
+	divergenceRemedy = "check whether the members have diverged, with etcdctl endpoint hashkv --cluster; the client has to read its keys again and watch from that revision"
+	restoreRemedy    = "after a restore, the client has to log in, read its keys again and watch from that revision; otherwise check that the endpoints lead to one cluster"
 )
 
 func reopenError(reason incident.Reason, why, remedy string) error {
@@ -71,6 +75,25 @@ func (s *stream) noteArrival() {
 		a.hasArrived = true
 		s.planner.Events.Arrive(a.stream.Attempt(), s.session.Watches())
 	}
+}
+
+// noteHeldWatches reports, once for each attempt, that quiet watches wait at an ejected member because of a watch at a future
+// revision. They get no event there, and nothing else would tell before maxEjectedStay ends them. It takes a pass over the
+// watches, so only ticks call it.
+func (s *stream) noteHeldWatches() {
+	a := s.Current
+	if a.hasReportedHold || a.advice != inflight.Ejected || s.Replacement == nil {
+		return
+	}
+	if !s.Replacement.state.HasCompactedWatch() || !a.state.IsHeldByFutureWatch() {
+		return
+	}
+	a.hasReportedHold = true
+	s.planner.Events.Note(incident.Event{
+		Reason: events.FutureRevision, Endpoint: a.stream.Attempt().Endpoint(),
+		Detail: "a quiet watch cannot leave its ejected member, because etcd has compacted its revision: etcd reports no progress on a stream that has a watch at a future revision",
+		Remedy: "give watches at future revisions a stream of their own, as clientv3.NewWatcher does",
+	})
 }
 
 // noteResponse sees each response that the client is given. It reports a watch that has ended because it had to move.

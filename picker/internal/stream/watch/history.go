@@ -27,8 +27,8 @@ const (
 )
 
 // verifyHistory makes sure that the member has the history that the watches have seen, given its first response. If the
-// cluster has been restored or replaced instead, the attempt ends. It returns false if the next response has to be verified
-// again.
+// cluster has been restored or replaced instead, or its members have diverged, the attempt ends. It returns false if the next
+// response has to be verified again.
 //
 // A header with an older revision can also come from a member that only lags, and a linearizable read tells the two apart.
 // If that read takes longer than catchUpTimeout, the responses are delivered while it continues. Such a member probably
@@ -59,6 +59,8 @@ func (a *attempt) verifyHistory(opened *send.Stream, first *pb.WatchResponse) (d
 				a.update(func() { a.owner.onEnd(a, err) })
 			case err != nil:
 				a.update(func() { a.owner.onEnd(a, errUnconfirmedHistory) })
+			case keptRunning && origin.IsAheadOf(current):
+				a.update(func() { a.owner.onEnd(a, errLowerRevision) })
 			case !origin.LeadsTo(current, keptRunning):
 				a.update(func() { a.owner.onEnd(a, errOtherHistory) })
 			}
