@@ -52,6 +52,9 @@ const (
 	// CauseUnknownUser means that the common name of the client's certificate is not an etcd user, so etcd logs every
 	// quorum check.
 	CauseUnknownUser Cause = "unknown_user"
+	// CauseRevisionsDiverged means that two members of the cluster have different revisions for the same state, so a
+	// watch that moves between them can skip or repeat events.
+	CauseRevisionsDiverged Cause = "revisions_diverged"
 	// CauseCannotConnect means that a member passes its quorum checks, but the client cannot open a connection to it
 	// for calls, as after the client's certificate has expired.
 	CauseCannotConnect Cause = "cannot_connect"

@@ -75,6 +75,7 @@ func (m *machine) finishRound(now time.Time, round finding.Round) {
 	m.health.ForgetAfterOutage(now, roles)
 
 	m.identity.ExpireLeader(now)
+	m.identity.ExpireDivergences(now, m.health.HasQuorum())
 	m.identity.LookUp(now, round, m.verdicts())
 	m.applyNews(now)
 	for _, i := range m.health.StartPings(now, m.roles(), m.identity.Tenure()) {

@@ -40,6 +40,7 @@ const (
 	refusing    trait = "refusing"     // Status is refused.
 	loggingIn   trait = "logging-in"   // The first login is in flight.
 	unknownUser trait = "unknown-user" // Our certificate names no user.
+	lagging     trait = "lagging"      // A check returns the revision at which it was sent, which is the least that etcd allows.
 	hasShim     trait = "shim"         // Turning it off closes the stream.
 	shimSilent  trait = "shim-silent"
 	shimWrong   trait = "shim-wrong"     // It reports no quorum.
@@ -49,7 +50,7 @@ const (
 
 var traits = []trait{
 	cut, frozen, down, resetting, slowStatus, learner, corrupt, removed, foreign, stale, proxied, denied, refusing, loggingIn, unknownUser,
-	hasShim, shimSilent, shimWrong, shimNoLogin, draining, forced, balancing, oldTerm,
+	hasShim, shimSilent, shimWrong, shimNoLogin, draining, forced, balancing, oldTerm, lagging,
 }
 
 // forcedAtRevision is where the history of a forced member ends.
@@ -60,6 +61,7 @@ type simMember struct {
 	is       map[trait]bool
 	rtt      time.Duration
 	interval time.Duration // Of its shim's heartbeats.
+	lead     int64         // By how much its revision is above the cluster's.
 	shimOf   string        // Whose shim answers for it.
 }
 
@@ -72,6 +74,7 @@ type simulation struct {
 	leader    membership.ID
 	term      uint64
 	revision  int64 // Of all members, or zero while a script leaves it unknown.
+	writes    int64 // By how much the revision grows in each millisecond.
 	machine   *machine
 	names     map[serial]string // Of all endpoints that there have been.
 	inFlight  []request
@@ -149,6 +152,8 @@ func (s *simulation) change(words []string) {
 		s.leader, s.term = s.members[words[1]].id, s.term+1
 	case "revision":
 		s.revision, _ = strconv.ParseInt(words[1], 10, 64)
+	case "writes":
+		s.writes, _ = strconv.ParseInt(words[1], 10, 64)
 	case "twin":
 		s.leader = s.members[words[1]].id
 	case "restore":
@@ -169,6 +174,8 @@ func (s *simulation) changeMember(name, what, value string) {
 		member.rtt = parseDuration(s.t, value)
 	case "interval":
 		member.interval = parseDuration(s.t, value)
+	case "lead":
+		member.lead, _ = strconv.ParseInt(value, 10, 64)
 	case "shim-of":
 		member.shimOf = value
 	case "id":
@@ -189,6 +196,7 @@ func (s *simulation) changeMember(name, what, value string) {
 
 func (s *simulation) run(d time.Duration, record *transcript) {
 	for end := s.now.Add(d); s.now.Before(end); s.now = s.now.Add(time.Millisecond) {
+		s.revision += s.writes
 		s.answerRequests()
 		s.sendHeartbeats()
 		for range 2 { // A round can be due as soon as the previous one has ended.
@@ -304,6 +312,9 @@ func (s *simulation) answer(member *simMember, req request, err error) event {
 	case err != nil || member.is[denied]:
 		return checkResult{sent: req.sent, err: err}
 	}
+	if member.is[lagging] {
+		header.Revision -= s.writes * s.now.Sub(req.sent).Milliseconds()
+	}
 	return checkResult{sent: req.sent, report: header}
 }
 
@@ -322,7 +333,7 @@ func (s *simulation) roster(asked *simMember) membership.Roster {
 
 func (s *simulation) report(member *simMember) membership.Report {
 	r := membership.Report{
-		Cluster: s.cluster, Member: member.id, Leader: s.leader, Term: s.term, Revision: s.revision, Learner: member.is[learner], Corrupt: member.is[corrupt],
+		Cluster: s.cluster, Member: member.id, Leader: s.leader, Term: s.term, Revision: s.revision + member.lead, Learner: member.is[learner], Corrupt: member.is[corrupt],
 	}
 	if member.is[foreign] {
 		r.Cluster, r.Leader, r.Term = 99, member.id, 100

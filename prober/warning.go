@@ -46,6 +46,9 @@ const (
 	// CauseUnknownUser means that the common name of the client certificate is not an etcd user. Failover works, but
 	// etcd logs an error for every quorum check. Authenticate with a user and password, or add a user with that name.
 	CauseUnknownUser Cause = "unknown_user"
+	// CauseRevisionsDiverged means that two members of one cluster have different revisions for the same state, so a
+	// watch that moves between them can skip or repeat events. Replace the member that differs from the majority.
+	CauseRevisionsDiverged Cause = "revisions_diverged"
 )
 
 // These have the values that package discovery exports.
@@ -63,8 +66,8 @@ const warningDelay = 2 * time.Second
 // belongs to every step, because a cause can begin or become due between rounds, which can be 20 s apart.
 func (m *machine) updateWarnings(now time.Time) {
 	byCause := []*Warning{
-		m.checksFail(now), m.proxied(now), m.leaderNotListed(), m.leaderUnknown(), m.mixedClusters(), m.sameMember(), m.lastMember(),
-		m.unknownUser(now),
+		m.checksFail(now), m.proxied(now), m.leaderNotListed(), m.leaderUnknown(), m.mixedClusters(), m.revisionsDiverged(),
+		m.sameMember(), m.lastMember(), m.unknownUser(now),
 	}
 	var findings []warn.Finding[Warning]
 	for _, w := range byCause {
@@ -248,6 +251,18 @@ func (m *machine) mixedClusters() *Warning {
 		Cause:  causeMixedClusters,
 		Detail: "the endpoints lead to separate clusters, so calls go to the cluster that has a majority of the endpoints, or round robin if none has: " + strings.Join(parts, ", "),
 		Remedy: "list the members of one cluster only; after --force-new-cluster or a rebuild, stop the other members and add them again",
+	}
+}
+
+func (m *machine) revisionsDiverged() *Warning {
+	d, found := m.identity.FindDivergence()
+	if !found {
+		return nil
+	}
+	return &Warning{
+		Cause:  CauseRevisionsDiverged,
+		Detail: fmt.Sprintf("the members' revisions have diverged, so a watch that moves can skip or repeat events: member %v is at least %d ahead of member %v", d.Ahead, d.Lead, d.Behind),
+		Remedy: "compare the members with etcdctl endpoint status and endpoint hashkv, and replace the one that differs from the majority",
 	}
 }
 

@@ -1,14 +1,15 @@
 // Package identity is for the prober, and follows what members say about themselves: who they are, who leads, whether
 // they belong to one cluster, and which of them should get no calls whatever their checks say.
 //
-//	facts.go      what a member or its shim has said about it
-//	claim.go      when two members contradict each other
-//	conflict.go   whom to follow then
-//	leader.go     who leads
-//	roster.go     what the member list shows
-//	exclusion.go  which members are excluded
-//	status.go     when a member is asked for its status
-//	lookup.go     what else is asked after a round
+//	facts.go       what a member or its shim has said about it
+//	claim.go       when two members contradict each other
+//	conflict.go    whom to follow then
+//	divergence.go  when the revisions of two members differ
+//	leader.go      who leads
+//	roster.go      what the member list shows
+//	exclusion.go   which members are excluded
+//	status.go      when a member is asked for its status
+//	lookup.go      what else is asked after a round
 //
 // A function that depends on the health of members has their [finding.Verdict] among its arguments.
 package identity
@@ -28,6 +29,8 @@ type Tracker struct {
 	roster   roster
 	abstains bool // The evidence conflicts, and there is no majority to follow.
 	news     News
+
+	divergences divergences
 }
 
 // member holds no references, so assignment copies it.
@@ -36,6 +39,7 @@ type member struct {
 	facts     facts
 	idChanges idChanges
 	claim     claim
+	readings  readings
 	side      side
 	status    statusState
 	roll      rollCall
@@ -69,6 +73,7 @@ func (t *Tracker) Keep(indexes []int) { t.members = finding.Select(t.members, in
 // Fork returns a copy in which no RPC is in flight.
 func (t Tracker) Fork() Tracker {
 	t.members, t.news = slices.Clone(t.members), News{}
+	t.divergences = slices.Clone(t.divergences)
 	for i, mem := range t.members {
 		copied := *mem
 		copied.status.inFlight = false
@@ -121,6 +126,7 @@ func (t *Tracker) OnCheck(now time.Time, i int, check Check) {
 	mem.facts.onCheck(check)
 	if check.Passed {
 		mem.claim.renew(now, check.Sent, check.Report)
+		t.compareRevisions(now, mem, check)
 		t.confirmLeader(now, mem, check.Report.Term)
 		t.lookUpStatus(now, i, check.Report.Term, check.ShimVouches)
 	}
