@@ -69,8 +69,12 @@ func TestStreamedListsUseAllMembersAndOutlastTheLeader(t *testing.T) {
 func TestGRPCGatewayReadsNothingOlderThanAStreamedList(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := startWithLaggingFollower(t, cluster.Config{})
-		cli, writer, ctx := viaGateway.opener(t, c)(), leaderOf(t, c).Client(), harnessContext(t, setupTimeout)
-		for range 30 {
+		cli, writer, ctx := viaGateway.opener(t, c)(), leaderOf(t, c).Client(), harnessContext(t, time.Minute)
+		for round := range 12 {
+			if round%2 == 0 { // Lists and reads take turns, and would otherwise stay in step.
+				must(t, errorOf(headerOfStreamedList(ctx, cli)))
+			}
+			time.Sleep(1100 * time.Millisecond) // The gateway forgets which member was ahead.
 			must(t, errorOf(writer.Put(ctx, "key", "value")))
 			listed, err := headerOfStreamedList(ctx, cli)
 			must(t, err)

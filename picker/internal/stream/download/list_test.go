@@ -126,6 +126,16 @@ func TestReceiverWaitsForTheRequest(t *testing.T) {
 	}
 }
 
+func TestPolicyCountsNoSilenceBetweenTwoReceives(t *testing.T) {
+	c := &listCluster{picker: threeMembers(), options: send.Options{AnswersKeepalive: true}}
+	if err := c.list(t, false).RecvMsg(lastChunk()); err != nil {
+		t.Fatal(err)
+	}
+	if state := c.member(0).SampleTraffic().Calls[0]; !state.IsDownloading || !state.FailIfSilent || !state.ReceivingSince.IsZero() {
+		t.Errorf("the policy sees %+v, want a download that may be ended, but for which nobody waits", state)
+	}
+}
+
 func TestFailureToOpenReachesSenderAndReceiver(t *testing.T) {
 	fail := func(context.Context) (grpc.ClientStream, error) { return nil, inflight.ErrNoMember }
 	s, _ := Open(t.Context(), send.StreamConfig{Method: pb.KV_RangeStream_FullMethodName, Open: fail})
