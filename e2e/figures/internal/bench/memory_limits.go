@@ -8,7 +8,7 @@ import (
 const (
 	// In an overload, the limit grows by what connections and streams take before they carry any data. The table of
 	// idle clients shows what one of each takes together.
-	connectionAllowance = 48 * kibibyte
+	connectionAllowance = 64 * kibibyte
 	streamAllowance     = 64 * kibibyte
 
 	// maxHoldUp is how much longer another client's call may take during a stall than before it.
