@@ -76,6 +76,7 @@ package picker
 //	compat    holds the assumptions about clientv3's internals
 //	dial      opens and observes sockets
 //	schedule  collects when a rule has to be applied again
+//	stack     grows the stack of a new goroutine in one step
 //	weakmap   holds state that gRPC never releases
 //
 // # Goroutines

@@ -59,12 +59,16 @@ func Check() Broken {
 	return checkOnce()
 }
 
-func isChecking() bool { return isOnStack("/compat.checkClient") }
+// hasChecked saves each later stream a walk of its stack.
+var hasChecked atomic.Bool
+
+func isChecking() bool { return !hasChecked.Load() && isOnStack("/compat.checkClient") }
 
 // checkSawDial is what [IsTargetedDial] has said of the check's latest channel.
 var checkSawDial atomic.Bool
 
 var checkOnce = sync.OnceValue(func() Broken {
+	defer hasChecked.Store(true)
 	result := make(chan Broken)
 	go func() { result <- checkAll() }() // The caller's own stack can include clientv3.New.
 	return <-result

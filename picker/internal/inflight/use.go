@@ -13,6 +13,9 @@ const (
 	callsCountFor = 5 * time.Second
 	// A connection is busy for busyFor after busyCalls have begun within busyWithin, which a ticker of 1 s does not reach.
 	busyFor, busyCalls, busyWithin = time.Second, 2, 900 * time.Millisecond
+	// streamsCountFor is how long after its start a stream counts, even if it has ended. So a run of short streams, as of
+	// contended locks, does not wake the policy for each.
+	streamsCountFor = 100 * time.Millisecond
 )
 
 // Use is what a connection carries and has seen lately. Package route derives from it how often members are checked.
@@ -45,6 +48,7 @@ func (u Use) exceeds(other Use) bool {
 // usage holds when a connection has last had each kind of use.
 type usage struct {
 	lastCall, lastBusy, lastUnchecked, lastLocalRead, lastLate time.Time
+	lastStream                                                 time.Time // When a call of the waitingKinds last began.
 	countingSince                                              time.Time
 	calls                                                      int // Since then.
 	reported                                                   Use
@@ -63,7 +67,11 @@ func (c *Call) isAwaited() bool {
 // noteStart takes in a call that has begun, and returns its use.
 func (u *usage) noteStart(now time.Time, c *Call) Use {
 	if !c.isAwaited() {
-		return Use{Renews: c.Kind == rpc.Keepalive, Waits: c.Kind != rpc.Keepalive && c.Required == nil}
+		use := Use{Renews: c.Kind == rpc.Keepalive, Waits: c.Kind != rpc.Keepalive && c.Required == nil}
+		if use.Waits {
+			u.lastStream = now
+		}
+		return use
 	}
 	if now.Sub(u.countingSince) >= busyWithin {
 		u.countingSince, u.calls = now, 0
@@ -121,7 +129,7 @@ func (m *Conn) Use(wake *schedule.Schedule) Use {
 		Unchecked:    wake.WakeIfPending(u.lastUnchecked.Add(callsCountFor)),
 		ReadsLocally: wake.WakeIfPending(u.lastLocalRead.Add(busyFor)),
 		Late:         late,
-		Waits:        m.Count(waitingKinds...) > 0,
+		Waits:        m.Count(waitingKinds...) > 0 || wake.WakeIfPending(u.lastStream.Add(streamsCountFor)),
 		Renews:       m.Count(rpc.Keepalive) > 0,
 	}
 	return u.reported

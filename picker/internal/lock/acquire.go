@@ -9,6 +9,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/recipe"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/stack"
 )
 
 // defaultLeaseTTL is in seconds. etcd grants such a lease for a call that has none, and nobody renews it.
@@ -31,6 +32,7 @@ func (c *call) leaseOrNew(ctx context.Context, lease int64) (int64, error) {
 func (c *call) acquire(ctx context.Context, machine *recipe.Acquisition) error {
 	outcome := make(chan error)
 	go func() {
+		stack.Grow()
 		var w withdrawal
 		err := c.awaitTurn(ctx, machine, &w)
 		select {

@@ -83,6 +83,8 @@ func (codec) Marshal(m message) (mem.BufferSlice, error) {
 		return raw.data, nil
 	case *pb.AuthenticateRequest:
 		return mem.BufferSlice{mem.SliceBuffer(marshalLogin(raw))}, nil
+	case *pb.WatchResponse:
+		return marshalPooled(raw)
 	}
 	data, err := protobuf.Marshal(m.(protobuf.Message))
 	return mem.BufferSlice{mem.SliceBuffer(data)}, err
@@ -106,5 +108,14 @@ func (codec) Unmarshal(data mem.BufferSlice, m message) error {
 	return protobuf.Unmarshal(whole.ReadOnlyData(), m.(protobuf.Message))
 }
 
-// scratch has the buffers in which a message of several frames is joined, in each power of two from 4 KiB to 4 MiB.
-var scratch, _ = mem.NewBinaryTieredBufferPool(12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22)
+// marshalPooled is for watch responses, which come in long runs of one size and would otherwise be most of the garbage.
+func marshalPooled(m protobuf.Message) (mem.BufferSlice, error) {
+	size, sized := protobuf.Size(m), protobuf.MarshalOptions{UseCachedSize: true}
+	if mem.IsBelowBufferPoolingThreshold(size) {
+		data, err := sized.MarshalAppend(make([]byte, 0, size), m)
+		return mem.BufferSlice{mem.SliceBuffer(data)}, err
+	}
+	buffer := scratch.Get(size)
+	_, err := sized.MarshalAppend((*buffer)[:0], m)
+	return mem.BufferSlice{mem.NewBuffer(buffer, scratch)}, err
+}

@@ -39,8 +39,8 @@ const (
 
 	// readBuffer is small because each client connection keeps its own. Larger frames bypass it.
 	readBuffer = 4 << 10
-	// writeBuffer is held by every connection at once when all clients get an event.
-	writeBuffer = 8 << 10
+	// writeBuffer is the size of a system call in a large response. A connection holds it only while it writes.
+	writeBuffer = 32 << 10
 	// workers keep their grown stacks from one call to the next. Further calls get a new goroutine.
 	workers = 256
 )

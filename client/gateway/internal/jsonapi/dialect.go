@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"slices"
 	"strconv"
 
 	//lint:ignore SA1019 etcd 3.4 and 3.5 use this package, and it accepts other input than its successor.
@@ -182,7 +181,11 @@ func (m marshaler) marshalEvents(r *pb.WatchResponse) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return append(slices.DeleteFunc(text, func(c byte) bool { return c == ' ' }), '}'), nil
+	compact := text[:0]
+	for part := range bytes.SplitSeq(text, []byte(" ")) {
+		compact = append(compact, part...)
+	}
+	return append(compact, '}'), nil
 }
 
 // NewDecoder implements runtime.Marshaler. The generated handlers pass it the request's body.

@@ -10,6 +10,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/stack"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/resume"
 	"github.com/quorumwise/quorumwise/prober/incident"
@@ -33,6 +34,7 @@ type attempt struct {
 	// revisions. A restore of the cluster since then would make those revisions invalid.
 	revisionsLearnedSince time.Time
 	ticker                *time.Timer     // It calls tick, which requests progress.
+	versionTimer          *time.Timer     // It starts checkVersion, and is nil until a watch has been created.
 	advice                inflight.Advice // The policy's latest advice about its member.
 	adviceSince           time.Time       // When that advice last changed.
 	ejectedStayLimit      time.Duration   // See attemptStatus. It is lowered when there is no token left to try.
@@ -110,6 +112,9 @@ func (a *attempt) stop() {
 	if a.ticker != nil {
 		a.ticker.Stop()
 	}
+	if a.versionTimer != nil {
+		a.versionTimer.Stop()
+	}
 	a.owner.hasRoom.Broadcast()
 }
 
@@ -137,6 +142,7 @@ func (a *attempt) run(pause time.Duration, config send.StreamConfig) {
 
 // serve starts the ticker, and passes the responses of the gRPC stream to the session until that stream ends.
 func (a *attempt) serve(opened *send.Stream) {
+	stack.Grow()
 	a.update(func() {
 		a.stream, a.opened, a.owner.latestOpen = opened, time.Now(), opened
 		a.owner.rewindAfterOutage(a.opened) // The create requests have not been made yet.
@@ -239,6 +245,7 @@ func (a *attempt) startIO() {
 // sendRequests sends the queued requests until there are none. Sending has its own goroutine, so that flow control never
 // blocks the one that receives.
 func (a *attempt) sendRequests(opened *send.Stream) {
+	stack.Grow()
 	for {
 		var requests []*pb.WatchRequest
 		a.update(func() {

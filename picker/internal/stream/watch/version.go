@@ -25,16 +25,16 @@ func (a *attempt) startVersionCheck(opened *send.Stream, memberID uint64) {
 	if memberID == 0 {
 		return
 	}
-	a.owner.running.Go(func() {
-		if !send.Sleep(a.ctx, versionCheckDelay) {
-			return
-		}
-		retry := backoff.WithContext(backoff.NewExponentialBackOff(), a.ctx)
-		reliable, _ := backoff.RetryWithData(func() (bool, error) { return a.hasReliableProgress(opened, memberID) }, retry)
-		if reliable {
-			a.update(a.state.OnReliableVersion)
-		}
-	})
+	start := func() { a.owner.running.Go(func() { a.checkVersion(opened, memberID) }) }
+	a.versionTimer = time.AfterFunc(versionCheckDelay, func() { a.update(start) })
+}
+
+func (a *attempt) checkVersion(opened *send.Stream, memberID uint64) {
+	retry := backoff.WithContext(backoff.NewExponentialBackOff(), a.ctx)
+	reliable, _ := backoff.RetryWithData(func() (bool, error) { return a.hasReliableProgress(opened, memberID) }, retry)
+	if reliable {
+		a.update(a.state.OnReliableVersion)
+	}
 }
 
 // hasReliableProgress calls Status on the connection of the gRPC stream. It returns an error only if a retry can help.
