@@ -161,8 +161,8 @@ func TestBurstOfListsSucceedsAndRepeatsEachAtMostOnce(t *testing.T) {
 	playSizes(t, func(s *sizeStory) {
 		var listing sync.WaitGroup
 		conn := s.connect()
-		for range lists {
-			listing.Go(func() { s.list(conn, listBytes) })
+		for i := range int64(lists) {
+			listing.Go(func() { s.list(conn, listBytes+i) })
 		}
 		listing.Wait()
 		if sent := s.member.ranges.Load(); sent <= lists || sent >= 2*lists {
@@ -172,6 +172,31 @@ func TestBurstOfListsSucceedsAndRepeatsEachAtMostOnce(t *testing.T) {
 			s.Errorf("afterwards, a list that is alone takes %v, want one call", took)
 		}
 	})
+}
+
+func TestBurstOfEqualListsIsNotRepeated(t *testing.T) {
+	const lists = 100
+	for _, size := range []int64{100, listBytes} {
+		playSizes(t, func(s *sizeStory) {
+			conn := s.connect()
+			burst := func() time.Duration {
+				var listing sync.WaitGroup
+				began := time.Now()
+				for range lists {
+					listing.Go(func() { s.list(conn, size) })
+				}
+				listing.Wait()
+				return time.Since(began)
+			}
+			first, second := burst(), burst()
+			if sent := s.member.ranges.Load(); sent > 2*lists+8 {
+				s.Errorf("the member got %d calls for %d lists of %d bytes", sent, 2*lists, size)
+			}
+			if size < memory.SmallResponse && (first > 2*memberDelay || second > memberDelay) {
+				s.Errorf("bursts of small lists take %v and then %v, want one further round trip in the first", first, second)
+			}
+		})
+	}
 }
 
 func TestClientThatStopsReadingHoldsLittleAndLosesNothing(t *testing.T) {
@@ -184,14 +209,10 @@ func TestClientThatStopsReadingHoldsLittleAndLosesNothing(t *testing.T) {
 			stalled := s.connect()
 			streams := s.askWithoutReading(s.Context(), stalled, calls, method, request)
 			time.Sleep(10 * time.Second)
-			fetched := s.member.ranges.Load() + s.member.watches.Load()
-			if method == pb.KV_Range_FullMethodName {
-				fetched -= calls // Each has been tried once.
-			}
-			if fetched*listBytes > testBudget {
+			if fetched := s.member.ranges.Load() + s.member.watches.Load(); fetched*listBytes > testBudget {
 				s.Errorf("%s: %d responses were fetched for a client that reads none", method, fetched)
 			}
-			if own, other := s.list(stalled, smallResponse/2), s.list(s.connect(), listBytes); own != memberDelay || other != memberDelay {
+			if own, other := s.list(stalled, memory.SmallResponse/2), s.list(s.connect(), listBytes); own != memberDelay || other != memberDelay {
 				s.Errorf("%s: its own small list takes %v and another client's large one %v, want no wait", method, own, other)
 			}
 			var reading sync.WaitGroup

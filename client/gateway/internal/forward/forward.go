@@ -62,6 +62,7 @@ type Config struct {
 	health   *healthMonitor
 	spent    *spentPool
 	memory   *memory.Budget
+	sizes    *memory.Sizes
 	limitLog *limitLog
 }
 

@@ -30,6 +30,7 @@ type Server struct {
 func NewServer(c Config) *Server {
 	c.work, c.health, c.spent = pending.New(), &healthMonitor{channel: c.Channel}, &spentPool{}
 	c.memory = memory.NewBudget(memory.LimitOfProcess())
+	c.sizes = &memory.Sizes{}
 	c.limitLog = newLimitLog()
 	s := &Server{config: c}
 	common := []grpc.ServerOption{

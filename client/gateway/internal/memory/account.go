@@ -18,12 +18,10 @@ const (
 )
 
 // share returns how much an account may hold, and still be granted more. A few responses at once keep a connection busy.
-// Watches get more, because each waits for its member's next pass whatever the size of its history.
+// Downloads get less, because each can come to hold several chunks. Watches get more, because each waits for its member's
+// next pass whatever the size of its history.
 func (k Kind) share(limit Bytes) Bytes {
-	if k == Watches {
-		return limit / 2
-	}
-	return limit / 8
+	return limit / [kinds]Bytes{Calls: 4, Downloads: 8, Watches: 2}[k]
 }
 
 // progressBytes is how much a connection has to take to count as reading. The replies to its pings do not add up to that.

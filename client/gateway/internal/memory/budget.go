@@ -6,6 +6,7 @@
 //	budget.go    the bytes of responses, and the queue of those who wait for some
 //	account.go   what one connection holds, so that it cannot take everything
 //	reads.go     how large the response to a read may be without a reservation
+//	sizes.go     how large equal lists have been
 //	catchup.go   how much a watch reserves for its history
 //	stall.go     what becomes of connections that have stopped reading
 //	requests.go  the bytes of requests, which cannot wait and are refused

@@ -16,6 +16,9 @@ const (
 	readKinds
 )
 
+// SmallResponse is the size up to which a read never waits for memory.
+const SmallResponse = 64 << 10
+
 // Unlimited is the limit of a read whose response may have any size.
 const Unlimited Bytes = math.MaxInt64
 
