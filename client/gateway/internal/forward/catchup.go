@@ -26,7 +26,7 @@ func (s *pacedWatchStream) SendMsg(m message) error {
 	start := m.(*pb.WatchRequest).GetCreateRequest().GetStartRevision()
 	switch {
 	case start <= 0:
-	case s.catchUp.Load().IsOver():
+	case !s.catchUp.Load().IsOpen():
 		catchUp, err := s.budget.BeginCatchUp(s.ctx, connectionOf(s.ctx).memory.Account(memory.Watches))
 		if err != nil {
 			return err
@@ -47,8 +47,11 @@ func (s *pacedWatchStream) RecvMsg(m message) error {
 	}
 	r := m.(*pb.WatchResponse)
 	hasNoHistory := r.GetCreated() && r.GetHeader().GetRevision() < s.oldestStart.Load()
-	if err != nil || hasNoHistory || len(r.GetEvents()) > 0 {
+	switch {
+	case err != nil, hasNoHistory, len(r.GetEvents()) > 0:
 		s.catchUp.Swap(nil).End(sizeOf(r) >= largeResponse)
+	case r.GetCreated():
+		s.catchUp.Load().NoteCreated()
 	}
 	return err
 }

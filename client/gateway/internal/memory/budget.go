@@ -7,7 +7,7 @@
 //	account.go   what one connection holds, so that it cannot take everything
 //	reads.go     how large the response to a read may be without a reservation
 //	sizes.go     how large equal lists have been
-//	catchup.go   how much a watch reserves for its history
+//	catchup.go   what a watch stream reserves for its history; histories.go has the guess
 //	stall.go     what becomes of connections that have stopped reading
 //	requests.go  the bytes of requests, which cannot wait and are refused
 //
@@ -50,7 +50,8 @@ type Budget struct {
 	stallTimer *time.Timer
 
 	unanswered [readKinds]int // See reads.go.
-	catchUps   catchUps
+	catchUps   int            // How many streams hold or await a reservation for a history.
+	histories  histories      // Of their burst.
 	requests   Bytes
 }
 
@@ -203,7 +204,7 @@ func (b *Budget) grantFirst(a *Account) {
 	}
 	b.servesLast = !b.servesLast
 	if first.size == guessed {
-		first.size = b.catchUps.currentGuess()
+		first.size = b.histories.guess(time.Now())
 	}
 	first.hold.set(first.size, false)
 	first.decided <- nil

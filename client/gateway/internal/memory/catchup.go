@@ -1,7 +1,6 @@
 package memory
 
 import (
-	"cmp"
 	"context"
 	"time"
 )
@@ -9,98 +8,90 @@ import (
 // A member sends a watch its history unasked, and nothing says how much that will be. So a stream reserves a guess before it
 // creates a watch at an old revision, and holds that until its first events come or seem not to.
 
-const (
-	// The guess begins at maxHistory. It shrinks by a guessDecay-th with each watch whose history was small, so that thousands
-	// of quiet watches resume without a long queue.
-	maxHistory, minHistory Bytes = 512 << 10, 32 << 10
-	guessDecay                   = 32
-	// historyWait is how long events may take. A member looks for watches that are behind every 100 ms.
-	historyWait = 250 * time.Millisecond
-	// maxHistoryWait applies instead while other watches get large histories, behind which the member may have queued this one.
-	maxHistoryWait = 2 * time.Second
-)
+// guessed stands for a size that is chosen only when its reservation is granted.
+const guessed Bytes = -1
 
-// catchUps is what the latest histories have shown.
-type catchUps struct {
-	open      int       // How many streams hold or await a reservation.
-	guess     Bytes     // It is zero while none does.
-	lastLarge time.Time // When a large history last arrived.
-}
-
-// CatchUp is the reservation of a watch stream for a history.
+// CatchUp is the reservation of a watch stream for a history. The methods of a nil CatchUp do nothing.
 type CatchUp struct {
-	hold   *Hold
-	began  time.Time
-	expiry *time.Timer // It is nil after the end. The lock of the budget guards it.
+	hold *Hold
+
+	// The lock of the budget guards these.
+	due    time.Time   // When the watch was created, or requested if it has not been yet.
+	expiry *time.Timer // It is nil after the end.
 }
 
 // BeginCatchUp waits until a stream may ask for history. The reservation ends by itself unless [CatchUp.End] comes first.
 func (b *Budget) BeginCatchUp(ctx context.Context, a *Account) (*CatchUp, error) {
-	b.update(func() { b.catchUps.open++ })
+	b.update(func() {
+		if b.catchUps == 0 {
+			b.histories = newHistories(time.Now())
+		}
+		b.catchUps++
+	})
 	hold, err := b.Reserve(ctx, a, guessed, time.Now())
 	if err != nil {
-		b.update(b.catchUps.close)
+		b.update(func() { b.catchUps-- })
 		return nil, err
 	}
-	c := &CatchUp{hold: hold, began: time.Now()}
-	b.update(func() { c.expiry = time.AfterFunc(historyWait, c.expire) })
+	c := &CatchUp{hold: hold, due: time.Now()}
+	b.update(func() { c.expiry = time.AfterFunc(maxHistoryWait, func() { c.update(c.expire) }) })
 	return c, nil
 }
 
-// guessed stands for a size that is chosen only when its reservation is granted.
-const guessed Bytes = -1
-
-func (c *catchUps) currentGuess() Bytes { return cmp.Or(c.guess, maxHistory) }
-
-func (c *catchUps) close() {
-	c.open--
-	if c.open == 0 {
-		c.guess = 0
-	}
-}
-
-// End releases the reservation. wasLarge says whether the stream has got a large response. A nil CatchUp does nothing.
-func (c *CatchUp) End(wasLarge bool) {
-	if c != nil {
-		c.hold.budget.update(func() { c.end(wasLarge) })
-	}
-}
-
-// IsOver reports whether the reservation has ended. That is so for a nil CatchUp.
-func (c *CatchUp) IsOver() bool {
-	if c == nil {
-		return true
-	}
-	c.hold.budget.mu.Lock()
-	defer c.hold.budget.mu.Unlock()
-	return c.expiry == nil
-}
-
-func (c *CatchUp) expire() {
-	all := &c.hold.budget.catchUps
-	c.hold.budget.update(func() {
-		isMemberBusy := time.Since(all.lastLarge) < historyWait
-		if c.expiry != nil && isMemberBusy && time.Since(c.began) < maxHistoryWait {
-			c.expiry.Reset(historyWait)
-			return
+// NoteCreated starts the wait for the history. An overloaded member or gateway delays the creation too, so counting from the
+// request would let more streams in just when fewer should be.
+func (c *CatchUp) NoteCreated() {
+	c.update(func(all *histories) {
+		if c.expiry != nil {
+			c.due = time.Now()
+			c.expiry.Reset(all.wait())
 		}
-		c.end(false)
 	})
 }
 
-func (c *CatchUp) end(wasLarge bool) {
+// End releases the reservation. isLarge says whether the stream has got a large response. That is also worth knowing shortly
+// after the reservation has expired.
+func (c *CatchUp) End(isLarge bool) {
+	c.update(func(all *histories) {
+		switch delay := time.Since(c.due); {
+		case isLarge && delay < maxHistoryWait:
+			all.noteLarge(time.Now(), delay)
+		case c.expiry != nil:
+			all.noteSmall()
+		}
+		c.release()
+	})
+}
+
+// IsOpen reports whether the reservation still holds.
+func (c *CatchUp) IsOpen() (isOpen bool) {
+	c.update(func(*histories) { isOpen = c.expiry != nil })
+	return isOpen
+}
+
+func (c *CatchUp) update(change func(*histories)) {
+	if c != nil {
+		c.hold.budget.update(func() { change(&c.hold.budget.histories) })
+	}
+}
+
+func (c *CatchUp) expire(all *histories) {
+	switch left := all.wait() - time.Since(c.due); {
+	case c.expiry == nil:
+	case left > 0: // The wait has grown meanwhile.
+		c.expiry.Reset(left)
+	default:
+		all.noteSmall()
+		c.release()
+	}
+}
+
+func (c *CatchUp) release() {
 	if c.expiry == nil {
 		return
 	}
 	c.expiry.Stop()
 	c.expiry = nil
 	c.hold.set(0, false)
-	all := &c.hold.budget.catchUps
-	if wasLarge {
-		all.guess = maxHistory
-		all.lastLarge = time.Now()
-	} else {
-		all.guess = max(minHistory, all.currentGuess()-all.currentGuess()/guessDecay)
-	}
-	all.close()
+	c.hold.budget.catchUps--
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
-	"github.com/quorumwise/quorumwise/picker/internal/stack"
 	"github.com/quorumwise/quorumwise/picker/internal/stream/reopen"
 )
 
@@ -122,7 +121,6 @@ func (a *attempt[T]) prepare(step reopen.Step) {
 
 // receive waits for one response or for the end of the gRPC stream, and puts the result into a.results.
 func (a *attempt[T]) receive() {
-	stack.Grow()
 	response, err := a.owner.source.Receive(a.opened)
 	a.results <- result[T]{from: a, response: response, err: err}
 }

@@ -142,7 +142,6 @@ func (a *attempt) run(pause time.Duration, config send.StreamConfig) {
 
 // serve starts the ticker, and passes the responses of the gRPC stream to the session until that stream ends.
 func (a *attempt) serve(opened *send.Stream) {
-	stack.Grow()
 	a.update(func() {
 		a.stream, a.opened, a.owner.latestOpen = opened, time.Now(), opened
 		a.owner.rewindAfterOutage(a.opened) // The create requests have not been made yet.
