@@ -1,6 +1,7 @@
 package command
 
 import (
+	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -11,18 +12,22 @@ import (
 // resident. With it, the heap grows by 16 MiB plus a quarter between two collections.
 const gcPercent, ballastBytes = 25, 64 << 20
 
-// ballastPart limits the ballast to a part of GOMEMLIMIT, as its divisor, because it counts towards that limit.
+// ballastPart limits the ballast to a part of a small GOMEMLIMIT, as its divisor.
 const ballastPart = 6
 
-// tuneHeap leaves the operator's GOGC alone. The result restores the previous setting.
+// tuneHeap leaves the operator's GOGC alone. It adds the ballast to GOMEMLIMIT, towards which Go counts it although it takes
+// no memory. The result restores the previous settings.
 func tuneHeap() (restore func()) {
 	if os.Getenv("GOGC") != "" {
 		return func() {}
 	}
-	ballast := make([]byte, min(ballastBytes, debug.SetMemoryLimit(-1)/ballastPart))
-	previous := debug.SetGCPercent(gcPercent)
+	limit := debug.SetMemoryLimit(-1)
+	ballast := make([]byte, min(ballastBytes, limit/ballastPart))
+	debug.SetMemoryLimit(limit + min(int64(len(ballast)), math.MaxInt64-limit))
+	percent := debug.SetGCPercent(gcPercent)
 	return func() {
-		debug.SetGCPercent(previous)
+		debug.SetGCPercent(percent)
+		debug.SetMemoryLimit(limit)
 		runtime.KeepAlive(ballast)
 	}
 }

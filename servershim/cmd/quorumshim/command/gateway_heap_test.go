@@ -1,6 +1,7 @@
 package command
 
 import (
+	"math"
 	"runtime/debug"
 	"testing"
 )
@@ -15,6 +16,19 @@ func TestHeapIsTunedUnlessTheOperatorHasDoneSo(t *testing.T) {
 		restore := tuneHeap()
 		if got := debug.SetGCPercent(want); got != want {
 			t.Errorf("with %s set: %d percent, want %d", variable, got, want)
+		}
+		restore()
+	}
+}
+
+func TestBallastTakesNothingFromTheMemoryLimit(t *testing.T) {
+	t.Setenv("GOGC", "")
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	for given, want := range map[int64]int64{4 << 30: 4<<30 + ballastBytes, math.MaxInt64: math.MaxInt64} {
+		debug.SetMemoryLimit(given)
+		restore := tuneHeap()
+		if got := debug.SetMemoryLimit(-1); got != want {
+			t.Errorf("the limit %d has become %d, want %d", given, got, want)
 		}
 		restore()
 	}
