@@ -20,6 +20,9 @@ const (
 	burstTimeout = 10 * time.Minute
 	// stallLength gives the members time to answer, and is far above the delay that another client may suffer.
 	stallLength = 10 * time.Second
+	// arrivalLength lets the proxy take in the stalled calls. A call that arrives among them is one of their burst, and would
+	// wait its turn even if they were read.
+	arrivalLength = time.Second
 	// baselineLength is how long the other client calls before a stall.
 	baselineLength = time.Second
 	// bystanderPause keeps the other client from being a load of its own.
@@ -107,6 +110,7 @@ func (a memoryApp) measure(ctx context.Context) (result burstResult, err error) 
 	if stalls {
 		b.awaitSent()
 		sockets.shut()
+		clock.Sleep(ctx, arrivalLength)
 		if result.DuringStall, err = a.callAsBystander(ctx, stallLength); err != nil {
 			return result, err
 		}

@@ -37,8 +37,8 @@ func (r memoryRow) exceededLimits(run memoryRun) (exceeded []string) {
 	if run.peak >= r.maxPeak() {
 		exceeded = append(exceeded, fmt.Sprintf("the peak is %v, and must be below %v", run.peak, r.maxPeak()))
 	}
-	// At 1x, the gateway may do what it likes with the calls of a client that has stopped reading.
-	if r.Load.Stalled == 0 || r.Scale == overload {
+	// No refusal reaches a client that has stopped reading, so the gateway may close its connections.
+	if r.Load.Stalled == 0 {
 		exceeded = append(exceeded, r.forbiddenOutcomes("calls", run.Outcomes)...)
 	}
 	exceeded = append(exceeded, r.harmToBystander("Gets", run.BeforeStall.Gets, run.DuringStall.Gets)...)
