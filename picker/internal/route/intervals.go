@@ -61,7 +61,7 @@ type MemberUse struct {
 // if a connection has had two within 0.9 s, see [inflight.Use].
 //
 // Unless it has a stream anyway, the gateway also has one healthy member checked at currentInterval, or at
-// [Demand.CheckInterval]. Without --grpc it has no picker, and has all members checked alike.
+// [Demand.CheckInterval]. As a TCP relay it has no picker, and has all members checked alike.
 func (d Demand) Intervals() (all time.Duration, members map[prober.Endpoint]time.Duration) {
 	all, members = d.commonInterval(), make(map[prober.Endpoint]time.Duration)
 	for _, m := range d.Members {
