@@ -36,6 +36,7 @@ type connection struct {
 type trackedConn struct {
 	net.Conn
 	local   *connection
+	budget  *memory.Budget
 	onClose context.CancelFunc
 }
 
@@ -43,6 +44,13 @@ type trackedConn struct {
 func (c trackedConn) Close() error {
 	c.onClose()
 	return c.Conn.Close()
+}
+
+// Read implements net.Conn.
+func (c trackedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.budget.NoteRead(n)
+	return n, err
 }
 
 // maxWrite divides a long write, so that a client which reads it slowly does not look like one that has stopped.
@@ -69,7 +77,7 @@ func (s *Server) Count(conn net.Conn) net.Conn {
 	open, onClose := context.WithCancel(context.Background())
 	local := &connection{Addr: conn.LocalAddr(), open: open, remote: conn.RemoteAddr(), manyCallsWarning: rate.Sometimes{Interval: manyCallsInterval}}
 	local.logins.Store(&logins{})
-	tracked := trackedConn{conn, local, onClose}
+	tracked := trackedConn{conn, local, s.config.memory, onClose}
 	local.memory = memory.NewClient(func(held memory.Bytes) { s.config.evict(tracked, held) })
 	return tracked
 }

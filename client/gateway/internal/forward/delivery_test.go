@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
@@ -80,6 +81,7 @@ type sizeStory struct {
 	*testing.T
 	member   sizedMember
 	listener *fakemember.Listener
+	sent     atomic.Int64 // The bytes on all connections from a client, and from the server to the member.
 
 	mu  sync.Mutex
 	log bytes.Buffer
@@ -115,9 +117,22 @@ func playSizes(t *testing.T, tell func(*sizeStory)) {
 	})
 }
 
+type meteredConn struct {
+	net.Conn
+	sent *atomic.Int64
+}
+
+func (c meteredConn) Write(p []byte) (int, error) {
+	c.sent.Add(int64(len(p)))
+	return c.Conn.Write(p)
+}
+
 func (s *sizeStory) dial(lis *fakemember.Listener, opts ...grpc.DialOption) *grpc.ClientConn {
 	conn, err := grpc.NewClient("passthrough:///test", append(opts,
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return lis.DialContext(ctx) }),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			conn, err := lis.DialContext(ctx)
+			return meteredConn{conn, &s.sent}, err
+		}),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithStaticStreamWindowSize(64<<10))...)
 	if err != nil {
 		s.Fatal(err)
@@ -292,6 +307,27 @@ func TestRefusedWritesAreNotSentAndSmallOnesPass(t *testing.T) {
 		writing.Wait()
 		if sent := s.member.writes.Load() - 1; sent != testBudget/listBytes/requestCopies || sent+refused.Load() != 20 || !s.hasLogged("GOMEMLIMIT") {
 			s.Errorf("%d of 20 large writes were sent and %d refused, want those beyond the budget refused and logged", sent, refused.Load())
+		}
+	})
+}
+
+func TestOverloadOfWritesIsRefusedBeforeItHasArrived(t *testing.T) {
+	const writes, size = 400, 1000 << 10
+	playSizes(t, func(s *sizeStory) {
+		var writing sync.WaitGroup
+		conn, request := s.connect(), &pb.PutRequest{Value: make([]byte, size)}
+		encoded, _ := proto.Marshal(request)
+		for range writes {
+			writing.Go(func() {
+				err := conn.Invoke(s.Context(), pb.KV_Put_FullMethodName, &rawRequest{encoded}, &rawResponse{}, CallOptions()...)
+				if err != nil && status.Code(err) != codes.ResourceExhausted {
+					s.Error(err)
+				}
+			})
+		}
+		writing.Wait()
+		if sent := s.sent.Load(); sent > writes*size/2 {
+			s.Errorf("the client has sent %d MiB of %d", sent>>20, writes*size>>20)
 		}
 	})
 }

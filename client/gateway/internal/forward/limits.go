@@ -38,12 +38,16 @@ func (c *Config) noteLargeRequest(ctx context.Context) {
 
 func (c *Config) admitRequest(ctx context.Context, size memory.Bytes) (release func(), err error) {
 	if release, err = c.memory.AdmitRequest(size); err != nil {
-		c.limitLog.manyRequests.Do(func() {
-			c.Log.Warn("the gateway refuses large requests while it holds too many", "event", "memory_limit", "client", connectionOf(ctx).remote.String(),
-				"remedy", "send fewer at once, or raise GOMEMLIMIT and the gateway's memory")
-		})
+		c.noteManyRequests(ctx)
 	}
 	return release, err
+}
+
+func (c *Config) noteManyRequests(ctx context.Context) {
+	c.limitLog.manyRequests.Do(func() {
+		c.Log.Warn("the gateway refuses large requests while it holds too many", "event", "memory_limit", "client", connectionOf(ctx).remote.String(),
+			"remedy", "send fewer at once, or raise GOMEMLIMIT and the gateway's memory")
+	})
 }
 
 // reserve waits for memory, and returns a status if the call cannot have any.

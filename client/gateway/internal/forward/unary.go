@@ -37,7 +37,7 @@ func (c *Config) forwardUnary(ctx context.Context, s grpc.ServerStream, name str
 // invoke receives a request and passes it to a member. The caller has to release the memory of a large response, which
 // [Config.send] does.
 func (c *Config) invoke(ctx context.Context, s grpc.ServerStream, name string, request, response message) (*memory.Hold, error) {
-	if err := c.receive(s, request); err == io.EOF {
+	if err := c.receiveUnlessOverdue(s, request); err == io.EOF {
 		return nil, status.Error(codes.Internal, "quorumwise: the call has no request message")
 	} else if err != nil {
 		return nil, err
@@ -72,6 +72,25 @@ func (u *unaryCall) attempt(ctx context.Context, maxResponse int) error {
 		u.compresses = false
 	}
 	return u.Channel.Invoke(ctx, u.name, u.request, u.response, opts...)
+}
+
+// receiveUnlessOverdue gives up a request that is one of too many large ones, see [memory.Budget.BeginArrival]. The request
+// must not be used after an error.
+func (c *Config) receiveUnlessOverdue(s grpc.ServerStream, request message) error {
+	overdue := c.memory.BeginArrival()
+	defer c.memory.EndArrival()
+	if overdue == nil {
+		return c.receive(s, request)
+	}
+	received := make(chan error, 1)
+	go func() { received <- c.receive(s, request) }() // It ends with the call at the latest.
+	select {
+	case err := <-received:
+		return err
+	case <-overdue:
+		c.noteManyRequests(s.Context())
+		return memory.ErrTooManyRequests
+	}
 }
 
 // receive returns the next request of a call, or io.EOF.

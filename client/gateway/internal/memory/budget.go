@@ -9,7 +9,7 @@
 //	sizes.go     how large equal lists have been
 //	catchup.go   what a watch stream reserves for its history; histories.go has the guess
 //	stall.go     what becomes of connections that have stopped reading
-//	requests.go  the bytes of requests, which cannot wait and are refused
+//	requests.go  the bytes of requests, which cannot wait and are refused; arrivals.go has those that are incomplete
 //
 // Small messages are neither counted nor delayed. They are part of what a stream costs.
 package memory
@@ -29,6 +29,9 @@ type Bytes int64
 // defaultProcessLimit is the GOMEMLIMIT of the sidecar, which suits a container of 512 MiB.
 const defaultProcessLimit Bytes = 400 << 20
 
+// minLimit keeps a gateway working under any GOMEMLIMIT, even zero.
+const minLimit Bytes = 8 << 20
+
 // LimitOfProcess returns the size of a [Budget] that suits GOMEMLIMIT. The other half is for connections, streams, garbage
 // and the reads that have no reservation.
 func LimitOfProcess() Bytes {
@@ -40,7 +43,8 @@ func LimitOfProcess() Bytes {
 
 // Budget is the memory for all clients of a gateway. It is safe for concurrent use.
 type Budget struct {
-	limit Bytes
+	limit    Bytes
+	arrivals arrivals
 
 	mu         sync.Mutex // Guards the following, and all accounts and holds.
 	used       Bytes      // The sum of [Budget.counted] over the holders.
@@ -57,7 +61,7 @@ type Budget struct {
 
 // NewBudget returns a budget with limit bytes for responses, and as many for requests.
 func NewBudget(limit Bytes) *Budget {
-	return &Budget{limit: limit, holders: make(map[*Account]struct{})}
+	return &Budget{limit: max(limit, minLimit), holders: make(map[*Account]struct{})}
 }
 
 // Hold is a part of a [Budget]. It is first a reservation, and then stands for a response that waits for its client.

@@ -12,7 +12,7 @@ import (
 const (
 	// minStall is how long a client must have read nothing before it may be evicted. With stallCheckInterval, it keeps the
 	// delay of the others below a second.
-	minStall           = 600 * time.Millisecond
+	minStall           = 500 * time.Millisecond
 	stallCheckInterval = 100 * time.Millisecond
 	// maxDownloadStall is how long new downloads wait behind the unread ones of their own connection. A program may read
 	// those only after a new one, and would hang.
