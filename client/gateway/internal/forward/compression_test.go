@@ -1,10 +1,15 @@
 package forward
 
 import (
+	"net"
 	"sync"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+
+	"github.com/quorumwise/quorumwise/e2e/fakemember"
 )
 
 func TestOnlyAClientsOwnCompressionIsPassedOn(t *testing.T) {
@@ -40,6 +45,31 @@ func TestWriteIsAppliedOnceAtAMemberWithoutGzip(t *testing.T) {
 		s.member.lacksGzip.Store(true)
 		if _, err := pb.NewKVClient(s.connect(withGzip)).Put(s.Context(), &pb.PutRequest{}); err != nil || s.member.writes.Load() != 1 {
 			s.Errorf("the write was applied %d times (%v)", s.member.writes.Load(), err)
+		}
+	})
+}
+
+// loopbackListener gives its connections the address of a local client.
+type loopbackListener struct{ *fakemember.Listener }
+
+type loopbackConn struct{ net.Conn }
+
+func (loopbackConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv6loopback} }
+
+func (l loopbackListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return loopbackConn{conn}, err
+}
+
+// gRPC frees a response as soon as it has compressed it, and queues the copy.
+func TestLocalClientThatCompressesIsChargedToo(t *testing.T) {
+	const calls = 100
+	playSizes(t, func(s *sizeStory) {
+		local := fakemember.Listen()
+		go s.server.Serve(countingListener{loopbackListener{local}, s.server})
+		s.askWithoutReading(s.Context(), s.dial(local, grpc.WithDefaultCallOptions(withGzip)), calls, pb.KV_Range_FullMethodName, listOf(listBytes))
+		if time.Sleep(10 * time.Second); s.member.ranges.Load() >= calls/2 {
+			s.Errorf("%d of %d responses were fetched for a client that reads none", s.member.ranges.Load(), calls)
 		}
 	})
 }

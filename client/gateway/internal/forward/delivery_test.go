@@ -79,6 +79,7 @@ func (m *sizedMember) Watch(s pb.Watch_WatchServer) error {
 // sizeStory is a server with a small budget in front of a sizedMember, with real gRPC on both sides.
 type sizeStory struct {
 	*testing.T
+	server   *Server
 	member   sizedMember
 	listener *fakemember.Listener
 	sent     atomic.Int64 // The bytes on all connections from a client, and from the server to the member.
@@ -110,6 +111,7 @@ func playSizes(t *testing.T, tell func(*sizeStory)) {
 		t.Cleanup(member.Stop)
 		channel := s.dial(toMember, grpc.WithDefaultCallOptions(CallOptions()...))
 		server := NewServer(Config{Channel: channel, MaxRequestBytes: 1 << 20, Log: slog.New(slog.NewTextHandler(s, nil))})
+		s.server = server
 		server.config.memory = memory.NewBudget(testBudget)
 		go server.Serve(countingListener{s.listener, server})
 		t.Cleanup(server.Stop)
@@ -275,6 +277,23 @@ func TestCancelledCallsAndClosedConnectionsFreeTheirMemory(t *testing.T) {
 		time.Sleep(time.Second)
 		if took := s.list(kept, 3<<20); took != memberDelay || s.hasLogged("closing") {
 			s.Errorf("a list takes %v, want one call and no eviction", took)
+		}
+	})
+}
+
+func TestAbandonedJSONStreamsFreeTheirMemory(t *testing.T) {
+	playSizes(t, func(s *sizeStory) {
+		for range 20 {
+			ctx, leave := context.WithCancel(newHTTPConnection(s.T, s.server))
+			stream, err := pb.NewWatchClient(s.server.Local()).Watch(ctx)
+			if err != nil || stream.Send(&pb.WatchRequest{}) != nil {
+				s.Fatalf("the stream has failed at once: %v", err)
+			}
+			time.Sleep(time.Second)
+			leave()
+		}
+		if took := s.list(s.connect(), 3<<20); took != memberDelay {
+			s.Errorf("a list takes %v, want one call", took)
 		}
 	})
 }

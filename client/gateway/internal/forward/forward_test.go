@@ -40,7 +40,7 @@ func (c loginChannel) NewStream(_ context.Context, _ *grpc.StreamDesc, _ string,
 
 // countingListener gives all connections the same remote address, as a Unix socket does.
 type countingListener struct {
-	*fakemember.Listener
+	net.Listener
 	server *Server
 }
 

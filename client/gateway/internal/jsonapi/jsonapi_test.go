@@ -51,6 +51,8 @@ type stage struct {
 	probes   atomic.Int32
 	calls    atomic.Int32
 	failure  atomic.Pointer[status.Status] // That of each unary call. By default, they succeed.
+
+	isOutOfMemory atomic.Bool
 }
 
 func onStage(t *testing.T, test func(*stage)) {
@@ -63,7 +65,7 @@ func onStageWith(t *testing.T, channel func(*stage) grpc.ClientConnInterface, te
 		handler := New(Config{
 			Channel: channel(s), MaxRequestBytes: testMaxRequestBytes, Members: func() []string { return []string{"a", "b"} }, Dial: s.dial,
 			HasGRPC:      func(context.Context) bool { return true },
-			AdmitRequest: func(*http.Request, memory.Bytes) (func(), error) { return func() {}, nil },
+			AdmitRequest: s.admitRequest,
 			ToMember:     http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(passedOn) }),
 		})
 		defer handler.Close()
@@ -75,6 +77,13 @@ func onStageWith(t *testing.T, channel func(*stage) grpc.ClientConnInterface, te
 		defer server.Close()
 		test(s)
 	})
+}
+
+func (s *stage) admitRequest(*http.Request, memory.Bytes) (release func(), err error) {
+	if s.isOutOfMemory.Load() {
+		return nil, memory.ErrTooManyRequests
+	}
+	return func() {}, nil
 }
 
 func (s *stage) set(a, b conduct) {
