@@ -55,7 +55,7 @@ type httpClientKey struct{}
 func newHTTPServer(address net.Addr, calls *forward.Server, toMembers *relay.Relay, api jsonapi.Config, beforeRelay func(*http.Request) error) *httpServer {
 	s := &httpServer{handoff: mux.NewHandoff(address), calls: calls, relay: toMembers, beforeRelay: beforeRelay}
 	api.Channel, api.ToMember, api.Members, api.Dial = calls.Local(), http.HandlerFunc(s.passToMember), toMembers.Endpoints, toMembers.DialEndpoint
-	api.AdmitRequest = calls.AdmitRequest
+	api.LoadBody = calls.LoadBody
 	s.json = jsonapi.New(api)
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)

@@ -51,7 +51,7 @@ func TestMetricsPortLimitsItsConnectionsAndKeepsNoIdleOne(t *testing.T) {
 }
 
 func TestEmbeddingProgramMayRegisterTheClientsMetrics(t *testing.T) {
-	handler := newGateway(Config{GRPC: &GRPCConfig{}}, nil).metricsHandler()
+	handler := newGateway(Config{GRPC: &GRPCConfig{}}, fakemember.Listen()).metricsHandler()
 	for _, collector := range picker.Metrics() {
 		prometheus.MustRegister(collector)
 		defer prometheus.Unregister(collector)

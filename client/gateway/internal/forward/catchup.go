@@ -6,6 +6,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 )
@@ -14,11 +16,16 @@ import (
 // is enough for any number of watches, because flow control bounds what a stream takes in at once.
 type pacedWatchStream struct {
 	grpc.ClientStream
-	ctx     context.Context
-	budget  *memory.Budget
-	catchUp atomic.Pointer[memory.CatchUp] // It is nil, or has ended, unless a history is due.
-	// oldestStart is the lowest start revision of the watches for which catchUp stands.
-	oldestStart atomic.Int64
+	config *Config
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+
+	catchUp     atomic.Pointer[memory.CatchUp] // It is nil, or has ended, unless a history is due.
+	oldestStart atomic.Int64                   // The lowest start revision of the watches for which catchUp stands.
+
+	// Only RecvMsg uses these.
+	createdAt   int64  // The revision in the latest creation response.
+	releaseRest func() // It is nil unless the picker holds further parts of a history.
 }
 
 // SendMsg implements grpc.ClientStream.
@@ -27,8 +34,11 @@ func (s *pacedWatchStream) SendMsg(m message) error {
 	switch {
 	case start <= 0:
 	case !s.catchUp.Load().IsOpen():
-		catchUp, err := s.budget.BeginCatchUp(s.ctx, connectionOf(s.ctx).memory.Account(memory.Watches))
+		waiting := s.config.noteIfWaitLasts(s.ctx)
+		catchUp, err := s.config.memory.Streams.BeginCatchUp(s.ctx, connectionOf(s.ctx).memory)
+		waiting.Stop()
 		if err != nil {
+			s.cancel(err)
 			return err
 		}
 		s.oldestStart.Store(start)
@@ -41,17 +51,54 @@ func (s *pacedWatchStream) SendMsg(m message) error {
 
 // RecvMsg implements grpc.ClientStream.
 func (s *pacedWatchStream) RecvMsg(m message) error {
-	err := s.ClientStream.RecvMsg(m)
-	if s.catchUp.Load() == nil {
+	if err := s.ClientStream.RecvMsg(m); err != nil {
+		s.catchUp.Swap(nil).End(0)
+		if refusal := context.Cause(s.ctx); status.Code(refusal) == codes.ResourceExhausted {
+			return refusal
+		}
 		return err
 	}
 	r := m.(*pb.WatchResponse)
-	hasNoHistory := r.GetCreated() && r.GetHeader().GetRevision() < s.oldestStart.Load()
+	if s.releaseRest != nil && !s.isPart(r) {
+		s.releaseRest()
+		s.releaseRest = nil
+	}
 	switch {
-	case err != nil, hasNoHistory, len(r.GetEvents()) > 0:
-		s.catchUp.Swap(nil).End(sizeOf(r) >= largeResponse)
-	case r.GetCreated():
+	case s.catchUp.Load() == nil:
+	case len(r.GetEvents()) > 0:
+		s.onHistory(r)
+	case !r.GetCreated():
+	case r.GetHeader().GetRevision() < s.oldestStart.Load(): // There is no history.
+		s.catchUp.Swap(nil).End(0)
+	default:
+		s.createdAt = r.GetHeader().GetRevision()
 		s.catchUp.Load().NoteCreated()
 	}
-	return err
+	return nil
 }
+
+// isPart reports whether more of a history follows. The picker splits a large one, and gives each part but the last the revision
+// of its last event.
+func (s *pacedWatchStream) isPart(r *pb.WatchResponse) bool {
+	reached := r.GetHeader().GetRevision()
+	return len(r.GetEvents()) > 0 && reached >= s.oldestStart.Load() && reached < s.createdAt
+}
+
+// onHistory replaces the reservation by an estimate of what has arrived, until the client has been sent all of that.
+func (s *pacedWatchStream) onHistory(first *pb.WatchResponse) {
+	size := memory.Bytes(sizeOf(first))
+	if s.isPart(first) && s.releaseRest == nil {
+		revisionsUpTo := func(end int64) memory.Bytes { return memory.Bytes(min(end-s.oldestStart.Load()+1, maxBatchRevisions)) }
+		size = min(size*revisionsUpTo(s.createdAt)/max(1, revisionsUpTo(first.GetHeader().GetRevision())), memory.MaxHistory)
+		rest := s.config.memory.Streams.Charge(connectionOf(s.ctx).memory, size)
+		keep := context.AfterFunc(s.ctx, rest.Release)
+		s.releaseRest = func() {
+			keep()
+			rest.Release()
+		}
+	}
+	s.catchUp.Swap(nil).End(size)
+}
+
+// maxBatchRevisions is how many revisions of history etcd sends in one response.
+const maxBatchRevisions = 1000

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/time/rate"
@@ -33,23 +34,25 @@ type connection struct {
 	manyCallsWarning rate.Sometimes
 }
 
+// trackedConn is a client's connection, and its [memory.Connection].
 type trackedConn struct {
 	net.Conn
+	config  *Config
 	local   *connection
-	budget  *memory.Budget
 	onClose context.CancelFunc
+	written atomic.Int64
 }
 
 // Close implements net.Conn.
-func (c trackedConn) Close() error {
+func (c *trackedConn) Close() error {
 	c.onClose()
 	return c.Conn.Close()
 }
 
 // Read implements net.Conn.
-func (c trackedConn) Read(p []byte) (int, error) {
+func (c *trackedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.budget.NoteRead(n)
+	c.config.memory.Arrivals.NoteRead(n)
 	return n, err
 }
 
@@ -57,11 +60,11 @@ func (c trackedConn) Read(p []byte) (int, error) {
 const maxWrite = 64 << 10
 
 // Write implements net.Conn.
-func (c trackedConn) Write(p []byte) (written int, err error) {
+func (c *trackedConn) Write(p []byte) (written int, err error) {
 	for part := range slices.Chunk(p, maxWrite) {
 		n, err := c.Conn.Write(part)
 		written += n
-		c.local.memory.NoteWritten(n)
+		c.written.Add(int64(n))
 		if err != nil {
 			return written, err
 		}
@@ -69,16 +72,40 @@ func (c trackedConn) Write(p []byte) (written int, err error) {
 	return written, nil
 }
 
+// Taken implements [memory.Connection]. It asks the kernel where it can, because a write that has filled the socket's buffer
+// returns only after megabytes have been read.
+func (c *trackedConn) Taken() memory.Bytes {
+	if acknowledged, isKnown := acknowledgedBytes(socketOf(c.Conn)); isKnown {
+		return acknowledged
+	}
+	return memory.Bytes(c.written.Load())
+}
+
+// socketOf takes TLS and other wrappers off a connection.
+func socketOf(conn net.Conn) net.Conn {
+	if wrapper, isWrapper := conn.(interface{ NetConn() net.Conn }); isWrapper {
+		return socketOf(wrapper.NetConn())
+	}
+	return conn
+}
+
+// Evict implements [memory.Connection].
+func (c *trackedConn) Evict(unread memory.Bytes) {
+	c.config.noteEviction(c.RemoteAddr(), unread)
+	c.onClose()
+	_ = c.SetDeadline(time.Unix(1, 0)) // Its server closes it. Close itself can block with TLS.
+}
+
 // LocalAddr implements net.Conn.
-func (c trackedConn) LocalAddr() net.Addr { return c.local }
+func (c *trackedConn) LocalAddr() net.Addr { return c.local }
 
 // Count prepares a connection for the server, which counts its calls and its memory, and notes its logins.
 func (s *Server) Count(conn net.Conn) net.Conn {
 	open, onClose := context.WithCancel(context.Background())
 	local := &connection{Addr: conn.LocalAddr(), open: open, remote: conn.RemoteAddr(), manyCallsWarning: rate.Sometimes{Interval: manyCallsInterval}}
 	local.logins.Store(&logins{})
-	tracked := trackedConn{conn, local, s.config.memory, onClose}
-	local.memory = memory.NewClient(func(held memory.Bytes) { s.config.evict(tracked, held) })
+	tracked := &trackedConn{Conn: conn, config: &s.config, local: local, onClose: onClose}
+	local.memory = memory.NewClient(tracked)
 	return tracked
 }
 

@@ -27,7 +27,7 @@ func costOf(client grpc.ServerStream, size int) memory.Bytes {
 
 // send passes a response to the client, and charges a large one to its connection until it has been written. held is its
 // reservation, or nil.
-func (c *Config) send(client grpc.ServerStream, response message, kind memory.Kind, held *memory.Hold) error {
+func (c *Config) send(client grpc.ServerStream, response message, budget *memory.Budget, held *memory.Hold) error {
 	raw, err := encode(response)
 	if err != nil {
 		held.Release()
@@ -38,11 +38,11 @@ func (c *Config) send(client grpc.ServerStream, response message, kind memory.Ki
 		return client.SendMsg(raw)
 	}
 	cost := costOf(client, raw.data.Len())
-	if kind != memory.Calls {
+	if budget == c.memory.Streams {
 		cost = max(cost, StreamWindow) // While this one waits, the member fills the window behind it.
 	}
 	if held == nil {
-		held = c.memory.Charge(connectionOf(client.Context()).memory.Account(kind), cost)
+		held = budget.Charge(connectionOf(client.Context()).memory, cost)
 	} else {
 		held.Resize(cost)
 	}
@@ -50,7 +50,7 @@ func (c *Config) send(client grpc.ServerStream, response message, kind memory.Ki
 		raw.held = held // Its text has yet to be written, see [BeforeDecode].
 		return client.SendMsg(raw)
 	}
-	return c.sendUntilWritten(client, raw, kind, held)
+	return sendUntilWritten(client, raw, held, c.beginDelivery(response))
 }
 
 // markerSpace is never written. It only has the capacity without which gRPC would not return a buffer to its pool.
@@ -59,8 +59,7 @@ var markerSpace = make([]byte, 0, largeResponse)
 // sendUntilWritten releases a response when gRPC has written it. SendMsg only queues a message, so a download can go on long
 // after its handler has returned. The only sign of its end is that gRPC frees its buffers. So the response gets an empty buffer
 // at its end, whose pool tells us of that.
-func (c *Config) sendUntilWritten(client grpc.ServerStream, raw *rawResponse, kind memory.Kind, held *memory.Hold) error {
-	endWork := c.beginDelivery(kind)
+func sendUntilWritten(client grpc.ServerStream, raw *rawResponse, held *memory.Hold, endWork func()) error {
 	release := sync.OnceFunc(func() {
 		held.Release()
 		endWork()

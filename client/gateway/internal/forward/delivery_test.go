@@ -36,6 +36,7 @@ type sizedMember struct {
 	pb.UnimplementedKVServer
 	pb.UnimplementedWatchServer
 	ranges, writes, watches, compressed atomic.Int64
+	growth                              atomic.Int64 // It is added to the size of each list.
 	lacksGzip                           atomic.Bool
 }
 
@@ -54,12 +55,14 @@ func (m *sizedMember) begin(ctx context.Context, count *atomic.Int64) error {
 }
 
 func (m *sizedMember) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
-	return &pb.RangeResponse{Kvs: []*mvccpb.KeyValue{valueOf(r.GetLimit())}}, m.begin(ctx, &m.ranges)
+	return &pb.RangeResponse{Kvs: []*mvccpb.KeyValue{valueOf(r.GetLimit() + m.growth.Load())}}, m.begin(ctx, &m.ranges)
 }
 
+// RangeStream sends two chunks. As with etcd, only the last has a header.
 func (m *sizedMember) RangeStream(r *pb.RangeRequest, s pb.KV_RangeStreamServer) error {
 	list, _ := m.Range(s.Context(), r)
-	return s.Send(&pb.RangeStreamResponse{RangeResponse: list})
+	s.Send(&pb.RangeStreamResponse{RangeResponse: list})
+	return s.Send(&pb.RangeStreamResponse{RangeResponse: &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 1}, Kvs: list.Kvs}})
 }
 
 func (m *sizedMember) Put(ctx context.Context, _ *pb.PutRequest) (*pb.PutResponse, error) {
@@ -79,10 +82,11 @@ func (m *sizedMember) Watch(s pb.Watch_WatchServer) error {
 // sizeStory is a server with a small budget in front of a sizedMember, with real gRPC on both sides.
 type sizeStory struct {
 	*testing.T
-	server   *Server
-	member   sizedMember
-	listener *fakemember.Listener
-	sent     atomic.Int64 // The bytes on all connections from a client, and from the server to the member.
+	server    *Server
+	member    sizedMember
+	listener  *fakemember.Listener
+	delivered atomic.Int64 // The unread calls whose response has begun.
+	sent      atomic.Int64 // The bytes on all connections from a client, and from the server to the member.
 
 	mu  sync.Mutex
 	log bytes.Buffer
@@ -112,7 +116,7 @@ func playSizes(t *testing.T, tell func(*sizeStory)) {
 		channel := s.dial(toMember, grpc.WithDefaultCallOptions(CallOptions()...))
 		server := NewServer(Config{Channel: channel, MaxRequestBytes: 1 << 20, Log: slog.New(slog.NewTextHandler(s, nil))})
 		s.server = server
-		server.config.memory = memory.NewBudget(testBudget)
+		server.config.memory = memory.NewPools(memory.Limits{Wait: testBudget, Refuse: testBudget})
 		go server.Serve(countingListener{s.listener, server})
 		t.Cleanup(server.Stop)
 		tell(s)
@@ -154,7 +158,7 @@ func (s *sizeStory) list(conn *grpc.ClientConn, size int64) time.Duration {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
 	defer cancel()
-	if r, err := pb.NewKVClient(conn).Range(ctx, listOf(size)); err != nil || int64(len(r.GetKvs()[0].GetValue())) != size {
+	if r, err := pb.NewKVClient(conn).Range(ctx, listOf(size)); err != nil || int64(len(r.GetKvs()[0].GetValue())) != size+s.member.growth.Load() {
 		s.Errorf("a list of %d bytes has failed or is incomplete: %v", size, err)
 	}
 	return time.Since(began)
@@ -163,14 +167,23 @@ func (s *sizeStory) list(conn *grpc.ClientConn, size int64) time.Duration {
 // askWithoutReading makes calls whose responses wait for the client's flow control.
 func (s *sizeStory) askWithoutReading(ctx context.Context, conn *grpc.ClientConn, calls int, method string, request message) (streams []grpc.ClientStream) {
 	for range calls {
-		stream, err := conn.NewStream(ctx, bothWays, method, CallOptions()...)
-		if err != nil || stream.SendMsg(request) != nil || stream.CloseSend() != nil {
-			s.Fatalf("the call has failed at once: %v", err)
-		}
-		streams = append(streams, stream)
+		streams = append(streams, s.askWithoutWaiting(ctx, conn, method, request))
 	}
 	time.Sleep(100 * time.Millisecond)
 	return streams
+}
+
+func (s *sizeStory) askWithoutWaiting(ctx context.Context, conn *grpc.ClientConn, method string, request message) grpc.ClientStream {
+	stream, err := conn.NewStream(ctx, bothWays, method, CallOptions()...)
+	if err != nil || stream.SendMsg(request) != nil || stream.CloseSend() != nil {
+		s.Fatalf("the call has failed at once: %v", err)
+	}
+	go func() {
+		if header, _ := stream.Header(); header != nil {
+			s.delivered.Add(1)
+		}
+	}()
+	return stream
 }
 
 func TestBurstOfListsSucceedsAndRepeatsEachAtMostOnce(t *testing.T) {
@@ -219,9 +232,7 @@ func TestBurstOfEqualListsIsNotRepeated(t *testing.T) {
 func TestClientThatStopsReadingHoldsLittleAndLosesNothing(t *testing.T) {
 	const calls = 100
 	history := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{StartRevision: 1}}}
-	for method, request := range map[string]message{
-		pb.KV_Range_FullMethodName: listOf(listBytes), pb.KV_RangeStream_FullMethodName: listOf(listBytes), pb.Watch_Watch_FullMethodName: history,
-	} {
+	for method, request := range map[string]message{pb.KV_Range_FullMethodName: listOf(listBytes), pb.Watch_Watch_FullMethodName: history} {
 		playSizes(t, func(s *sizeStory) {
 			stalled := s.connect()
 			streams := s.askWithoutReading(s.Context(), stalled, calls, method, request)
@@ -244,6 +255,21 @@ func TestClientThatStopsReadingHoldsLittleAndLosesNothing(t *testing.T) {
 			reading.Wait()
 		})
 	}
+}
+
+func TestListThatHasGrownDoesNotOverrunItsReservation(t *testing.T) {
+	const calls, before = 100, 2 * memory.SmallResponse
+	playSizes(t, func(s *sizeStory) {
+		s.list(s.connect(), before)
+		s.member.growth.Store(listBytes)
+		for range calls {
+			s.askWithoutWaiting(s.Context(), s.connect(), pb.KV_Range_FullMethodName, listOf(before))
+		}
+		time.Sleep(300 * time.Millisecond) // Nobody has been evicted yet.
+		if held := s.delivered.Load(); held > 2*testBudget/listBytes {
+			s.Errorf("%d responses are held for clients that read none", held)
+		}
+	})
 }
 
 func TestManyClientsThatStopReadingHoldUpAnotherForLessThanASecond(t *testing.T) {

@@ -61,8 +61,7 @@ type Config struct {
 	work     *pending.Work
 	health   *healthMonitor
 	spent    *spentPool
-	memory   *memory.Budget
-	sizes    *memory.Sizes
+	memory   *memory.Pools
 	limitLog *limitLog
 }
 

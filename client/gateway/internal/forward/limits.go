@@ -2,6 +2,7 @@ package forward
 
 import (
 	"context"
+	"net"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -19,11 +20,11 @@ const (
 	longMemoryWait = time.Second
 )
 
-type limitLog struct{ largeRequests, manyRequests, waits, evictions rate.Sometimes }
+type limitLog struct{ largeRequests, refusals, waits, evictions rate.Sometimes }
 
 func newLimitLog() *limitLog {
 	l := &limitLog{}
-	for _, message := range []*rate.Sometimes{&l.largeRequests, &l.manyRequests, &l.waits, &l.evictions} {
+	for _, message := range []*rate.Sometimes{&l.largeRequests, &l.refusals, &l.waits, &l.evictions} {
 		message.Interval = limitLogInterval
 	}
 	return l
@@ -36,42 +37,44 @@ func (c *Config) noteLargeRequest(ctx context.Context) {
 	})
 }
 
-func (c *Config) admitRequest(ctx context.Context, size memory.Bytes) (release func(), err error) {
-	if release, err = c.memory.AdmitRequest(size); err != nil {
-		c.noteManyRequests(ctx)
+// admit counts bytes towards a quota until release is called, or returns the status that refuses them.
+func (c *Config) admit(ctx context.Context, quota *memory.Quota, size memory.Bytes) (release func(), err error) {
+	if release, err = quota.Admit(size); err != nil {
+		c.noteRefusal(ctx)
 	}
 	return release, err
 }
 
-func (c *Config) noteManyRequests(ctx context.Context) {
-	c.limitLog.manyRequests.Do(func() {
-		c.Log.Warn("the gateway refuses large requests while it holds too many", "event", "memory_limit", "client", connectionOf(ctx).remote.String(),
-			"remedy", "send fewer at once, or raise GOMEMLIMIT and the gateway's memory")
+func (c *Config) noteRefusal(ctx context.Context) {
+	c.limitLog.refusals.Do(func() {
+		c.Log.Warn("the gateway refuses large requests or streamed lists while it holds too many", "event", "memory_limit",
+			"client", connectionOf(ctx).remote.String(), "remedy", "send fewer at once, or raise GOMEMLIMIT and the gateway's memory")
 	})
 }
 
 // reserve waits for memory, and returns a status if the call cannot have any.
-func (c *Config) reserve(ctx context.Context, account *memory.Account, size memory.Bytes, began time.Time) (*memory.Hold, error) {
-	queued := time.Now()
-	held, err := c.memory.Reserve(ctx, account, size, began)
-	if waited := time.Since(queued); waited >= longMemoryWait {
-		c.limitLog.waits.Do(func() {
-			c.Log.Warn("large reads wait until clients have taken earlier responses", "event", "memory_limit", "client", connectionOf(ctx).remote.String(),
-				"waited", waited.Round(time.Millisecond), "remedy", "read in pages, or raise GOMEMLIMIT and the gateway's memory")
-		})
-	}
+func (c *Config) reserve(ctx context.Context, budget *memory.Budget, size memory.Bytes, began time.Time) (*memory.Hold, error) {
+	defer c.noteIfWaitLasts(ctx).Stop()
+	held, err := budget.Reserve(ctx, connectionOf(ctx).memory, size, began)
 	if err != nil && ctx.Err() != nil {
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
 	return held, err
 }
 
-// evict closes the connection of a client whose unread responses hold up the others.
-func (c *Config) evict(conn trackedConn, held memory.Bytes) {
+// noteIfWaitLasts logs a wait for memory, unless the timer is stopped soon.
+func (c *Config) noteIfWaitLasts(ctx context.Context) *time.Timer {
+	return time.AfterFunc(longMemoryWait, func() {
+		c.limitLog.waits.Do(func() {
+			c.Log.Warn("large reads wait for memory", "event", "memory_limit", "waiting_client", connectionOf(ctx).remote.String(),
+				"remedy", "read in pages, or raise GOMEMLIMIT and the gateway's memory")
+		})
+	})
+}
+
+func (c *Config) noteEviction(client net.Addr, unread memory.Bytes) {
 	c.limitLog.evictions.Do(func() {
 		c.Log.Warn("closing a connection that does not read its responses, because others wait for their memory", "event", "memory_limit",
-			"client", conn.RemoteAddr().String(), "unread_bytes", int64(held), "remedy", "fix that client, or raise GOMEMLIMIT and the gateway's memory")
+			"client", client.String(), "unread_bytes", int64(unread), "remedy", "fix that client, or raise GOMEMLIMIT and the gateway's memory")
 	})
-	conn.onClose()
-	_ = conn.SetDeadline(time.Unix(1, 0)) // Its server closes it. Close itself can block with TLS.
 }

@@ -29,11 +29,6 @@ func (s *Server) Local() grpc.ClientConnInterface {
 	return localChannel{config: &s.config, tokens: &s.tokens}
 }
 
-// AdmitRequest counts the body of an HTTP request until release is called, or refuses it for lack of memory.
-func (s *Server) AdmitRequest(r *http.Request, size memory.Bytes) (release func(), err error) {
-	return s.config.admitRequest(peer.NewContext(r.Context(), peerOf(r.Context())), size)
-}
-
 // peerOf takes the context of an HTTP request.
 func peerOf(ctx context.Context) *peer.Peer {
 	client := ctx.Value(http.LocalAddrContextKey).(*connection)

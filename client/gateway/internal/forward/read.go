@@ -16,8 +16,12 @@ import (
 
 // A read that needs memory waits outside the picker, so it takes neither a stream nor memory at a member meanwhile.
 
-// assumedCompression is by how much a compressed response is taken to expand if only its compressed size is known.
-const assumedCompression = 10
+const (
+	// assumedCompression is by how much a compressed response is taken to exceed the size that its refusal names.
+	assumedCompression = 10
+	// maxReservations ends the repetitions of a list that keeps growing.
+	maxReservations = 3
+)
 
 var listSeed = maphash.MakeSeed()
 
@@ -35,58 +39,70 @@ func (u *unaryCall) list(ctx context.Context, request proto.Message) (*memory.Ho
 	began := time.Now()
 	encoded, _ := proto.Marshal(request) // It has just been decoded.
 	id := memory.ListID(maphash.Bytes(listSeed, encoded))
-	needed, err := u.sizes.Expect(ctx, id)
+	needed, err := u.memory.Sizes.Expect(ctx, id)
 	if err != nil {
 		return nil, status.FromContextError(err).Err()
 	}
 	if needed <= memory.SmallResponse {
 		var held *memory.Hold
 		held, needed, err = u.readAtOnce(ctx, memory.OfRange)
-		u.sizes.Note(id, max(needed, sizeOf(u.response)))
+		u.memory.Sizes.Note(id, max(needed, sizeOf(u.response)))
 		if needed == 0 {
 			return held, err
 		}
 	}
 	held, err := u.readInTurn(ctx, needed, began)
 	if err == nil {
-		u.sizes.Note(id, sizeOf(u.response))
+		u.memory.Sizes.Note(id, sizeOf(u.response))
 	}
 	return held, err
 }
 
-// readAtOnce sends a read with a limit on its response. If the response exceeds that, it returns only the size that is needed.
+// readAtOnce sends a read with a limit on its response. If the response exceeds that, it returns the size that is needed.
 func (u *unaryCall) readAtOnce(ctx context.Context, kind memory.ReadKind) (held *memory.Hold, needed int, err error) {
-	account := connectionOf(ctx).memory.Account(memory.Calls)
-	room := u.memory.BeginRead(account, kind)
-	defer u.memory.EndRead(kind)
-	limit := max(memory.SmallResponse, min(room/costOf(u.client, 1), math.MaxInt32))
-	err = u.attempt(ctx, int(limit))
-	switch refused := refusedSize(err); {
-	case refused > 0 && u.compresses:
-		return nil, refused * assumedCompression, nil
-	case refused > 0:
-		return nil, refused, nil
-	case err == nil && sizeOf(u.response) >= largeResponse:
-		return u.memory.Charge(account, costOf(u.client, sizeOf(u.response))), 0, nil
+	client := connectionOf(ctx).memory
+	room := u.memory.Calls.BeginRead(client, kind)
+	defer u.memory.Calls.EndRead(kind)
+	needed, err = u.readUpTo(ctx, max(memory.SmallResponse, room/costOf(u.client, 1)))
+	if size := sizeOf(u.response); err == nil && size >= largeResponse {
+		held = u.memory.Calls.Charge(client, costOf(u.client, size))
 	}
-	return nil, 0, err
+	return held, needed, err
 }
 
-// readInTurn waits for memory, and then sends a read without a limit.
+// readInTurn waits for memory, and then sends a read. A response that has outgrown its reservation needs another, unless that
+// has happened maxReservations times.
 func (u *unaryCall) readInTurn(ctx context.Context, size int, began time.Time) (*memory.Hold, error) {
-	held, err := u.reserve(ctx, connectionOf(ctx).memory.Account(memory.Calls), costOf(u.client, size), began)
-	if err != nil {
-		return nil, err
-	}
-	if err := u.attempt(ctx, math.MaxInt32); err != nil {
+	for reservations := 1; ; reservations++ {
+		held, err := u.reserve(ctx, u.memory.Calls, costOf(u.client, size), began)
+		if err != nil {
+			return nil, err
+		}
+		limit := memory.Bytes(size + size/2)
+		if reservations == maxReservations {
+			limit = memory.Unlimited
+		}
+		if size, err = u.readUpTo(ctx, limit); err == nil {
+			return held, nil
+		}
 		held.Release()
-		return nil, err
+		if size == 0 || limit == memory.Unlimited {
+			return nil, err
+		}
 	}
-	return held, nil
+}
+
+// readUpTo makes one attempt. If its response exceeds the limit, it returns the size that is needed along with the error.
+func (u *unaryCall) readUpTo(ctx context.Context, limit memory.Bytes) (needed int, err error) {
+	err = u.attempt(ctx, int(min(limit, math.MaxInt32)))
+	if u.compresses {
+		return refusedSize(err) * assumedCompression, err
+	}
+	return refusedSize(err), err
 }
 
 // refusedSize returns the size of a response that gRPC has discarded for its limit, or zero. Only the text of the error has it.
-// A member's own refusal of a large request has the same text, and fails the repetition too.
+// A member refuses a large request with the same text. Such a read is repeated in vain, and then returns that error.
 func refusedSize(err error) (size int) {
 	if status.Code(err) != codes.ResourceExhausted {
 		return 0

@@ -29,8 +29,7 @@ type Server struct {
 // NewServer returns a server that has to be stopped.
 func NewServer(c Config) *Server {
 	c.work, c.health, c.spent = pending.New(), &healthMonitor{channel: c.Channel}, &spentPool{}
-	c.memory = memory.NewBudget(memory.LimitOfProcess())
-	c.sizes = &memory.Sizes{}
+	c.memory = memory.NewPools(memory.LimitsOfProcess())
 	c.limitLog = newLimitLog()
 	s := &Server{config: c}
 	common := []grpc.ServerOption{

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 )
 
@@ -78,8 +77,8 @@ func (s *renewalStream) RecvMsg(m message) error {
 const maxQueued = 10 * time.Second
 
 // beginDelivery counts a large response that is queued for its client. A watch resumes by itself, so its events do not count.
-func (c *Config) beginDelivery(kind memory.Kind) (end func()) {
-	if kind == memory.Watches {
+func (c *Config) beginDelivery(response message) (end func()) {
+	if _, isWatch := response.(*pb.WatchResponse); isWatch {
 		return func() {}
 	}
 	c.work.Begin()

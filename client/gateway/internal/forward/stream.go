@@ -3,55 +3,38 @@ package forward
 import (
 	"context"
 	"io"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
-
-	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 )
-
-// listChunk is what a streamed list reserves for the chunk that it is receiving. etcd aims its chunks at its
-// --max-request-bytes, which is 1.5 MiB by default.
-const listChunk = 2 << 20
 
 var bothWays = &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
 
 func (c *Config) forwardStream(ctx context.Context, client grpc.ServerStream, name string, m *method) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	if name == pb.KV_RangeStream_FullMethodName {
-		held, err := c.reserve(ctx, connectionOf(ctx).memory.Account(memory.Downloads), listChunk, time.Now())
-		if err != nil {
-			return err
-		}
-		defer held.Release()
-	}
-	member, err := c.openStream(ctx, name)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	member, err := c.openStream(ctx, cancel, name)
 	if err != nil {
 		return err
 	}
-	kind := memory.Downloads
-	if name == pb.Watch_Watch_FullMethodName {
-		kind = memory.Watches
-	}
 	go c.forwardRequests(client, member, m) // It can end only after the handler, which closes the client's stream.
+	if name == pb.KV_RangeStream_FullMethodName {
+		return c.forwardChunks(ctx, client, member)
+	}
 	var responder latestMember
 	for {
 		response := m.newResponse()
-		if err := member.RecvMsg(response); err == io.EOF {
-			return nil
-		} else if err != nil {
-			return err
+		if err := member.RecvMsg(response); err != nil {
+			return unlessEOF(err)
 		}
 		responder.sign(response)
-		if err := c.send(client, response, kind, nil); err != nil {
+		if err := c.send(client, response, c.memory.Streams, nil); err != nil {
 			return err
 		}
 	}
 }
 
-func (c *Config) openStream(ctx context.Context, name string) (grpc.ClientStream, error) {
+func (c *Config) openStream(ctx context.Context, cancel context.CancelCauseFunc, name string) (grpc.ClientStream, error) {
 	opts := []grpc.CallOption{grpc.WaitForReady(true), c.callerOf(ctx)}
 	if passesCompression(ctx, name) {
 		opts = append(opts, withGzip)
@@ -61,7 +44,7 @@ func (c *Config) openStream(ctx context.Context, name string) (grpc.ClientStream
 	case err != nil:
 		return nil, err
 	case name == pb.Watch_Watch_FullMethodName:
-		return &watchStream{ClientStream: &pacedWatchStream{ClientStream: member, ctx: ctx, budget: c.memory}}, nil
+		return &watchStream{ClientStream: &pacedWatchStream{ClientStream: member, config: c, ctx: ctx, cancel: cancel}}, nil
 	case name == pb.Lease_LeaseKeepAlive_FullMethodName:
 		return newRenewalStream(member, c.work), nil
 	}

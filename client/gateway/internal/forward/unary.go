@@ -31,7 +31,7 @@ func (c *Config) forwardUnary(ctx context.Context, s grpc.ServerStream, name str
 	if err != nil {
 		return err
 	}
-	return c.send(s, response, memory.Calls, held)
+	return c.send(s, response, c.memory.Calls, held)
 }
 
 // invoke receives a request and passes it to a member. The caller has to release the memory of a large response, which
@@ -43,7 +43,7 @@ func (c *Config) invoke(ctx context.Context, s grpc.ServerStream, name string, r
 		return nil, err
 	}
 	if size := sizeOf(request); size >= memory.SmallRequest {
-		release, err := c.admitRequest(ctx, memory.Bytes(requestCopies*size))
+		release, err := c.admit(ctx, c.memory.Requests, memory.Bytes(requestCopies*size))
 		if err != nil {
 			return nil, err
 		}
@@ -74,11 +74,11 @@ func (u *unaryCall) attempt(ctx context.Context, maxResponse int) error {
 	return u.Channel.Invoke(ctx, u.name, u.request, u.response, opts...)
 }
 
-// receiveUnlessOverdue gives up a request that is one of too many large ones, see [memory.Budget.BeginArrival]. The request
+// receiveUnlessOverdue gives up a request that is one of too many large ones, see [memory.Arrivals]. The request
 // must not be used after an error.
 func (c *Config) receiveUnlessOverdue(s grpc.ServerStream, request message) error {
-	overdue := c.memory.BeginArrival()
-	defer c.memory.EndArrival()
+	overdue := c.memory.Arrivals.Begin()
+	defer c.memory.Arrivals.End()
 	if overdue == nil {
 		return c.receive(s, request)
 	}
@@ -88,7 +88,7 @@ func (c *Config) receiveUnlessOverdue(s grpc.ServerStream, request message) erro
 	case err := <-received:
 		return err
 	case <-overdue:
-		c.noteManyRequests(s.Context())
+		c.noteRefusal(s.Context())
 		return memory.ErrTooManyRequests
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// bodyCopies counts the text of a request and its decoded message.
-const bodyCopies = 2
+// BodyLoader reads the body of a request, and counts its memory until release is called. It can refuse the body with a status.
+type BodyLoader func(r *http.Request, body io.Reader) (text []byte, release func(), err error)
 
 // requestBody gives the generated handlers the messages of one request. It is read completely beforehand, so that a
 // member can still get it. The exception is an open body: that of a stream whose client may send more at any time.
@@ -55,22 +55,22 @@ func isFullDuplex(r *http.Request) bool {
 }
 
 // load prepares the body for decoding.
-func (b *requestBody) load() (err error) {
+func (b *requestBody) load(read BodyLoader) (release func(), err error) {
 	if b.isOpen {
 		b.closeAfterResponse()
 		b.messages = json.NewDecoder(&b.source)
-		return nil
+		return func() {}, nil
 	}
 	if b.r.ContentLength > int64(b.source.limit) {
-		return b.source.errTooLarge()
+		return nil, b.source.errTooLarge()
 	}
 	b.source.beginMessage()
-	if b.loaded, err = io.ReadAll(&b.source); err != nil {
-		return err
+	if b.loaded, release, err = read(b.r, &b.source); err != nil {
+		return nil, err
 	}
 	b.source.endMessage()
 	b.messages = json.NewDecoder(bytes.NewReader(b.loaded))
-	return nil
+	return release, nil
 }
 
 // closeAfterResponse keeps the HTTP/1.1 server from waiting for the rest of the body before it responds.

@@ -40,7 +40,6 @@ import (
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/memberjob"
-	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 )
 
 // Config says where requests go.
@@ -50,9 +49,8 @@ type Config struct {
 	ToMember        http.Handler     // It passes a request to a member as it is.
 	PrefersMember   bool             // The user has chosen which member ToMember takes, so that one gets Status, Defragment and the like.
 	MemberJobs      *memberjob.Guard // It is the guard of Channel, and can be nil.
+	LoadBody        BodyLoader
 
-	// AdmitRequest counts the memory of a large body until release is called, or returns the status that refuses it.
-	AdmitRequest func(r *http.Request, size memory.Bytes) (release func(), err error)
 	// Members returns the endpoints of the members, the healthiest first. Dial connects to one for HTTP/1.1.
 	Members func() []string
 	Dial    func(ctx context.Context, endpoint string) (net.Conn, error)
@@ -66,7 +64,7 @@ type Handler struct {
 	prefersMember   bool
 	memberJobs      *memberjob.Guard
 	maxMessageBytes int
-	admitRequest    func(*http.Request, memory.Bytes) (release func(), err error)
+	loadBody        BodyLoader
 	access          *accessCache
 	routes          map[dialect]*runtime.ServeMux
 	budget          *semaphore.Weighted // See [share].
@@ -77,7 +75,7 @@ func New(c Config) *Handler {
 	h := &Handler{
 		toMember: c.ToMember, prefersMember: c.PrefersMember, memberJobs: c.MemberJobs, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
 		access: newAccessCache(accessProber{c.Members, c.Dial, c.HasGRPC}.probe), routes: make(map[dialect]*runtime.ServeMux),
-		budget: semaphore.NewWeighted(budgetBytes), admitRequest: c.AdmitRequest,
+		budget: semaphore.NewWeighted(budgetBytes), loadBody: c.LoadBody,
 	}
 	for _, d := range dialects {
 		h.routes[d] = newRoutes(d, observedChannel{c.Channel})
@@ -167,18 +165,12 @@ func (h *Handler) translate(w http.ResponseWriter, r *http.Request, path string,
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	body := newRequestBody(w, r, path, h.maxMessageBytes, cancel)
-	if r.ContentLength >= memory.SmallRequest && r.ContentLength <= int64(h.maxMessageBytes) {
-		release, err := h.admitRequest(r, memory.Bytes(r.ContentLength)*bodyCopies)
-		if err != nil {
-			body.refuse(d, err)
-			return
-		}
-		defer release()
-	}
-	if err := body.load(); err != nil {
+	release, err := body.load(h.loadBody)
+	if err != nil {
 		body.refuse(d, err)
 		return
 	}
+	defer release()
 	if d != etcd36 {
 		w.Header().Set("Content-Type", contentType) // Also for a stream without a message.
 	}

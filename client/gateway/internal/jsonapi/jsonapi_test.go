@@ -64,9 +64,9 @@ func onStageWith(t *testing.T, channel func(*stage) grpc.ClientConnInterface, te
 		s := &stage{T: t, listener: fakemember.Listen()}
 		handler := New(Config{
 			Channel: channel(s), MaxRequestBytes: testMaxRequestBytes, Members: func() []string { return []string{"a", "b"} }, Dial: s.dial,
-			HasGRPC:      func(context.Context) bool { return true },
-			AdmitRequest: s.admitRequest,
-			ToMember:     http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(passedOn) }),
+			HasGRPC:  func(context.Context) bool { return true },
+			LoadBody: s.loadBody,
+			ToMember: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(passedOn) }),
 		})
 		defer handler.Close()
 		server := &http.Server{Handler: handler, Protocols: new(http.Protocols)}
@@ -79,11 +79,12 @@ func onStageWith(t *testing.T, channel func(*stage) grpc.ClientConnInterface, te
 	})
 }
 
-func (s *stage) admitRequest(*http.Request, memory.Bytes) (release func(), err error) {
+func (s *stage) loadBody(_ *http.Request, body io.Reader) (text []byte, release func(), err error) {
 	if s.isOutOfMemory.Load() {
-		return nil, memory.ErrTooManyRequests
+		return nil, nil, memory.ErrTooManyRequests
 	}
-	return func() {}, nil
+	text, err = io.ReadAll(body)
+	return text, func() {}, err
 }
 
 func (s *stage) set(a, b conduct) {

@@ -25,10 +25,13 @@ type chargingChannel struct {
 	evictions atomic.Int32
 }
 
+func (c *chargingChannel) Taken() memory.Bytes { return 0 }
+func (c *chargingChannel) Evict(memory.Bytes)  { c.evictions.Add(1) }
+
 func (c *chargingChannel) Invoke(ctx context.Context, method string, request, response message, opts ...grpc.CallOption) error {
-	client := memory.NewClient(func(memory.Bytes) { c.evictions.Add(1) })
+	client := memory.NewClient(c)
 	charging := forward.BeforeDecode{Wait: func(size int, _ *memory.Hold) error {
-		return opts[0].(forward.BeforeDecode).Wait(size, c.budget.Charge(client.Account(memory.Calls), testBudget/2))
+		return opts[0].(forward.BeforeDecode).Wait(size, c.budget.Charge(client, testBudget/2))
 	}}
 	return c.costlyChannel.Invoke(ctx, method, request, response, charging)
 }
@@ -41,13 +44,13 @@ func (c *chargingChannel) NewStream(ctx context.Context, _ *grpc.StreamDesc, met
 func (c *chargingChannel) hasRoom(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	held, err := c.budget.Reserve(ctx, memory.NewClient(nil).Account(memory.Calls), 1, time.Now())
+	held, err := c.budget.Reserve(ctx, memory.NewClient(nil), 1, time.Now())
 	held.Release()
 	return err == nil
 }
 
 func TestResponseIsChargedUntilItsTextHasBeenRead(t *testing.T) {
-	c := &chargingChannel{budget: memory.NewBudget(testBudget)}
+	c := &chargingChannel{budget: memory.NewPools(memory.Limits{Wait: testBudget}).Calls}
 	onStageWith(t, func(*stage) grpc.ClientConnInterface { return c }, func(s *stage) {
 		conns := s.askWithoutReading(2)
 		time.Sleep(5 * time.Second)
@@ -61,21 +64,19 @@ func TestResponseIsChargedUntilItsTextHasBeenRead(t *testing.T) {
 			}
 			io.Copy(io.Discard, response.Body)
 		}
-		c.budget.Charge(memory.NewClient(nil).Account(memory.Calls), testBudget/2)
+		c.budget.Charge(memory.NewClient(nil), testBudget/2)
 		if !c.hasRoom(s.Context()) {
 			s.Error("a response is still charged after it has been read")
 		}
 	})
 }
 
-func TestLargeBodyIsRefusedBeforeItIsLoaded(t *testing.T) {
+func TestBodyWithoutMemoryIsRefusedWithStatus429(t *testing.T) {
 	onStage(t, func(s *stage) {
 		s.isOutOfMemory.Store(true)
-		large := `{"value":"` + strings.Repeat("AAAA", memory.SmallRequest/4) + `"}`
-		s.expect("a large write", 1, "/v3/kv/put", strings.NewReader(large), http.StatusTooManyRequests, "GOMEMLIMIT", 0)
-		s.expect("a small write", 1, "/v3/kv/put", strings.NewReader("{}"), http.StatusOK, "{}", 0)
-		if calls := s.calls.Load(); calls != 1 {
-			s.Errorf("%d calls were made, want only the small one", calls)
+		s.expect("a write", 1, "/v3/kv/put", strings.NewReader("{}"), http.StatusTooManyRequests, "GOMEMLIMIT", 0)
+		if calls := s.calls.Load(); calls != 0 {
+			s.Errorf("%d calls were made", calls)
 		}
 	})
 }

@@ -12,19 +12,19 @@ import (
 // maxUnwatched is how many requests may be arriving at once without that bound.
 const maxUnwatched = 32
 
-// arrivals divides the bytes from all clients into periods, each of which has half of the budget.
-type arrivals struct {
-	count atomic.Int64
-	read  atomic.Int64
+// Arrivals divides the bytes from all clients into periods. It is safe for concurrent use.
+type Arrivals struct {
+	period Bytes
+	count  atomic.Int64
+	read   atomic.Int64
 
 	mu                sync.Mutex
 	current, previous chan struct{} // Each is closed at the end of the period after its own. Either may be nil.
 }
 
-// BeginArrival is called before a request that can be large is received, and [Budget.EndArrival] afterwards. If the result is
-// not nil and is closed first, the request has to be refused with [ErrTooManyRequests]. A small request is complete long before.
-func (b *Budget) BeginArrival() (overdue <-chan struct{}) {
-	a := &b.arrivals
+// Begin is called before a request is received, and [Arrivals.End] afterwards. If the result is not nil and is closed first, the
+// request has to be refused with [ErrTooManyRequests]. A small request is complete long before.
+func (a *Arrivals) Begin() (overdue <-chan struct{}) {
 	if a.count.Add(1) <= maxUnwatched {
 		return nil
 	}
@@ -36,13 +36,12 @@ func (b *Budget) BeginArrival() (overdue <-chan struct{}) {
 	return a.current
 }
 
-// EndArrival follows [Budget.BeginArrival].
-func (b *Budget) EndArrival() { b.arrivals.count.Add(-1) }
+// End follows [Arrivals.Begin].
+func (a *Arrivals) End() { a.count.Add(-1) }
 
 // NoteRead takes the size of each read from a client's connection.
-func (b *Budget) NoteRead(bytes int) {
-	a, period := &b.arrivals, int64(b.limit/2)
-	if total := a.read.Add(int64(bytes)); total%period >= int64(bytes) {
+func (a *Arrivals) NoteRead(bytes int) {
+	if total := Bytes(a.read.Add(int64(bytes))); total%a.period >= Bytes(bytes) {
 		return
 	}
 	a.mu.Lock()

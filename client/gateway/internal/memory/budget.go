@@ -1,74 +1,44 @@
-// Package memory is for the gateway's gRPC mode, and bounds the bytes that large messages take on their way through it.
-//
-// gRPC reads a message whole, and queues it for a client without a limit on their total. So the gateway has to decide before
-// it asks a member, and has to count a response until its client has taken it:
-//
-//	budget.go    the bytes of responses, and the queue of those who wait for some
-//	account.go   what one connection holds, so that it cannot take everything
-//	reads.go     how large the response to a read may be without a reservation
-//	sizes.go     how large equal lists have been
-//	catchup.go   what a watch stream reserves for its history; histories.go has the guess
-//	stall.go     what becomes of connections that have stopped reading
-//	requests.go  the bytes of requests, which cannot wait and are refused; arrivals.go has those that are incomplete
-//
-// Small messages are neither counted nor delayed. They are part of what a stream costs.
 package memory
 
 import (
 	"context"
-	"math"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
 )
 
-// Bytes is an amount of memory.
-type Bytes int64
+// sharePart is the part of a budget that one connection is sure of, as its divisor. A few responses at once keep it busy.
+const sharePart = 8
 
-// defaultProcessLimit is the GOMEMLIMIT of the sidecar, which suits a container of 512 MiB.
-const defaultProcessLimit Bytes = 400 << 20
-
-// minLimit keeps a gateway working under any GOMEMLIMIT, even zero.
-const minLimit Bytes = 8 << 20
-
-// LimitOfProcess returns the size of a [Budget] that suits GOMEMLIMIT. The other half is for connections, streams, garbage
-// and the reads that have no reservation.
-func LimitOfProcess() Bytes {
-	if limit := debug.SetMemoryLimit(-1); limit != math.MaxInt64 {
-		return Bytes(limit) / 2
-	}
-	return defaultProcessLimit / 2
-}
-
-// Budget is the memory for all clients of a gateway. It is safe for concurrent use.
+// Budget is the memory for one kind of response to all clients. It is safe for concurrent use.
 type Budget struct {
-	limit    Bytes
-	arrivals arrivals
+	limit Bytes
+	kind  kind
 
 	mu         sync.Mutex // Guards the following, and all accounts and holds.
 	used       Bytes      // The sum of [Budget.counted] over the holders.
-	holders    map[*Account]struct{}
-	queue      []*Account // Those that have waiters, the oldest first.
+	holders    map[*account]struct{}
+	queue      []*account // Those that have waiters, the oldest first.
 	servesLast bool       // The next turn is that of the end of the queue.
+	hasGranted bool       // A waiter has been served since the last check for stalls.
 	stallTimer *time.Timer
 
 	unanswered [readKinds]int // See reads.go.
 	catchUps   int            // How many streams hold or await a reservation for a history.
 	histories  histories      // Of their burst.
-	requests   Bytes
 }
 
-// NewBudget returns a budget with limit bytes for responses, and as many for requests.
-func NewBudget(limit Bytes) *Budget {
-	return &Budget{limit: max(limit, minLimit), holders: make(map[*Account]struct{})}
+func newBudget(limit Bytes, k kind) *Budget {
+	return &Budget{limit: limit, kind: k, holders: make(map[*account]struct{})}
 }
+
+func (b *Budget) accountOf(c *Client) *account { return &c.accounts[b.kind] }
 
 // Hold is a part of a [Budget]. It is first a reservation, and then stands for a response that waits for its client.
 // The methods of a nil Hold do nothing.
 type Hold struct {
 	budget       *Budget
-	account      *Account
+	account      *account
 	size         Bytes
 	isDelivering bool
 }
@@ -81,15 +51,16 @@ type waiter struct {
 }
 
 // Charge counts bytes that exist already. It never waits.
-func (b *Budget) Charge(a *Account, size Bytes) *Hold {
-	h := &Hold{budget: b, account: a}
+func (b *Budget) Charge(c *Client, size Bytes) *Hold {
+	h := &Hold{budget: b, account: b.accountOf(c)}
 	h.Resize(size)
 	return h
 }
 
-// Reserve waits until both the budget and the account have room. A reservation may exceed that room, so that no response
+// Reserve waits until the budget has room, and the client is within its share. A reservation may exceed that room, so that no response
 // is too large to be served. began is when the call arrived, which decides its place in the queue.
-func (b *Budget) Reserve(ctx context.Context, a *Account, size Bytes, began time.Time) (*Hold, error) {
+func (b *Budget) Reserve(ctx context.Context, c *Client, size Bytes, began time.Time) (*Hold, error) {
+	a := b.accountOf(c)
 	w := &waiter{hold: &Hold{budget: b, account: a}, size: size, decided: make(chan error, 1)}
 	b.update(func() {
 		if len(a.waiters) == 0 {
@@ -137,6 +108,7 @@ func (h *Hold) set(size Bytes, isDelivering bool) {
 	b, a := h.budget, h.account
 	b.used -= b.counted(a)
 	a.held += size - h.size
+	a.changed = time.Now()
 	b.used += b.counted(a)
 	if a.held > 0 {
 		b.holders[a] = struct{}{}
@@ -145,9 +117,10 @@ func (h *Hold) set(size Bytes, isDelivering bool) {
 	}
 	switch {
 	case isDelivering && !h.isDelivering:
-		a.beginDelivery(time.Now())
+		a.deliveries++
 	case h.isDelivering && !isDelivering:
 		a.deliveries--
+		a.idleChecks = 0
 	}
 	h.size = size
 	h.isDelivering = isDelivering
@@ -155,7 +128,12 @@ func (h *Hold) set(size Bytes, isDelivering bool) {
 
 // counted is at most half of the budget. An account can exceed its share with messages that nothing can hold back, such as
 // events, but that never stops the others.
-func (b *Budget) counted(a *Account) Bytes { return min(a.held, b.limit/2) }
+func (b *Budget) counted(a *account) Bytes { return min(a.held, b.limit/2) }
+
+// isWithinShare reports whether an account may be granted more. It may exceed its part while half of the budget is free.
+func (b *Budget) isWithinShare(a *account) bool {
+	return a.held < b.limit/sharePart || b.used < b.limit/2
+}
 
 // update calls change under the lock, and then grants what has become possible.
 func (b *Budget) update(change func()) {
@@ -163,7 +141,7 @@ func (b *Budget) update(change func()) {
 	defer b.mu.Unlock()
 	change()
 	for b.used < b.limit {
-		a := b.nextInTurn()
+		a := b.nextInTurn(b.isWithinShare)
 		if a == nil {
 			break
 		}
@@ -174,7 +152,7 @@ func (b *Budget) update(change func()) {
 	}
 }
 
-func (b *Budget) enqueue(a *Account, began time.Time) {
+func (b *Budget) enqueue(a *account, began time.Time) {
 	place := len(b.queue)
 	for place > 0 && b.queue[place-1].waitsSince.After(began) {
 		place--
@@ -183,15 +161,15 @@ func (b *Budget) enqueue(a *Account, began time.Time) {
 	b.queue = slices.Insert(b.queue, place, a)
 }
 
-// nextInTurn returns an account that waits and is below its share, or nil. The two ends of the queue alternate. So nobody
+// nextInTurn returns an account that waits and is eligible, or nil. The two ends of the queue alternate. So nobody
 // starves, and a newcomer does not wait behind a burst on hundreds of connections.
-func (b *Budget) nextInTurn() *Account {
+func (b *Budget) nextInTurn(isEligible func(*account) bool) *account {
 	inOrder := slices.All(b.queue)
 	if b.servesLast {
 		inOrder = slices.Backward(b.queue)
 	}
 	for _, a := range inOrder {
-		if a.held < a.kind.share(b.limit) {
+		if isEligible(a) {
 			return a
 		}
 	}
@@ -199,7 +177,7 @@ func (b *Budget) nextInTurn() *Account {
 }
 
 // grantFirst serves one waiter. An account that has more moves to the middle of the queue, where it is last for both ends.
-func (b *Budget) grantFirst(a *Account) {
+func (b *Budget) grantFirst(a *account) {
 	first, rest := a.waiters[0], a.waiters[1:]
 	b.setWaiters(a, nil)
 	if len(rest) > 0 {
@@ -207,6 +185,7 @@ func (b *Budget) grantFirst(a *Account) {
 		b.queue = slices.Insert(b.queue, len(b.queue)/2, a)
 	}
 	b.servesLast = !b.servesLast
+	b.hasGranted = true
 	if first.size == guessed {
 		first.size = b.histories.guess(time.Now())
 	}
@@ -215,9 +194,9 @@ func (b *Budget) grantFirst(a *Account) {
 }
 
 // setWaiters takes an account that has no waiter left out of the queue.
-func (b *Budget) setWaiters(a *Account, waiters []*waiter) {
+func (b *Budget) setWaiters(a *account, waiters []*waiter) {
 	a.waiters = waiters
 	if len(waiters) == 0 {
-		b.queue = slices.DeleteFunc(b.queue, func(other *Account) bool { return other == a })
+		b.queue = slices.DeleteFunc(b.queue, func(other *account) bool { return other == a })
 	}
 }

@@ -3,8 +3,10 @@ package memory
 import (
 	"context"
 	"errors"
+	"math"
 	"runtime/debug"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,20 +18,28 @@ const testLimit Bytes = 160 << 20
 type story struct {
 	*testing.T
 	*Budget
-	evicted chan *Client
+	evicted chan *testConn
 }
 
-func play(t *testing.T, tell func(*story)) {
+// testConn is a client that takes what the test says.
+type testConn struct {
+	story *story
+	taken atomic.Int64
+}
+
+func (c *testConn) Taken() Bytes { return Bytes(c.taken.Load()) }
+func (c *testConn) Evict(Bytes)  { c.story.evicted <- c }
+
+func play(t *testing.T, tell func(*story)) { playWith(t, ofCalls, tell) }
+
+func playWith(t *testing.T, k kind, tell func(*story)) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // The timers end.
-		tell(&story{t, NewBudget(testLimit), make(chan *Client, 100)})
+		tell(&story{t, newBudget(testLimit, k), make(chan *testConn, 100)})
 	})
 }
 
-func (s *story) connect() (c *Client) {
-	c = NewClient(func(Bytes) { s.evicted <- c })
-	return c
-}
+func (s *story) connect() *Client { return NewClient(&testConn{story: s}) }
 
 // reservation is the result of a call of Reserve, which may not have returned yet.
 type reservation struct {
@@ -38,7 +48,7 @@ type reservation struct {
 	err  error
 }
 
-func (s *story) reserve(ctx context.Context, a *Account, size Bytes, began time.Time) *reservation {
+func (s *story) reserve(ctx context.Context, a *Client, size Bytes, began time.Time) *reservation {
 	r := &reservation{done: make(chan struct{})}
 	go func() {
 		defer close(r.done)
@@ -48,7 +58,7 @@ func (s *story) reserve(ctx context.Context, a *Account, size Bytes, began time.
 	return r
 }
 
-func (s *story) ask(a *Account, size Bytes) *reservation {
+func (s *story) ask(a *Client, size Bytes) *reservation {
 	return s.reserve(s.Context(), a, size, time.Now())
 }
 
@@ -65,21 +75,24 @@ func (r *reservation) isDecided() bool {
 // fill takes the whole budget with eight connections.
 func (s *story) fill() (holds []*Hold) {
 	for range 8 {
-		holds = append(holds, s.Charge(s.connect().Account(Calls), testLimit/8))
+		holds = append(holds, s.Charge(s.connect(), testLimit/8))
 	}
 	return holds
 }
 
-func TestLimitFollowsThatOfTheProcess(t *testing.T) {
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(4 << 30))
-	if got := LimitOfProcess(); got != 2<<30 {
-		t.Errorf("with a GOMEMLIMIT of 4 GiB, the budget has %d bytes", got)
+func TestLimitsFollowThatOfTheProcess(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	for limit, want := range map[int64]Limits{4 << 30: {2 << 30, 2 << 30}, 0: {minLimit, minLimit}, math.MaxInt64: defaultLimits} {
+		debug.SetMemoryLimit(limit)
+		if got := LimitsOfProcess(); got != want {
+			t.Errorf("with a GOMEMLIMIT of %d, the limits are %v, want %v", limit, got, want)
+		}
 	}
 }
 
 func TestResponseLargerThanTheBudgetIsServed(t *testing.T) {
 	play(t, func(s *story) {
-		if !s.ask(s.connect().Account(Calls), 10*testLimit).isDecided() {
+		if !s.ask(s.connect(), 10*testLimit).isDecided() {
 			s.Error("it waits")
 		}
 	})
@@ -88,9 +101,9 @@ func TestResponseLargerThanTheBudgetIsServed(t *testing.T) {
 func TestAccountAtItsShareHoldsUpOnlyItself(t *testing.T) {
 	play(t, func(s *story) {
 		greedy := s.connect()
-		held := s.Charge(greedy.Account(Calls), 10*testLimit)
-		own := s.ask(greedy.Account(Calls), 1)
-		if own.isDecided() || !s.ask(greedy.Account(Downloads), 1).isDecided() || !s.ask(s.connect().Account(Calls), 1).isDecided() {
+		held := s.Charge(greedy, 10*testLimit)
+		own := s.ask(greedy, 1)
+		if own.isDecided() || !s.ask(s.connect(), 1).isDecided() {
 			s.Error("want only the next call of that connection to wait")
 		}
 		if held.Release(); !own.isDecided() {
@@ -104,7 +117,7 @@ func TestOldestAndNewestCallsAlternate(t *testing.T) {
 		holds, start := s.fill(), time.Now()
 		var waiting [5]*reservation
 		for _, i := range []int{4, 0, 2, 1, 3} { // The newest call is the first to learn that it is large.
-			waiting[i] = s.reserve(s.Context(), s.connect().Account(Calls), testLimit/8, start.Add(time.Duration(i)))
+			waiting[i] = s.reserve(s.Context(), s.connect(), testLimit/8, start.Add(time.Duration(i)))
 		}
 		var order []int
 		for _, hold := range holds[:len(waiting)] {
@@ -125,7 +138,7 @@ func TestCancelledAndReleasedReservationsLeaveNothing(t *testing.T) {
 	play(t, func(s *story) {
 		holds := s.fill()
 		ctx, cancel := context.WithCancel(s.Context())
-		given := s.reserve(ctx, s.connect().Account(Calls), 1, time.Now())
+		given := s.reserve(ctx, s.connect(), 1, time.Now())
 		if cancel(); !given.isDecided() || !errors.Is(given.err, context.Canceled) {
 			s.Errorf("the cancelled reservation got %v", given.err)
 		}
@@ -146,7 +159,7 @@ func TestBurstOfEqualReadsFitsIntoAThirdOfTheBudget(t *testing.T) {
 		play(t, func(s *story) {
 			var passed Bytes
 			for range 2000 {
-				if s.BeginRead(s.connect().Account(Calls), OfRange) >= size {
+				if s.BeginRead(s.connect(), OfRange) >= size {
 					passed += size
 				}
 			}
@@ -159,7 +172,7 @@ func TestBurstOfEqualReadsFitsIntoAThirdOfTheBudget(t *testing.T) {
 
 func TestOnlyAListThatIsAloneHasNoLimit(t *testing.T) {
 	play(t, func(s *story) {
-		account := s.connect().Account(Calls)
+		account := s.connect()
 		for range 1000 {
 			s.BeginRead(account, OfKey)
 		}
@@ -174,19 +187,17 @@ func TestOnlyAListThatIsAloneHasNoLimit(t *testing.T) {
 	})
 }
 
-func TestRequestsAreRefusedOnlyWhileTooManyAreHeld(t *testing.T) {
-	play(t, func(s *story) {
-		s.fill()
-		release, err := s.AdmitRequest(2 * testLimit)
-		if err != nil {
-			s.Fatalf("beside responses, the first request got %v", err)
-		}
-		if _, err := s.AdmitRequest(1); err != ErrTooManyRequests {
-			s.Errorf("the second request got %v", err)
-		}
-		release()
-		if _, err := s.AdmitRequest(1); err != nil {
-			s.Errorf("after the release, a request got %v", err)
-		}
-	})
+func TestQuotaRefusesOnlyWhileItIsUsedUp(t *testing.T) {
+	requests := NewPools(Limits{Refuse: testLimit}).Requests
+	release, err := requests.Admit(2 * testLimit)
+	if err != nil {
+		t.Fatalf("the first request got %v", err)
+	}
+	if _, err := requests.Admit(1); err != ErrTooManyRequests {
+		t.Errorf("the second request got %v", err)
+	}
+	release()
+	if _, err := requests.Admit(1); err != nil {
+		t.Errorf("after the release, a request got %v", err)
+	}
 }

@@ -21,14 +21,14 @@ type CatchUp struct {
 }
 
 // BeginCatchUp waits until a stream may ask for history. The reservation ends by itself unless [CatchUp.End] comes first.
-func (b *Budget) BeginCatchUp(ctx context.Context, a *Account) (*CatchUp, error) {
+func (b *Budget) BeginCatchUp(ctx context.Context, client *Client) (*CatchUp, error) {
 	b.update(func() {
 		if b.catchUps == 0 {
 			b.histories = newHistories(time.Now())
 		}
 		b.catchUps++
 	})
-	hold, err := b.Reserve(ctx, a, guessed, time.Now())
+	hold, err := b.Reserve(ctx, client, guessed, time.Now())
 	if err != nil {
 		b.update(func() { b.catchUps-- })
 		return nil, err
@@ -49,15 +49,12 @@ func (c *CatchUp) NoteCreated() {
 	})
 }
 
-// End releases the reservation. isLarge says whether the stream has got a large response. That is also worth knowing shortly
-// after the reservation has expired.
-func (c *CatchUp) End(isLarge bool) {
+// End releases the reservation, and takes the size of the history. A large one is also worth knowing shortly after the
+// reservation has expired.
+func (c *CatchUp) End(size Bytes) {
 	c.update(func(all *histories) {
-		switch delay := time.Since(c.due); {
-		case isLarge && delay < maxHistoryWait:
-			all.noteLarge(time.Now(), delay)
-		case c.expiry != nil:
-			all.noteSmall()
+		if delay := time.Since(c.due); c.expiry != nil || size >= minHistory && delay < maxHistoryWait {
+			all.note(time.Now(), size, delay)
 		}
 		c.release()
 	})
@@ -81,7 +78,7 @@ func (c *CatchUp) expire(all *histories) {
 	case left > 0: // The wait has grown meanwhile.
 		c.expiry.Reset(left)
 	default:
-		all.noteSmall()
+		all.noteSilence()
 		c.release()
 	}
 }

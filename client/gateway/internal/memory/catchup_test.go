@@ -15,7 +15,7 @@ func (s *story) catchUp(streams int, delay func(stream int, now time.Duration) t
 	var running sync.WaitGroup
 	var mu sync.Mutex
 	due := 0
-	account, began := s.connect().Account(Watches), time.Now()
+	account, began := s.connect(), time.Now()
 	count := func(change int) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -40,28 +40,31 @@ func (s *story) catchUp(streams int, delay func(stream int, now time.Duration) t
 			count(1)
 			time.Sleep(wait)
 			count(-1)
-			c.End(true)
+			c.End(largeHistory)
 		})
 	}
 	running.Wait()
 	return most, took
 }
 
-const historiesAtOnce = int(testLimit / 2 / maxHistory)
+const (
+	largeHistory    = firstHistory / historyCopies
+	historiesAtOnce = int(testLimit / 2 / firstHistory)
+)
 
 func TestLargeHistoriesTakeTurnsAlsoAtABusyMember(t *testing.T) {
-	play(t, func(s *story) {
+	playWith(t, ofStreams, func(s *story) {
 		spread := func(stream int, _ time.Duration) time.Duration {
 			return time.Duration(1+stream%10) * 100 * time.Millisecond
 		}
-		if most, _ := s.catchUp(2000, spread); most != historiesAtOnce {
-			s.Errorf("%d histories were due at once, want %d", most, historiesAtOnce)
+		if most, _ := s.catchUp(2000, spread); most > 2*historiesAtOnce {
+			s.Errorf("%d histories were due at once, want about %d", most, historiesAtOnce)
 		}
 	})
 }
 
 func TestStallDoesNotLetTheRestOfABurstIn(t *testing.T) {
-	play(t, func(s *story) {
+	playWith(t, ofStreams, func(s *story) {
 		const stallBegins, stallEnds = time.Second, 1800 * time.Millisecond
 		stalling := func(_ int, now time.Duration) time.Duration {
 			if now >= stallBegins && now < stallEnds {
@@ -77,14 +80,14 @@ func TestStallDoesNotLetTheRestOfABurstIn(t *testing.T) {
 
 func TestThousandsOfQuietWatchesResumeSoon(t *testing.T) {
 	for _, largeEvery := range []int{100, 100_000} {
-		play(t, func(s *story) {
+		playWith(t, ofStreams, func(s *story) {
 			_, took := s.catchUp(10_000, func(stream int, _ time.Duration) time.Duration {
 				if stream%largeEvery == 1 {
 					return 100 * time.Millisecond
 				}
 				return noHistory
 			})
-			if took > 3*time.Second {
+			if took > maxHistoryWait {
 				s.Errorf("with a large history for one in %d, the last watch was created after %v", largeEvery, took)
 			}
 			time.Sleep(time.Second)

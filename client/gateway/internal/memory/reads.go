@@ -29,7 +29,8 @@ const unreservedPart = 3
 //
 // The nth of the unanswered reads gets an nth of the room. So of a burst of equal responses, just as many pass as fit. A
 // read that is alone has no limit, because it could reserve any size at once.
-func (b *Budget) BeginRead(a *Account, kind ReadKind) Bytes {
+func (b *Budget) BeginRead(c *Client, kind ReadKind) Bytes {
+	a := b.accountOf(c)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.unanswered[kind]++

@@ -82,7 +82,8 @@ func (s *Sizes) lookUp(id ListID) (bytes int, answered <-chan struct{}) {
 	return 0, p.answered
 }
 
-// Note takes the size of a list, or zero if it has failed. A small size is kept only if it has come in a burst.
+// Note takes the size of a list. A small one is kept only if it has come in a burst. The size is zero after a failure, and the
+// lists that wait then each find out their own.
 func (s *Sizes) Note(id ListID, bytes int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -92,7 +93,7 @@ func (s *Sizes) Note(id ListID, bytes int) {
 		close(p.answered)
 	}
 	delete(s.probes, id)
-	if !isKept && bytes <= SmallResponse {
+	if bytes == 0 || !isKept && bytes <= SmallResponse {
 		return
 	}
 	if s.known == nil || len(s.known) >= maxSizes {

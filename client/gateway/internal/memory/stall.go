@@ -10,67 +10,95 @@ import (
 )
 
 const (
-	// minStall is how long a client must have read nothing before it may be evicted. With stallCheckInterval, it keeps the
-	// delay of the others below a second.
-	minStall           = 500 * time.Millisecond
-	stallCheckInterval = 100 * time.Millisecond
-	// maxDownloadStall is how long new downloads wait behind the unread ones of their own connection. A program may read
-	// those only after a new one, and would hang.
-	maxDownloadStall = time.Minute
+	// A client is stalled after stallChecks in which it has taken less than progressBytes, to which the replies to its pings do
+	// not add up. Counting checks instead of time keeps a pause of the gateway itself from being held against its clients.
+	stallCheckInterval       = 100 * time.Millisecond
+	stallChecks              = 5
+	progressBytes      Bytes = 16 << 10
+	// maxUnreadWait is how long a stream waits behind unread ones of its own connection, if they fill the whole budget.
+	maxUnreadWait = time.Minute
 )
 
-var errUnreadDownloads = status.Error(codes.ResourceExhausted,
-	"quorumwise: the gateway holds too many streamed lists that this connection does not read: read or cancel those first")
+var errUnreadStreams = status.Error(codes.ResourceExhausted,
+	"quorumwise: the gateway holds too much for streams that this connection does not read: read or cancel those first")
 
 // checkStalls runs periodically while anybody waits.
 func (b *Budget) checkStalls() {
-	var evictions []func()
+	evicted := map[Connection]Bytes{}
 	b.update(func() {
-		now := time.Now()
 		b.stallTimer = nil
-		b.refuseBlockedDownloads(now)
-		for _, a := range b.chooseEvictions(now) {
+		for a := range b.holders {
+			a.observeReading()
+		}
+		for _, a := range b.chooseEvictions() {
 			a.isEvicted = true
-			held := a.held
-			evictions = append(evictions, func() { a.client.evict(held) })
+			evicted[a.conn] = a.held
 		}
+		if b.kind == ofStreams && !b.hasGranted {
+			b.passUnreadStreams()
+		}
+		b.hasGranted = false
 	})
-	for _, evict := range evictions {
-		evict()
+	for conn, unread := range evicted {
+		conn.Evict(unread)
 	}
 }
 
-func (b *Budget) refuseBlockedDownloads(now time.Time) {
-	for _, a := range slices.Clone(b.queue) {
-		if a.kind == Downloads && a.stalledFor(now) >= maxDownloadStall {
-			for _, w := range a.waiters {
-				w.decided <- errUnreadDownloads
-			}
-			b.setWaiters(a, nil)
-		}
+func (a *account) observeReading() {
+	if a.deliveries == 0 {
+		return
 	}
+	if taken := a.conn.Taken(); taken-a.taken >= progressBytes {
+		a.taken = taken
+		a.idleChecks = 0
+		return
+	}
+	a.idleChecks++
 }
 
-// chooseEvictions returns the stalled accounts that have to go, the largest first. They may stay while they hold up nobody,
-// or together hold at most half of the budget, because the other half then still turns over. So an account that is the only
-// one to stall is never evicted.
-func (b *Budget) chooseEvictions(now time.Time) []*Account {
-	isHeldUp := func(a *Account) bool { return a.held < a.kind.share(b.limit) && a.stalledFor(now) < minStall }
-	if !slices.ContainsFunc(b.queue, isHeldUp) {
+func (a *account) isStalled() bool { return a.idleChecks >= stallChecks && !a.isEvicted }
+
+// chooseEvictions returns the stalled accounts that have to go, those that have stalled longest first. They may stay while they
+// hold up nobody, or together hold at most half of the budget, because the other half then still turns over. So a client that
+// is the only one to stall is never evicted.
+func (b *Budget) chooseEvictions() []*account {
+	if !slices.ContainsFunc(b.queue, func(a *account) bool { return b.isWithinShare(a) && !a.isStalled() }) {
 		return nil
 	}
-	var stalled []*Account
+	var stalled []*account
 	var total Bytes
 	for a := range b.holders {
-		if !a.isEvicted && a.stalledFor(now) >= minStall {
+		if a.isStalled() {
 			stalled = append(stalled, a)
 			total += b.counted(a)
 		}
 	}
-	slices.SortFunc(stalled, func(x, y *Account) int { return cmp.Compare(y.held, x.held) })
+	slices.SortFunc(stalled, func(x, y *account) int {
+		return cmp.Or(cmp.Compare(y.idleChecks, x.idleChecks), cmp.Compare(y.held, x.held))
+	})
 	count := 0
 	for ; total > b.limit/2; count++ {
 		total -= b.counted(stalled[count])
 	}
 	return stalled[:count]
+}
+
+// passUnreadStreams serves one waiter beyond the limits. gRPC reads the response to a call by itself, but a program can leave
+// a stream unread on a busy connection for good, or until a later stream has answered. So nothing may wait for those alone.
+func (b *Budget) passUnreadStreams() {
+	var total Bytes
+	for a := range b.holders {
+		total += a.held
+	}
+	if a := b.nextInTurn(func(a *account) bool { return a.held == 0 || total < b.limit }); a != nil {
+		b.grantFirst(a)
+	}
+	for _, a := range slices.Clone(b.queue) {
+		if a.held > 0 && time.Since(a.changed) >= maxUnreadWait {
+			for _, w := range a.waiters {
+				w.decided <- errUnreadStreams
+			}
+			b.setWaiters(a, nil)
+		}
+	}
 }

@@ -13,7 +13,7 @@ func TestStalledClientsAreEvictedOnlyWhileTheyHoldUpAnother(t *testing.T) {
 		if time.Sleep(time.Hour); len(s.evicted) != 0 {
 			s.Fatalf("%d clients were evicted while nobody waited", len(s.evicted))
 		}
-		s.ask(s.connect().Account(Calls), 1)
+		s.ask(s.connect(), 1)
 		if time.Sleep(time.Second); len(s.evicted) != 4 {
 			s.Errorf("%d of 8 clients were evicted, want those beyond half of the budget", len(s.evicted))
 		}
@@ -23,7 +23,7 @@ func TestStalledClientsAreEvictedOnlyWhileTheyHoldUpAnother(t *testing.T) {
 func TestClientIsEvictedOnlyIfItReadsNextToNothing(t *testing.T) {
 	for name, tt := range map[string]struct {
 		isDelivered bool
-		bytesRead   int // Ten times a second.
+		bytesRead   Bytes // Ten times a second.
 		isEvicted   bool
 	}{
 		"its member has not answered": {false, 0, false},
@@ -32,13 +32,13 @@ func TestClientIsEvictedOnlyIfItReadsNextToNothing(t *testing.T) {
 	} {
 		play(t, func(s *story) {
 			holds := s.fill()
-			s.ask(s.connect().Account(Calls), 1)
+			s.ask(s.connect(), 1)
 			for range 9 {
 				for _, hold := range holds {
 					if tt.isDelivered {
 						hold.Deliver()
 					}
-					hold.account.client.NoteWritten(tt.bytesRead)
+					hold.account.conn.(*testConn).taken.Add(int64(tt.bytesRead))
 				}
 				time.Sleep(100 * time.Millisecond)
 			}
@@ -49,20 +49,47 @@ func TestClientIsEvictedOnlyIfItReadsNextToNothing(t *testing.T) {
 	}
 }
 
-func TestDownloadDoesNotWaitForeverBehindUnreadOnes(t *testing.T) {
-	play(t, func(s *story) {
+func TestStreamPassesUnreadOnesOfItsOwnConnection(t *testing.T) {
+	playWith(t, ofStreams, func(s *story) {
 		client := s.connect()
-		s.Charge(client.Account(Downloads), testLimit).Deliver()
-		s.Charge(client.Account(Calls), testLimit).Deliver()
-		download, call := s.ask(client.Account(Downloads), 1), s.ask(client.Account(Calls), 1)
-		if time.Sleep(maxDownloadStall - time.Second); download.isDecided() {
-			s.Error("the download did not outlast a pause")
-		}
-		if time.Sleep(2 * time.Second); !download.isDecided() || download.err != errUnreadDownloads {
-			s.Error("the download was not refused")
-		}
-		if call.isDecided() || len(s.evicted) > 0 {
-			s.Error("a client that holds up only itself has lost a call or its connection")
+		s.Charge(client, testLimit/2).Deliver()
+		next := s.ask(client, 1)
+		if time.Sleep(3 * stallCheckInterval); !next.isDecided() || next.err != nil {
+			s.Error("the stream still waits, or was refused")
 		}
 	})
+}
+
+func TestUnreadStreamsOfBusyConnectionsHoldUpNoOtherClient(t *testing.T) {
+	playWith(t, ofStreams, func(s *story) {
+		holds := s.fill()
+		other := s.ask(s.connect(), 1)
+		for range 9 {
+			for _, hold := range holds {
+				hold.Deliver()
+				hold.account.conn.(*testConn).taken.Add(int64(progressBytes))
+			}
+			time.Sleep(stallCheckInterval)
+		}
+		if !other.isDecided() || len(s.evicted) > 0 {
+			s.Errorf("want the other client served within a second, and no eviction instead of %d", len(s.evicted))
+		}
+	})
+}
+
+func TestOnlyAStreamIsRefusedBehindAFullBudgetOfItsOwn(t *testing.T) {
+	for k, want := range map[kind]bool{ofCalls: false, ofStreams: true} {
+		playWith(t, k, func(s *story) {
+			client := s.connect()
+			s.Charge(client, testLimit).Deliver()
+			next := s.ask(client, 1)
+			if time.Sleep(maxUnreadWait - time.Second); next.isDecided() {
+				s.Error("it did not outlast a pause")
+			}
+			time.Sleep(2 * time.Second)
+			if isRefused := next.isDecided() && next.err == errUnreadStreams; isRefused != want || len(s.evicted) > 0 {
+				s.Errorf("refused is %t with %d evictions, want %t and none", isRefused, len(s.evicted), want)
+			}
+		})
+	}
 }

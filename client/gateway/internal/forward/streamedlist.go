@@ -1,0 +1,61 @@
+package forward
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
+)
+
+// usualChunk is a little more than the size at which etcd aims its chunks by default. It begins with ten keys, and doubles their
+// number until it gets there.
+const usualChunk = 2 << 20
+
+// forwardChunks passes a streamed list on. Its first chunks need no reservation, so a small list never waits.
+func (c *Config) forwardChunks(ctx context.Context, client grpc.ServerStream, member grpc.ClientStream) error {
+	began, next := time.Now(), 0
+	var err error
+	for next <= memory.SmallResponse {
+		if next, err = c.forwardChunk(client, member, nil); err != nil {
+			return unlessEOF(err)
+		}
+	}
+	release, err := c.admit(ctx, c.memory.Windows, StreamWindow)
+	if err != nil {
+		return err
+	}
+	defer release()
+	for err == nil {
+		var held *memory.Hold
+		if next > memory.SmallResponse {
+			if held, err = c.reserve(ctx, c.memory.Streams, memory.Bytes(next), began); err != nil {
+				return err
+			}
+		}
+		next, err = c.forwardChunk(client, member, held)
+	}
+	return unlessEOF(err)
+}
+
+// forwardChunk takes the reservation for one chunk, or nil. It returns how large the next one may be.
+func (c *Config) forwardChunk(client grpc.ServerStream, member grpc.ClientStream, held *memory.Hold) (next int, err error) {
+	chunk := &rawResponse{}
+	if err := member.RecvMsg(chunk); err != nil {
+		held.Release()
+		return 0, err
+	}
+	if size, isLast := chunk.data.Len(), chunk.ChunkHeader() != nil; !isLast {
+		next = max(size, min(2*size, usualChunk))
+	}
+	return next, c.send(client, chunk, c.memory.Streams, held)
+}
+
+func unlessEOF(err error) error {
+	if err == io.EOF {
+		return nil
+	}
+	return err
+}
