@@ -237,7 +237,7 @@ func TestClientThatStopsReadingHoldsLittleAndLosesNothing(t *testing.T) {
 			stalled := s.connect()
 			streams := s.askWithoutReading(s.Context(), stalled, calls, method, request)
 			time.Sleep(10 * time.Second)
-			if fetched := s.member.ranges.Load() + s.member.watches.Load(); fetched*listBytes > testBudget {
+			if fetched := s.member.ranges.Load() + s.member.watches.Load(); fetched > testBudget/listBytes+1 { // The last reservation may exceed the budget.
 				s.Errorf("%s: %d responses were fetched for a client that reads none", method, fetched)
 			}
 			if own, other := s.list(stalled, memory.SmallResponse/2), s.list(s.connect(), listBytes); own != memberDelay || other != memberDelay {

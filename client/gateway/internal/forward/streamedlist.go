@@ -28,14 +28,17 @@ func (c *Config) forwardChunks(ctx context.Context, client grpc.ServerStream, me
 		return err
 	}
 	defer release()
+	var previous *memory.Hold
 	for err == nil {
 		var held *memory.Hold
 		if next > memory.SmallResponse {
+			previous.AwaitRelease(ctx)
 			if held, err = c.reserve(ctx, c.memory.Streams, memory.Bytes(next), began); err != nil {
 				return err
 			}
 		}
 		next, err = c.forwardChunk(client, member, held)
+		previous = held
 	}
 	return unlessEOF(err)
 }

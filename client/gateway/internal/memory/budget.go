@@ -17,6 +17,7 @@ type Budget struct {
 
 	mu         sync.Mutex // Guards the following, and all accounts and holds.
 	used       Bytes      // The sum of [Budget.counted] over the holders.
+	total      Bytes      // All that the holders hold.
 	holders    map[*account]struct{}
 	queue      []*account // Those that have waiters, the oldest first.
 	servesLast bool       // The next turn is that of the end of the queue.
@@ -33,15 +34,6 @@ func newBudget(limit Bytes, k kind) *Budget {
 }
 
 func (b *Budget) accountOf(c *Client) *account { return &c.accounts[b.kind] }
-
-// Hold is a part of a [Budget]. It is first a reservation, and then stands for a response that waits for its client.
-// The methods of a nil Hold do nothing.
-type Hold struct {
-	budget       *Budget
-	account      *account
-	size         Bytes
-	isDelivering bool
-}
 
 // waiter is a reservation that has not been granted yet.
 type waiter struct {
@@ -83,56 +75,20 @@ func (b *Budget) Reserve(ctx context.Context, c *Client, size Bytes, began time.
 	}
 }
 
-// Resize corrects a reservation once the size of its response is known.
-func (h *Hold) Resize(size Bytes) {
-	if h != nil {
-		h.budget.update(func() { h.set(size, h.isDelivering) })
-	}
-}
-
-// Deliver says that from now on only the client keeps the bytes in memory.
-func (h *Hold) Deliver() {
-	if h != nil {
-		h.budget.update(func() { h.set(h.size, h.size > 0) })
-	}
-}
-
-// Release may be called more than once.
-func (h *Hold) Release() {
-	if h != nil {
-		h.budget.update(func() { h.set(0, false) })
-	}
-}
-
-func (h *Hold) set(size Bytes, isDelivering bool) {
-	b, a := h.budget, h.account
-	b.used -= b.counted(a)
-	a.held += size - h.size
-	a.changed = time.Now()
-	b.used += b.counted(a)
-	if a.held > 0 {
-		b.holders[a] = struct{}{}
-	} else {
-		delete(b.holders, a)
-	}
-	switch {
-	case isDelivering && !h.isDelivering:
-		a.deliveries++
-	case h.isDelivering && !isDelivering:
-		a.deliveries--
-		a.idleChecks = 0
-	}
-	h.size = size
-	h.isDelivering = isDelivering
-}
-
 // counted is at most half of the budget. An account can exceed its share with messages that nothing can hold back, such as
 // events, but that never stops the others.
 func (b *Budget) counted(a *account) Bytes { return min(a.held, b.limit/2) }
 
-// isWithinShare reports whether an account may be granted more. It may exceed its part while half of the budget is free.
+// isWithinShare reports whether an account may be granted more. With calls it may exceed its part while half of the budget is
+// free. With streams it may take all, because its program may read the earlier ones only after this one.
 func (b *Budget) isWithinShare(a *account) bool {
-	return a.held < b.limit/sharePart || b.used < b.limit/2
+	switch {
+	case a.held < b.limit/sharePart:
+		return true
+	case b.kind == ofStreams:
+		return b.total < b.limit
+	}
+	return b.total < b.limit/2
 }
 
 // update calls change under the lock, and then grants what has become possible.

@@ -49,7 +49,7 @@ func (s *story) catchUp(streams int, delay func(stream int, now time.Duration) t
 
 const (
 	largeHistory    = firstHistory / historyCopies
-	historiesAtOnce = int(testLimit / 2 / firstHistory)
+	historiesAtOnce = int(testLimit / firstHistory)
 )
 
 func TestLargeHistoriesTakeTurnsAlsoAtABusyMember(t *testing.T) {

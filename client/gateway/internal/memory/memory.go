@@ -3,7 +3,7 @@
 // gRPC reads a message whole, and queues it for a client without a limit on their total. So the gateway has to decide before
 // it asks a member, and has to count a response until its client has taken it:
 //
-//	budget.go    the bytes of responses, and the queue of those who wait for some
+//	budget.go    the bytes of responses, and the queue of those who wait for some; hold.go has the part of one response
 //	account.go   what one connection holds, so that it cannot take everything
 //	stall.go     what becomes of responses that are not read
 //	reads.go     how large the response to a read may be without a reservation; sizes.go knows that of equal lists

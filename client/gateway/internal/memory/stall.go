@@ -83,14 +83,10 @@ func (b *Budget) chooseEvictions() []*account {
 	return stalled[:count]
 }
 
-// passUnreadStreams serves one waiter beyond the limits. gRPC reads the response to a call by itself, but a program can leave
-// a stream unread on a busy connection for good, or until a later stream has answered. So nothing may wait for those alone.
+// passUnreadStreams serves one newcomer beyond the limit, and refuses those who have long waited behind their own streams. gRPC
+// reads the response to a call by itself, but a program can leave a stream unread for good, also on a busy connection.
 func (b *Budget) passUnreadStreams() {
-	var total Bytes
-	for a := range b.holders {
-		total += a.held
-	}
-	if a := b.nextInTurn(func(a *account) bool { return a.held == 0 || total < b.limit }); a != nil {
+	if a := b.nextInTurn(func(a *account) bool { return a.held == 0 }); a != nil {
 		b.grantFirst(a)
 	}
 	for _, a := range slices.Clone(b.queue) {
