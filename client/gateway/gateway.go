@@ -37,6 +37,7 @@ package gateway
 //   - mux detects the protocol of a connection.
 //   - forward passes gRPC calls to a channel that uses the picker.
 //   - jsonapi translates etcd's JSON API into such calls.
+//   - memory bounds what large messages take on their way through both.
 //   - pending counts the work that a stop waits for (stop.go).
 //   - relay passes the traffic that cannot be forwarded call by call to one member.
 

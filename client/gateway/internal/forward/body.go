@@ -23,7 +23,7 @@ func (s *Server) LoadBody(r *http.Request, body io.Reader) (text []byte, release
 	case err == memory.ErrTooManyRequests:
 		c.noteRefusal(ctx)
 	case err == nil && len(text) >= memory.SmallRequest:
-		release, err = c.admit(ctx, c.memory.Requests, bodyCopies*memory.Bytes(len(text)))
+		release, err = c.admit(ctx, c.memory.Requests.Admit, bodyCopies*memory.Bytes(len(text)))
 	}
 	if err != nil {
 		return nil, nil, err // The refusal can take long, and must not keep the text.

@@ -5,7 +5,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/encoding/protowire"
-	protobuf "google.golang.org/protobuf/proto"
 )
 
 // maxChunkPrefix is the most that the tag and the length of a chunk's only field take.
@@ -23,9 +22,5 @@ func (r *rawResponse) ChunkHeader() *pb.ResponseHeader {
 		}
 		start = start[length:]
 	}
-	var onlyHeader pb.CompactionResponse
-	if _, _, length := protowire.ConsumeField(start); length < 0 || protobuf.Unmarshal(start[:length], &onlyHeader) != nil {
-		return nil
-	}
-	return onlyHeader.GetHeader()
+	return leadingHeader(start)
 }

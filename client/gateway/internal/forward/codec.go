@@ -32,7 +32,11 @@ const maxHeaderField = 64
 // GetHeader decodes the first field, which is the header in each of etcd's unary responses. It may return nil.
 func (r *rawResponse) GetHeader() *pb.ResponseHeader {
 	var buffer [maxHeaderField]byte
-	start := buffer[:r.data.CopyTo(buffer[:])]
+	return leadingHeader(buffer[:r.data.CopyTo(buffer[:])])
+}
+
+// leadingHeader takes the start of an encoded response.
+func leadingHeader(start []byte) *pb.ResponseHeader {
 	var onlyHeader pb.CompactionResponse
 	if _, _, length := protowire.ConsumeField(start); length < 0 || protobuf.Unmarshal(start[:length], &onlyHeader) != nil {
 		return nil

@@ -25,11 +25,12 @@ const maxLogins = 16
 // gRPC and net/http pass on unchanged.
 type connection struct {
 	net.Addr
-	open   context.Context // It ends when the connection is closed.
-	remote net.Addr
-	calls  openCalls
-	memory *memory.Client
-	logins atomic.Pointer[logins] // The connections of one JSON client share them, see [tokenIndex].
+	open       context.Context // It ends when the connection is closed.
+	remote     net.Addr
+	calls      openCalls
+	memory     *memory.Client
+	largeLists atomic.Int32           // The streamed ones that are open.
+	logins     atomic.Pointer[logins] // The connections of one JSON client share them, see [tokenIndex].
 
 	manyCallsWarning rate.Sometimes
 }

@@ -38,8 +38,8 @@ func (c *Config) noteLargeRequest(ctx context.Context) {
 }
 
 // admit counts bytes towards a quota until release is called, or returns the status that refuses them.
-func (c *Config) admit(ctx context.Context, quota *memory.Quota, size memory.Bytes) (release func(), err error) {
-	if release, err = quota.Admit(size); err != nil {
+func (c *Config) admit(ctx context.Context, admit func(memory.Bytes) (func(), error), size memory.Bytes) (release func(), err error) {
+	if release, err = admit(size); err != nil {
 		c.noteRefusal(ctx)
 	}
 	return release, err

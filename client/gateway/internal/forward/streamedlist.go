@@ -14,6 +14,9 @@ import (
 // number until it gets there.
 const usualChunk = 2 << 20
 
+// fewLists is how many large lists a connection gets even while another leaves hundreds unread.
+const fewLists = 8
+
 // forwardChunks passes a streamed list on. Its first chunks need no reservation, so a small list never waits.
 func (c *Config) forwardChunks(ctx context.Context, client grpc.ServerStream, member grpc.ClientStream) error {
 	began, next := time.Now(), 0
@@ -23,7 +26,12 @@ func (c *Config) forwardChunks(ctx context.Context, client grpc.ServerStream, me
 			return unlessEOF(err)
 		}
 	}
-	release, err := c.admit(ctx, c.memory.Windows, StreamWindow)
+	admit, open := c.memory.Windows.Admit, &connectionOf(ctx).largeLists
+	if open.Add(1) > fewLists {
+		admit = c.memory.Windows.AdmitMore
+	}
+	defer open.Add(-1)
+	release, err := c.admit(ctx, admit, StreamWindow)
 	if err != nil {
 		return err
 	}

@@ -50,12 +50,16 @@ func TestStreamedListsCanBeReadOneAfterTheOther(t *testing.T) {
 	})
 }
 
-func TestTooManyLargeStreamedListsAreRefused(t *testing.T) {
-	const lists, fitting = 40, testBudget / 2 / StreamWindow
+func TestTooManyLargeStreamedListsAreRefusedButNotThoseOfAnother(t *testing.T) {
+	const lists, fitting = 40, testBudget / 2 * 7 / 8 / StreamWindow
 	playSizes(t, func(s *sizeStory) {
 		var reading sync.WaitGroup
 		ends := make(chan codes.Code, lists)
-		for _, stream := range s.askWithoutReading(s.Context(), s.connect(), lists, pb.KV_RangeStream_FullMethodName, listOf(listBytes)) {
+		streams := s.askWithoutReading(s.Context(), s.connect(), lists, pb.KV_RangeStream_FullMethodName, listOf(listBytes))
+		if _, err := readToTheEnd(s.askWithoutWaiting(s.Context(), s.connect(), pb.KV_RangeStream_FullMethodName, listOf(listBytes))); err != io.EOF {
+			s.Errorf("the list of another client got %v", err)
+		}
+		for _, stream := range streams {
 			reading.Go(func() {
 				if _, err := readToTheEnd(stream); err != io.EOF {
 					ends <- status.Code(err)

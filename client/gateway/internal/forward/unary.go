@@ -43,7 +43,7 @@ func (c *Config) invoke(ctx context.Context, s grpc.ServerStream, name string, r
 		return nil, err
 	}
 	if size := sizeOf(request); size >= memory.SmallRequest {
-		release, err := c.admit(ctx, c.memory.Requests, memory.Bytes(requestCopies*size))
+		release, err := c.admit(ctx, c.memory.Requests.Admit, memory.Bytes(requestCopies*size))
 		if err != nil {
 			return nil, err
 		}

@@ -49,8 +49,8 @@ func (b *Budget) Charge(c *Client, size Bytes) *Hold {
 	return h
 }
 
-// Reserve waits until the budget has room, and the client is within its share. A reservation may exceed that room, so that no response
-// is too large to be served. began is when the call arrived, which decides its place in the queue.
+// Reserve waits until the budget has room, and the client is within its share. A reservation may exceed that room, so that no
+// response is too large to be served. began is when the call arrived, which decides its place in the queue.
 func (b *Budget) Reserve(ctx context.Context, c *Client, size Bytes, began time.Time) (*Hold, error) {
 	a := b.accountOf(c)
 	w := &waiter{hold: &Hold{budget: b, account: a}, size: size, decided: make(chan error, 1)}

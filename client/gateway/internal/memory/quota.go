@@ -28,10 +28,17 @@ type Quota struct {
 }
 
 // Admit counts bytes until release is called, or returns a status if the quota is used up.
-func (q *Quota) Admit(size Bytes) (release func(), err error) {
+func (q *Quota) Admit(size Bytes) (release func(), err error) { return q.admitBelow(q.limit, size) }
+
+// AdmitMore is like [Quota.Admit] for a client that has much already. It leaves the last part of the quota to the others.
+func (q *Quota) AdmitMore(size Bytes) (release func(), err error) {
+	return q.admitBelow(q.limit-q.limit/sharePart, size)
+}
+
+func (q *Quota) admitBelow(limit, size Bytes) (release func(), err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.used >= q.limit {
+	if q.used >= limit {
 		return nil, q.refusal
 	}
 	q.used += size
