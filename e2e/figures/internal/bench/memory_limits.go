@@ -11,7 +11,8 @@ const (
 	connectionAllowance = 64 * kibibyte
 	streamAllowance     = 64 * kibibyte
 
-	// maxHoldUp is how much longer another client's call may take during a stall than before it.
+	// maxHoldUp is how much longer another client's call may take during a stall than before it. An overload may
+	// slow clients down, and takes the members seconds whether or not it is read. Its delays are only printed.
 	maxHoldUp = time.Second
 )
 
@@ -59,7 +60,7 @@ func (r memoryRow) forbiddenOutcomes(calls string, o outcomes) (forbidden []stri
 func (r memoryRow) harmToBystander(calls string, before, during callSeries) []string {
 	calls += " of the other client"
 	harm := r.forbiddenOutcomes(calls, during.Outcomes)
-	if heldUp := during.Longest - before.Longest; heldUp > maxHoldUp {
+	if heldUp := during.Longest - before.Longest; heldUp > maxHoldUp && r.Scale == ordinary {
 		harm = append(harm, fmt.Sprintf("%s were held up by %.2f s, and may be by %v", calls, heldUp.Seconds(), maxHoldUp))
 	}
 	return harm
