@@ -68,7 +68,8 @@ func TestMemoryLimits(t *testing.T) {
 		{"failure in an overload", puts, overload, ended(outcomes{Failed: 1}), true},
 		{"refusal of a stalled client", stalled, ordinary, ended(outcomes{Refused: 1}), false},
 		{"short hold-up", stalled, ordinary, listsTook(time.Second, 2*time.Second), false},
-		{"long hold-up", stalled, overload, listsTook(time.Second, 3*time.Second), true},
+		{"long hold-up", stalled, ordinary, listsTook(time.Second, 3*time.Second), true},
+		{"long hold-up in an overload", stalled, overload, listsTook(time.Second, 3*time.Second), false},
 	} {
 		exceeded := memoryRow{c.load, sharedGRPC, c.scale}.exceededLimits(c.run)
 		if (len(exceeded) > 0) != c.exceeds {
