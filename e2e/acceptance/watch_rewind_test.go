@@ -56,7 +56,10 @@ var quietWatchers = map[string]quietWatcher{
 }
 
 // outageCase is what happens to the cluster's history around an outage.
-type outageCase struct{ restores, passwords bool }
+type outageCase struct {
+	restores, passwords bool
+	beforeKill          func() // It may be nil.
+}
 
 // The cluster passes its old revision before the client is back, so nothing shows whether it has been restored.
 func TestWatchMissesNoEventAfterAnOutage(t *testing.T) {
@@ -132,6 +135,9 @@ func (tt outageCase) beginOutage(ctx context.Context, w *watchTest) {
 	time.Sleep(watchProgressAge + time.Second)
 	term := currentTerm(t, c)
 
+	if tt.beforeKill != nil {
+		tt.beforeKill()
+	}
 	fault.KillAll(c)
 	time.Sleep(2 * time.Second)
 	setAllClientFaults(t, c, cluster.Fault{Drop: true})

@@ -151,6 +151,10 @@ func (s *Stream) conn() *inflight.Conn {
 	return conn
 }
 
+// DisableRetries keeps gRPC from retrying the stream transparently, which it does if the connection breaks before the
+// member has seen the stream. RecvMsg then fails with Unavailable. grpc.ClientStream documents this effect of Context.
+func (s *Stream) DisableRetries() { s.Context() }
+
 // SendMsg implements grpc.ClientStream.
 func (s *Stream) SendMsg(m any) error {
 	if r, ok := m.(*pb.WatchRequest); ok {

@@ -137,6 +137,8 @@ func (a *attempt) run(pause time.Duration, config send.StreamConfig) {
 		a.update(func() { a.owner.onEnd(a, err) })
 		return
 	}
+	// A retry by gRPC would repeat our create requests on a later connection, without the rewind that an outage calls for.
+	opened.DisableRetries()
 	a.serve(opened)
 }
 

@@ -80,6 +80,8 @@ type fakeStream struct {
 	endsWith  error                  // If it is set before responses is closed, the stream ends with it instead.
 }
 
+func (s *fakeStream) Context() context.Context { return s.ctx }
+
 func (s *fakeStream) SendMsg(m any) error {
 	s.requests <- m.(*pb.WatchRequest)
 	return nil
