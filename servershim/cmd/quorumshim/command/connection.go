@@ -27,10 +27,10 @@ type connectionFlags struct {
 func (c *connectionFlags) register(f *pflag.FlagSet, dialTimeout time.Duration) {
 	f.StringVar(&c.files.CA, "cacert", "", "verify server certificates with the CAs in this PEM `file` (default: the system's CAs)")
 	f.StringVar(&c.files.Cert, "cert", "", "client certificate `file`")
-	f.StringVar(&c.files.Key, "key", "", "private key `file` for --cert")
+	f.StringVar(&c.files.Key, "key", "", "unencrypted private key `file` for --cert")
 	f.StringVar(&c.user, "user", "", "etcd user as `name[:password]`; on a terminal, a missing password is prompted for")
-	f.StringVar(&c.password, "password", "", "password for --user")
-	f.StringVar(&c.passwordFile, "password-file", "", "read the password for --user from this `file`")
+	f.StringVar(&c.password, "password", "", "password for --user, in whose name a colon is then allowed")
+	f.StringVar(&c.passwordFile, "password-file", "", "read the password for --user from this `file`, which keeps it out of the process list")
 	f.DurationVar(&c.dialTimeout, "dial-timeout", dialTimeout, "timeout for establishing a connection")
 }
 

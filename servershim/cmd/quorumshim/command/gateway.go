@@ -65,7 +65,7 @@ SIGHUP stops the gateway like SIGTERM. Certificates and the password file are re
 	f, c := cmd.Flags(), &o.config
 	f.StringVar(&c.ListenAddr, "listen-addr", "127.0.0.1:23790", "`host:port` that clients connect to")
 	f.StringArrayVar(&c.Endpoints, "endpoints", []string{"127.0.0.1:2379"}, "comma-separated client `URLs` of the members, or one name for all of them")
-	f.StringVar(&c.DiscoverySRV, "discovery-srv", "", "DNS `domain` whose SRV records name the members, instead of --endpoints")
+	f.StringVar(&c.DiscoverySRV, "discovery-srv", "", "DNS `domain` whose SRV records name up to 32 members, instead of --endpoints; the records are read every 30s, and their targets are trusted")
 	f.StringVar(&c.DiscoverySRVName, "discovery-srv-name", "", "`suffix` of the service name in the SRV records")
 	f.BoolVar(&c.InsecureDiscovery, "insecure-discovery", false, "also use the SRV records of members without TLS")
 	f.BoolVar(&c.WaitForDNS, "wait-for-dns", false, "if no endpoint resolves at startup, accept clients and wait for one instead of exiting")
@@ -73,7 +73,7 @@ SIGHUP stops the gateway like SIGTERM. Certificates and the password file are re
 	f.BoolVar(&c.NoDiscovery, "no-discovery", false, "do not look for the members behind a shared name or a load balancer")
 	f.StringVar((*string)(&c.Prefer), "prefer", string(gateway.Any), "where new relayed connections go: any (spread over healthy members), first (endpoint) or leader")
 	f.DurationVar(&c.RetryDelay, "retry-delay", time.Minute, "how long the relay prefers other members after it has failed to connect to one")
-	f.DurationVar(&c.StallTolerance, "stall-tolerance", prober.DefaultStallTolerance, "how long a member may stall before it is ejected")
+	f.DurationVar(&c.StallTolerance, "stall-tolerance", prober.DefaultStallTolerance, "how long a member may stall before it is ejected, at least 200ms")
 	f.DurationVar(&c.CheckInterval, "check-interval", 0, "how often a healthy member is checked while nothing is late, from 250ms to 2s (default: two to four times a second)")
 	f.IntVar(&c.MaxConnections, "max-connections", 0, "refuse clients beyond this `number` (default: as many as the limit of open files allows)")
 	f.StringVar(&c.MetricsListen, "metrics-listen", "", "`host:port` to serve /metrics and /health on (default: none)")

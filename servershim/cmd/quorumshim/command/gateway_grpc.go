@@ -26,7 +26,7 @@ func (g *grpcFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&g.server.Key, "key-file", "", "private key `file` for --cert-file")
 	f.StringVar(&g.server.CA, "trusted-ca-file", "", "with --grpc, require client certificates signed by a CA in this `file`; without --grpc, an alias of --cacert, as in 'etcd gateway'")
 	f.BoolVar(&g.lendCertificate, "lend-certificate", false, "with --grpc, give every client the permissions that --cert has in etcd")
-	f.StringVar(&g.advertiseClientURL, "advertise-client-url", "", "in the gRPC mode, replace the client URLs in etcd's member list with this `URL`, which keeps clients with AutoSync on the gateway, but hides dead members from etcdctl and makes defragmentation and hashes fail; 'auto' means the gateway's listen address, and a comma-separated list of URLs names several gateways")
+	f.StringVar(&g.advertiseClientURL, "advertise-client-url", "", "in the gRPC mode, replace the client URLs in etcd's member list with this `URL`, which needs a port; that keeps clients with AutoSync on the gateway, but hides dead members from etcdctl and makes defragmentation and hashes fail; 'auto' means the gateway's listen address, and a comma-separated list of URLs names several gateways")
 	f.IntVar(&g.maxRequestBytes, "max-request-bytes", 0, "in the gRPC mode, refuse requests of more than this `number` of bytes (default: 16 MiB)")
 }
 

@@ -12,7 +12,7 @@ import (
 type pprofFlag struct{ enabled bool }
 
 func (p *pprofFlag) register(f *pflag.FlagSet) {
-	f.BoolVar(&p.enabled, "enable-pprof", false, "serve Go's runtime profiles at /debug/pprof/ on --metrics-listen")
+	f.BoolVar(&p.enabled, "enable-pprof", false, "serve Go's runtime profiles at /debug/pprof/ on --metrics-listen, without authentication")
 }
 
 // handler returns nil without the flag.
