@@ -1,4 +1,5 @@
-# Runs Patroni with ./patroni.yml, but with one gateway and no watchdog. See "Rehearse a partition" in programs.md.
+# Runs Patroni with ./patroni.yml, but with one gateway and no watchdog. Run it as the user postgres.
+# Patroni logs errors in the gateway's restart, and none in the partition. See "Rehearse a program" in partition-testing.md.
 . ./gateway.sh
 
 export PATRONI_ETCD3_HOSTS=127.0.0.1:23790 PATRONI_ETCD3_PROTOCOL=https PATRONI_ETCD3_CACERT=test-ca.pem \

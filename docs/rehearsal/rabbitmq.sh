@@ -1,4 +1,5 @@
-# Runs RabbitMQ with ./rabbitmq.conf. See "Rehearse a partition" in programs.md.
+# Runs RabbitMQ with ./rabbitmq.conf. Put the directory sbin of its installation first in your PATH.
+# Each successful check logs a harmless [error] line. See "Rehearse a program" in partition-testing.md.
 . ./gateway.sh
 
 sed "s|/etc/rabbitmq/ca.pem|$PWD/test-ca.pem|" rabbitmq.conf > test.conf

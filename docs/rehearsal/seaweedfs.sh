@@ -1,4 +1,5 @@
-# Runs SeaweedFS with ./filer.toml. See "Rehearse a partition" in programs.md.
+# Runs SeaweedFS with ./filer.toml. Uploads stall while a new server starts, so keep the --warm-up.
+# See "Rehearse a program" in partition-testing.md.
 . ./gateway.sh
 
 export WEED_ETCD_USERNAME="$ETCDCTL_USER" WEED_ETCD_PASSWORD="$ETCDCTL_PASSWORD" WEED_ETCD_TLS_CA_FILE=test-ca.pem

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
-// These tests hold the gateway's column of the table in docs/guarantees.md.
+// These tests hold what docs/gateway.md and docs/calls.md say about a gateway that stops or crashes.
 
 func TestGatewayCrashCostsALockOnlyIfItOutlastsTheLease(t *testing.T) {
 	const ttl = 10 * time.Second

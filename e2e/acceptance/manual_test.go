@@ -64,12 +64,16 @@ func TestGatewayGuideShowsAFailover(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	script := codeBlock(t, "gateway.md", `quorumshim gateway --grpc --endpoints "$ETCDCTL_ENDPOINTS" &`)
+	script := codeBlock(t, "gateway.md", `quorumshim gateway --endpoints "$ETCDCTL_ENDPOINTS" &`)
 	must(t, os.WriteFile(filepath.Join(dir, "watch.sh"), []byte(script), 0o644))
 
+	const scenario = "exec follower-cut-no-shims --warm-up 2s --for 4s -- sh watch.sh "
+	commands := codeBlock(t, "gateway.md", "go run ./e2e/partition "+scenario+"direct")
 	eventsDuringFault := func(path string) int {
-		arguments := "exec follower-cut-no-shims --warm-up 2s --for 4s -- sh watch.sh " + path
-		codeBlock(t, "gateway.md", "$ go run ./e2e/partition "+arguments)
+		arguments := scenario + path
+		if !strings.Contains(commands, arguments+"\n") {
+			t.Fatalf("docs/gateway.md does not run partition %s", arguments)
+		}
 		cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "partition"), strings.Fields(arguments)...)
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"))
 		out, err := cmd.CombinedOutput()

@@ -74,7 +74,7 @@ func (s *site) etcdctl() string { return "etcdctl" + s.adminFlags("a:2379") }
 
 func (s *site) changePasswords() {
 	variables := "export ETCDCTL_ENDPOINTS=https://a:2379 ETCDCTL_CACERT=/etc/quorumshim/ca.pem ETCDCTL_USER=" + rootLogin + "\n"
-	s.app.run(variables + manual.CodeBlock(s.t, "operations.md", "(umask 077; openssl rand -hex 16 > gateway.password)"))
+	s.app.run(variables + manual.CodeBlock(s.t, "install.md", "(umask 077; openssl rand -hex 16 > gateway.password)"))
 	time.Sleep(2 * time.Second)
 	for _, m := range s.members {
 		m.run("echo " + secondPassword + " >" + shimPasswordFile)
@@ -95,7 +95,7 @@ func (s *site) renewCertificate() {
 	}
 }
 
-// replaceLastMember takes the steps of docs/operations.md.
+// replaceLastMember takes the steps of docs/install.md.
 func (s *site) replaceLastMember(added *host) {
 	old := s.members[len(s.members)-1]
 	idOf := func(m *host) string {

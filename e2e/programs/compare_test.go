@@ -344,7 +344,7 @@ func (p *pair) judge(f disruption, direct, behind figures) error {
 		maxFailures, maxWait = min(len(direct.failures), 1), maxWait+electionTime
 	}
 	if f.elects && maxFailures == 0 && behind.lostOneWrite() {
-		p.Log("the handover has dropped a write through the gateway, which is an exception in docs/limits.md")
+		p.Log("the handover has dropped a write through the gateway, which is an exception in docs/calls.md")
 		maxFailures = 1
 		delete(behind.waits, writes)
 	}

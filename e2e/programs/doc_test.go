@@ -11,6 +11,7 @@
 //	QUORUMWISE_PYTHON    a Python that has the modules etcd3gw and websocket
 //	QUORUMWISE_PATRONI   a directory into which Debian's Patroni and PostgreSQL are unpacked
 //	QUORUMWISE_PATRONI4  a directory into which pip has installed Patroni 4, with --target
+//	QUORUMWISE_ETCD      the program etcd
 //	QUORUMWISE_ETCDCTL   the program etcdctl
 //	QUORUMWISE_VAULT     the program vault
 //	QUORUMWISE_COREDNS   the program coredns

@@ -155,7 +155,7 @@ func TestJetcdQuietWatchOutlastsARestore(t *testing.T) {
 	for range lostRevisions {
 		s.put("other", "")
 	}
-	time.Sleep(5 * time.Second) // The gateway's revision for a quiet watch can be 4 s old, as docs/limits.md says.
+	time.Sleep(5 * time.Second) // The gateway's revision for a quiet watch can be 4 s old, as docs/calls.md says.
 
 	fault.KillAll(s.cluster)
 	time.Sleep(reportedOutage)

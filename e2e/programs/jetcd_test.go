@@ -170,7 +170,7 @@ func TestJetcdQuietWatchesSurviveAGatewayRestart(t *testing.T) {
 	behind := drivers[1]
 	for range restarts {
 		s.compact()
-		time.Sleep(5 * time.Second) // The gateway's revision for a quiet watch can be 4 s old, as docs/limits.md says.
+		time.Sleep(5 * time.Second) // The gateway's revision for a quiet watch can be 4 s old, as docs/calls.md says.
 		want := behind.created.Load() + watches
 		s.restartGateway()
 		s.await("jetcd has resumed its watches", func() bool { return behind.created.Load() >= want })

@@ -17,7 +17,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 )
 
-// rehearsal is a user's scratch directory and environment, for one script of docs/rehearsal.
+// rehearsal is a user's scratch directory and environment, for one script of the manual.
 type rehearsal struct {
 	*testing.T
 	home string
@@ -30,13 +30,7 @@ type rehearsal struct {
 func TestRehearsalsWorkAsWritten(t *testing.T) {
 	skipIfShort(t)
 	patroni, rabbitMQ, weed := patroni4(t), setting(t, "QUORUMWISE_RABBITMQ"), setting(t, "QUORUMWISE_SEAWEEDFS")
-	if os.Getuid() != 0 {
-		t.Skip("the scripts have fixed ports, so each needs a network namespace, which needs root")
-	}
-	tools := unprivilegedHome(t)
-	if output, err := exec.Command("go", "build", "-ldflags=-w", "-o", tools, "../partition", "../../servershim/cmd/quorumshim").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, output)
-	}
+	tools := rehearsalTools(t)
 
 	var running sync.WaitGroup
 	for name, prepare := range map[string]func(*rehearsal){
@@ -56,6 +50,18 @@ func TestRehearsalsWorkAsWritten(t *testing.T) {
 		})
 	}
 	running.Wait()
+}
+
+// rehearsalTools returns a directory with partition and quorumshim, or skips the test.
+func rehearsalTools(t *testing.T) string {
+	if os.Getuid() != 0 {
+		t.Skip("the scripts have fixed ports, so each needs a network namespace, which needs root")
+	}
+	tools := unprivilegedHome(t)
+	if output, err := exec.Command("go", "build", "-ldflags=-w", "-o", tools, "../partition", "../../servershim/cmd/quorumshim").CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, output)
+	}
+	return tools
 }
 
 func (r *rehearsal) preparePatroni(release patroniRelease) {
@@ -100,20 +106,33 @@ func (r *rehearsal) readDoc(name string) string {
 
 // checkOf returns the page's CHECK for a program.
 func (r *rehearsal) checkOf(program string) string {
-	row := regexp.MustCompile(`(?m)^\| ` + program + " \\| `(.*?)`").FindStringSubmatch(r.readDoc("programs.md"))
+	row := regexp.MustCompile(`(?m)^\| ` + program + " \\| `(.*?)`").FindStringSubmatch(r.readDoc("partition-testing.md"))
 	if row == nil {
-		r.Fatalf("docs/programs.md has no CHECK for %s", program)
+		r.Fatalf("docs/partition-testing.md has no CHECK for %s", program)
 	}
 	return row[1]
 }
 
-// run runs the page's command as nobody, with a loopback of its own. The PID namespace ends all that it starts.
+// run runs the page's command.
 func (r *rehearsal) run(check string) {
 	const end = "-- sh rehearse.sh"
-	line, _, _ := strings.Cut(strings.TrimPrefix(recipe(r, "Rehearse a partition"), "$ "), end)
+	line := regexp.MustCompile(`(?s)(RESTART_AFTER=.*?)` + end).FindStringSubmatch(r.readDoc("partition-testing.md"))
+	if line == nil {
+		r.Fatal("docs/partition-testing.md has no command for a rehearsal")
+	}
+	r.env = append(r.env, "CHECK="+check)
+	output := r.runIsolated(line[1] + "--strict " + end)
+	r.Log(regexp.MustCompile("downtime: .*").FindString(output))
+	if starts := strings.Count(output, "msg=listening"); starts != 2 {
+		r.Errorf("the gateway has started %d times, want 2:\n%s", starts, output)
+	}
+}
+
+// runIsolated runs a shell command as nobody, with a loopback of its own. The PID namespace ends all that it starts.
+func (r *rehearsal) runIsolated(line string) (output string) {
 	enter := fmt.Sprintf(`ip link set lo up && exec setpriv --pdeathsig KILL --reuid %d --regid %[1]d --clear-groups sh -c "$0"`, nobody)
-	cmd := command(r.home, "unshare", "--net", "--ipc", "--pid", "--mount-proc", "--kill-child", "sh", "-c", enter, line+"--strict "+end)
-	cmd.Env = append(cmd.Env, "PATH="+strings.Join(r.path, ":")+":/usr/bin:/bin", "TMPDIR="+r.home, "CHECK="+check)
+	cmd := command(r.home, "unshare", "--net", "--ipc", "--pid", "--mount-proc", "--kill-child", "sh", "-c", enter, line)
+	cmd.Env = append(cmd.Env, "PATH="+strings.Join(r.path, ":")+":/usr/bin:/bin", "TMPDIR="+r.home)
 	cmd.Env = append(cmd.Env, r.env...)
 	p, err := cluster.Spawn(cmd, filepath.Join(r.TempDir(), "log"))
 	must(r, err)
@@ -121,10 +140,7 @@ func (r *rehearsal) run(check string) {
 	if !holdsWithin(r.Context(), 2*setupTimeout, func() bool { return hasExited(p) }) || p.ExitCode() != 0 {
 		r.Fatalf("the rehearsal has not passed:\n%s", p.Output())
 	}
-	r.Log(regexp.MustCompile("downtime: .*").FindString(p.Output()))
-	if starts := strings.Count(p.Output(), "msg=listening"); starts != 2 {
-		r.Errorf("the gateway has started %d times, want 2:\n%s", starts, p.Output())
-	}
+	return p.Output()
 }
 
 func (r *rehearsal) checkCertificate() {

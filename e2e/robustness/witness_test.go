@@ -20,7 +20,7 @@ import (
 const awaitTimeout = 15 * time.Second
 
 // compactedStay is how long a watch waits for its lost member if the others have compacted its revision.
-// See "A watch ended" in docs/limits.md.
+// See "Watches" in docs/calls.md.
 const compactedStay = 30 * time.Second
 
 // A witness is a recorded watch of all keys. Its response headers prove that a failover happened,

@@ -4,7 +4,7 @@
 // An incident begins when a member is ejected or excluded, when no member passes its quorum checks for a while, or when a
 // call, stream or lease is lost. It ends when all members are back, calls succeed, and nothing has gone wrong for a few
 // seconds. A [Log] gathers its cost meanwhile, and writes one summary. So the number of lines does not grow with the number
-// of calls, watches or clients. docs/troubleshooting.md explains the lines to operators.
+// of calls, watches or clients. docs/runbook.md explains the lines to operators.
 //
 // This package is a building block without a promise of compatibility.
 package incident

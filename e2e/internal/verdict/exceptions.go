@@ -19,7 +19,7 @@ import (
 // or an explanation.
 type exception struct {
 	name Name
-	// manual is how its entry begins in docs/limits.md or, for a common case, in docs/guarantees.md. A case needs such an
+	// manual is how its entry begins in docs/calls.md or, for a common case, in docs/guarantees.md. A case needs such an
 	// entry if it is ordinary, or if it can lose data, a lock or a lease.
 	manual string
 	// explanation says what happens in any other case, which takes an unusual deployment or several faults together.

@@ -137,13 +137,13 @@ func TestEachExceptionIsExplainedOnce(t *testing.T) {
 	const heading = "What your application must handle"
 	_, common, _ := strings.Cut(read("guarantees.md"), "\n## "+heading+"\n")
 	common, _, _ = strings.Cut(common, "\n## ")
-	entries := common + read("limits.md")
+	entries := common + read("calls.md")
 	for _, e := range exceptions {
 		if (e.manual == "") == (e.explanation == "") {
 			t.Errorf("%s needs either an entry in the manual or an explanation", e.name)
 		}
 		if e.manual != "" && !regexp.MustCompile(`\n(- \*\*)?`+regexp.QuoteMeta(e.manual)).MatchString(entries) {
-			t.Errorf("%s: no entry of docs/limits.md, or under %q in docs/guarantees.md, begins with %q", e.name, heading, e.manual)
+			t.Errorf("%s: no entry of docs/calls.md, or under %q in docs/guarantees.md, begins with %q", e.name, heading, e.manual)
 		}
 	}
 }

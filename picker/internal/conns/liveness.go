@@ -31,7 +31,7 @@ import (
 const (
 	// pingAfter is how long a connection may be silent before it is pinged, if it owes a response: a call is in flight, or
 	// has ended without a byte coming back. Together with pingTimeout and the time to reconnect, it has to stay well below
-	// the 15 s in docs/limits.md. HTTP/2 keepalive (keepAliveTime in package client) pings after 10 s, but then waits
+	// the 15 s in docs/calls.md. HTTP/2 keepalive (keepAliveTime in package client) pings after 10 s, but then waits
 	// for two minutes.
 	pingAfter = 8 * time.Second
 	// pingForCallAfter is how long unary calls may wait without a byte, beyond the time of a check, before a ping.

@@ -32,26 +32,25 @@ func manualSection(t *testing.T, path, heading string) string {
 	return section
 }
 
-// referenceRows maps the name in the first column of a section's table to the second column.
-func referenceRows(t *testing.T, headings ...string) map[string]string {
-	tableRow := regexp.MustCompile("(?m)^\\| `([^`]+)`[^|]*\\|([^|]*)")
-	rows := make(map[string]string)
+// referenceRows returns the names in the first column of the sections' tables.
+func referenceRows(t *testing.T, headings ...string) (rows []string) {
+	tableRow := regexp.MustCompile("(?m)^\\| `([^`]+)`")
 	for _, heading := range headings {
 		for _, match := range tableRow.FindAllStringSubmatch(referenceSection(t, heading), -1) {
-			rows[match[1]] = strings.TrimSpace(match[2])
+			rows = append(rows, match[1])
 		}
 	}
 	return rows
 }
 
-func expectRows(t *testing.T, rows map[string]string, names []string) {
+func expectRows(t *testing.T, rows, names []string) {
 	t.Helper()
 	for _, name := range names {
-		if _, ok := rows[name]; !ok {
+		if !slices.Contains(rows, name) {
 			t.Errorf("docs/reference.md needs a row for %s", name)
 		}
 	}
-	for name := range rows {
+	for _, name := range rows {
 		if !slices.Contains(names, name) {
 			t.Errorf("docs/reference.md lists %s, which does not exist", name)
 		}
@@ -80,25 +79,13 @@ func findInSource(t *testing.T, pattern string) (found []string) {
 	return found
 }
 
-func TestReferenceListsFlagsAndDefaults(t *testing.T) {
+// The manual leaves the flags to --help.
+func TestHelpDescribesEveryFlag(t *testing.T) {
 	for _, cmd := range newCommand().Commands() {
-		if !cmd.HasFlags() {
-			continue
-		}
-		t.Run(cmd.Name(), func(t *testing.T) {
-			rows := referenceRows(t, "All commands", cmd.CommandPath())
-			var names []string
-			cmd.Flags().VisitAll(func(f *pflag.Flag) {
-				names = append(names, "--"+f.Name)
-				documented, actual := rows["--"+f.Name], strings.Trim(f.DefValue, "[]")
-				if slices.Contains([]string{"", "0", "0s", "false"}, actual) {
-					return // The page describes in words what a zero value does.
-				}
-				if documented != "`"+actual+"`" {
-					t.Errorf("the default of --%s is %s, but docs/reference.md says %q", f.Name, actual, documented)
-				}
-			})
-			expectRows(t, rows, names)
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if f.Usage == "" || f.Hidden {
+				t.Errorf("%s --help does not describe --%s", cmd.CommandPath(), f.Name)
+			}
 		})
 	}
 }
@@ -112,7 +99,7 @@ func TestReferenceListsWarningCauses(t *testing.T) {
 }
 
 func TestReferenceListsEtcdctlVariables(t *testing.T) {
-	section := referenceSection(t, "Environment variables")
+	section := referenceSection(t, "Input")
 	for _, flag := range slices.Concat(etcdctlFlags, etcdctlTLSFlags, etcdctlLoginFlags) {
 		if variable := etcdctlEnvironment.variable(flag); !strings.Contains(section, "`"+variable+"`") {
 			t.Errorf("docs/reference.md does not list %s", variable)

@@ -38,14 +38,15 @@ func runbookLinks(t *testing.T) map[string]string {
 	return links
 }
 
-// runbookEntries returns the text below each second-level heading of the runbook, by that heading.
+// runbookEntries returns the text below each heading in the runbook's section "Alerts", by that heading.
 func runbookEntries(t *testing.T) map[string]string {
 	page, err := os.ReadFile("../../../../docs/runbook.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	entries := map[string]string{}
-	for _, section := range strings.Split(string(page), "\n## ")[1:] {
+	_, alerts, _ := strings.Cut(string(page), "\n## Alerts\n")
+	for _, section := range strings.Split(alerts, "\n### ")[1:] {
 		heading, text, _ := strings.Cut(section, "\n")
 		if _, isRepeated := entries[heading]; isRepeated {
 			t.Errorf("docs/runbook.md has two entries for %s, and a link reaches only the first", heading)
@@ -63,7 +64,7 @@ func TestEveryAlertLinksToItsRunbookEntry(t *testing.T) {
 			t.Errorf("%s has the runbook_url %q, want %q", alert, link, want)
 		}
 		if _, exists := entries[alert]; !exists {
-			t.Errorf("docs/runbook.md lacks the heading \"## %s\"", alert)
+			t.Errorf("docs/runbook.md lacks the heading \"### %s\"", alert)
 		}
 	}
 }
