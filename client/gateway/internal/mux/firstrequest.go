@@ -66,15 +66,18 @@ func (o opening) isComplete() bool { return o.acknowledged && (o.first != noRequ
 
 // read starts behind the preface, and returns the frames that the server has to read first.
 //
-// gRPC clients send no request before they have a server's settings, so it sends empty ones. The server then sends
+// gRPC clients send no request before they have a server's settings, so it sends some. The server then sends
 // its own, which a client takes for an update. The server must not see the acknowledgement of ours.
+//
+// Ours have the one setting that an update must not change (RFC 9218, section 2.1), and that net/http sends from Go 1.27 on.
+// nghttp2, which curl uses, would otherwise close the connection.
 func (o *opening) read(conn net.Conn) ([]byte, error) {
 	_ = conn.SetReadDeadline(time.Now().Add(FirstRequestWait))
 	var frames bytes.Buffer
 	framer := http2.NewFramer(conn, io.TeeReader(io.LimitReader(conn, maxSniffedBytes), &frames))
 	framer.SetMaxReadFrameSize(initialMaxFrameSize)
 	framer.ReadMetaHeaders, framer.MaxHeaderListSize = hpack.NewDecoder(initialHeaderTableSize, nil), forward.MaxHeaderBytes
-	if err := framer.WriteSettings(); err != nil {
+	if err := framer.WriteSettings(http2.Setting{ID: http2.SettingNoRFC7540Priorities, Val: 1}); err != nil {
 		return nil, err
 	}
 	for !o.isComplete() {
