@@ -28,6 +28,7 @@ for i in 1 2 3; do
   cat > m$i.yaml <<EOF
 name: m$i
 data-dir: m$i.data
+enable-grpc-gateway: true # Without this line, etcd 3.4 serves no JSON.
 listen-client-urls: https://127.0.0.$i:2379
 advertise-client-urls: https://127.0.0.$i:2379
 listen-peer-urls: http://127.0.0.$i:2380

@@ -17,6 +17,7 @@ ETCDCTL_ENDPOINTS=http://127.0.0.1:23790 env -u ETCDCTL_CACERT -u ETCDCTL_CERT -
 kill $plain && wait $plain
 eval "exec $gateway --cert-file server.pem --key-file server.key --metrics-listen 127.0.0.1:23791" &
 ETCDCTL_ENDPOINTS=https://127.0.0.1:23790 etcdctl --dial-timeout 20s get key | grep value
+curl -fsS --cacert ca.pem https://127.0.0.1:23790/v3/auth/authenticate -d "{\"name\": \"root\", \"password\": \"$(cat root.password)\"}"
 quorumshim drain m2 -- env ETCDCTL_ENDPOINTS=https://127.0.0.2:2379 etcdctl defrag
 curl -fs 127.0.0.1:23791/health
 kill $!
@@ -45,7 +46,7 @@ func TestGuideToTLSWorksOnTheExampleCluster(t *testing.T) {
 	}
 }
 
-// stepsOfTheGuideToTLS returns the commands of the guide's three steps, for the members of the example cluster.
+// stepsOfTheGuideToTLS returns the commands of the guide's first three steps, for the members of the example cluster.
 func (r *rehearsal) stepsOfTheGuideToTLS() (addUser, gateway, issue string) {
 	_, section, _ := strings.Cut(r.readDoc("gateway.md"), "\n## TLS and permissions\n")
 	section = replace(r, section, "//a:", "//127.0.0.1:", "//b:", "//127.0.0.2:", "//c:", "//127.0.0.3:", "PASSWORD", "$(cat root.password)")

@@ -35,7 +35,7 @@ spec:
       capabilities: {drop: [ALL], add: [DAC_OVERRIDE]} # On some hosts the keys belong to the user etcd.
     env:
     - {name: GOMEMLIMIT, value: 2GiB} # Large lists wait while the gateway holds half of this.
-    resources:
+    resources: # There is no memory limit, because the API server's lists grow with the cluster.
       requests:
         cpu: 50m
         memory: 50Mi
