@@ -142,7 +142,7 @@ func (all outcomes) expectNoLoss(t *testing.T) {
 	t.Helper()
 	for _, r := range protected {
 		for _, loss := range all[r].losses {
-			t.Errorf("the %s: %s of %s at %s, after %v: %s", r, loss.What, loss.Worker, loss.Begin.Format(time.StampMilli), loss.End.Sub(loss.Begin), loss.Err)
+			t.Errorf("the %s: %s of %s at %s, after %v: %s", r, loss.What, loss.Worker, loss.Begin.Format(time.StampMilli), loss.End.Sub(loss.Begin), loss.Err+loss.Value)
 		}
 		if silence := all[r].longestSilence; silence > maxSilence {
 			t.Errorf("a watch of the %s was silent for %v, want at most %v", r, silence, maxSilence)
