@@ -32,8 +32,9 @@ const (
 	// electionTime is what a change of leader can add: etcd's longest election timeout, and its retry of pending reads.
 	electionTime = 3 * time.Second
 
-	// requestTimeout is etcd's, for which a write at a lost leader waits, see docs/guarantees.md.
-	requestTimeout = 7 * time.Second
+	// lostWriteWait is how long a write at a lost leader takes to fail: up to an election timeout for its check, and then
+	// etcd's request timeout, see docs/guarantees.md.
+	lostWriteWait = time.Second + 7*time.Second
 
 	// maxAttempts is how often a fault is played while only the timing is wrong. A loss or a failure counts at once.
 	maxAttempts = 3
@@ -355,7 +356,7 @@ func (p *pair) judge(f disruption, direct, behind figures) error {
 		p.Errorf("%d failures through the gateway, want at most %d", len(behind.failures), maxFailures)
 	}
 	if f.hitsLeader && f.cuts && behind.lostOneWrite() {
-		if limit := min(requestTimeout, direct.longestWait()) + waitTolerance; behind.waits[writes] >= limit {
+		if limit := min(lostWriteWait, direct.longestWait()) + waitTolerance; behind.waits[writes] >= limit {
 			return fmt.Errorf("a write at the lost leader has waited %v, want under %v", behind.waits[writes], limit)
 		}
 		delete(behind.waits, writes)

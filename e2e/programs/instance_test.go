@@ -163,8 +163,9 @@ type feed struct {
 }
 
 // change writes the next version, and reports whether it has. It makes no read, which could wait for the faulty member.
+// Its timeout is short, because the watch would seem silent while a write waits at a lost leader.
 func (f *feed) change(ctx context.Context, cli *clientv3.Client) bool {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	resp, err := cli.Txn(ctx).If(clientv3.Compare(clientv3.Version(f.key), "=", f.version)).
 		Then(clientv3.OpPut(f.key, fmt.Sprintf(f.format, f.version+1))).Else(clientv3.OpGet(f.key)).Commit()
