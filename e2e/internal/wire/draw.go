@@ -72,12 +72,14 @@ var realClients = []Habits{
 	},
 }
 
+var expectsContinue = Header{"expect", "100-continue"}
+
 // addedHeaders are those that an application, a tracer or a proxy can add to any request.
 var addedHeaders = []Header{
 	{"traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}, {"baggage", "tenant=a%20b,stage=test"},
 	{"x-forwarded-for", "127.0.0.9, 127.0.0.8"}, {"x-forwarded-proto", "https"}, {"via", "1.1 proxy"},
 	{"x-envoy-expected-rq-timeout-ms", "15000"}, {"cookie", "a=1; b=2"}, {"origin", "http://console.test"},
-	{"accept", "*/*"}, {"accept-encoding", "gzip"}, {"expect", "100-continue"}, {"cache-control", "no-cache"},
+	{"accept", "*/*"}, {"accept-encoding", "gzip"}, expectsContinue, {"cache-control", "no-cache"},
 	{"x-user", "Zoë"}, {"x-columns", "a\tb"}, {"x-odd!name", "1"}, {"x-empty", ""}, {"x-claims", strings.Repeat("c", 6000)},
 }
 
@@ -120,6 +122,11 @@ func Draw(r *rand.Rand, hasTLS bool) Habits {
 		vary(r, &h.Ping, 500*time.Millisecond, 10*time.Second)
 		vary(r, &h.Window, 64<<10)
 		h.OffersHTTP1 = hasTLS && (h.API == JSON || r.Float64() < 2*variation)
+	}
+	if h.Version == HTTP11 && h.IsDuplex() {
+		// etcd never answers an open body with this header, and the lock on which it waits stops virtual time. A test with
+		// curl in package programs covers the gateway, which does answer.
+		h.Headers = slices.DeleteFunc(h.Headers, func(header Header) bool { return header == expectsContinue })
 	}
 	h.varyUsage(r)
 	return h
