@@ -124,8 +124,8 @@ func Draw(r *rand.Rand, hasTLS bool) Habits {
 		h.OffersHTTP1 = hasTLS && (h.API == JSON || r.Float64() < 2*variation)
 	}
 	if h.Version == HTTP11 && h.IsDuplex() {
-		// etcd never answers an open body with this header, and the lock on which it waits stops virtual time. A test with
-		// curl in package programs covers the gateway, which does answer.
+		// With this header, net/http writes a response under the lock of the pending read of an open body. So neither etcd nor
+		// the gateway answers, and waiting for a lock stops virtual time.
 		h.Headers = slices.DeleteFunc(h.Headers, func(header Header) bool { return header == expectsContinue })
 	}
 	h.varyUsage(r)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,15 +29,12 @@ type requestBody struct {
 	isOpen   bool // Messages are read as they arrive, instead of beforehand.
 	endCall  context.CancelFunc
 	loaded   []byte
-	// headerFirst is w if the request needs such a writer, and otherwise nil.
-	headerFirst *headerFirstWriter
 
 	// The handler of a stream decodes in a goroutine of its own, for which it does not wait.
-	mu             sync.Mutex    // Guards the following. It is held during a read, which finish interrupts.
-	messages       *json.Decoder // It is nil after finish.
-	hasDecoded     bool
-	isOwedResponse bool  // A message has been decoded that gets a response.
-	fault          error // Why the request has ended its stream.
+	mu         sync.Mutex    // Guards the following. It is held during a read, which finish interrupts.
+	messages   *json.Decoder // It is nil after finish.
+	hasDecoded bool
+	fault      error // Why the request has ended its stream.
 }
 
 // newRequestBody takes a function that cancels the gRPC call, for a stream whose request turns out to be bad.
@@ -47,17 +45,13 @@ func newRequestBody(w http.ResponseWriter, r *http.Request, path string, limit i
 	}
 	b.isStream = path == "/v3/watch" || path == "/v3/lease/keepalive"
 	b.isOpen = b.isStream && r.ContentLength < 0 && isFullDuplex(r)
-	if b.isOpen && expectsContinue(r) {
-		b.headerFirst = newHeaderFirstWriter(w)
-		b.w = b.headerFirst
-	}
 	return b
 }
 
 // isFullDuplex reports whether etcd responds to a request before its body has ended. With HTTP/1.1, its server does
 // that only if it then closes the connection.
 func isFullDuplex(r *http.Request) bool {
-	return r.ProtoMajor > 1 || r.Close || expectsContinue(r)
+	return r.ProtoMajor > 1 || r.Close || strings.EqualFold(r.Header.Get("Expect"), "100-continue")
 }
 
 // load prepares the body for decoding.
@@ -101,21 +95,17 @@ func (b *requestBody) refuse(d dialect, err error) {
 	}
 }
 
-// decode fills in the next message with the unmarshaler. It returns io.EOF if there is none.
+// decode passes the next message to a function. It returns io.EOF if there is none.
 //
 // The handler of a stream would only log an error, so it is given none. As with etcd, the stream goes on without further
 // requests if a message after the first is malformed. Any other error becomes the body's fault, and ends the call.
-func (b *requestBody) decode(into message, unmarshal func(text []byte, into message) error) error {
+func (b *requestBody) decode(unmarshal func(text []byte) error) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.headerFirst != nil && b.isOwedResponse {
-		<-b.headerFirst.mayRead
-	}
 	text, err := b.next()
 	if err == nil {
-		err = unmarshal(text, into)
+		err = unmarshal(text)
 	}
-	b.isOwedResponse = b.isOwedResponse || err == nil && getsResponse(into)
 	isFirst := !b.hasDecoded
 	b.hasDecoded = true
 	if err == nil || err == io.EOF || !b.isStream {
@@ -148,9 +138,6 @@ func (b *requestBody) next() (text json.RawMessage, err error) {
 func (b *requestBody) finish() error {
 	if b.isOpen {
 		b.source.interrupt()
-	}
-	if b.headerFirst != nil {
-		b.headerFirst.allowRead()
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

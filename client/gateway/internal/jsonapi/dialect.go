@@ -191,7 +191,7 @@ func (m marshaler) marshalEvents(r *pb.WatchResponse) ([]byte, error) {
 // NewDecoder implements runtime.Marshaler. The generated handlers pass it the request's body.
 func (m marshaler) NewDecoder(body io.Reader) runtime.Decoder {
 	return runtime.DecoderFunc(func(v message) error {
-		return body.(*requestBody).decode(v, m.unmarshal)
+		return body.(*requestBody).decode(func(text []byte) error { return m.unmarshal(text, v) })
 	})
 }
 

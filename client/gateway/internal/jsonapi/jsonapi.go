@@ -175,7 +175,7 @@ func (h *Handler) translate(w http.ResponseWriter, r *http.Request, path string,
 		w.Header().Set("Content-Type", contentType) // Also for a stream without a message.
 	}
 	x := &exchange{share: share{budget: h.budget, ctx: ctx}}
-	x.share.serve(h.routes[d], body.w, forRoutes(withExchange(ctx, x), r, path, body))
+	x.share.serve(h.routes[d], w, forRoutes(withExchange(ctx, x), r, path, body))
 
 	if isLeftToMember(r, a, x) {
 		clear(w.Header())
