@@ -70,6 +70,17 @@ func TestUnansweredRenewalMovesToAnotherMember(t *testing.T) {
 	})
 }
 
+// A stream at a follower would also move because it returns to the leader. Here only the lack of a response can move it.
+func TestRenewalThatTheLeaderIgnoresMovesToAFollower(t *testing.T) {
+	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
+		renewed, leader := keepAliveAtLeader(t, c, cli)
+		c.Set(func() { leader.Deaf = true })
+		if expectRenewals(t, renewed, time.Minute); (<-renewed).MemberId == uint64(leader.ID) {
+			t.Error("the leader has answered a renewal, want a follower")
+		}
+	})
+}
+
 // The old stream must outlast the replacements, or no renewal would ever be answered.
 func TestSlowRenewalsAreAnsweredAndCauseFewStreams(t *testing.T) {
 	using(t, func(t *testing.T, c *fakemember.Cluster, cli *clientv3.Client) {
