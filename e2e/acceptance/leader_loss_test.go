@@ -12,8 +12,8 @@ import (
 // This is the quick form of the table that package leaderloss prints.
 func TestLeaderLossFailsHardlyAnyWriteAfterAPause(t *testing.T) {
 	// The limit is absolute, because the official client's count varies too much in a few runs. Without the quorum
-	// check before a write, each run fails about a dozen writes.
-	const maxFailed = 12
+	// check before a write, the partition fails nine or more.
+	const maxFailed = 4
 	simulate(t, func(t *testing.T) {
 		var total leaderloss.Counts
 		for _, kind := range []fault.Kind{fault.Cut, fault.HostUnreachable, fault.Frozen} {
