@@ -72,10 +72,12 @@ func (w *workload) repeat(who worker, pause time.Duration, call func(context.Con
 
 // endStall counts the time since the worker's last success as a stall. The caller holds mu.
 func (w *workload) endStall(who worker) {
-	if last, ok := w.lastSuccess[who]; ok {
-		w.tally.LongestStall = max(w.tally.LongestStall, time.Since(last))
+	now := time.Now()
+	if last, ok := w.lastSuccess[who]; ok && now.Sub(last) > w.tally.LongestStall {
+		w.tally.LongestStall = now.Sub(last)
+		w.tally.StallEnd = fmt.Sprintf("%s, until %s", who, now.Format(time.StampMilli))
 	}
-	w.lastSuccess[who] = time.Now()
+	w.lastSuccess[who] = now
 }
 
 // takeTally returns the tally, with the stalls that still last, and begins the next.

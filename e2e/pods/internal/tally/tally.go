@@ -12,6 +12,8 @@ type Tally struct {
 	Failures []string // The failed calls, the ended watches and the lost leases.
 	// LongestStall is the longest time for which a reader or writer had no success, or the watch had no event.
 	LongestStall time.Duration
+	// StallEnd says when that stall has ended, and whose it was, so that it can be found in the logs.
+	StallEnd string
 	// StrayWrites counts the writes that were acknowledged by another cluster than the application's first write.
 	StrayWrites int
 	// Resolved is when the name of the flag -resolve first had an address, and FirstWrite when a write first succeeded.
@@ -20,5 +22,6 @@ type Tally struct {
 }
 
 func (t Tally) String() string {
-	return fmt.Sprintf("%d failures in %d calls, longest stall %v", len(t.Failures), t.Calls, t.LongestStall.Round(10*time.Millisecond))
+	stall := t.LongestStall.Round(10 * time.Millisecond)
+	return fmt.Sprintf("%d failures in %d calls, longest stall %v (%s)", len(t.Failures), t.Calls, stall, t.StallEnd)
 }
