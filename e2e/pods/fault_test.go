@@ -11,12 +11,19 @@ import (
 // maxFailover has room for an election with a split vote, and is well below partitionTime.
 const maxFailover = 5 * time.Second
 
+// writeDeadline leaves the writer time to recover within maxFailover, because a write at the lost leader waits until its deadline.
+const writeDeadline = 3 * time.Second
+
 // testPartition cuts the leader off. Through a cluster IP, the official client uses that member only by chance, so the
 // control is the one that lists every pod.
 func testPartition(ns *namespace) {
 	ns.startEtcd(ns.shimPatch())
 	control := &application{entry: official, route: podNames}
-	apps := ns.start(append(applicationsOn(recommended), control))
+	apps := append(applicationsOn(recommended), control)
+	for _, a := range apps {
+		a.flags = []string{"-deadline=" + writeDeadline.String()}
+	}
+	ns.start(apps)
 	ns.awaitRollout()
 	ns.partition(ns.leader())
 	for a, outcome := range ns.outcomes("partition", apps) {

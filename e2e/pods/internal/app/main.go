@@ -29,6 +29,7 @@ var (
 	library   = flag.Bool("library", false, "use package client instead of the official client")
 	resolve   = flag.String("resolve", "", "note when this name first resolves")
 	pause     = flag.Duration("pause", 200*time.Millisecond, "the time between two writes")
+	deadline  = flag.Duration("deadline", callTimeout, "the timeout of each write")
 	once      = flag.Bool("once", false, "follow the member list, make one write, and exit")
 )
 
@@ -49,7 +50,7 @@ func run() error {
 	if *once {
 		return writeOnce(cli)
 	}
-	w := startWorkload(cli, *pause, *resolve)
+	w := startWorkload(cli, *pause, *deadline, *resolve)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(client.Metrics()...)
 	http.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))

@@ -42,21 +42,21 @@ type workload struct {
 	cluster     uint64 // The ID of the cluster that has acknowledged the first write.
 }
 
-func startWorkload(cli *clientv3.Client, writePause time.Duration, nameToResolve string) *workload {
+func startWorkload(cli *clientv3.Client, writePause, writeTimeout time.Duration, nameToResolve string) *workload {
 	w := &workload{cli: cli, key: rand.Text(), lastSuccess: map[worker]time.Time{}}
-	go w.repeat(writer, writePause, w.write)
-	go w.repeat(reader, readPause, w.read)
-	go w.repeat(watcher, retryPause, w.watch)
-	go w.repeat(leaseHolder, retryPause, w.keepLease)
+	go w.repeat(writer, writePause, writeTimeout, w.write)
+	go w.repeat(reader, readPause, callTimeout, w.read)
+	go w.repeat(watcher, retryPause, callTimeout, w.watch)
+	go w.repeat(leaseHolder, retryPause, callTimeout, w.keepLease)
 	if nameToResolve != "" {
 		go w.awaitName(nameToResolve)
 	}
 	return w
 }
 
-func (w *workload) repeat(who worker, pause time.Duration, call func(context.Context) error) {
+func (w *workload) repeat(who worker, pause, timeout time.Duration, call func(context.Context) error) {
 	for ; ; time.Sleep(pause) {
-		ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		err := call(ctx)
 		cancel()
 		w.mu.Lock()
