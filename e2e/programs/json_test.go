@@ -18,9 +18,11 @@ type jsonRequest struct {
 	failoverLimit    time.Duration
 }
 
+var jsonPut = jsonRequest{"Put", "/v3/kv/put", `{"key": "YQ=="}`, fastFailover}
+
 // The gateway sends the first two to the leader. Reads of a range go to all members in turn.
 var jsonRequests = []jsonRequest{
-	{"Put", "/v3/kv/put", `{"key": "YQ=="}`, fastFailover},
+	jsonPut,
 	{"Range of one key", "/v3/kv/range", `{"key": "YQ=="}`, fastFailover},
 	{"Range of a prefix", "/v3/kv/range", `{"key": "YQ==", "range_end": "Yg=="}`, slowFailover},
 }
@@ -39,6 +41,18 @@ func (c *jsonCall) send(s *stage) {
 	began := time.Now()
 	_, c.err = requestWith(s.Context(), c.client, http.MethodPost, c.endpoint+c.path, c.body)
 	c.took = time.Since(began)
+}
+
+// awaitFastPut makes the gateway's latest write a fast one. While other tests start their clusters, the leader can seem more
+// than 20 ms away. The gateway then skips the quorum check before a write, which the guarantee allows to fail with the leader.
+func (s *stage) awaitFastPut() {
+	const fast = 20 * time.Millisecond
+	put := jsonCall{endpoint: "http://" + s.gateway.address, jsonRequest: jsonPut, client: &http.Client{Transport: &http.Transport{}}}
+	defer put.client.CloseIdleConnections()
+	s.await("a Put takes under "+fast.String(), func() bool {
+		put.send(s)
+		return put.err == nil && put.took < fast
+	})
 }
 
 // The requests are sent before the gateway can know of the cut, on connections that are already open.
@@ -69,6 +83,7 @@ func TestJSONCallsSucceedJustAfterACut(t *testing.T) {
 					add("gateway", "http://"+s.gateway.address)
 				}
 			}
+			s.awaitFastPut()
 			time.Sleep(time.Second) // No member is ejected just after an election.
 
 			s.inject(fault.Cut, target)
