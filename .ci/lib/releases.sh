@@ -1,5 +1,5 @@
 # This is the baseline. Users can upgrade from it with the steps in the changelog.
-last_release=c63a6f0
+last_release=9024351a
 
 # These packages have a promise of compatibility.
 promised=(client client/gateway servershim servershim/inproc healthsvc e2e/partitiontest e2e/cluster)
