@@ -181,10 +181,12 @@ func expectEachKeyWrittenOnce(t *testing.T, c *cluster.Cluster) {
 	}
 }
 
+// resendPolicy makes gRPC repeat a write that has failed with Unavailable.
+const resendPolicy = `{"methodConfig": [{"name": [{"service": "etcdserverpb.KV"}], "retryPolicy": {
+	"retryableStatusCodes": ["UNAVAILABLE"], "maxAttempts": 3, "initialBackoff": "0.1s", "maxBackoff": "0.1s", "backoffMultiplier": 1}}]}`
+
 // The leader has sent the writes to its followers, whose replies take so long that it is lost before it can answer.
 func TestClientThatResendsAfterUnavailableAppliesNoWriteTwice(t *testing.T) {
-	const resendPolicy = `{"methodConfig": [{"name": [{"service": "etcdserverpb.KV"}], "retryPolicy": {
-		"retryableStatusCodes": ["UNAVAILABLE"], "maxAttempts": 3, "initialBackoff": "0.1s", "maxBackoff": "0.1s", "backoffMultiplier": 1}}]}`
 	const peerRTT = 20 * time.Millisecond
 	t.Parallel()
 	for _, kind := range []fault.Kind{fault.Cut, fault.Frozen, fault.HostUnreachable} {

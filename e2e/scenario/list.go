@@ -6,6 +6,7 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/cluster"
 	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 	"github.com/quorumwise/quorumwise/e2e/internal/verdict"
+	"github.com/quorumwise/quorumwise/e2e/load"
 )
 
 const (
@@ -23,7 +24,16 @@ const (
 	withinHold = 2 * time.Second
 	// pastHold is long enough for a member to return, and for a lock to pass to its next holder.
 	pastHold = 8 * time.Second
+
+	// relayFailover adds etcd's request timeout, for which the TCP relay holds a busy connection.
+	relayFailover = Patience + 7*time.Second
+	// relayTTL is what the manual advises for leases behind the relay.
+	relayTTL     = 15 * time.Second
+	pastRelayTTL = relayTTL + time.Second
 )
+
+// relayProfile is the standard workload, with times that outlast the relay's failover.
+var relayProfile = load.Profile{Deadline: 10 * time.Second, Leases: true, Locks: true, TTL: relayTTL}
 
 var (
 	drop  = cluster.Fault{Drop: true}
@@ -114,11 +124,11 @@ var List = []Scenario{
 		Hits: HitsFollower, Act: cut(follower), For: long, Shims: all, Writers: 40, Compare: true, Quick: true},
 
 	{Name: "gateway-follower-cut", About: "The follower that the gateway relays to is partitioned.",
-		Hits: HitsFollower, Act: cut(follower), For: long, Gateway: follower, Quick: true, Exceptions: gatewayWatches},
+		Hits: HitsFollower, Act: cut(follower), For: pastRelayTTL, MaxWait: relayFailover, profile: relayProfile, Gateway: follower, Quick: true, Exceptions: gatewayWatches},
 	{Name: "gateway-leader-cut", About: "The leader, which the gateway relays to, is partitioned.",
-		Hits: HitsLeader, Act: cut(leader), For: long, Gateway: leader, Exceptions: gatewayWatches},
+		Hits: HitsLeader, Act: cut(leader), For: pastRelayTTL, MaxWait: relayFailover, profile: relayProfile, Gateway: leader, Exceptions: gatewayWatches},
 	{Name: "gateway-follower-frozen", About: "The follower that the gateway relays to is frozen.",
-		Hits: HitsFollower, Act: freeze(follower), For: long, Gateway: follower, Exceptions: gatewayWatches},
+		Hits: HitsFollower, Act: freeze(follower), For: pastRelayTTL, MaxWait: relayFailover, profile: relayProfile, Gateway: follower, Exceptions: gatewayWatches},
 	{Name: "gateway-late-writes", About: "A follower is partitioned while forty writers use a gateway that prefers the leader.",
 		Hits: HitsFollower, Act: cut(follower), For: late, After: late, Gateway: leader, Writers: 40},
 	{Name: "gateway-elections", About: "The leadership moves 20 times while a client uses the gateway.",

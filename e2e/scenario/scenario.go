@@ -96,6 +96,8 @@ type Scenario struct {
 	LockRPCs     bool
 	lockDeadline time.Duration // see [load.Config.LockDeadline]
 
+	profile load.Profile // see [load.Config.Profile]
+
 	followersDrain bool // only the leader is left to get our calls, while the official client ignores a drain
 
 	unsimulated limitation // why it shows nothing in virtual time, if it does not

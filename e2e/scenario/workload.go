@@ -113,7 +113,7 @@ func (r *run) startApp(ctx context.Context, client string) (err error) {
 	cfg := load.Config{
 		Client: client, Prefix: "/" + host + "/", Writers: sc.Writers, Compare: sc.Compare,
 		QuietRanges: sc.Before >= progressAge, Certs: r.certs, Auth: r.options.Auth,
-		LockRPCs: sc.LockRPCs, LockDeadline: sc.lockDeadline,
+		LockRPCs: sc.LockRPCs, LockDeadline: sc.lockDeadline, Profile: sc.profile,
 	}
 	if r.options.Topology.Shared() {
 		cfg.Shared = withoutScheme(r.Cluster.Endpoints()[0])

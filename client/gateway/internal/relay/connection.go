@@ -12,8 +12,11 @@ import (
 type connection struct {
 	endpoint       string
 	client, member net.Conn // client is nil if the gateway itself uses the member's connection.
+	toMember       valve
 	began          time.Time
-	wasSpared      bool // That has been logged. The lock of the relay guards it.
+	wasSpared      bool   // That has been logged. The lock of the relay guards it.
+	isHeld         bool   // The lock of the relay guards it.
+	closeIfIdle    func() // It is nil unless client is. Only the gateway's own HTTP client knows that no request is in flight.
 	download       downloadMeter
 	host           atomic.Pointer[string] // It is set once the client's first bytes have passed.
 }
@@ -27,7 +30,7 @@ func (c *connection) dialledHost() string {
 }
 
 func (c *connection) link() link {
-	return link{endpoint: c.endpoint, remote: c.member.RemoteAddr().String(), progress: c.download.lastProgress()}
+	return link{endpoint: c.endpoint, remote: c.member.RemoteAddr().String(), progress: c.download.lastProgress(), lastRequest: c.toMember.lastUse()}
 }
 
 // run copies bytes in both directions until either connection ends. It reports whether the member hung up
@@ -37,8 +40,8 @@ func (c *connection) run() (turnedAway bool) {
 	answered := false
 	var upstream sync.WaitGroup
 	upstream.Go(func() {
-		c.host.Store(new(forwardHello(c.member, c.client)))
-		pump(c.member, c.client, c.download.sent)
+		c.host.Store(new(forwardHello(&c.toMember, c.client)))
+		pump(&c.toMember, c.client, c.download.sent)
 		clientLeft.Store(true)
 		c.close()
 	})
@@ -59,12 +62,14 @@ func (c *connection) close() {
 	c.member.Close()
 }
 
-// reset closes both connections and discards what the member has not received, so that it cannot arrive as a late write.
-func (c *connection) reset() {
+// hold passes no more bytes to the member. Closing the connection then also discards those that the member has not
+// received, so that they cannot arrive as a late write. The caller holds the lock of the relay.
+func (c *connection) hold() {
+	c.isHeld = true
+	c.toMember.shut()
 	if tcp, ok := c.member.(interface{ SetLinger(int) error }); ok {
 		tcp.SetLinger(0)
 	}
-	c.close()
 }
 
 const (

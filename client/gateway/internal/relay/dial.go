@@ -27,14 +27,14 @@ var errNoMember = errors.New("no member accepts the connection")
 
 // connect tries one member after the other until one takes the connection. Each has the dial timeout to accept it, and
 // a shared endpoint is the last resort. If none accepts, connect holds the client and tries again until connectTimeout.
-func (r *Relay) connect(ctx context.Context, client net.Conn) (*connection, error) {
+func (r *Relay) connect(ctx context.Context, client net.Conn, closeIfIdle func()) (*connection, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	pauses := backoff.NewExponentialBackOff(backoff.WithInitialInterval(redialPause), backoff.WithMaxInterval(maxRedialPause))
-	return backoff.RetryWithData(func() (*connection, error) { return r.tryEachMember(ctx, client) }, backoff.WithContext(pauses, ctx))
+	return backoff.RetryWithData(func() (*connection, error) { return r.tryEachMember(ctx, client, closeIfIdle) }, backoff.WithContext(pauses, ctx))
 }
 
-func (r *Relay) tryEachMember(ctx context.Context, client net.Conn) (*connection, error) {
+func (r *Relay) tryEachMember(ctx context.Context, client net.Conn, closeIfIdle func()) (*connection, error) {
 	var tried []string
 	for ctx.Err() == nil {
 		address, ok := r.reserve(tried)
@@ -48,7 +48,7 @@ func (r *Relay) tryEachMember(ctx context.Context, client net.Conn) (*connection
 			continue
 		}
 		limitRetransmissions(member)
-		c := &connection{endpoint: address, client: client, member: member, began: time.Now()}
+		c := &connection{endpoint: address, client: client, member: member, toMember: valve{member: member}, began: time.Now(), closeIfIdle: closeIfIdle}
 		if r.register(c) {
 			return c, nil
 		}
@@ -107,7 +107,7 @@ func (r *Relay) secure(ctx context.Context, conn net.Conn, endpoint string) (net
 		return nil, err
 	}
 	config = config.Clone()
-	config.ServerName, config.NextProtos = r.serverName(endpoint), []string{"http/1.1"}
+	config.ServerName, config.NextProtos = r.ServerName(endpoint), []string{"http/1.1"}
 	secured := tls.Client(conn, config)
 	if err := secured.HandshakeContext(ctx); err != nil {
 		conn.Close()

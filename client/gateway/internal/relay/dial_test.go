@@ -33,7 +33,7 @@ func TestManyWaitForAMember(t *testing.T) {
 		}
 		var waiting sync.WaitGroup
 		for range 400 {
-			waiting.Go(func() { r.connect(t.Context(), nil) })
+			waiting.Go(func() { r.connect(t.Context(), nil, nil) })
 			time.Sleep(time.Millisecond)
 		}
 		waiting.Wait()
@@ -58,7 +58,7 @@ func TestSharedEndpointIsTheLastResort(t *testing.T) {
 		conn, _ := net.Pipe()
 		return conn, nil
 	}
-	if _, err := r.tryEachMember(t.Context(), nil); err != nil || !slices.Equal(dialled, []string{"b", "a", "shared"}) {
+	if _, err := r.tryEachMember(t.Context(), nil, nil); err != nil || !slices.Equal(dialled, []string{"b", "a", "shared"}) {
 		t.Errorf("dialled %v: %v", dialled, err)
 	}
 }

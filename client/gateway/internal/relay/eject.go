@@ -25,21 +25,22 @@ const stateGone prober.State = "gone"
 type action int
 
 const (
-	keep  action = iota
-	spare        // Keep it although its member is ejected, and decide again soon.
-	disconnect
+	keep       action = iota
+	spare             // Keep it although its member is ejected, and decide again soon.
+	disconnect        // Hold it, and then close it. See hold.go.
 )
 
 // link is what the rules know about a connection.
 type link struct {
-	endpoint string    // As it was dialled.
-	remote   string    // The IP address and port that it reached.
-	progress time.Time // When a download last advanced.
+	endpoint    string    // As it was dialled.
+	remote      string    // The IP address and port that it reached.
+	progress    time.Time // When a download last advanced.
+	lastRequest time.Time // When bytes of the client last passed to the member.
 }
 
 // decide returns what to do with a connection, and because of which member.
 //
-// A connection is closed at once if its member is ejected, draining or removed, and a better member has a quorum. One to
+// A connection has to leave if its member is ejected, draining or removed, and a better member has a quorum. One to
 // an ejected member is spared while a reconnect would only do harm: see [isSlowLeader] and [link.isDownloading].
 func (v View) decide(now time.Time, l link) (action, prober.Member) {
 	result, cause := keep, prober.Member{}
@@ -72,7 +73,7 @@ func (v View) possibleMembers(l link) []prober.Member {
 
 // isSlowLeader reports whether m still leads, is reachable and has been stalled, without completing a quorum check, for
 // less than slowLeaderGrace. It will then answer the writes in flight, and they would wait for it through any other member
-// too. Once it has lost the leadership, its connections are closed at once, and the writes in flight there fail.
+// too. Once it has lost the leadership, its connections have to leave.
 func isSlowLeader(m prober.Member, stalled time.Duration) bool {
 	return m.Leads && !m.Unreachable && stalled < slowLeaderGrace
 }

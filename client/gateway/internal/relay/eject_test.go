@@ -47,7 +47,7 @@ func TestWhichConnectionsAreClosed(t *testing.T) {
 				v.Members[i].SlowPass = missed.Add(tt.slowPass)
 			}
 		}
-		if got, _ := v.decide(missed.Add(tt.now), link{tt.endpoint, tt.remote, missed.Add(tt.progress)}); got != tt.want {
+		if got, _ := v.decide(missed.Add(tt.now), link{endpoint: tt.endpoint, remote: tt.remote, progress: missed.Add(tt.progress)}); got != tt.want {
 			t.Errorf("%s: got action %d, want %d", tt.name, got, tt.want)
 		}
 	}

@@ -32,9 +32,9 @@ type HTTPClient struct {
 // members, and makes the first with its first request. The connections of all such handlers together are limited, see
 // [Relay.dialForHTTP].
 func (r *Relay) NewHTTPClient() *HTTPClient {
-	transport := &http.Transport{
-		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return r.dialForHTTP(ctx) },
-		MaxIdleConnsPerHost: 1, IdleConnTimeout: idleTimeout, DisableCompression: true,
+	transport := &http.Transport{MaxIdleConnsPerHost: 1, IdleConnTimeout: idleTimeout, DisableCompression: true}
+	transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return r.dialForHTTP(ctx, transport.CloseIdleConnections)
 	}
 	return &HTTPClient{transport, &httputil.ReverseProxy{Transport: transport, Rewrite: keepRequest, ErrorLog: Unlogged, ErrorHandler: reportFailure}}
 }
@@ -66,10 +66,12 @@ func reportFailure(w http.ResponseWriter, r *http.Request, err error) {
 	http.Error(w, "quorumwise: "+err.Error(), http.StatusServiceUnavailable)
 }
 
-// dialForHTTP returns a connection to a member, which is closed when that member is ejected. It counts against the limit,
+// dialForHTTP returns a connection to a member, which ends when that member is ejected. It counts against the limit,
 // because a client of HTTP/2 needs one for each concurrent request. While --max-connections of them are open, a further
 // request waits for slotWait, and then fails as [reportFailure] says: with status 503 in HTTP/2.
-func (r *Relay) dialForHTTP(ctx context.Context) (net.Conn, error) {
+//
+// closeIdle keeps the next request off a held connection. It also closes one that becomes idle before that request.
+func (r *Relay) dialForHTTP(ctx context.Context, closeIdle func()) (net.Conn, error) {
 	waiting, cancel := context.WithTimeout(ctx, slotWait)
 	defer cancel()
 	if r.httpSlots.Acquire(waiting, 1) != nil {
@@ -78,7 +80,7 @@ func (r *Relay) dialForHTTP(ctx context.Context) (net.Conn, error) {
 		}
 		return nil, errConnectionLimit
 	}
-	c, err := r.connect(ctx, nil)
+	c, err := r.connect(ctx, nil, closeIdle)
 	if err != nil {
 		r.httpSlots.Release(1)
 		return nil, err
@@ -108,7 +110,7 @@ func (m meteredConn) Read(p []byte) (int, error) {
 // Write implements net.Conn.
 func (m meteredConn) Write(p []byte) (int, error) {
 	m.connection.download.sent(len(p))
-	return m.Conn.Write(p)
+	return m.connection.toMember.Write(p)
 }
 
 // Close implements net.Conn.

@@ -117,7 +117,7 @@ func (r *Relay) fetchCertificate(ctx context.Context, endpoint string) certifica
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	_, auth, err := client.ClientHandshake(ctx, r.serverName(endpoint), conn)
+	_, auth, err := client.ClientHandshake(ctx, r.ServerName(endpoint), conn)
 	if rejected, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return certificate{endpoint: endpoint, leaf: rejected.UnverifiedCertificates[0]}
 	}
@@ -127,8 +127,8 @@ func (r *Relay) fetchCertificate(ctx context.Context, endpoint string) certifica
 	return certificate{endpoint: endpoint}
 }
 
-// serverName returns the name that the gateway itself expects in the certificate of a member.
-func (r *Relay) serverName(endpoint string) string {
+// ServerName returns the name that the gateway itself expects in the certificate of a member.
+func (r *Relay) ServerName(endpoint string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return hostOf(cmp.Or(r.view.ServerNames[endpoint], endpoint))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"time"
 
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/incident"
@@ -25,14 +26,20 @@ func (c *connection) attrs() []slog.Attr {
 	return attrs
 }
 
-// noteClosed reports a connection that has to leave its member. The gateway's own connections for HTTP can be idle, so only
+// noteHeld reports a connection that has to leave its member. The gateway's own connections for HTTP can be idle, so only
 // that of a client begins an incident by itself.
-func (c *connection) noteClosed(log *incident.Log, member prober.Member) {
+func (r *Relay) noteHeld(c *connection, member prober.Member, hold time.Duration) {
 	e := incident.Event{Action: incident.Ended, Kind: incident.Connection, Reason: memberLeft}
 	if c.client != nil {
 		e.Weight = incident.Serious
 	}
-	log.Note(e, append(c.attrs(), slog.String("state", string(member.State)))...)
+	r.view.Incidents.Note(e, append(c.attrs(), slog.String("state", string(member.State)))...)
+	if c.client != nil && hold > quorumWriteTime {
+		r.holdLog.Do(func() {
+			r.config.Log.Info("relayed connections to a lost member pass no more requests, and are closed when no write can be in flight",
+				"endpoint", c.endpoint, "at_most", requestTimeout)
+		})
+	}
 }
 
 func (c *connection) noteSpared(log *incident.Log) {

@@ -1,14 +1,16 @@
 // Package relay is for the gateway's TCP relay, and passes the bytes of clients on to healthy members as they are. When
-// a member is unhealthy and another one healthy, it closes the connections to that member, and clients connect again.
+// a member is unhealthy and another one healthy, it ends the connections to that member, and clients connect again.
 //
 // It checks no member itself, but is given a [View]. Its decisions are pure: choice.go orders the members for a new
-// connection, eject.go says which connections to close, and certificate.go which certificates clients would reject.
+// connection, eject.go says which connections have to leave, hold.go when they are closed, and certificate.go which
+// certificates clients would reject.
 package relay
 
 import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"net"
@@ -16,10 +18,11 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc/credentials"
 )
 
-// reviewInterval is how often spared connections are looked at again.
+// reviewInterval is how often spared and held connections are looked at again.
 const reviewInterval = 100 * time.Millisecond
 
 // Config says how to relay.
@@ -29,6 +32,7 @@ type Config struct {
 	DialTimeout    time.Duration // For one member, without the name lookup. Zero means one second.
 	StallTolerance time.Duration // That of the prober whose view the relay gets.
 	MaxConnections int           // To members, for all that [HTTPClient] passes on.
+	Log            *slog.Logger  // It must not block.
 	OnLimit        func()        // It is called for each request that is refused at that limit.
 
 	Dial        func(ctx context.Context, address string) (net.Conn, error)
@@ -41,8 +45,9 @@ type Relay struct {
 	config     Config
 	httpSlots  *semaphore.Weighted
 	inspection chan struct{} // It asks for the members' certificates to be inspected.
-	review     chan struct{} // It asks for the spared connections to be looked at again soon.
+	review     chan struct{} // It asks for the spared and held connections to be looked at again soon.
 	changed    chan struct{} // See [Relay.WarningsChanged].
+	holdLog    rate.Sometimes
 
 	mu          sync.Mutex // Guards the fields below.
 	view        View
@@ -53,9 +58,11 @@ type Relay struct {
 
 // New returns a relay that knows no member yet.
 func New(c Config) *Relay {
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	c.DialTimeout = cmp.Or(c.DialTimeout, defaultDialTimeout)
 	return &Relay{
 		config: c, inspection: make(chan struct{}, 1), review: make(chan struct{}, 1), changed: make(chan struct{}, 1),
+		holdLog:   rate.Sometimes{Interval: requestTimeout},
 		httpSlots: semaphore.NewWeighted(int64(c.MaxConnections)), connections: make(map[*connection]struct{}),
 		order: order{
 			prefer: c.Prefer, retry: c.RetryDelay, random: rand.Float64,
@@ -64,7 +71,7 @@ func New(c Config) *Relay {
 	}
 }
 
-// Run inspects the members' certificates and reviews spared connections, until ctx ends.
+// Run inspects the members' certificates and reviews spared and held connections, until ctx ends.
 func (r *Relay) Run(ctx context.Context) {
 	var inspecting sync.WaitGroup
 	defer inspecting.Wait()
@@ -74,7 +81,7 @@ func (r *Relay) Run(ctx context.Context) {
 	}
 }
 
-// SetView makes v the basis for new connections, and closes those that have to leave their member.
+// SetView makes v the basis for new connections, and ends those that have to leave their member.
 func (r *Relay) SetView(v View) {
 	r.mu.Lock()
 	v.stallTolerance = r.config.StallTolerance
@@ -86,32 +93,55 @@ func (r *Relay) SetView(v View) {
 	r.eject()
 }
 
-// eject closes the connections that have to leave their member. If it spares any, it is called again soon.
+// eject holds the connections that have to leave their member, and closes those whose hold has ended. While any is spared
+// or held, it is called again soon.
 func (r *Relay) eject() {
-	var leaving []*connection
+	var held, ended []*connection
 	now := time.Now()
 	r.mu.Lock()
 	for c := range r.connections {
-		switch action, cause := r.view.decide(now, c.link()); action {
-		case spare:
-			signal(r.review)
-			c.noteSpared(r.view.Incidents)
-		case disconnect:
-			countDisconnect(EndpointLabel(c.endpoint), cause.State)
-			r.unregister(c)
-			c.noteClosed(r.view.Incidents, cause)
-			leaving = append(leaving, c)
+		if !c.isHeld {
+			r.holdIfLeaving(now, c)
 		}
+		if !c.isHeld {
+			continue
+		}
+		if now.Before(r.view.holdEnd(c.link())) {
+			held = append(held, c)
+			continue
+		}
+		r.unregister(c)
+		ended = append(ended, c)
 	}
 	r.mu.Unlock()
-	for _, c := range leaving {
-		c.reset()
+	for _, c := range ended {
+		c.close()
+	}
+	for _, c := range held {
+		signal(r.review)
+		if c.closeIfIdle != nil {
+			c.closeIfIdle()
+		}
+	}
+}
+
+// holdIfLeaving counts and logs a connection when its hold begins, because its client can close it before the hold ends.
+// The caller holds r.mu.
+func (r *Relay) holdIfLeaving(now time.Time, c *connection) {
+	switch action, cause := r.view.decide(now, c.link()); action {
+	case spare:
+		signal(r.review)
+		c.noteSpared(r.view.Incidents)
+	case disconnect:
+		c.hold()
+		countDisconnect(EndpointLabel(c.endpoint), cause.State)
+		r.noteHeld(c, cause, r.view.holdEnd(c.link()).Sub(now))
 	}
 }
 
 // Serve relays one client until either side ends the connection, ctx ends, or its member is ejected.
 func (r *Relay) Serve(ctx context.Context, client net.Conn) {
-	c, err := r.connect(ctx, client)
+	c, err := r.connect(ctx, client, nil)
 	if err != nil {
 		r.noteUnserved(ctx, client)
 		client.Close()
