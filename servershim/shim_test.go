@@ -243,7 +243,7 @@ func TestABrokenConnectionHidesNoCause(t *testing.T) {
 	now := time.Now()
 	m.failed(now, membership.Report{}, errors.New("remote error: tls: certificate required"))
 	m.failed(now, membership.Report{}, errors.New("write: broken pipe"))
-	if why := m.state(now).Reason; why != "the server wants a client certificate: give one" {
+	if why := m.state(now).Reason; why != "the server wants a client certificate: give one with --cert and --key, or in Go with Certificates" {
 		t.Error(why)
 	}
 }

@@ -60,7 +60,7 @@ func (c *GRPCConfig) validateAdvertisedURLs() error {
 
 // withAdvertisedURL returns the configuration with the URL of the listener in place of advertiseOwnAddress.
 func (c *GRPCConfig) withAdvertisedURL(listener net.Addr) (*GRPCConfig, error) {
-	if c == nil || c.AdvertiseClientURL != advertiseOwnAddress {
+	if c.AdvertiseClientURL != advertiseOwnAddress {
 		return c, nil
 	}
 	if tcp, ok := listener.(*net.TCPAddr); !ok || tcp.IP.IsUnspecified() {

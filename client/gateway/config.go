@@ -1,12 +1,11 @@
 package gateway
 
 import (
-	"context"
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"net/http"
 	"slices"
 	"time"
@@ -46,7 +45,7 @@ type Config struct {
 	// MetricsListen is the host:port on which to serve /metrics and /health over HTTP. By default, they are not served.
 	MetricsListen string
 	// Endpoints lists the members, each as host:port or as a client URL. It can also be one DNS name or load balancer
-	// that leads to all members. Credentials, and not the scheme of a URL, decides whether the gateway uses TLS.
+	// that leads to all members. For members with TLS, also set [GRPCConfig.MemberTLS], or Credentials with Relay.
 	Endpoints []string
 
 	// DiscoverySRV is a DNS domain whose SRV records list the members. If it is set, Endpoints is ignored.
@@ -62,8 +61,8 @@ type Config struct {
 	// be combined with Cluster, and does not affect DiscoverySRV.
 	NoDiscovery bool
 
-	// Credentials secures the gateway's own gRPC connections to etcd, which carry its quorum checks and, in gRPC mode,
-	// the clients' calls. The default is plain text. With TLS in gRPC mode, also set [GRPCConfig.MemberTLS].
+	// Credentials secures the quorum checks of the relay. The default is plain text. In gRPC mode, it replaces
+	// [GRPCConfig.MemberTLS] for gRPC connections, but only with [GRPCConfig.LendCertificate].
 	Credentials credentials.TransportCredentials
 	// User is the etcd user for the gateway's own calls, such as Status and MemberList. Set it if etcd has
 	// authentication enabled. It is never used for a client's calls. By default, the gateway does not log in.
@@ -81,7 +80,7 @@ type Config struct {
 	// DialTimeout is the relay's timeout for connecting to one member, excluding the DNS lookup. The default is 1 s.
 	DialTimeout time.Duration
 	// StallTolerance is how long a member may leave the gateway's quorum checks, which are small linearizable reads,
-	// unanswered before it is ejected. The default is 400 ms, and the minimum is 200 ms. An ejection closes relayed
+	// unanswered before it is ejected. The default is 400 ms, and the minimum is 200 ms. An ejection ends relayed
 	// connections and can fail writes in flight. In gRPC mode, reads and watches leave after about 0.1 s at any tolerance.
 	StallTolerance time.Duration
 	// CheckInterval is how often a healthy member is checked while nothing is late. The default is two to four times a
@@ -92,9 +91,10 @@ type Config struct {
 	// is as many as the process's file descriptor limit allows.
 	MaxConnections int
 
-	// GRPC turns on the gRPC mode. If it is nil, the gateway is a TCP relay, even where the command would forward calls
-	// by default.
+	// GRPC configures the gRPC mode, in which the gateway forwards each call. Nil is the same as its zero value.
 	GRPC *GRPCConfig
+	// Relay makes the gateway a TCP relay instead, like --grpc=false. GRPC then has to be nil.
+	Relay bool
 
 	// WaitForDNS keeps the gateway running if no endpoint resolves at startup, or if DiscoverySRV has no usable record.
 	// It accepts clients meanwhile, and repeats the lookup every 2 s. By default, [Run] returns an error.
@@ -103,67 +103,49 @@ type Config struct {
 	Pprof http.Handler
 }
 
-// GRPCConfig configures the gRPC mode. The zero value serves plain text.
+// GRPCConfig configures the gRPC mode. The zero value serves plain text, for members that speak plain text.
 //
-// In this mode, calls reach etcd over the gateway's own connections, which use [Config.Credentials]. If those
-// include a client certificate, every client of the gateway gains the permissions of that certificate. In that
-// case, set LoopbackOnly or require client certificates in ServerTLS.
+// In this mode, calls reach etcd over the gateway's own connections. [Run] returns an error if clients would thereby get
+// past etcd's TLS or act with the gateway's certificate, unless AllowPlainText or LendCertificate asks for that. With
+// either, the gateway refuses the requests of web pages.
 type GRPCConfig struct {
 	// ServerTLS is the configuration with which the gateway terminates its clients' TLS. If it is nil, the gateway
-	// serves plain text, and relays a TLS connection to a member with the warning "tls_relayed".
+	// serves plain text, and refuses a client that speaks TLS.
 	ServerTLS *tls.Config
-	// MemberTLS returns the TLS configuration for the HTTP requests that the gateway sends to a member, such as a
-	// client's request for /version. It is called for each new connection, and should match [Config.Credentials].
-	// If it is nil, those requests use plain text.
+	// MemberTLS returns the TLS configuration for the connections to the members, and is called for each new one. If it
+	// is nil, those use plain text.
 	MemberTLS func() (*tls.Config, error)
-	// LoopbackOnly makes [Run] return an error if it would listen on a TCP address other than a loopback address. A
-	// browser reaches loopback too, so the gateway then also refuses an HTTP request with an Origin other than its own local
-	// one. By default, any address and any origin that etcd admits is allowed.
-	LoopbackOnly bool
+	// AllowPlainText lets the gateway run without ServerTLS although the members speak TLS.
+	AllowPlainText bool
+	// LendCertificate lets the gateway present a client certificate to the members. Every client of the gateway gains the
+	// permissions of that certificate. The gateway then has to listen on loopback, unless the field ClientAuth of ServerTLS
+	// requires verified client certificates.
+	LendCertificate bool
 	// AdvertiseClientURL replaces every member's client URLs in MemberList responses, which keeps clients that follow
 	// the member list on the gateway. The value "auto" stands for the URL of the listener, which must then be bound to
 	// one IP address. Several URLs, separated by commas, let those clients fail over between gateways. By default, the
 	// member list is not changed.
 	//
 	// Set it only for such clients. A tool that visits each listed URL then reaches the gateway every time, so
-	// "etcdctl endpoint health --cluster" misses a dead member. For the same reason, the gateway refuses Defragment, Hash
-	// and HashKV if this is set and the cluster has several members.
+	// "etcdctl endpoint health --cluster" misses a dead member, and "etcdctl defrag --cluster" fails.
 	AdvertiseClientURL string
 	// MaxRequestBytes is the size of the largest request that the gateway accepts. The default is 16 MiB.
 	MaxRequestBytes int
 }
 
 func (c *GRPCConfig) validate() error {
-	if c == nil {
-		return nil
-	}
 	if c.MaxRequestBytes < 0 || c.MaxRequestBytes > math.MaxInt32 {
 		return fmt.Errorf("--max-request-bytes %d: want a positive number below 2 GiB, such as etcd's own", c.MaxRequestBytes)
 	}
 	return c.validateAdvertisedURLs()
 }
 
-// validateListener looks at the socket, which may come from systemd instead of --listen-addr.
-func (c *GRPCConfig) validateListener(address net.Addr) error {
-	if tcp, ok := address.(*net.TCPAddr); ok && c != nil && c.LoopbackOnly && !tcp.IP.IsLoopback() {
-		return fmt.Errorf("--lend-certificate would lend it to everybody who reaches %v: listen on loopback, or require client certificates with --trusted-ca-file", address)
-	}
-	return nil
-}
-
-// exposesPlainText reports whether calls that the members want encrypted reach the gateway over the network without TLS.
-func (c Config) exposesPlainText(listener net.Addr) bool {
-	if c.GRPC == nil || c.GRPC.ServerTLS != nil {
-		return false
-	}
-	tcp, isTCP := listener.(*net.TCPAddr)
-	return isTCP && !tcp.IP.IsLoopback() && c.Credentials.Info().SecurityProtocol == "tls"
-}
-
 func (c Config) validate() error {
 	switch {
 	case !slices.Contains([]Prefer{"", Any, First, Leader}, c.Prefer):
 		return fmt.Errorf("--prefer %s: want any, first or leader", c.Prefer)
+	case c.Relay && c.GRPC != nil:
+		return errors.New("Config.Relay and Config.GRPC contradict each other: set one of them")
 	case c.Cluster && c.NoDiscovery:
 		return errors.New("--cluster and --no-discovery contradict each other: give one of them")
 	case c.StallTolerance != 0 && c.StallTolerance < minStallTolerance:
@@ -176,7 +158,14 @@ func (c Config) validate() error {
 	if err := prober.ValidateCheckInterval(c.CheckInterval); err != nil {
 		return fmt.Errorf("--check-interval %w", err)
 	}
-	return c.GRPC.validate()
+	return c.withDefaults().GRPC.validate()
+}
+
+// withDefaults returns a configuration whose field GRPC is set, even for the relay.
+func (c Config) withDefaults() Config {
+	c.GRPC = cmp.Or(c.GRPC, &GRPCConfig{})
+	c.StallTolerance = cmp.Or(c.StallTolerance, prober.DefaultStallTolerance)
+	return c
 }
 
 func (c Config) source() seeds.Source {
@@ -193,13 +182,10 @@ func (c Config) discoveryMode() discovery.Mode {
 	return discovery.Auto
 }
 
-func (c Config) forRelay(dial func(context.Context, string) (net.Conn, error), onLimit func()) relay.Config {
-	r := relay.Config{
+func (c Config) forRelay(p parts, onLimit func()) relay.Config {
+	return relay.Config{
 		Prefer: relay.Prefer(c.Prefer), RetryDelay: c.RetryDelay, DialTimeout: c.DialTimeout, StallTolerance: c.StallTolerance,
-		MaxConnections: c.MaxConnections, OnLimit: onLimit, Dial: dial, Credentials: c.Credentials,
+		MaxConnections: c.MaxConnections, OnLimit: onLimit, Log: p.log,
+		Dial: p.dial, Credentials: c.Credentials, MemberTLS: c.GRPC.memberTLS(),
 	}
-	if c.GRPC != nil {
-		r.MemberTLS = c.GRPC.MemberTLS
-	}
-	return r
 }

@@ -16,11 +16,11 @@ func TestPlainTextToTLSEndpointsIsLogged(t *testing.T) {
 		config Config
 		warns  bool
 	}{
-		"https":                  {Config{Endpoints: []string{"https://a:2379"}}, true},
-		"https with credentials": {Config{Endpoints: []string{"https://a:2379"}, Credentials: credentials.NewTLS(nil)}, false},
-		"http":                   {Config{Endpoints: []string{"http://a:2379", "b:2379"}}, false},
-		"SRV records with TLS":   {Config{DiscoverySRV: "example.test"}, true},
-		"any SRV records":        {Config{DiscoverySRV: "example.test", InsecureDiscovery: true}, false},
+		"https":                  {Config{Relay: true, Endpoints: []string{"https://a:2379"}}, true},
+		"https with credentials": {Config{Relay: true, Endpoints: []string{"https://a:2379"}, Credentials: credentials.NewTLS(nil)}, false},
+		"http":                   {Config{Relay: true, Endpoints: []string{"http://a:2379", "b:2379"}}, false},
+		"SRV records with TLS":   {Config{Relay: true, DiscoverySRV: "example.test"}, true},
+		"any SRV records":        {Config{Relay: true, DiscoverySRV: "example.test", InsecureDiscovery: true}, false},
 	} {
 		output := captureLog(t)
 		newGateway(c.config, fakemember.Listen()).views.close()
@@ -46,13 +46,13 @@ func TestPlainTextBeyondLoopbackBeforeTLSMembersIsLogged(t *testing.T) {
 		address net.Addr
 		warns   bool
 	}{
-		"all addresses":       {Config{Credentials: secure, GRPC: &GRPCConfig{}}, anywhere, true},
-		"one address":         {Config{Credentials: secure, GRPC: &GRPCConfig{}}, &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true},
-		"loopback":            {Config{Credentials: secure, GRPC: &GRPCConfig{}}, loopback, false},
-		"Unix socket":         {Config{Credentials: secure, GRPC: &GRPCConfig{}}, &net.UnixAddr{Name: "gateway.sock"}, false},
-		"a certificate":       {Config{Credentials: secure, GRPC: &GRPCConfig{ServerTLS: &tls.Config{}}}, anywhere, false},
+		"all addresses":       {Config{GRPC: &GRPCConfig{MemberTLS: withoutCertificate}}, anywhere, true},
+		"one address":         {Config{GRPC: &GRPCConfig{MemberTLS: withoutCertificate}}, &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true},
+		"loopback":            {Config{GRPC: &GRPCConfig{MemberTLS: withoutCertificate}}, loopback, false},
+		"Unix socket":         {Config{GRPC: &GRPCConfig{MemberTLS: withoutCertificate}}, &net.UnixAddr{Name: "gateway.sock"}, false},
+		"a certificate":       {Config{GRPC: &GRPCConfig{MemberTLS: withoutCertificate, ServerTLS: &tls.Config{}}}, anywhere, false},
 		"members without TLS": {Config{GRPC: &GRPCConfig{}}, anywhere, false},
-		"relay":               {Config{Credentials: secure}, anywhere, false},
+		"relay":               {Config{Credentials: secure, Relay: true}, anywhere, false},
 	} {
 		output := captureLog(t)
 		g := newGateway(c.config, listenerAt{address: c.address})

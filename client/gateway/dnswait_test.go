@@ -93,7 +93,7 @@ func TestGatewayWorksSoonAfterItsNameResolves(t *testing.T) {
 // outlastsDNS repairs the DNS just after a lookup, and then cuts the first member off.
 func (s *story) outlastsDNS(wait time.Duration) {
 	kv := s.newKVClient()
-	if s.GRPC != nil && s.putWithin(2*time.Second, kv) == nil { // A client of the relay would now have its own backoff.
+	if !s.Relay && s.putWithin(2*time.Second, kv) == nil { // A client of the relay would now have its own backoff.
 		s.Error("a write has succeeded during the wait")
 	}
 	time.Sleep(wait + time.Millisecond)
@@ -107,7 +107,7 @@ func (s *story) outlastsDNS(wait time.Duration) {
 	if puts, _ := s.Puts(); puts != 1 {
 		s.Errorf("%d writes have arrived, want only the last", puts)
 	}
-	time.Sleep(5 * time.Second)
+	time.Sleep(7 * time.Second) // The relay holds no connection that has been idle for so long.
 	if page := s.healthPage(); strings.Count(page, " healthy") != 3 || strings.Contains(page, "waiting") || strings.Contains(page, "warning") {
 		s.Errorf("after the wait, /health is %s", page)
 	}

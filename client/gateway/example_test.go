@@ -15,7 +15,7 @@ import (
 	"github.com/quorumwise/quorumwise/client/gateway"
 )
 
-// This example runs a gateway in gRPC mode, and uses etcd through it with the official client.
+// This example runs a gateway, and uses etcd through it with the official client.
 func ExampleRun() {
 	member, stopMember := startFakeMember()
 	defer stopMember()
@@ -23,7 +23,6 @@ func ExampleRun() {
 	config := gateway.Config{
 		ListenAddr: freeAddress(),    // Use a fixed address in your program, such as "127.0.0.1:23790".
 		Endpoints:  []string{member}, // List every member. With only one, the gateway cannot fail over.
-		GRPC:       &gateway.GRPCConfig{},
 	}
 	ctx, stopGateway := context.WithCancel(context.Background())
 	tasks, ctx := errgroup.WithContext(ctx)

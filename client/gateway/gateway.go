@@ -6,20 +6,19 @@
 //	err := gateway.Run(ctx, gateway.Config{
 //		ListenAddr: "127.0.0.1:23790",
 //		Endpoints:  []string{"a:2379", "b:2379", "c:2379"},
-//		GRPC:       &gateway.GRPCConfig{},
 //	})
 //
 // [Run] blocks until ctx is done. Clients use 127.0.0.1:23790 as their only etcd endpoint.
 //
 // # Modes
 //
-// If [Config.GRPC] is set, the gateway runs in gRPC mode. It serves etcd's gRPC and JSON APIs and chooses a member
+// By default, the gateway runs in gRPC mode. It serves etcd's gRPC and JSON APIs and chooses a member
 // for each call, so a client's connection, watches and leases survive a failover. Other traffic, such as WebSocket
-// connections, is relayed to one member.
+// connections, is relayed to one member. For members with TLS, see [GRPCConfig].
 //
-// Otherwise the gateway is a TCP relay. It copies bytes between each client and one member, and fails over by
-// closing the connection, so that the client reconnects. Use the relay if clients authenticate to etcd with their
-// own certificates.
+// With [Config.Relay], the gateway is a TCP relay. It copies bytes between each client and one member. To fail over, it
+// holds the connection for up to 7 s, while a write can be in flight, and then closes it so that the client reconnects.
+// Use the relay if clients authenticate to etcd with their own certificates.
 //
 // # Logs and metrics
 //
@@ -29,7 +28,8 @@
 package gateway
 
 // The gRPC mode is in grpcmode.go, and the relay mode in relaymode.go. Each mode has one view of the cluster, which
-// publisher.go passes to the relay, the metrics and the health page.
+// publisher.go passes to the relay, the metrics and the health page. security.go and origin.go keep the gRPC mode from
+// admitting more than etcd does.
 //
 // The work is done by the packages under internal:
 //
@@ -42,7 +42,6 @@ package gateway
 //   - relay passes the traffic that cannot be forwarded call by call to one member.
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,11 +55,9 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
-	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/incident"
 )
 
@@ -101,9 +98,9 @@ type mode interface {
 // Run serves clients until ctx is done, and then closes their connections and returns nil. In gRPC mode, calls in
 // flight first get up to one second to finish.
 //
-// Run returns an error if c is invalid, if it cannot listen, or if DNS yields no address for any endpoint at
-// startup and [Config.WaitForDNS] is not set. An unreachable member is not an error: the gateway keeps trying to
-// connect.
+// Run returns an error if c is invalid, if it would give clients more access than etcd does, if it cannot listen, or if
+// DNS yields no address for any endpoint at startup and [Config.WaitForDNS] is not set. An unreachable member is not an
+// error: the gateway keeps trying to connect.
 //
 // If systemd has passed a socket to the process, Run serves that socket instead of [Config.ListenAddr]. In a
 // systemd service of Type=notify, Run also reports that the service is ready.
@@ -111,6 +108,7 @@ func Run(ctx context.Context, c Config) (err error) {
 	if err := c.validate(); err != nil {
 		return err
 	}
+	c = c.withDefaults()
 	if c.MaxConnections, err = connectionLimit(c.MaxConnections, descriptorLimit()); err != nil {
 		return err
 	}
@@ -123,7 +121,7 @@ func Run(ctx context.Context, c Config) (err error) {
 		return fmt.Errorf("--listen-addr: %w: want a free host:port", err)
 	}
 	defer lis.Close()
-	if err := c.GRPC.validateListener(lis.Addr()); err != nil {
+	if err := c.validateAccess(lis.Addr()); err != nil {
 		return err
 	}
 	if c.GRPC, err = c.GRPC.withAdvertisedURL(lis.Addr()); err != nil {
@@ -153,24 +151,22 @@ func listen(address string) (net.Listener, error) {
 }
 
 func newGateway(c Config, lis net.Listener) *gateway {
-	c.StallTolerance = cmp.Or(c.StallTolerance, prober.DefaultStallTolerance)
-	if c.Credentials == nil {
-		c.Credentials = insecure.NewCredentials()
-		if c.source().NamesTLS() {
-			slog.Warn("the endpoints ask for TLS, but the gateway connects to them in plain text", "remedy", "set Config.Credentials")
-		}
+	c = c.withDefaults()
+	if c.Relay && c.Credentials == nil && c.source().NamesTLS() {
+		slog.Warn("the endpoints ask for TLS, but the gateway connects to them in plain text", "remedy", "set Config.Credentials")
 	}
+	c.Credentials = c.memberCredentials()
 	g := &gateway{
 		Config: c, listener: lis, dialer: dialerBeside(lis),
 		overLimit: rate.Sometimes{Interval: logInterval},
 	}
 	g.dial = g.dialMember
 	g.log, g.flushLog = incident.NonBlocking(slog.Default())
-	if c.exposesPlainText(lis.Addr()) {
+	if c.dropsTLS() && isBeyondLoopback(lis.Addr()) {
 		g.log.Warn("the members speak TLS, but the gateway serves plain text beyond loopback, so its clients' passwords and data cross the network unencrypted",
 			"address", lis.Addr().String(), "remedy", "give --cert-file and --key-file, or listen on loopback")
 	}
-	g.relay = relay.New(c.forRelay(g.dial, g.noteRefusal))
+	g.relay = relay.New(c.forRelay(g.parts, g.noteRefusal))
 	g.views = newPublisher(g.relay, c.Prefer, g.log)
 	if !c.WaitForDNS {
 		g.views.startSettling()
@@ -192,7 +188,7 @@ func (g *gateway) announce(ctx context.Context, given seeds.List) error {
 		// A process can inherit the variable from a service that has ended. If systemd does wait, its timeout ends the gateway.
 		g.log.Warn("cannot tell systemd that the gateway is ready", "error", err, "remedy", "unset NOTIFY_SOCKET, unless systemd starts the gateway")
 	}
-	g.log.Info("listening", "address", g.listener.Addr().String(), "endpoints", endpoints, "max_connections", g.MaxConnections, "grpc", g.GRPC != nil)
+	g.log.Info("listening", "address", g.listener.Addr().String(), "endpoints", endpoints, "max_connections", g.MaxConnections, "grpc", !g.Relay)
 	return nil
 }
 
@@ -219,7 +215,7 @@ func (g *gateway) run(ctx context.Context, given seeds.List) error {
 }
 
 func (g *gateway) newMode(given seeds.List) (mode, error) {
-	if g.GRPC == nil {
+	if g.Relay {
 		return &relayMode{g.Config, g.parts}, nil
 	}
 	return newGRPCMode(g.Config, g.parts, given, g.listener.Addr())

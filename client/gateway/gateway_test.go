@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
 )
 
@@ -34,15 +35,20 @@ func play(t *testing.T, c Config, down string, tell func(*story)) {
 	}, tell)
 }
 
-// playPrepared lets prepare change the members before the gateway starts.
+// playPrepared lets prepare change the members before the gateway starts. That is a relay unless c.GRPC is set.
 func playPrepared(t *testing.T, c Config, prepare, tell func(*story)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &story{T: t, Cluster: fakemember.New("10.0.0.1:2379", "10.0.0.2:2379", "10.0.0.3:2379"), lis: fakemember.Listen()}
 		defer s.Cluster.Close()
 		prepare(s)
 		c.RetryDelay, c.Prefer, c.MaxConnections = time.Minute, cmp.Or(c.Prefer, First), cmp.Or(c.MaxConnections, 1000)
+		c.Relay = c.GRPC == nil
 		s.gateway = newGateway(c, s.lis)
 		s.dialer = s.Cluster.Dial
+		if !c.Relay {
+			s.relay = relay.New(s.forRelay(parts{dial: s.dialSilentMember, log: s.log}, s.noteRefusal))
+			s.views.relay = s.relay
+		}
 		seeds, err := c.firstSeeds()
 		if err != nil {
 			t.Fatal(err)

@@ -22,7 +22,6 @@ import (
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/jsonapi"
-	"github.com/quorumwise/quorumwise/client/gateway/internal/memberjob"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/mux"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
 	"github.com/quorumwise/quorumwise/picker"
@@ -56,9 +55,11 @@ type grpcMode struct {
 	firstAnswer  sync.Once   // See hasGRPC.
 	needsRelay   atomic.Bool // Some client has depended on the relay's failover.
 	refusals     rate.Sometimes
+	tlsRefusals  rate.Sometimes // No other refusal may hide those of clients that speak TLS.
 
-	// These hold the address of the latest client that has caused a warning, or nil. See [grpcMode.findings].
-	tlsClient, memberListClient atomic.Pointer[string]
+	// These are nil unless there is something to warn of. See [grpcMode.findings].
+	memberListClient atomic.Pointer[string] // The address of the latest client that has listed the members.
+	tlsMismatch      atomic.Pointer[prober.Warning]
 }
 
 func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMode, error) {
@@ -68,7 +69,7 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 	}
 	m := &grpcMode{
 		config: c, parts: p, endpoints: manual.NewBuilderWithScheme("gateway"), handoff: mux.NewHandoff(address),
-		refusals: rate.Sometimes{Interval: logInterval},
+		refusals: rate.Sometimes{Interval: logInterval}, tlsRefusals: rate.Sometimes{Interval: logInterval},
 	}
 	if given != nil {
 		m.start(given)
@@ -78,22 +79,18 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 	}
 	m.sockets, m.closeSockets = context.WithCancel(context.Background())
 	maxRequestBytes := cmp.Or(c.GRPC.MaxRequestBytes, defaultMaxRequestBytes)
-	var guard *memberjob.Guard
-	if c.GRPC.AdvertiseClientURL != "" {
-		guard = memberjob.NewGuard(func() int { return p.views.latest.Load().distinctMembers() })
-	}
 	m.calls = forward.NewServer(forward.Config{
-		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Log: p.log, MemberJobs: guard,
+		Channel: m.channel, MaxRequestBytes: maxRequestBytes, Log: p.log,
 		AdvertiseURLs: advertised, OnPlainMemberList: func(client string) { m.memberListClient.Store(&client) },
 	})
-	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC, PrefersMember: c.Prefer == First || c.Prefer == Leader, MemberJobs: guard}
+	api := jsonapi.Config{MaxRequestBytes: maxRequestBytes, HasGRPC: m.hasGRPC, PrefersMember: c.Prefer == First || c.Prefer == Leader}
 	m.http = newHTTPServer(address, m.calls, p.relay, api, func(r *http.Request) error {
 		if dependsOnRelay(r) {
 			m.needsRelay.Store(true)
 		}
 		return m.prepareRelay(r.Context())
 	})
-	m.http.refusesWebPages = c.GRPC.LoopbackOnly
+	m.http.pages = newPageGuard(c, address)
 	return m, nil
 }
 
@@ -149,6 +146,7 @@ func (m *grpcMode) run(ctx context.Context, given seeds.List, newSeeds <-chan se
 		}
 		m.start(given)
 	}
+	running.Go(func() { m.explainMissingConnection(ctx) })
 	m.parts.views.acceptRefreshes(ctx)
 	var refreshed chan<- view // Nil unless somebody waits for a current view.
 	for {
@@ -246,19 +244,9 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 	client, spoken, err := mux.Sniff(ctx, raw, m.config.GRPC.ServerTLS)
 	if err != nil {
 		raw.Close()
-		if !errors.Is(err, io.EOF) && ctx.Err() == nil { // TCP health checks connect and leave.
-			m.refusals.Do(func() { m.parts.log.Warn("a client was refused", "client", raw.RemoteAddr().String(), "error", err) })
+		if ctx.Err() == nil {
+			m.logRefusal(raw.RemoteAddr(), err)
 		}
-		return
-	}
-	if spoken == mux.TLS {
-		m.tlsClient.Store(new(raw.RemoteAddr().String()))
-		m.needsRelay.Store(true)
-		if m.prepareRelay(ctx) != nil {
-			client.Close()
-			return
-		}
-		m.parts.relay.Serve(ctx, client)
 		return
 	}
 	grpcConnections.Inc()
@@ -268,4 +256,18 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 	} else {
 		m.http.serve(client)
 	}
+}
+
+func (m *grpcMode) logRefusal(client net.Addr, reason error) {
+	if errors.Is(reason, io.EOF) { // TCP health checks connect and leave.
+		return
+	}
+	if !errors.Is(reason, mux.ErrUnexpectedTLS) {
+		m.refusals.Do(func() { m.parts.log.Warn("a client was refused", "client", client.String(), "error", reason) })
+		return
+	}
+	m.tlsRefusals.Do(func() {
+		m.parts.log.Warn("a client was refused, because it speaks TLS and the gateway has no certificate", "client", client.String(),
+			"remedy", "give --cert-file and --key-file, or --grpc=false to pass TLS through to the members")
+	})
 }

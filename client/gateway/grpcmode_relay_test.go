@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"io"
 	"net"
 	"strings"
@@ -10,14 +11,29 @@ import (
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
 )
 
-// connectsWithoutGRPC adds a client that is relayed in either mode. It sends too little of a TLS handshake for a member to refuse it.
+// connectsWithoutGRPC adds a client that is relayed in either mode. In gRPC mode, it opens a WebSocket.
 func (s *story) connectsWithoutGRPC() net.Conn {
 	s.Cleanup(func() { time.Sleep(time.Second) }) // The picker releases its connections within a second.
 	client := s.connects()
-	if _, err := io.WriteString(client, "\x16\x03\x01"); err != nil {
+	if s.Relay {
+		return client
+	}
+	if _, err := io.WriteString(client, "GET /v3/watch HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"); err != nil {
 		s.Fatal(err)
 	}
 	return client
+}
+
+// dialSilentMember is for the relay of the gRPC mode. Its member never answers, because a fake one would refuse HTTP/1.1.
+func (s *story) dialSilentMember(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := s.Cluster.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	conn.Close()
+	ours, silent := net.Pipe()
+	go io.Copy(io.Discard, silent)
+	return ours, nil
 }
 
 func TestFirstRelayedClientOfGRPCModeAvoidsAPartitionedMember(t *testing.T) {

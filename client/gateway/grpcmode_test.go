@@ -7,7 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/http/httptest"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -179,21 +179,24 @@ func TestGRPCRefusesAtOnceBeyondItsLimits(t *testing.T) {
 	})
 }
 
-func TestGRPCModeRelaysOnlyTLSAndWarnsOfIt(t *testing.T) {
+func TestTLSClientOfAGatewayWithoutACertificateIsRefusedAndNamed(t *testing.T) {
+	logged := captureLog(t)
 	playGRPC(t, Config{}, func(s *story, _ *grpc.ClientConn) {
-		for _, start := range []string{"GET", "\x16\x03\x01"} {
-			if _, err := s.connects().Write([]byte(start)); err != nil {
-				s.Fatal(err)
+		truncated := s.connects() // Its refusal must not hide the next one.
+		io.WriteString(truncated, "P")
+		truncated.Close()
+		for range 2 {
+			client := s.connects()
+			io.WriteString(client, "\x16\x03\x01")
+			if _, err := client.Read(make([]byte, 1)); err != io.EOF || s.relay.IsInUse() {
+				s.Errorf("the client reads %v while the relay has %+v, want EOF and no connection", err, s.relay.Usage())
 			}
 		}
-		time.Sleep(time.Second)
-		health := httptest.NewRecorder()
-		s.health(health, httptest.NewRequest("GET", "/health", nil))
-		relayed := len(s.relay.Usage().Endpoints)
-		if page := health.Body.String(); relayed != 1 || strings.Count(page, " healthy") != 3 || !strings.Contains(page, "warning tls_relayed") {
-			s.Errorf("%d connections are relayed, and /health says:\n%s", relayed, page)
-		}
 	})
+	refusal := regexp.MustCompile(`WARN .*speaks TLS.* client=pipe remedy=.*--cert-file.*--grpc=false`)
+	if n := len(refusal.FindAllString(logged.String(), -1)); n != 1 {
+		t.Errorf("logged %d times:\n%s", n, logged)
+	}
 }
 
 func TestGRPCKeepaliveEndsWithItsClientWhileItIsReopened(t *testing.T) {

@@ -30,8 +30,7 @@ type httpServer struct {
 	calls   *forward.Server
 	json    *jsonapi.Handler
 	relay   *relay.Relay
-	// refusesWebPages is set while only loopback protects a lent certificate.
-	refusesWebPages bool
+	pages   pageGuard
 	// beforeRelay is called for each request that goes to a member, and can refuse it.
 	beforeRelay func(*http.Request) error
 	// endRequests cancels the contexts of all requests. Nothing else ends a WebSocket, whose connection the server forgets.
@@ -56,6 +55,7 @@ func newHTTPServer(address net.Addr, calls *forward.Server, toMembers *relay.Rel
 	s := &httpServer{handoff: mux.NewHandoff(address), calls: calls, relay: toMembers, beforeRelay: beforeRelay}
 	api.Channel, api.ToMember, api.Members, api.Dial = calls.Local(), http.HandlerFunc(s.passToMember), toMembers.Endpoints, toMembers.DialEndpoint
 	api.LoadBody = calls.LoadBody
+	api.AdmitMemberJob = calls.AdmitMemberJob
 	s.json = jsonapi.New(api)
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
@@ -93,8 +93,8 @@ func (s *httpServer) serve(conn net.Conn) {
 
 // ServeHTTP implements http.Handler.
 func (s *httpServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if s.refusesWebPages && hasForeignOrigin(r) {
-		http.Error(w, foreignOriginRefusal, http.StatusForbidden)
+	if err := s.pages.check(r); err != nil {
+		http.Error(w, err.Error(), http.StatusForbidden)
 		return
 	}
 	if r.ProtoMajor == 2 && mux.IsGRPC(r.Header.Get("Content-Type")) {

@@ -68,7 +68,7 @@ func TestBlockedLogDelaysNoFailoverOfTheRelay(t *testing.T) {
 func TestBothModesExportTheCountersOfIncidents(t *testing.T) {
 	for _, mode := range []*GRPCConfig{nil, {}} {
 		page := httptest.NewRecorder()
-		(&gateway{Config: Config{GRPC: mode}}).metricsHandler().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
+		(&gateway{Config: Config{GRPC: mode, Relay: mode == nil}}).metricsHandler().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
 		for _, series := range []string{
 			"quorumwise_client_no_quorum_seconds_total ", `quorumwise_client_ended_total{kind="connection",reason="member_left"} `,
 			`quorumwise_client_streams_moved_total{kind="watch_stream",reason="ejected"} `,

@@ -91,7 +91,7 @@ func export(earlier, current view) {
 // may register the same names there, for a client or a gRPC server of its own, and its series then win.
 func (g *gateway) metricsHandler() http.Handler {
 	own := prometheus.NewRegistry()
-	if g.GRPC == nil {
+	if g.Relay {
 		own.MustRegister(incident.Metrics()...)
 	} else {
 		own.MustRegister(forward.Metrics)

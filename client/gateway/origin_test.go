@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"crypto/tls"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -47,7 +49,7 @@ func TestOnlyProgramsGetALentCertificate(t *testing.T) {
 		{"rebound.test:23790", "http://rebound.test:23790", http.StatusForbidden},
 		{"localhost.rebound.test:23790", "http://localhost.rebound.test:23790", http.StatusForbidden},
 	} {
-		playMixedWith(t, Config{MaxConnections: 10, GRPC: &GRPCConfig{LoopbackOnly: true}}, func(g mixedGateway) {
+		playMixedWith(t, Config{MaxConnections: 10, GRPC: &GRPCConfig{LendCertificate: true}}, func(g mixedGateway) {
 			header := http.Header{}
 			if tt.origin != "" {
 				header.Set("Origin", tt.origin)
@@ -56,6 +58,44 @@ func TestOnlyProgramsGetALentCertificate(t *testing.T) {
 				g.Errorf("the host %s with the origin %q gets status %d, want %d", tt.host, tt.origin, got, tt.want)
 			}
 		})
+	}
+}
+
+func TestWebPagesAreRefusedWhereTLSIsDroppedOrACertificateLent(t *testing.T) {
+	loopback, anywhere := &net.TCPAddr{IP: net.IPv6loopback}, &net.TCPAddr{IP: net.IPv4zero}
+	plain := GRPCConfig{MemberTLS: withoutCertificate, AllowPlainText: true}
+	secure := GRPCConfig{MemberTLS: withoutCertificate, ServerTLS: &tls.Config{}}
+	lending := GRPCConfig{MemberTLS: withCertificate, ServerTLS: &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert}, LendCertificate: true}
+	guards := []pageGuard{
+		newPageGuard(Config{GRPC: &plain}, loopback), newPageGuard(Config{GRPC: &plain}, anywhere), newPageGuard(Config{GRPC: &lending}, anywhere),
+		newPageGuard(Config{GRPC: &secure}, loopback), newPageGuard(Config{GRPC: &GRPCConfig{}}, loopback),
+	}
+	const browser, webSocket = "Mozilla/5.0", "websocket"
+	for _, tt := range []struct {
+		name, method, host, origin, agent, upgrade string
+		refusedBy                                  int // So many of the guards, from the first.
+	}{
+		{"a foreign page", "POST", "127.0.0.1:23790", "https://example.test", browser, "", 3},
+		{"a page of another local server", "POST", "localhost:23790", "http://localhost:8080", browser, "", 3},
+		{"a rebound POST", "POST", "rebound.test:23790", "http://rebound.test:23790", browser, "", 3},
+		{"a rebound POST without an agent", "POST", "rebound.test:23790", "http://rebound.test:23790", "", "", 3},
+		{"a rebound WebSocket", "GET", "rebound.test:23790", "http://rebound.test:23790", browser, webSocket, 3},
+		{"a rebound GET", "GET", "rebound.test:23790", "", browser, "", 1},
+		{"a rebound HEAD with a final dot", "HEAD", "rebound.:23790", "", browser, "", 1},
+		{"curl", "GET", "127.0.0.1:23790", "", "curl/8", "", 0},
+		{"curl with IPv6", "GET", "[::ffff:127.0.0.1]:23790", "", "curl/8", "", 0},
+		{"Patroni", "GET", "localhost.:23790", "", "Patroni", "", 0},
+		{"a host's own name", "GET", "db1:23790", "", "Patroni", "", 0},
+		{"a call to a Service", "POST", "etcd.default.svc:2379", "", "python-requests", "", 0},
+		{"websocket-client", "GET", "127.0.0.1:23790", "http://127.0.0.1:23790", "", webSocket, 0},
+		{"websocket-client with a Service", "GET", "etcd.default.svc:2379", "http://etcd.default.svc:2379", "", webSocket, 0},
+	} {
+		request := &http.Request{Method: tt.method, Host: tt.host, Header: http.Header{"Origin": {tt.origin}, "User-Agent": {tt.agent}, "Upgrade": {tt.upgrade}}}
+		for i, guard := range guards {
+			if err := guard.check(request); (err != nil) != (i < tt.refusedBy) {
+				t.Errorf("%s: guard %d says %v", tt.name, i, err)
+			}
+		}
 	}
 }
 
@@ -72,12 +112,12 @@ func TestForeignOriginIsRefusedOnEveryRouteIfACertificateIsLent(t *testing.T) {
 	} {
 		route.header.Set("Origin", "https://example.test")
 		for _, isLent := range []bool{true, false} {
-			playMixedWith(t, Config{MaxConnections: 10, GRPC: &GRPCConfig{LoopbackOnly: isLent}}, func(g mixedGateway) {
+			playMixedWith(t, Config{MaxConnections: 10, GRPC: &GRPCConfig{LendCertificate: isLent}}, func(g mixedGateway) {
 				if name == "WebSocket" {
 					g = g.withHTTP1Client()
 				}
 				if got := g.statusFor("127.0.0.1", g.newRequest(route.method, route.path, route.header)); (got == http.StatusForbidden) != isLent {
-					g.Errorf("%s gets status %d while LoopbackOnly is %t", name, got, isLent)
+					g.Errorf("%s gets status %d while LendCertificate is %t", name, got, isLent)
 				}
 			})
 		}

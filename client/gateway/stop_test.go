@@ -103,7 +103,7 @@ func playStop(t *testing.T, name string, mode *GRPCConfig, delay time.Duration, 
 			t.Cleanup(func() { time.Sleep(time.Minute) }) // The member's handlers and the picker's connections end meanwhile.
 			member, lis := startStopMember(t, delay), fakemember.Listen()
 			ctx, signal := context.WithCancel(t.Context())
-			s := &stopStory{T: t, lis: lis, signal: signal, gateway: newGateway(Config{Endpoints: three[:1], NoDiscovery: true, MaxConnections: 10, GRPC: mode}, lis)}
+			s := &stopStory{T: t, lis: lis, signal: signal, gateway: newGateway(Config{Endpoints: three[:1], NoDiscovery: true, MaxConnections: 10, GRPC: mode, Relay: mode == nil}, lis)}
 			s.dialer = func(ctx context.Context, _ string) (net.Conn, error) { return member.DialContext(ctx) }
 			given, err := s.source().Read()
 			s.must(err)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/relay"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/seeds"
-	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/prober"
 	"github.com/quorumwise/quorumwise/prober/discovery"
 	"github.com/quorumwise/quorumwise/prober/incident"
@@ -86,17 +85,6 @@ func (v view) servesReads() bool {
 	return slices.ContainsFunc(v.members, func(m prober.Member) bool {
 		return m.State == prober.Healthy || v.quorum && (m.Draining || m.State == prober.Unknown)
 	})
-}
-
-// distinctMembers counts the identified members of the cluster. Several endpoints can lead to one.
-func (v view) distinctMembers() int {
-	ids := make(map[membership.ID]bool)
-	for _, m := range v.members {
-		if m.ID != 0 && !m.NotInCluster {
-			ids[m.ID] = true
-		}
-	}
-	return len(ids)
 }
 
 // outageGrace is how long the prober leaves members healthy while none has a quorum.

@@ -40,10 +40,3 @@ func membersIn(initials string) (members []prober.Member) {
 	}
 	return members
 }
-
-func TestDistinctMembersLeavesOutAliasesAndStrangers(t *testing.T) {
-	v := view{members: []prober.Member{{ID: 1}, {ID: 1}, {ID: 2}, {ID: 3, NotInCluster: true}, {}}}
-	if got := v.distinctMembers(); got != 2 {
-		t.Errorf("got %d members, want 2", got)
-	}
-}

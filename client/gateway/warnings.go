@@ -9,22 +9,9 @@ import (
 	"github.com/quorumwise/quorumwise/prober/warn"
 )
 
-const (
-	causeTLSRelayed prober.Cause = "tls_relayed"
-	causeMemberList prober.Cause = "member_list"
-)
+const causeMemberList prober.Cause = "member_list"
 
-// tlsRelayed is about what a client has done. It never ends, because the gateway cannot tell whether that client is still
-// unprotected.
-func tlsRelayed(client string) prober.Warning {
-	return prober.Warning{
-		Cause:  causeTLSRelayed,
-		Detail: fmt.Sprintf("the client at %s has spoken TLS, so its connection was only relayed, and is closed in a failover", client),
-		Remedy: "give the gateway --grpc, --cert-file and --key-file, or --grpc=false if clients log in by certificate",
-	}
-}
-
-// plainMemberList never ends either, because a client that has followed the member list does not come back.
+// plainMemberList never ends, because a client that has followed the member list does not come back.
 func plainMemberList(client string) prober.Warning {
 	return prober.Warning{
 		Cause:  causeMemberList,
@@ -52,8 +39,8 @@ const advertisedURLWait = warn.RestartTime + 10*time.Second
 
 // findings returns what the gRPC mode has to warn of, besides the picker's warnings.
 func (m *grpcMode) findings(members []prober.Member) (all []warn.Finding[prober.Warning]) {
-	if client := m.tlsClient.Load(); client != nil {
-		all = append(all, warn.Certain(tlsRelayed(*client))...)
+	if mismatch := m.tlsMismatch.Load(); mismatch != nil && !m.wasConnected.Load() {
+		all = append(all, warn.Certain(*mismatch)...)
 	}
 	if client := m.memberListClient.Load(); client != nil {
 		all = append(all, warn.Certain(plainMemberList(*client))...)

@@ -78,7 +78,7 @@ func TestGatewayAvoidsAMemberWithABadCertificate(t *testing.T) {
 				leader := leaderOf(t, c)
 				reissue := reissuing(t, leader)
 				endpoints := strings.Fields(strings.ReplaceAll(leader.Endpoint()+" "+strings.Join(c.Endpoints(), " "), "https://", ""))
-				for _, flags := range []string{"--prefer=any", "--prefer=first", "--prefer=leader", "--cacert= --cert= --key=", "--grpc --lend-certificate"} {
+				for _, flags := range []string{"--prefer=any", "--prefer=first", "--prefer=leader", "--cacert= --cert= --key="} {
 					t.Log(flags)
 					g := gatewayStart(t, c, endpoints, strings.Fields(flags)...)
 					g.reachedByNewClient()

@@ -259,7 +259,7 @@ func checkLargeResponses(t *testing.T, cli *clientv3.Client) {
 	}
 }
 
-// checkMaintenance expects both calls at the first member, as docs/gateway.md says.
+// checkMaintenance expects Status at the first member and no defragmentation, as docs/gateway.md says.
 func checkMaintenance(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn) {
 	ctx, maintenance, first := harnessContext(t, setupTimeout), pb.NewMaintenanceClient(conn), c.Members()[0]
 	eventually(t, setupTimeout, "Status reaches the first member", func() bool { // The large writes may have made it suspect.
@@ -268,9 +268,8 @@ func checkMaintenance(t *testing.T, c *cluster.Cluster, conn *grpc.ClientConn) {
 		return reply.Header.MemberId == first.ID()
 	})
 	_, err := maintenance.Defragment(ctx, &pb.DefragmentRequest{})
-	must(t, err)
-	if counts := pickerMetric(t, c, "etcd_disk_backend_defrag_duration_seconds_count"); !slices.Equal(counts, []int{1, 0, 0}) {
-		t.Errorf("the members were defragmented %v times, want only the first, once", counts)
+	if counts := pickerMetric(t, c, "etcd_disk_backend_defrag_duration_seconds_count"); err == nil || !slices.Equal(counts, []int{0, 0, 0}) {
+		t.Errorf("the members were defragmented %v times with the error %v, want a refusal", counts, err)
 	}
 }
 

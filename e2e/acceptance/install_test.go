@@ -315,7 +315,7 @@ func TestInstalledCredentialsExampleServesTLS(t *testing.T) {
 	i.applyDropIn(contentOf(t, i.path("unpacked/"+credentialsExample)))
 	i.run("rm", "-r", "etc/quorumshim") // The gateway's user cannot read the originals.
 	i.addSetting("QUORUMSHIM_ENDPOINTS=" + strings.Join(c.Endpoints(), ","))
-	i.addSetting("QUORUMSHIM_LEND_CERTIFICATE=true\nQUORUMSHIM_CERT=" + c.Certs().Cert + "\nQUORUMSHIM_KEY=" + c.Certs().Key)
+	i.addSetting("QUORUMSHIM_GRPC=true\nQUORUMSHIM_LEND_CERTIFICATE=true\nQUORUMSHIM_CERT=" + c.Certs().Cert + "\nQUORUMSHIM_KEY=" + c.Certs().Key)
 
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Cert)

@@ -84,8 +84,7 @@ func withoutSettings(env []string) []string {
 // host:port for clients. The role "shim" runs the quorumwise gateway, and "etcd" runs etcd's own gateway. The output is
 // appended to the file named by log.
 //
-// The quorumwise gateway gets --grpc=false unless the flags name its mode, because its default depends on the network
-// and on the release.
+// The quorumwise gateway is a TCP relay unless the flags have --grpc.
 func Gateway(ctx context.Context, n Network, host, role string, endpoints []string, log string, flags ...string) (*Process, string, error) {
 	address, err := n.Listen(host, GatewayPort)
 	if err != nil {

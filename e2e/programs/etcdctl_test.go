@@ -30,7 +30,7 @@ func TestEtcdctlSeesADeadMemberThroughTheFirstGatewayOfTheManual(t *testing.T) {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t, cluster.Config{})
-			s.gateway.command = firstCommand(t, page) + " --grpc --metrics-listen " + pageMetrics
+			s.gateway.command = firstCommand(t, page) + " --metrics-listen " + pageMetrics
 			s.gateway.start()
 			expectHealthy := func(members, exitCode int) {
 				t.Helper()
@@ -45,4 +45,27 @@ func TestEtcdctlSeesADeadMemberThroughTheFirstGatewayOfTheManual(t *testing.T) {
 			expectHealthy(2, 1)
 		})
 	}
+}
+
+func TestEtcdctlDefragmentsEachMemberOrNone(t *testing.T) {
+	etcdctl := setting(t, "QUORUMWISE_ETCDCTL")
+	t.Parallel()
+	s := newStage(t, cluster.Config{})
+	s.gateway.start()
+	expectDefragmented := func(times float64, exitCode int, flags ...string) {
+		t.Helper()
+		cmd := exec.CommandContext(s.setupContext(), etcdctl, append([]string{"--endpoints", s.gateway.address, "defrag"}, flags...)...)
+		if output, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != exitCode {
+			t.Errorf("defrag %s: want the exit code %d, got %v:\n%s", flags, exitCode, err, output)
+		}
+		for _, m := range s.cluster.Members() {
+			if got, err := m.Metric(s.setupContext(), "etcd_disk_backend_defrag_duration_seconds_count"); got != times {
+				t.Errorf("defrag %s: %s has been defragmented %v times (%v), want %v", flags, m.Name, got, err, times)
+			}
+		}
+	}
+	for range 3 {
+		expectDefragmented(0, 1)
+	}
+	expectDefragmented(1, 0, "--cluster")
 }

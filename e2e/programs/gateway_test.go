@@ -95,7 +95,7 @@ func (g *gateway) arguments() []string {
 	}
 	// A member's certificate also names localhost and 127.0.0.1, so the gateway can serve with it.
 	if certs := s.cluster.Members()[0].Certs(); certs != (cluster.Certs{}) {
-		args = append(args, "--cert-file", certs.Cert, "--key-file", certs.Key, "--lend-certificate")
+		args = append(args, "--cert-file", certs.Cert, "--key-file", certs.Key, "--grpc", "--lend-certificate")
 	}
 	return append(args, g.flags...)
 }

@@ -30,6 +30,7 @@ func TestLentCertificateServesProgramsButNoWebPage(t *testing.T) {
 	curl := []string{"curl", "--silent", "--include", "--data", `{"key": "aw=="}`, "http://" + s.gateway.address + "/v3/kv/range"}
 	watch := []string{python, "testdata/websocket_watch.py", "ws://" + s.gateway.address + "/v3/watch"}
 	etcd3gw := replace(s, recipe(s, "python3-etcd3gw"), "127.0.0.1", host, "23790", port) + `print(client.get("k"))`
+	version := []string{"curl", "--silent", "--include", "http://" + s.gateway.address + "/version"}
 	for name, tt := range map[string]struct {
 		command []string
 		want    string
@@ -37,6 +38,8 @@ func TestLentCertificateServesProgramsButNoWebPage(t *testing.T) {
 		"curl":                       {curl, encodedValue},
 		"etcd3gw":                    {[]string{python, "-c", etcd3gw}, "[b'value']"},
 		"websocket-client":           {watch, encodedValue},
+		"curl for the version":       {version, "etcdserver"},
+		"curl as a rebound page":     {append(version, "--header", "Host: page.test:"+port), "403 Forbidden"},
 		"curl as a page":             {append(curl, "--header", "Origin: "+page), "403 Forbidden"},
 		"websocket-client as a page": {append(watch, page), "403 Forbidden"},
 	} {

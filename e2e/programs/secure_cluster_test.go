@@ -9,13 +9,13 @@ import (
 	"testing"
 )
 
-// useTheGateway follows the guide's steps. It expects a gateway without a certificate in the background, and its command
-// in $gateway.
+// useTheGateway follows the guide's steps. It expects the guide's gateway for plain-text clients in the background, and the
+// command for TLS in $gateway.
 const useTheGateway = `
 plain=$!
 ETCDCTL_ENDPOINTS=http://127.0.0.1:23790 env -u ETCDCTL_CACERT -u ETCDCTL_CERT -u ETCDCTL_KEY etcdctl --dial-timeout 20s put key value
 kill $plain && wait $plain
-eval "exec $gateway --cert-file server.pem --key-file server.key --metrics-listen 127.0.0.1:23791" &
+eval "exec $gateway --metrics-listen 127.0.0.1:23791" &
 ETCDCTL_ENDPOINTS=https://127.0.0.1:23790 etcdctl --dial-timeout 20s get key | grep value
 curl -fsS --cacert ca.pem https://127.0.0.1:23790/v3/auth/authenticate -d "{\"name\": \"root\", \"password\": \"$(cat root.password)\"}"
 quorumshim drain m2 -- env ETCDCTL_ENDPOINTS=https://127.0.0.2:2379 etcdctl defrag
@@ -30,14 +30,15 @@ func TestGuideToTLSWorksOnTheExampleCluster(t *testing.T) {
 	for _, clientCerts := range []string{"false", "true"} {
 		t.Run("client certificates "+clientCerts, func(t *testing.T) {
 			r := &rehearsal{T: t, home: unprivilegedHome(t), path: []string{tools, filepath.Dir(etcd), filepath.Dir(etcdctl)}}
-			addUser, gateway, issue := r.stepsOfTheGuideToTLS()
+			addUser, issue, gateway := r.stepsOfTheGuideToTLS()
 			if clientCerts == "true" {
 				issue += replace(r, issue, "/CN=localhost", "/O=gateway", "server.", "gateway.")
-				gateway += " --cert gateway.pem --key gateway.key --lend-certificate"
+				gateway += " --cert gateway.pem --key gateway.key --grpc --lend-certificate"
 			}
 			r.env = []string{"CLIENT_CERTS=" + clientCerts, "gateway=" + gateway}
 			r.write("secure-cluster.sh", r.readDoc("secure-cluster.sh"))
-			r.write("steps.sh", addUser+issue+gateway+" &"+useTheGateway)
+			plain := replace(r, gateway, "--cert-file server.pem --key-file server.key", "--grpc")
+			r.write("steps.sh", addUser+issue+plain+" &"+useTheGateway)
 			output := r.runIsolated("sh secure-cluster.sh sh -e steps.sh")
 			if strings.Contains(output, "event=warning") || strings.Contains(output, "no shim") {
 				t.Errorf("want a gateway without a warning, and a shim at each member:\n%s", output)
@@ -47,12 +48,12 @@ func TestGuideToTLSWorksOnTheExampleCluster(t *testing.T) {
 }
 
 // stepsOfTheGuideToTLS returns the commands of the guide's first three steps, for the members of the example cluster.
-func (r *rehearsal) stepsOfTheGuideToTLS() (addUser, gateway, issue string) {
+func (r *rehearsal) stepsOfTheGuideToTLS() (addUser, issue, gateway string) {
 	_, section, _ := strings.Cut(r.readDoc("gateway.md"), "\n## TLS and permissions\n")
 	section = replace(r, section, "//a:", "//127.0.0.1:", "//b:", "//127.0.0.2:", "//c:", "//127.0.0.3:", "PASSWORD", "$(cat root.password)")
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, 3)
 	if len(blocks) != 3 {
 		r.Fatalf("the guide has %d steps with commands, want 3", len(blocks))
 	}
-	return blocks[0][1], strings.TrimSpace(blocks[1][1]), blocks[2][1]
+	return blocks[0][1], blocks[1][1], strings.TrimSpace(blocks[2][1])
 }

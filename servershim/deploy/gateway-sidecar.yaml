@@ -10,7 +10,6 @@ spec:
         imagePullPolicy: IfNotPresent # For the tag latest, the default ignores a local image.
         args:
         - gateway
-        - --grpc
         - --endpoints=http://etcd-client:2379 # Name a Service that has a cluster IP.
         - --wait-for-dns # Otherwise the gateway exits while that name does not resolve, and the kubelet delays its restarts.
         - --listen-addr=127.0.0.1:23790

@@ -48,6 +48,14 @@ const (
 //   - A half-closed gRPC watch stream that has no watch left is not ended by the loss of a leader or of one member.
 var allowedDifferences = []allowedDifference{
 	{
+		name: "the gateway refuses to hash one of several members",
+		page: "gateway.md", line: "`Defragment`, `Hash` and `HashKV` fail if the cluster has several members",
+		applies: func(p pair) bool {
+			isJob := p.entry != viaLibrary && p.members > 1 && p.isAbout(pb.Maintenance_HashKV_FullMethodName)
+			return isJob && strings.Contains(p.ours.text, "only one of several members")
+		},
+	},
+	{
 		name: "the lock RPCs take more round trips",
 		page: "calls.md", line: "A call usually takes as many round trips as with etcd, or one more. At worst it takes three more.",
 		applies: func(p pair) bool { return p.isLockRPC() && p.isLateByAtMost(2) },

@@ -73,11 +73,13 @@ func (f Files) ServerConfig(restrictions *tls.Config) (*tls.Config, error) {
 	if f.Cert == "" || f.Key == "" {
 		return nil, errors.New("serving TLS needs both --cert-file and --key-file")
 	}
-	if _, err := f.serverConfig(nil); err != nil {
+	first, err := f.serverConfig(nil)
+	if err != nil {
 		return nil, fmt.Errorf("--cert-file, --key-file, --trusted-ca-file: %w", err)
 	}
 	reload := func(*tls.ClientHelloInfo) (*tls.Config, error) { return f.serverConfig(restrictions) }
-	return &tls.Config{GetConfigForClient: reload}, nil
+	// The handshake uses only what reload returns. ClientAuth tells the caller whether that requires client certificates.
+	return &tls.Config{GetConfigForClient: reload, ClientAuth: first.ClientAuth}, nil
 }
 
 // ClientCredentials returns the credentials of a client, which are plain text unless secure is set.

@@ -18,7 +18,6 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/client/gateway/internal/memberjob"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 	"github.com/quorumwise/quorumwise/prober/incident"
@@ -54,8 +53,6 @@ type Config struct {
 	AdvertiseURLs []string
 	// OnPlainMemberList is called when a client has been told the members' own URLs.
 	OnPlainMemberList func(client string)
-	// MemberJobs is nil unless AdvertiseURLs is set.
-	MemberJobs *memberjob.Guard
 
 	// NewServer sets these.
 	work     *pending.Work
@@ -100,11 +97,14 @@ func (c *Config) forward(s grpc.ServerStream, name string, m *method) error {
 	respondUncompressedOnLoopback(s.Context())
 	md, _ := metadata.FromIncomingContext(s.Context())
 	ctx := metadata.NewOutgoingContext(s.Context(), callerHeaders(md))
+	if isMemberJob(name) {
+		if err := c.admitMemberJob(ctx); err != nil {
+			return err
+		}
+	}
 	switch {
 	case name == pb.Cluster_MemberList_FullMethodName:
 		return c.forwardMemberList(ctx, s)
-	case isMemberJob(name) && c.MemberJobs.Applies():
-		return memberjob.ErrRefused
 	case name == pb.Auth_Authenticate_FullMethodName:
 		return c.forwardLogin(ctx, s, client.logins.Load())
 	case name == healthpb.Health_Check_FullMethodName:
@@ -141,7 +141,6 @@ func (c *Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) err
 		c.OnPlainMemberList(connectionOf(ctx).remote.String())
 		return s.SendMsg(list)
 	}
-	c.MemberJobs.NoteMemberList(len(list.GetMembers()))
 	for _, member := range list.GetMembers() {
 		if len(member.GetClientURLs()) > 0 { // A member that has not started has none.
 			member.ClientURLs = c.AdvertiseURLs

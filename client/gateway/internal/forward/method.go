@@ -45,11 +45,6 @@ func methodOf(name string) *method {
 	return &rawStream
 }
 
-// isMemberJob reports whether a method defragments or hashes the database of one member.
-func isMemberJob(name string) bool {
-	return name == pb.Maintenance_Defragment_FullMethodName || name == pb.Maintenance_Hash_FullMethodName || name == pb.Maintenance_HashKV_FullMethodName
-}
-
 func knownMethods() map[string]method {
 	known := map[string]method{}
 	for _, service := range []grpc.ServiceDesc{pb.KV_ServiceDesc, pb.Lease_ServiceDesc, pb.Cluster_ServiceDesc, pb.Maintenance_ServiceDesc, pb.Auth_ServiceDesc} {

@@ -18,6 +18,7 @@
 package jsonapi
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net"
@@ -36,20 +37,21 @@ import (
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
-	"github.com/quorumwise/quorumwise/client/gateway/internal/memberjob"
 )
 
 // Config says where requests go.
 type Config struct {
 	Channel         grpc.ClientConnInterface
-	MaxRequestBytes int              // The limit of Channel, for a request in the protobuf encoding.
-	ToMember        http.Handler     // It passes a request to a member as it is.
-	PrefersMember   bool             // The user has chosen which member ToMember takes, so that one gets Status, Defragment and the like.
-	MemberJobs      *memberjob.Guard // It is the guard of Channel, and can be nil.
+	MaxRequestBytes int          // The limit of Channel, for a request in the protobuf encoding.
+	ToMember        http.Handler // It passes a request to a member as it is.
+	PrefersMember   bool         // The user has chosen which member ToMember takes, so that one gets Status and the like.
 	LoadBody        BodyLoader
+	// AdmitMemberJob returns why a request may not defragment or hash a member. Its context has the outgoing metadata.
+	AdmitMemberJob func(context.Context) error
 
 	// Members returns the endpoints of the members, the healthiest first. Dial connects to one for HTTP/1.1.
 	Members func() []string
@@ -62,7 +64,7 @@ type Config struct {
 type Handler struct {
 	toMember        http.Handler
 	prefersMember   bool
-	memberJobs      *memberjob.Guard
+	admitMemberJob  func(context.Context) error
 	maxMessageBytes int
 	loadBody        BodyLoader
 	access          *accessCache
@@ -73,7 +75,7 @@ type Handler struct {
 // New returns a handler that has to be closed.
 func New(c Config) *Handler {
 	h := &Handler{
-		toMember: c.ToMember, prefersMember: c.PrefersMember, memberJobs: c.MemberJobs, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
+		toMember: c.ToMember, prefersMember: c.PrefersMember, admitMemberJob: c.AdmitMemberJob, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
 		access: newAccessCache(accessProber{c.Members, c.Dial, c.HasGRPC}.probe), routes: make(map[dialect]*runtime.ServeMux),
 		budget: semaphore.NewWeighted(budgetBytes), loadBody: c.LoadBody,
 	}
@@ -137,23 +139,39 @@ func isMemberJob(path string) bool {
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	path, isTranslated := h.routeOf(r)
-	if isMemberJob(path) && h.memberJobs.Applies() {
-		etcd35.writeError(w, status.Convert(memberjob.ErrRefused)) // The errors of 3.5 have the fields of all dialects.
-		return
-	}
 	if !isTranslated {
-		h.toMember.ServeHTTP(w, r)
+		h.passToMember(w, r, path)
 		return
 	}
 	switch access, err := h.access.of(r); {
 	case err != nil:
 		etcd35.writeError(w, status.Convert(err)) // The dialect is not known. The errors of 3.5 have the fields of all.
 	case !access.isAdmitted:
-		h.toMember.ServeHTTP(w, r)
+		h.passToMember(w, r, path)
 	default:
 		maps.Copy(w.Header(), access.cors)
 		h.translate(w, r, path, access)
 	}
+}
+
+// passToMember relays a request, unless it is a job that the gateway refuses.
+func (h *Handler) passToMember(w http.ResponseWriter, r *http.Request, path string) {
+	if isMemberJob(path) {
+		if err := h.admitMemberJob(withToken(r)); err != nil {
+			etcd35.writeError(w, status.Convert(err)) // The errors of 3.5 have the fields of all dialects.
+			return
+		}
+	}
+	h.toMember.ServeHTTP(w, r)
+}
+
+// withToken returns the context for a call on behalf of a request.
+func withToken(r *http.Request) context.Context {
+	token := cmp.Or(r.Header.Get("Authorization"), r.Header.Get(runtime.MetadataHeaderPrefix+rpctypes.TokenFieldNameGRPC))
+	if token == "" {
+		return r.Context()
+	}
+	return metadata.AppendToOutgoingContext(r.Context(), rpctypes.TokenFieldNameGRPC, token)
 }
 
 // translate serves a request that etcd would admit.
@@ -179,7 +197,7 @@ func (h *Handler) translate(w http.ResponseWriter, r *http.Request, path string,
 
 	if isLeftToMember(r, a, x) {
 		clear(w.Header())
-		h.toMember.ServeHTTP(w, body.replay())
+		h.passToMember(w, body.replay(), path)
 		return
 	}
 	switch fault := body.finish(); {

@@ -32,9 +32,11 @@ type Protocol int
 // The protocols that the gateway tells apart.
 const (
 	GRPC Protocol = iota // HTTP/2 that carries only gRPC calls.
-	HTTP                 // Anything else but TLS. With HTTP/2, it may carry gRPC calls too.
-	TLS
+	HTTP                 // Anything else. With HTTP/2, it may carry gRPC calls too.
 )
+
+// ErrUnexpectedTLS means that a client speaks TLS to a gateway that has no certificate.
+var ErrUnexpectedTLS = errors.New("the client speaks TLS")
 
 // Sniff finds out what a client speaks, and returns a connection from which that can still be read.
 func Sniff(ctx context.Context, conn net.Conn, server *tls.Config) (net.Conn, Protocol, error) {
@@ -51,8 +53,8 @@ func Sniff(ctx context.Context, conn net.Conn, server *tls.Config) (net.Conn, Pr
 		return nil, 0, err
 	}
 	switch {
-	case first[0] == tlsHandshake:
-		return &sniffedConn{conn, first}, TLS, nil
+	case first[0] == tlsHandshake && server == nil:
+		return nil, 0, ErrUnexpectedTLS
 	case string(first) != prefaceStart:
 		return &sniffedConn{conn, first}, HTTP, nil
 	case server == nil:

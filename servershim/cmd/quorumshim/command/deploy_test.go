@@ -89,14 +89,13 @@ func TestGatewaysEnvironmentFileNamesItsFlags(t *testing.T) {
 	}
 }
 
-// An upgrade replaces the unit and keeps the environment file.
-func TestOnlyTheEnvironmentFileSetsTheGatewaysMode(t *testing.T) {
+// An explicit mode would let a gateway serve plain text for members with TLS, although its user has not asked for that.
+func TestShippedSettingsLeaveTheGatewaysModeToTheUser(t *testing.T) {
 	files := deployed(t)
-	if !regexp.MustCompile(`(?m)^QUORUMSHIM_GRPC=true\s`).MatchString(files["quorumshim-gateway.env"]) {
-		t.Error("a new installation gets the relay")
-	}
-	if line := regexp.MustCompile(`(?im)^\w+=.*grpc.*`).FindString(files["quorumshim-gateway.service"]); line != "" {
-		t.Errorf("%s would change the mode of an existing installation", line)
+	for _, name := range []string{"quorumshim-gateway.env", "quorumshim-gateway.service", "quorumshim-gateway.tls.conf", "gateway-sidecar.yaml"} {
+		if line := regexp.MustCompile(`(?m)^[^#\n]*(QUORUMSHIM_GRPC|--grpc).*`).FindString(files[name]); line != "" || files[name] == "" {
+			t.Errorf("%s is missing, or sets the mode: %s", name, line)
+		}
 	}
 }
 

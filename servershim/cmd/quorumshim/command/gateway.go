@@ -38,17 +38,16 @@ func (o *gatewayOptions) command() *cobra.Command {
 		Short: "Run a proxy that provides failover for etcd clients in any language",
 		Long: `Run a proxy that provides failover for etcd clients in any language.
 
-By default, the gateway runs as with --grpc if the members speak plain text, it listens on loopback, and
-neither a certificate setting nor --prefer is given. Otherwise it runs as with --grpc=false, and logs why.
+The gateway serves etcd's gRPC and JSON APIs, and forwards each call to a healthy member. The client's
+connection, watches and leases survive a failover. Clients log in to etcd with their own passwords.
 
-With --grpc, the gateway serves etcd's gRPC and JSON APIs, and forwards each call to a healthy member.
-The client's connection, watches and leases survive a failover. Clients log in to etcd with their own
-passwords. With --cert-file the gateway terminates their TLS, so etcd sees only the gateway's certificate.
-Every client would gain the permissions of --cert, so that flag also requires --lend-certificate.
+If the members speak TLS, give --cert-file to serve TLS, or --grpc to serve plain text. etcd sees only the
+gateway's certificate, so every client would gain the permissions of --cert. That takes both --grpc and
+--lend-certificate. Without these flags, the gateway exits and prints the commands to choose from.
 
 With --grpc=false it replaces 'etcd gateway start', with the same flags and defaults. It relays TCP, so TLS
-runs from the client to the member, and it fails over by closing the connection. If the members are behind
-a load balancer, the relay needs --cluster to fail over.
+runs from the client to the member. To fail over, it holds the connection for up to 7 s, while a write can be
+in flight, and then closes it. If the members are behind a load balancer, the relay needs --cluster to fail over.
 
 If one DNS name stands for the cluster, the gateway finds the members behind it. If etcd has authentication
 enabled, give --user, which is only for the gateway's own checks. The log and /health say when failover
@@ -57,9 +56,10 @@ cannot work, and why.
 SIGHUP stops the gateway like SIGTERM. Certificates and the password file are read again without a signal.`,
 		Example: `  quorumshim gateway --endpoints a:2379,b:2379,c:2379
   quorumshim gateway --endpoints etcd.default.svc:2379 --user gateway --password-file password.txt
-  quorumshim gateway --endpoints https://127.0.0.1:2379 --cluster --prefer first --cacert ca.pem --cert client.pem --key client.key`,
+  quorumshim gateway --endpoints https://etcd.example.com:2379 --cacert ca.pem --cert-file server.pem --key-file server.key
+  quorumshim gateway --grpc=false --endpoints https://127.0.0.1:2379 --cluster --prefer first --cacert ca.pem --cert client.pem --key client.key`,
 		Args:              flagsOnly("--endpoints", "start"), // as etcd has it
-		PersistentPreRunE: applyGatewayEnvironment,
+		PersistentPreRunE: o.applyEnvironment,
 		RunE:              func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
 	f, c := cmd.Flags(), &o.config
@@ -84,13 +84,21 @@ SIGHUP stops the gateway like SIGTERM. Certificates and the password file are re
 	return cmd
 }
 
-// applyGatewayEnvironment also makes --trusted-ca-file another name for --cacert, except with --grpc.
-// Either flag then wins over the variables of both.
-func applyGatewayEnvironment(cmd *cobra.Command, args []string) error {
-	if err := ownEnvironment.apply(cmd.Flags(), []string{"grpc"}); err != nil {
+// hasCAAlias reports whether --trusted-ca-file is another name for --cacert, as in "etcd gateway". Otherwise it is the CA of the
+// gateway's clients.
+func (o *gatewayOptions) hasCAAlias(flags *pflag.FlagSet) bool {
+	if flags.Changed("grpc") {
+		return !o.grpc.enabled
+	}
+	return o.grpc.server.Cert == ""
+}
+
+// applyEnvironment also copies the value of an alias to --cacert. Either flag then wins over the variables of both.
+func (o *gatewayOptions) applyEnvironment(cmd *cobra.Command, args []string) error {
+	if err := ownEnvironment.apply(cmd.Flags(), []string{"grpc", "cert-file"}); err != nil {
 		return err
 	}
-	if grpc, _ := cmd.Flags().GetBool("grpc"); grpc {
+	if !o.hasCAAlias(cmd.Flags()) {
 		return applyEnvironment(cmd, args)
 	}
 	flag, alias := cmd.Flag("cacert"), cmd.Flag("trusted-ca-file")
@@ -104,7 +112,6 @@ func applyGatewayEnvironment(cmd *cobra.Command, args []string) error {
 }
 
 func (o *gatewayOptions) run(cmd *cobra.Command) error {
-	whyRelay := o.chooseMode(cmd.Flags())
 	if o.grpc.enabled {
 		defer tuneHeap()() // This comes first: Go would clear the ballast if it overlapped memory that has been freed.
 	}
@@ -117,6 +124,9 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 	warnOfUnusedAddresses(log, cmd.Flags())
 	o.warnOfOtherMode(log, cmd.Flags())
 	o.warnOfOtherDiscovery(log, cmd.Flags())
+	if o.hasCAAlias(cmd.Flags()) {
+		o.grpc.server.CA = "" // --cacert has its value.
+	}
 	if err := o.connection.resolve(cmd); errors.Is(err, errNoPassword) {
 		// Relaying and quorum checks need no login, and the variable may be meant for a shim.
 		log.Warn("--user has no password, so the gateway does not log in: give --password-file", "user", admin.PrintableUser(o.connection.user))
@@ -137,13 +147,16 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 	if c.Credentials, err = o.connection.files.ClientCredentials(secure); err != nil {
 		return err
 	}
+	if err := o.requireSafeDefault(cmd.Flags(), secure); err != nil {
+		return err
+	}
+	c.Relay = !o.grpc.enabled
 	if c.GRPC, err = o.grpc.config(cmd.Flags(), connect.Files(o.connection.files), secure); err != nil {
 		return err
 	}
 	if err := o.grpc.logLending(log, connect.Files(o.connection.files)); err != nil {
 		return err
 	}
-	whyRelay.log(log)
 	c.User, c.Password, c.DialTimeout = o.connection.user, o.connection.password, o.connection.dialTimeout
 	c.PasswordSource = o.connection.passwordSource(log)
 	// Registering fails only if another gateway of this process already reports the version.
@@ -173,9 +186,9 @@ func (o *gatewayOptions) warnOfOtherMode(log *slog.Logger, flags *pflag.FlagSet)
 		warnOfIgnoredFlags(log, flags, "in the gRPC mode it applies only to relayed connections, such as WebSocket, and not to gRPC calls", "prefer", "retry-delay")
 		return
 	}
-	warnOfIgnoredFlags(log, flags, "it needs --grpc", grpcOnlyFlags...)
+	warnOfIgnoredFlags(log, flags, "it has no effect with --grpc=false", grpcOnlyFlags...)
 	if ca := flags.Lookup("cacert"); ownEnvironment.hasSet(ca) && ca.Value.String() != ownEnvironment.value(ca.Name) {
-		warnOfIgnored(log, settingName(ca), "without --grpc, QUORUMSHIM_TRUSTED_CA_FILE means the same and overrides it")
+		warnOfIgnored(log, settingName(ca), "with --grpc=false, QUORUMSHIM_TRUSTED_CA_FILE means the same and overrides it")
 	}
 }
 

@@ -21,12 +21,12 @@ type grpcFlags struct {
 }
 
 func (g *grpcFlags) register(f *pflag.FlagSet) {
-	f.BoolVar(&g.enabled, "grpc", false, "forward each gRPC or JSON call instead of relaying TCP, so that connections, watches and leases survive a failover (default: on if the members speak plain text, the gateway listens on loopback, and neither a certificate setting nor --prefer is given)")
-	f.StringVar(&g.server.Cert, "cert-file", "", "with --grpc, serve TLS with this certificate `file` (default: plain text)")
+	f.BoolVar(&g.enabled, "grpc", true, "forward each gRPC or JSON call; --grpc=false relays TCP instead, and an explicit --grpc also allows plain text for members with TLS")
+	f.StringVar(&g.server.Cert, "cert-file", "", "serve TLS with this certificate `file` (default: plain text)")
 	f.StringVar(&g.server.Key, "key-file", "", "private key `file` for --cert-file")
-	f.StringVar(&g.server.CA, "trusted-ca-file", "", "with --grpc, require client certificates signed by a CA in this `file`; without --grpc, an alias of --cacert, as in 'etcd gateway'")
-	f.BoolVar(&g.lendCertificate, "lend-certificate", false, "with --grpc, give every client the permissions that --cert has in etcd")
-	f.StringVar(&g.advertiseClientURL, "advertise-client-url", "", "in the gRPC mode, replace the client URLs in etcd's member list with this `URL`, which needs a port; that keeps clients with AutoSync on the gateway, but hides dead members from etcdctl and makes defragmentation and hashes fail; 'auto' means the gateway's listen address, and a comma-separated list of URLs names several gateways")
+	f.StringVar(&g.server.CA, "trusted-ca-file", "", "with --cert-file, require client certificates signed by a CA in this `file`; with --grpc=false, an alias of --cacert, as in 'etcd gateway'")
+	f.BoolVar(&g.lendCertificate, "lend-certificate", false, "together with --grpc, give every client the permissions that --cert has in etcd")
+	f.StringVar(&g.advertiseClientURL, "advertise-client-url", "", "in the gRPC mode, replace the client URLs in etcd's member list with this `URL`, which needs a port; that keeps clients with AutoSync on the gateway, but hides dead members from etcdctl; 'auto' means the gateway's listen address, and a comma-separated list of URLs names several gateways")
 	f.IntVar(&g.maxRequestBytes, "max-request-bytes", 0, "in the gRPC mode, refuse requests of more than this `number` of bytes (default: 16 MiB)")
 }
 
@@ -43,7 +43,7 @@ func (g *grpcFlags) config(flags *pflag.FlagSet, member connect.Files, secure bo
 		return nil, err
 	}
 	c := &gateway.GRPCConfig{
-		ServerTLS: serverTLS, LoopbackOnly: g.lendCertificate && g.server.CA == "",
+		ServerTLS: serverTLS, AllowPlainText: flags.Changed("grpc"), LendCertificate: g.lendCertificate,
 		AdvertiseClientURL: g.advertiseClientURL, MaxRequestBytes: g.maxRequestBytes,
 	}
 	if secure {
@@ -58,8 +58,8 @@ var grpcOnlyFlags = []string{"cert-file", "key-file", "lend-certificate", "adver
 // refuseGRPCFlags ignores variables, which may be meant for a shim.
 func refuseGRPCFlags(flags *pflag.FlagSet) error {
 	for _, name := range grpcOnlyFlags {
-		if flag := flags.Lookup(name); flag.Changed && !ownEnvironment.hasSet(flag) {
-			return fmt.Errorf("--%s has no effect on the TCP relay: add --grpc, or remove it", name)
+		if flag := flags.Lookup(name); isInEffect(flag) && !ownEnvironment.hasSet(flag) {
+			return fmt.Errorf("--%s has no effect on the TCP relay: remove either it or --grpc=false", name)
 		}
 	}
 	return nil

@@ -1,105 +1,16 @@
 package command
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"net"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/spf13/cobra"
 )
-
-// chosenMode returns "grpc" or "relay", followed by the reason if the default has chosen the relay. It opens no socket.
-func chosenMode(t *testing.T, args string) (mode string) {
-	var o gatewayOptions
-	cmd := o.command()
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		mode = strings.TrimSuffix("relay: "+string(o.chooseMode(cmd.Flags())), ": ")
-		if o.grpc.enabled {
-			mode = "grpc"
-		}
-		return nil
-	}
-	cmd.SetArgs(append([]string{}, strings.Fields(args)...))
-	if err := cmd.Execute(); err != nil {
-		t.Fatal(err)
-	}
-	return mode
-}
-
-func TestDefaultForwardsOnlyPlainTextOnLoopback(t *testing.T) {
-	const (
-		beyondLoopback = "relay: it does not listen on a loopback address"
-		membersWithTLS = "relay: the members speak TLS"
-		preference     = " is given, which applies only to relayed connections"
-	)
-	certificate := func(setting string) string { return "relay: the certificate setting " + setting + " is given" }
-	for _, tt := range []struct{ variables, args, want string }{
-		{"", "", "grpc"},
-		{"", "--endpoints a:2379,b:2379,c:2379", "grpc"},
-		{"", "start --endpoints http://a:2379 --user a:b --retry-delay 1s", "grpc"},
-		{"", "--listen-addr localhost:1", "grpc"},
-		{"", "--listen-addr 127.1.2.3:1", "grpc"},
-		{"", "--listen-addr [::1]:1", "grpc"},
-		{"", "--advertise-client-url auto --max-request-bytes 1", "grpc"},
-		{"", "--discovery-srv example.test --insecure-discovery", "grpc"},
-		{"", "--cacert= --lend-certificate=false", "grpc"},
-		{"ETCDCTL_CERT=a ETCD_CERT_FILE=a ETCD_TRUSTED_CA_FILE=a QUORUMSHIM_GRPC=", "", "grpc"},
-		{"LISTEN_FDS=1 LISTEN_PID=0", "", "grpc"},
-
-		{"", "--listen-addr :1", beyondLoopback},
-		{"", "--listen-addr=", beyondLoopback},
-		{"", "--listen-addr 0.0.0.0:1", beyondLoopback},
-		{"", "--listen-addr [::]:1", beyondLoopback},
-		{"", "--listen-addr 192.0.2.1:1 --advertise-client-url auto", beyondLoopback},
-		{"", "--listen-addr localhost.invalid:1", beyondLoopback},
-		{"QUORUMSHIM_LISTEN_ADDR=:1", "", beyondLoopback},
-		{"", "--endpoints a:2379,https://b:2379", membersWithTLS},
-		{"", "--discovery-srv example.test", membersWithTLS},
-		{"QUORUMSHIM_ENDPOINTS=https://a:2379", "", membersWithTLS},
-		{"", "--cert a --key b", certificate("--cert")},
-		{"", "--key b", certificate("--key")},
-		{"", "--endpoints http://a:2379 --cacert a", certificate("--cacert")},
-		{"", "--trusted-ca-file a", certificate("--trusted-ca-file")},
-		{"", "--cert-file a", certificate("--cert-file")},
-		{"", "--lend-certificate", certificate("--lend-certificate")},
-		{"QUORUMSHIM_CACERT=a", "", certificate("QUORUMSHIM_CACERT")},
-		{"QUORUMSHIM_TRUSTED_CA_FILE=a", "", certificate("QUORUMSHIM_TRUSTED_CA_FILE")},
-		{"QUORUMSHIM_KEY_FILE=a", "", certificate("QUORUMSHIM_KEY_FILE")},
-		{"QUORUMSHIM_CERT=a QUORUMSHIM_KEY=b QUORUMSHIM_LEND_CERTIFICATE=true", "", certificate("QUORUMSHIM_CERT")},
-		{"", "--prefer any", "relay: --prefer" + preference},
-		{"QUORUMSHIM_PREFER=leader", "", "relay: QUORUMSHIM_PREFER" + preference},
-
-		{"", "--grpc=false", "relay"},
-		{"QUORUMSHIM_GRPC=false", "", "relay"},
-		{"QUORUMSHIM_GRPC=true", "--grpc=false", "relay"},
-		{"", "--grpc --listen-addr :1 --endpoints https://a:2379 --cacert a --prefer first", "grpc"},
-		{"QUORUMSHIM_GRPC=true", "--listen-addr :1", "grpc"},
-	} {
-		t.Run(tt.variables+" "+tt.args, func(t *testing.T) {
-			setVariables(t, tt.variables)
-			if got := chosenMode(t, tt.args); got != tt.want {
-				t.Errorf("got %q, want %q", got, tt.want)
-			}
-		})
-	}
-}
-
-func TestOnlyTheDefaultRelayExplainsItself(t *testing.T) {
-	member := listen(t, "", "", nil)
-	explanation := regexp.MustCompile(`relaying TCP.*with --grpc, connections, watches and leases would survive.* reason="--prefer is given`)
-	for flags, want := range map[string]int{"--prefer=first": 1, "--prefer=first --grpc=false": 0, "--prefer=first --grpc": 0, "": 0} {
-		log, stop := start(t, strings.Fields("gateway --listen-addr 127.0.0.1:0 --endpoints "+member+" "+flags)...)
-		says(t, log, "msg=listening")
-		stop()
-		if strings.Count(log.String(), "relaying TCP") != want || len(explanation.FindAllString(log.String(), -1)) != want {
-			t.Errorf("%q: want %d explanations in:\n%s", flags, want, log)
-		}
-	}
-}
 
 // access is what a running gateway does with its clients.
 type access struct {
@@ -109,91 +20,174 @@ type access struct {
 	lends            bool
 }
 
-// observeAccess runs a command line of the manual in a directory with its files, against a member on loopback.
-func observeAccess(t *testing.T, variables, line string) (a access) {
+var (
+	relays, forwards = access{}, access{forwards: true}
+	terminates       = access{forwards: true, terminatesTLS: true}
+	lends            = access{forwards: true, terminatesTLS: true, lends: true}
+	lendsToAdmitted  = access{forwards: true, terminatesTLS: true, lends: true, wantsCertificate: true}
+)
+
+// These are parts of command lines, for the files and the member of [prepareCommand].
+const (
+	toTLSMembers = "gateway --endpoints https://MEMBERS --cacert ca.pem"
+	withClient   = " --cert client.pem --key client.key"
+	withServer   = " --cert-file server.pem --key-file server.key"
+	withLogin    = " --user gateway --password secret"
+	plainEnv     = "QUORUMSHIM_ENDPOINTS=MEMBERS QUORUMSHIM_METRICS_LISTEN=METRICS"
+	tlsEnv       = "QUORUMSHIM_ENDPOINTS=https://MEMBERS QUORUMSHIM_CACERT=ca.pem"
+	dropInEnv    = tlsEnv + " QUORUMSHIM_CERT_FILE=server.pem QUORUMSHIM_KEY_FILE=server.key"
+	lendingEnv   = " QUORUMSHIM_CERT=client.pem QUORUMSHIM_KEY=client.key QUORUMSHIM_LEND_CERTIFICATE=true"
+)
+
+// prepareCommand enters a directory with the files of the manual, starts a member on loopback, and sets the variables.
+func prepareCommand(t *testing.T, variables, line string) (args []string, roots *x509.CertPool) {
 	t.Chdir(t.TempDir())
 	authority := newCA(t, ".", "ca")
+	newCA(t, ".", "clients-ca")
 	for _, name := range []string{"member", "server", "client"} {
 		authority.issue(name, "127.0.0.1", time.Hour)
 	}
-	hasTLS, memberCertificate := strings.Contains(variables+line, "https://"), ""
-	if hasTLS {
+	memberCertificate := ""
+	if strings.Contains(variables+line, "https://") {
 		memberCertificate = "member"
+		roots = x509.NewCertPool()
+		roots.AddCert(authority.Cert)
 	}
 	local := strings.NewReplacer("MEMBERS", listen(t, ".", memberCertificate, nil), "METRICS", "127.0.0.1:0")
 	setVariables(t, local.Replace(variables))
-	log, _ := start(t, strings.Fields(local.Replace(line)+" --listen-addr 127.0.0.1:0")...)
+	args = strings.Fields(local.Replace(line))
+	if !slices.Contains(args, "--listen-addr") {
+		args = append(args, "--listen-addr", "127.0.0.1:0")
+	}
+	return args, roots
+}
+
+// observeAccess runs a gateway. With roots, it also connects as a client that speaks TLS.
+func observeAccess(t *testing.T, args []string, roots *x509.CertPool) (a access) {
+	log, stop := start(t, args...)
+	defer stop()
 	listening := says(t, log, `msg=listening address=(\S+) .* grpc=(true|false)`)
 	a.forwards = listening[2] == "true"
 	a.lends = strings.Contains(log.String(), "lending the certificate")
-	if !hasTLS {
+	if roots == nil {
 		return a
 	}
-	config := &tls.Config{RootCAs: x509.NewCertPool(), NextProtos: []string{"h2"}}
-	config.RootCAs.AddCert(authority.Cert)
+	config := &tls.Config{RootCAs: roots, NextProtos: []string{"h2"}}
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		a.wantsCertificate = true
 		return new(tls.Certificate), nil
 	}
 	client, err := tls.DialWithDialer(&net.Dialer{Timeout: eventTimeout}, "tcp", listening[1], config)
 	if err != nil {
-		t.Fatal(err)
+		says(t, log, "speaks TLS and the gateway has no certificate")
+		return a
 	}
 	defer client.Close()
 	a.terminatesTLS = client.ConnectionState().PeerCertificates[0].Subject.CommonName != "member"
+	if a.forwards && !a.terminatesTLS {
+		t.Error("a gateway that forwards has relayed a client")
+	}
 	return a
 }
 
-// These are the command lines in the user pages, deploy files and help of the last release, with other addresses and files.
-func TestDocumentedCommandLinesKeepTheirModeAndPermissions(t *testing.T) {
+// The sources are the user pages, deploy files and help of the last release, with other addresses and files.
+func TestModeAndPermissionsOfEachCommandLine(t *testing.T) {
 	const (
-		secure   = "gateway --endpoints https://MEMBERS --cacert ca.pem"
-		client   = " --cert client.pem --key client.key"
-		server   = " --cert-file server.pem --key-file server.key"
-		login    = " --user gateway --password secret"
-		guide    = secure + " --grpc" + server + login + " --advertise-client-url https://127.0.0.1:23790 --metrics-listen METRICS"
-		kubeadm  = secure + " --cluster" + client + " --trusted-ca-file ca.pem --metrics-listen METRICS"
-		plainEnv = "QUORUMSHIM_ENDPOINTS=MEMBERS QUORUMSHIM_METRICS_LISTEN=METRICS"
-		dropIn   = "QUORUMSHIM_ENDPOINTS=https://MEMBERS QUORUMSHIM_CACERT=ca.pem QUORUMSHIM_CERT_FILE=server.pem QUORUMSHIM_KEY_FILE=server.key"
+		guide   = toTLSMembers + " --grpc" + withServer + withLogin + " --advertise-client-url https://127.0.0.1:23790 --metrics-listen METRICS"
+		kubeadm = toTLSMembers + " --cluster" + withClient + " --trusted-ca-file ca.pem --metrics-listen METRICS"
 	)
-	relays, forwards := access{}, access{forwards: true}
-	terminates := access{forwards: true, terminatesTLS: true}
-	lends := access{forwards: true, terminatesTLS: true, lends: true}
-	lendsToAdmitted := access{forwards: true, terminatesTLS: true, lends: true, wantsCertificate: true}
 	for _, tt := range []struct {
-		source, variables, line string
-		want                    access
+		name, variables, line string
+		want                  access
 	}{
-		{"README.md and gateway.md", "", "gateway --grpc --endpoints MEMBERS --advertise-client-url http://127.0.0.1:23790", forwards},
-		{"watch.sh", "", "gateway --grpc --endpoints http://MEMBERS", forwards},
-		{"cli.md", "", "gateway --grpc --endpoints MEMBERS --metrics-listen METRICS --enable-pprof", forwards},
-		{"programs.md", "", "gateway --grpc --endpoints MEMBERS --advertise-client-url http://127.0.0.1:23790 --metrics-listen METRICS", forwards},
+		{"plain members", "", "gateway --endpoints MEMBERS", forwards},
+		{"all addresses", "", "gateway --endpoints MEMBERS --listen-addr :0", forwards},
+		{"a preference", "", "gateway --endpoints MEMBERS --prefer leader", forwards},
+		{"etcd's command", plainEnv, "gateway start", forwards},
+		{"unused certificates", "", "gateway start --endpoints http://MEMBERS --trusted-ca-file ca.pem" + withClient, forwards},
+		{"TLS on both sides", "", toTLSMembers + withServer, terminates},
+		{"a CA for the clients", "", toTLSMembers + withServer + " --trusted-ca-file ca.pem", access{forwards: true, terminatesTLS: true, wantsCertificate: true}},
+		{"the drop-in for TLS", dropInEnv, "gateway", terminates},
+		{"the flag overrides the variable", "QUORUMSHIM_GRPC=true", "gateway --endpoints MEMBERS --grpc=false", relays},
+
 		{"gateway.md with TLS", "", guide, terminates},
-		{"gateway.md without --cert-file", "", secure + " --grpc", forwards},
-		{"gateway.md with a lent certificate", "", guide + client + " --lend-certificate", lends},
-		{"gateway.md with client certificates", "", guide + client + " --lend-certificate --trusted-ca-file ca.pem", lendsToAdmitted},
-		{"gateway.md with the relay", "", secure, relays},
-		{"gateway.md with the relay and a certificate", "", secure + client, relays},
-		{"gateway.md with etcd's flags", "", "gateway start --endpoints https://MEMBERS --trusted-ca-file ca.pem", relays},
-		{"gateway.md with a preference", "", "gateway --endpoints MEMBERS --prefer leader", relays},
-		{"gateway.sh", "", secure + " --grpc" + server + client + " --lend-certificate" + login + " --advertise-client-url https://127.0.0.1:23790", lends},
-		{"help with a login", "", "gateway --grpc --endpoints MEMBERS" + login, forwards},
-		{"help with the relay", "", secure + " --cluster --prefer first" + client, relays},
-		{"gateway-sidecar.yaml", "", "gateway --grpc --endpoints=http://MEMBERS --wait-for-dns --advertise-client-url=http://127.0.0.1:23790 --metrics-listen=METRICS", forwards},
-		{"etcd-gateway.yaml", "", kubeadm + " --grpc --lend-certificate" + server, lendsToAdmitted},
-		{"kubernetes.md with the relay", "", kubeadm, relays},
+		{"gateway.md without --cert-file", "", toTLSMembers + " --grpc" + withLogin, forwards},
+		{"gateway.md with a lent certificate", "", guide + withClient + " --lend-certificate", lends},
+		{"gateway.md with client certificates", "", guide + withClient + " --lend-certificate --trusted-ca-file ca.pem", lendsToAdmitted},
+		{"gateway.md with the relay", "", toTLSMembers + " --grpc=false" + withClient, relays},
+		{"gateway.md with etcd's flags", "", "gateway start --grpc=false --endpoints https://MEMBERS --trusted-ca-file ca.pem", relays},
+		{"programs.md", "", "gateway --grpc --endpoints MEMBERS --advertise-client-url http://127.0.0.1:23790 --metrics-listen METRICS", forwards},
+		{"gateway.sh", "", guide + withClient + " --lend-certificate", lends},
+		{"help with a login", "", "gateway --endpoints MEMBERS" + withLogin, forwards},
+		{"gateway-sidecar.yaml", "", "gateway --grpc --endpoints=http://MEMBERS --wait-for-dns --metrics-listen=METRICS", forwards},
+		{"etcd-gateway.yaml", "", kubeadm + " --grpc --lend-certificate" + withServer, lendsToAdmitted},
 		{"install.md", plainEnv + " QUORUMSHIM_GRPC=true QUORUMSHIM_ADVERTISE_CLIENT_URL=auto", "gateway", forwards},
 		{"install.md with a further relay", plainEnv + " QUORUMSHIM_GRPC=false QUORUMSHIM_ADVERTISE_CLIENT_URL=auto", "gateway", relays},
-		{"install.md with the drop-in for TLS", dropIn + " QUORUMSHIM_GRPC=true", "gateway", terminates},
-		{"install.md with the drop-in and without the mode", dropIn, "gateway", relays},
-		{"install.md with lending and without the mode", dropIn + " QUORUMSHIM_CERT=client.pem QUORUMSHIM_KEY=client.key QUORUMSHIM_LEND_CERTIFICATE=true", "gateway", relays},
-
-		{"the plain relay on loopback, which is the exception", plainEnv, "gateway start", forwards},
-		{"the plain relay on loopback after its step", plainEnv, "gateway start --grpc=false", relays},
+		{"install.md with the drop-in for TLS", dropInEnv + " QUORUMSHIM_GRPC=true", "gateway", terminates},
+		{"install.md with lending", dropInEnv + lendingEnv + " QUORUMSHIM_GRPC=true", "gateway", lends},
 	} {
-		t.Run(tt.source, func(t *testing.T) {
-			if got := observeAccess(t, tt.variables, tt.line); got != tt.want {
+		t.Run(tt.name, func(t *testing.T) {
+			args, roots := prepareCommand(t, tt.variables, tt.line)
+			if got := observeAccess(t, args, roots); got != tt.want {
 				t.Errorf("got %+v, want %+v", got, tt.want)
+			}
+		})
+	}
+}
+
+// refusal returns what the command prints as it exits for bad input.
+func refusal(t *testing.T, args []string) string {
+	log, cmd := new(output), newCommandWithLongTimeouts(t)
+	cmd.SetErr(log)
+	ctx, cancel := context.WithTimeout(t.Context(), eventTimeout)
+	defer cancel()
+	if code := execute(ctx, cmd, args); code != exitBadInput {
+		t.Fatalf("exit code %d:\n%s", code, log)
+	}
+	return log.String()
+}
+
+func TestDefaultThatWouldGiveAccessExitsWithCommandsThatWork(t *testing.T) {
+	withoutCertFile, withCert := []access{terminates, relays, forwards}, []access{relays, terminates, lendsToAdmitted}
+	for _, tt := range []struct {
+		name, variables, line string
+		want                  []access
+	}{
+		{"TLS members", "", toTLSMembers + withLogin, withoutCertFile},
+		{"etcd's flags", "", "gateway start --endpoints https://MEMBERS --trusted-ca-file ca.pem", withoutCertFile},
+		{"etcd's flag as a variable", "QUORUMSHIM_TRUSTED_CA_FILE=ca.pem", "gateway --endpoints https://MEMBERS", withoutCertFile},
+		{"the shipped settings", tlsEnv, "gateway", withoutCertFile},
+		{"the last release's help", "", toTLSMembers + " --cluster --prefer first" + withClient, withCert},
+		{"lending without the mode", "", toTLSMembers + withClient + withServer + " --lend-certificate --max-request-bytes 99999", withCert},
+		{"the same in variables", dropInEnv + lendingEnv, "gateway", withCert},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			args, roots := prepareCommand(t, tt.variables, tt.line)
+			printed := refusal(t, args)
+			var got []access
+			for _, command := range regexp.MustCompile(`(?m)^ +quorumshim (gateway .*)`).FindAllStringSubmatch(printed, -1) {
+				got = append(got, observeAccess(t, strings.Fields(command[1]), roots))
+			}
+			if !slices.Equal(got, tt.want) {
+				t.Errorf("the commands do %+v, want %+v:\n%s", got, tt.want, printed)
+			}
+		})
+	}
+}
+
+func TestOfferedCommandsShowNoPasswordAndAreQuoted(t *testing.T) {
+	for _, tt := range []struct{ variables, flags, want string }{
+		{"", "--user gateway:secret", "--password=PASSWORD --user=gateway"},
+		{"QUORUMSHIM_USER=a:b QUORUMSHIM_PASSWORD=secret", "", "--password=PASSWORD --user=a:b"},
+		{"", "--password-file secret", "--listen-addr=127.0.0.1:0\n"},
+		{"", "--endpoints https://gateway:secret@b:1", ",https://b:1 "},
+		{"", "--advertise-client-url https://gateway:secret@b:1", "--advertise-client-url=https://b:1 "},
+		{"", "--discovery-srv-name it's;$x\x1b", `--discovery-srv-name='it'\''s;$x\x1b'`},
+	} {
+		t.Run(tt.want, func(t *testing.T) {
+			args, _ := prepareCommand(t, tt.variables, toTLSMembers+" "+tt.flags)
+			if printed := refusal(t, args); strings.Contains(printed, "secret") || !strings.Contains(printed, tt.want) {
+				t.Errorf("want %q and no password in:\n%s", tt.want, printed)
 			}
 		})
 	}

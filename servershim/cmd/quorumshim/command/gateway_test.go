@@ -43,13 +43,13 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 		"--listen-addr 127.0.0.1:99999":                                                                                "invalid port: want a free host:port",
 		"--endpoints 127.0.0.1:99999":                                                                                  `"127.0.0.1:99999": the port is not a number`,
 		"--endpoints=":                                                                                                 "--endpoints: name at least one member",
-		"--discovery-srv no-such.invalid":                                                                              "--discovery-srv no-such.invalid: dns lookup errors",
+		"--grpc --discovery-srv no-such.invalid":                                                                       "--discovery-srv no-such.invalid: dns lookup errors",
 		"--listen-addr " + taken.Addr().String():                                                                       "address already in use: want a free host:port",
 		"--metrics-listen " + taken.Addr().String():                                                                    "--metrics-listen: listen tcp",
 		"--cert " + filepath.Join(dir, "ca.pem"):                                                                       "--cert and --key belong together: give both or none",
 		"--cert /no/such --key /no/such":                                                                               "--cacert, --cert, --key: open /no/such: no such file",
 		"--cacert " + filepath.Join(dir, "ca.key"):                                                                     "--cacert, --cert, --key:",
-		"--cert-file server.pem":                                                                                       "--cert-file has no effect on the TCP relay: add --grpc",
+		"--grpc=false --cert-file server.pem":                                                                          "--cert-file has no effect on the TCP relay: remove",
 		"--grpc " + certificate:                                                                                        "every client would act with this certificate at etcd: use --grpc=false so that clients keep their own, or add --lend-certificate only if",
 		"--grpc --lend-certificate --listen-addr :0 " + certificate:                                                    "would lend it to everybody who reaches",
 		"--grpc --lend-certificate":                                                                                    "there is no certificate to lend",
@@ -58,8 +58,8 @@ func TestGatewayRefusesBadInput(t *testing.T) {
 		"--grpc --advertise-client-url https://gateway:23790":                                                          "want http://HOST:PORT",
 		"--grpc --advertise-client-url http://0.0.0.0:23790":                                                           "want http://HOST:PORT, where clients reach this gateway",
 		"--grpc --max-request-bytes -1":                                                                                "--max-request-bytes -1: want a positive number",
-		"--endpoints https://127.0.0.1:1 --advertise-client-url auto":                                                  "--advertise-client-url has no effect on the TCP relay: add --grpc",
-		"--lend-certificate " + certificate:                                                                            "--lend-certificate has no effect on the TCP relay: add --grpc",
+		"--grpc=false --advertise-client-url auto":                                                                     "--advertise-client-url has no effect on the TCP relay: remove",
+		"--grpc=false --lend-certificate " + certificate:                                                               "--lend-certificate has no effect on the TCP relay: remove",
 		"--max-request-bytes -1":                                                                                       "--max-request-bytes -1: want a positive number",
 		"--prefer moon":                                                                                                "--prefer moon: want any, first or leader",
 		"stop":                                                                                                         `unexpected argument "stop": name members with --endpoints`,
@@ -93,7 +93,7 @@ func TestGatewayWithARefusedCertificate(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			newCA(t, dir, "other")
-			log, _ := start(t, strings.Fields("gateway --listen-addr 127.0.0.1:0 --endpoints https://"+address+" --cacert "+file("ca.pem")+tt.flags)...)
+			log, _ := start(t, strings.Fields("gateway --grpc=false --listen-addr 127.0.0.1:0 --endpoints https://"+address+" --cacert "+file("ca.pem")+tt.flags)...)
 			says(t, log, "level=WARN .*"+tt.why+".* cause=.* remedy=")
 			if tt.flags != "" {
 				ours.issue("client", "127.0.0.1", time.Hour)
@@ -170,7 +170,7 @@ func TestGatewayWithoutThePrivateCANamesTheFlag(t *testing.T) {
 	dir := t.TempDir()
 	newCA(t, dir, "ca").issue("server", "127.0.0.1", time.Hour)
 	endpoints := "https://" + listen(t, dir, "server", nil) + ",https://" + listen(t, dir, "server", nil)
-	log, _ := start(t, "gateway", "--listen-addr", "127.0.0.1:0", "--endpoints", endpoints)
+	log, _ := start(t, "gateway", "--grpc", "--listen-addr", "127.0.0.1:0", "--endpoints", endpoints)
 	says(t, log, "level=WARN .*signed by a CA that we do not trust: give that CA with --cacert")
 }
 
@@ -212,7 +212,7 @@ func TestGatewayWarningsNameTheClient(t *testing.T) {
 	if _, err := io.WriteString(withTLS, "\x16\x03\x01"); err != nil {
 		t.Fatal(err)
 	}
-	expectWarning("tls_relayed", withTLS)
+	says(t, log, "level=WARN .*speaks TLS.* client="+regexp.QuoteMeta(withTLS.LocalAddr().String())+" remedy=")
 
 	listing := dial()
 	channel, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()),

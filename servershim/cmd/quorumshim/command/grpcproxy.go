@@ -17,7 +17,7 @@ const (
 
 	noClientPings     = noEquivalent + ", because the gateway has fixed times for finding lost clients"
 	noMemberPings     = noEquivalent + ", because the gateway checks and pings the members by itself"
-	noOwnCertificates = noEquivalent + ": issue a certificate, and give --grpc, --cert-file and --key-file"
+	noOwnCertificates = noEquivalent + ": issue a certificate, and give --cert-file and --key-file"
 	noRegistration    = noEquivalent + ", because the gateway does not register itself in etcd"
 	noTLSTuning       = noEquivalent + ": the gateway serves TLS 1.2 and 1.3 with Go's default cipher suites"
 )

@@ -30,11 +30,6 @@ type child struct {
 
 // startChild runs a shell command first, which can change how signals are handled.
 func startChild(t *testing.T, prelude string, args ...string) child {
-	return startChildWithFiles(t, nil, prelude, args...)
-}
-
-// startChildWithFiles passes the files as the descriptors from 3 on.
-func startChildWithFiles(t *testing.T, files []*os.File, prelude string, args ...string) child {
 	// A child would inherit that SIGHUP is ignored, as it is under nohup, but not that it is caught.
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
@@ -44,7 +39,6 @@ func startChildWithFiles(t *testing.T, files []*os.File, prelude string, args ..
 	c := child{Cmd: cmd, t: t, log: new(output)}
 	c.Env = append(os.Environ(), childVariable+"=1")
 	c.Stderr = c.log
-	c.ExtraFiles = files
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
