@@ -27,6 +27,8 @@ type Profile struct {
 	Locks bool
 	// TTL is the TTL of leases and lock sessions, rounded down to whole seconds.
 	TTL time.Duration
+	// PlainWatches opens all standard watches without WithRequireLeader, which every second one has by default.
+	PlainWatches bool
 
 	// Watches is the number of additional watches, which share one stream. The first, the middle and the last one watch
 	// [BusyKey], and the others watch [QuietKey].

@@ -149,7 +149,7 @@ func (a *app) watch(i int, ready func()) {
 	defer tracked.pass()
 	for first := true; first || clock.Sleep(a.stop, pace); first = false {
 		ctx, cancel := context.WithCancel(a.phases.open)
-		if i%2 == 1 {
+		if i%2 == 1 && !a.Profile.PlainWatches {
 			ctx = clientv3.WithRequireLeader(ctx)
 		}
 		w := clientv3.NewWatcher(a.cli) // a stream of its own

@@ -32,8 +32,9 @@ const (
 	pastRelayTTL = relayTTL + time.Second
 )
 
-// relayProfile is the standard workload, with times that outlast the relay's failover.
-var relayProfile = load.Profile{Deadline: 10 * time.Second, Leases: true, Locks: true, TTL: relayTTL}
+// relayProfile is the standard workload, with times that outlast the relay's failover. No watch requires a leader, because
+// a partitioned member ends such a watch before the hold does.
+var relayProfile = load.Profile{Deadline: 10 * time.Second, Leases: true, Locks: true, TTL: relayTTL, PlainWatches: true}
 
 var (
 	drop  = cluster.Fault{Drop: true}
