@@ -11,7 +11,8 @@ import (
 	"github.com/quorumwise/quorumwise/membership"
 )
 
-//go:generate protoc --go_out=internal/heartbeatpb --go_opt=paths=source_relative,default_api_level=API_OPAQUE heartbeat.proto
+// A program panics if two of its .proto files are registered under one path, so --proto_path gives ours a prefix.
+//go:generate protoc --proto_path=quorumwise/health/v1=. --go_out=. --go_opt=module=github.com/quorumwise/quorumwise/healthsvc,default_api_level=API_OPAQUE quorumwise/health/v1/heartbeat.proto
 
 // encode returns the fields of a heartbeat, but for the interval.
 func encode(r membership.Report) []byte {
