@@ -14,7 +14,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/membership"
@@ -59,33 +58,14 @@ func New(config Config) (*Client, error) {
 
 // call connects to e within the dial timeout, and then runs rpc with the command timeout.
 func call[T any](ctx context.Context, config Config, e endpoint.Endpoint, rpc func(context.Context, grpc.ClientConnInterface) (T, error)) (result T, err error) {
-	conn, err := config.Dialer.Dial(e)
+	conn, err := open(ctx, config, e)
 	if err != nil {
 		return result, err
 	}
 	defer conn.Close()
-	if err := awaitConnection(ctx, conn, cmp.Or(config.Dialer.Timeout, config.Timeout)); err != nil {
-		return result, err
-	}
 	ctx, cancel := context.WithTimeout(ctx, config.Timeout)
 	defer cancel()
 	return rpc(ctx, conn)
-}
-
-// awaitConnection waits for the first attempt to end. If it failed, the next call returns the cause.
-func awaitConnection(ctx context.Context, conn *grpc.ClientConn, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	for {
-		conn.Connect()
-		state := conn.GetState()
-		if state == connectivity.Ready || state == connectivity.TransientFailure {
-			return nil
-		}
-		if !conn.WaitForStateChange(ctx, state) {
-			return status.FromContextError(ctx.Err()).Err()
-		}
-	}
 }
 
 // answer is the result of a call to one of the endpoints.
@@ -160,15 +140,6 @@ func PrintableUser(user string) string {
 		return user[:i+1] + "..."
 	}
 	return user
-}
-
-// loginFor withholds the credentials from a plain-text client URL if every given endpoint uses TLS.
-func (c *Client) loginFor(e endpoint.Endpoint) *membership.Login {
-	isPlain := func(e endpoint.Endpoint) bool { return !c.config.Dialer.UsesTLS(e) }
-	if isPlain(e) && !slices.ContainsFunc(c.config.Endpoints, isPlain) {
-		return nil
-	}
-	return c.login
 }
 
 // refreshRoster reads the member list. It fails only if there is no earlier one.

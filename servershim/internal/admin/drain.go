@@ -10,10 +10,10 @@ import (
 
 	"github.com/cenkalti/backoff/v4"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
 )
 
 const (
@@ -86,11 +86,7 @@ func (d *Drain) vacate(ctx context.Context, member string) error {
 }
 
 func (d *Drain) transferLeadership(ctx context.Context, to Member) error {
-	config, login := d.client.config, d.client.loginFor(d.Member.Endpoint)
-	config.Timeout = max(config.Timeout, minTransferTimeout)
-	_, err := call(ctx, config, d.Member.Endpoint, func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.MoveLeaderResponse, error) {
-		return pb.NewMaintenanceClient(login.Conn(conn)).MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: uint64(to.ID)})
-	})
+	err := d.client.moveLeader(ctx, d.Member.Endpoint, to.ID)
 	if err == nil {
 		fmt.Fprintf(d.progress, "transferred the leadership to %s\n", to)
 		return nil
@@ -100,6 +96,22 @@ func (d *Drain) transferLeadership(ctx context.Context, to Member) error {
 		reason = "permission denied: give a --user with the role root"
 	}
 	return DegradedError{fmt.Errorf("cannot transfer the leadership from %s to %s: %s", d.Member, to, reason)}
+}
+
+func (c *Client) moveLeader(ctx context.Context, leader endpoint.Endpoint, to membership.ID) error {
+	conn, err := open(ctx, c.config, leader)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	login, err := c.loginFor(ctx, conn)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, max(c.config.Timeout, minTransferTimeout))
+	defer cancel()
+	_, err = pb.NewMaintenanceClient(login.Conn(conn)).MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: uint64(to)})
+	return err
 }
 
 func (d *Drain) moveClients(ctx context.Context, drainTime time.Duration) error {

@@ -160,20 +160,39 @@ func (c *Client) ownsShim(e endpoint.Endpoint, id, shimFor membership.ID) bool {
 // check asks the member itself, without a shim. The member list is empty unless the member has
 // quorum and lets the user read it.
 func (c *Client) check(ctx context.Context, e endpoint.Endpoint) (state healthsvc.State, roster membership.Roster, answersPings bool) {
-	state, err := call(ctx, c.config, e, func(ctx context.Context, conn grpc.ClientConnInterface) (healthsvc.State, error) {
+	conn, err := open(ctx, c.config, e)
+	if err == nil {
+		defer conn.Close()
 		// Any read can hang at a member that runs: a partitioned one holds a call whose token is from a login that it has missed.
 		var pinging sync.WaitGroup
-		defer pinging.Wait()
-		pinging.Go(func() { answersPings = membership.Ping(ctx, conn) })
-		login := c.loginFor(e)
-		state, err := checkMember(ctx, conn, login)
-		if state.Quorum {
-			roster, _ = listByName(ctx, login.TokenConn(conn))
-		}
-		return state, err
-	})
+		pinging.Go(func() { answersPings = c.ping(ctx, conn) })
+		state, roster, err = c.query(ctx, conn)
+		pinging.Wait()
+	}
 	state.Reason = explainFailure(membership.FailureOf(err), answersPings)
 	return state, roster, answersPings
+}
+
+func (c *Client) ping(ctx context.Context, conn *connection) bool {
+	ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
+	defer cancel()
+	return membership.Ping(ctx, conn)
+}
+
+// query also checks a server that gets no login, because the checks need none. They show which member of another cluster
+// answers, or that the server is a learner, which names its cluster only after a login.
+func (c *Client) query(ctx context.Context, conn *connection) (state healthsvc.State, roster membership.Roster, err error) {
+	login, err := c.loginFor(ctx, conn)
+	if membership.FailureOf(err).TimedOut() {
+		return state, roster, err // The checks would only wait as long again.
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
+	defer cancel()
+	state, err = checkMember(ctx, conn, login)
+	if state.Quorum {
+		roster, _ = listByName(ctx, login.TokenConn(conn))
+	}
+	return state, roster, err
 }
 
 // explainFailure tells a member that answers without a quorum from one that does not answer.

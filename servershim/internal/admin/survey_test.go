@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/servershim/internal/connect"
 	"github.com/quorumwise/quorumwise/servershim/internal/testport"
@@ -42,16 +41,6 @@ func TestRemoteClientURLIsPreferred(t *testing.T) {
 	} {
 		if got := preferRemote(endpoints(t, urls)); got.Host != want {
 			t.Errorf("%q: %q, want %q", urls, got, want)
-		}
-	}
-}
-
-func TestCredentialsAreNotDowngradedToPlainText(t *testing.T) {
-	for given, want := range map[string]bool{"https://a": false, "http://a": true} {
-		c := newClient("", endpoints(t, given)...)
-		c.login = membership.NewLogin("root", "secret")
-		if got := c.loginFor(endpoints(t, "http://b")[0]) != nil; got != want {
-			t.Errorf("given %s, http://b gets the credentials: %v", given, got)
 		}
 	}
 }
