@@ -68,9 +68,10 @@ func (s *Server) beginDrain(c caller) (end func(), err error) {
 func (s *Server) mayDrain(c caller) error {
 	if !s.drainPolicy.allows(c) {
 		return status.Errorf(codes.PermissionDenied,
-			"%s may not drain this member: its shim has --allow-drain=%s (local: from the member's host; verified, cn: with a "+
-				"client certificate of its --trusted-ca-file); SIGTERM to the shim always drains",
-			c.address, strings.Join(s.drainPolicy.rules(), ","))
+			"%s at %s may not drain this member: its shim has --allow-drain=%s; for local, connect over TCP on the member's host, "+
+				"as root or as the shim's user; for verified or cn=NAME in --allow-drain, use a client certificate of its "+
+				"--trusted-ca-file; SIGTERM to the shim always drains",
+			c.origin.name, c.address, strings.Join(s.drainPolicy.rules(), ","))
 	}
 	if !c.declaresDrain {
 		return status.Errorf(codes.InvalidArgument, "a Watch of %s drains the member: send the header '%s: 1' to do so, or use Check to observe a drain",

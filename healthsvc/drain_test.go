@@ -4,7 +4,11 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"net"
+	"net/netip"
+	"os"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -20,10 +24,28 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/quorumwise/quorumwise/healthsvc/internal/sockowner"
 	"github.com/quorumwise/quorumwise/membership"
 )
 
 var localPeer = &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv6loopback}}
+
+// The tests make no real connections, so the port of a peer says who owns its socket. All others are the shim's user.
+const portOfRoot, portOfAnotherUser, portWithoutSocket = 1, 2, 3
+
+func init() {
+	ownerOfPeer = func(_, from netip.AddrPort) (sockowner.UID, error) {
+		switch from.Port() {
+		case portOfRoot:
+			return sockowner.Root, nil
+		case portOfAnotherUser:
+			return sockowner.UID(os.Geteuid() + 1), nil
+		case portWithoutSocket:
+			return 0, errors.ErrUnsupported
+		}
+		return sockowner.UID(os.Geteuid()), nil
+	}
+}
 
 // drainingFrom returns the context of a request with the header of [HoldDrain].
 func drainingFrom(t *testing.T, p *peer.Peer) context.Context {
@@ -60,6 +82,8 @@ func TestWhoMayDrainAMember(t *testing.T) {
 		}
 		return a
 	}
+	loopback := func(port int) net.Addr { return &net.TCPAddr{IP: net.IPv6loopback, Port: port} }
+	ignoresUsers := runtime.GOOS != "linux"
 	verified := credentials.TLSInfo{State: tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{}}}}
 	for _, tt := range []struct {
 		name string
@@ -68,9 +92,14 @@ func TestWhoMayDrainAMember(t *testing.T) {
 	}{
 		{"loopback", peer.Peer{Addr: at("127.0.0.1:5"), LocalAddr: at("127.0.0.2:2378")}, true},
 		{"the same host", peer.Peer{Addr: at("10.0.0.1:5"), LocalAddr: at("10.0.0.1:2378")}, true},
+		{"root", peer.Peer{Addr: loopback(portOfRoot)}, true},
+		{"another user", peer.Peer{Addr: loopback(portOfAnotherUser)}, ignoresUsers},
+		{"another user with a certificate", peer.Peer{Addr: loopback(portOfAnotherUser), AuthInfo: verified}, ignoresUsers},
+		{"an unknown user", peer.Peer{Addr: loopback(portWithoutSocket)}, ignoresUsers},
 		{"another host", peer.Peer{Addr: at("10.0.0.2:5"), LocalAddr: at("10.0.0.1:2378")}, false},
 		{"another host with TLS", peer.Peer{Addr: at("10.0.0.2:5"), LocalAddr: at("10.0.0.1:2378"), AuthInfo: credentials.TLSInfo{}}, false},
-		{"another host with a certificate", peer.Peer{Addr: at("10.0.0.2:5"), LocalAddr: at("10.0.0.1:2378"), AuthInfo: verified}, true},
+		{"another host with a certificate", peer.Peer{Addr: at("10.0.0.2:5"), LocalAddr: at("10.0.0.1:2378"), AuthInfo: verified}, false},
+		{"a Unix socket with the name of an address", peer.Peer{Addr: &net.UnixAddr{Net: "unix", Name: "127.0.0.1:5"}}, false},
 		{"no address", peer.Peer{Addr: &net.UnixAddr{}}, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {

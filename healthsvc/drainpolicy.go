@@ -3,8 +3,6 @@ package healthsvc
 import (
 	"context"
 	"fmt"
-	"net"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -16,11 +14,11 @@ import (
 // DrainPolicy says which clients may drain a member. It is "none", or a comma-separated list of
 // rules, one of which a client has to match:
 //
-//	local     it connects from the shim's own host, as does any client of a proxy on that host
+//	local     it connects over TCP from the shim's own host, and on Linux as root or as the shim's user
 //	verified  it has a client certificate that the server verified
 //	cn=NAME   it has such a certificate with this common name
 //
-// The empty policy means "local,verified".
+// The empty policy means "local". A proxy on the shim's host gives its clients the rights of its own user.
 type DrainPolicy string
 
 const (
@@ -32,7 +30,7 @@ const (
 
 func (p DrainPolicy) rules() []string {
 	if p == "" {
-		return []string{ruleLocal, ruleVerified}
+		return []string{ruleLocal}
 	}
 	var rules []string
 	for rule := range strings.SplitSeq(string(p), ",") {
@@ -69,7 +67,7 @@ func (p DrainPolicy) allows(c caller) bool {
 // caller is what the transport tells about a client.
 type caller struct {
 	address    string
-	local      bool   // it connects from this host
+	origin     origin
 	verified   bool   // its certificate was verified
 	commonName string // of the verified certificate
 
@@ -79,10 +77,9 @@ type caller struct {
 func callerOf(ctx context.Context) caller {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
-		return caller{address: "unknown"}
+		return caller{address: "unknown", origin: origin{name: "a client"}}
 	}
-	from := ip(p.Addr)
-	c := caller{address: fmt.Sprint(p.Addr), local: from.IsLoopback() || from.IsValid() && from == ip(p.LocalAddr)}
+	c := caller{address: fmt.Sprint(p.Addr), origin: originOf(p)}
 	c.declaresDrain = slices.Contains(metadata.ValueFromIncomingContext(ctx, headerHoldDrain), "1")
 	if info, ok := p.AuthInfo.(credentials.TLSInfo); ok && len(info.State.VerifiedChains) > 0 {
 		c.verified = true
@@ -96,18 +93,10 @@ func callerOf(ctx context.Context) caller {
 func (c caller) matches(rule string) bool {
 	switch rule {
 	case ruleLocal:
-		return c.local
+		return c.origin.local
 	case ruleVerified:
 		return c.verified
 	default:
 		return rule == ruleNamePrefix+c.commonName
 	}
-}
-
-func ip(a net.Addr) netip.Addr {
-	if a == nil {
-		return netip.Addr{}
-	}
-	at, _ := netip.ParseAddrPort(a.String())
-	return at.Addr().Unmap()
 }

@@ -15,7 +15,7 @@ import (
 func TestDrainPolicy(t *testing.T) {
 	callers := []caller{
 		{address: "stranger"},
-		{address: "local", local: true},
+		{address: "local", origin: origin{local: true}},
 		{address: "app", verified: true, commonName: "app"},
 		{address: "ops", verified: true, commonName: "ops"},
 	}
@@ -24,7 +24,8 @@ func TestDrainPolicy(t *testing.T) {
 		allowed string
 		invalid bool
 	}{
-		{policy: "", allowed: "local app ops"},
+		{policy: "", allowed: "local"},
+		{policy: "local,verified", allowed: "local app ops"},
 		{policy: "none"},
 		{policy: "local", allowed: "local"},
 		{policy: "verified", allowed: "app ops"},

@@ -69,7 +69,7 @@ type Config struct {
 	// ServerRestrictions optionally limits TLS clients by version, cipher suite or VerifyConnection.
 	// The certificate and the CAs always come from Server.
 	ServerRestrictions *tls.Config
-	// AllowDrain says which clients may drain the member. The default is "local,verified".
+	// AllowDrain says which clients may drain the member. The default is "local".
 	AllowDrain healthsvc.DrainPolicy
 	// MaxConnections limits the connections that may watch the shim. The default and maximum is
 	// 10,000, or fewer if the file descriptor limit requires it.

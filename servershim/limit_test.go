@@ -2,6 +2,8 @@ package servershim
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"log/slog"
 	"net"
@@ -13,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
@@ -23,26 +26,24 @@ import (
 	"github.com/quorumwise/quorumwise/servershim/internal/connlimit"
 )
 
-// localListener makes in-memory connections look like local ones, which may drain.
-type localListener struct{ net.Listener }
-
-type localConn struct{ net.Conn }
-
-func (l localListener) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	return localConn{conn}, err
+// verifiedClients makes every client look as if it had a certificate. A connection in memory has no owner, so it is not local.
+type verifiedClients struct {
+	credentials.TransportCredentials
 }
 
-func (localConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv6loopback} }
+func (verifiedClients) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return conn, credentials.TLSInfo{State: tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{}}}}, nil
+}
 
 func TestFullShimAnswersChecksAndDrains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		lis, health, registry := fakemember.Listen(), healthsvc.NewServer(), prometheus.NewRegistry()
 		limited := limitConnections(connlimit.Limits{Connections: 1, Guests: 3}, slog.New(slog.NewTextHandler(&log, nil)), registry)
-		server := newServer(grpc.Creds(insecure.NewCredentials()))
+		health.SetDrainPolicy("verified", nil)
+		server := newServer(grpc.Creds(verifiedClients{insecure.NewCredentials()}))
 		healthpb.RegisterHealthServer(server, limitedHealth{health, limited})
-		go server.Serve(limited.Limit(localListener{lis}))
+		go server.Serve(limited.Limit(lis))
 		defer server.Stop()
 		dial := func() *grpc.ClientConn {
 			conn, err := grpc.NewClient("passthrough:", grpc.WithTransportCredentials(insecure.NewCredentials()),

@@ -30,7 +30,7 @@ type Options struct {
 	// MoveSlowLeader. By default, an embedded shim looks for them at the members' client URLs.
 	PeerShims string
 	// AllowDrain says which clients may drain the member. It replaces any policy that was set with
-	// [healthsvc.Server.SetDrainPolicy]. The default is "local,verified".
+	// [healthsvc.Server.SetDrainPolicy]. The default is "local".
 	AllowDrain healthsvc.DrainPolicy
 
 	// Handover makes [Shim.Drain] first transfer the leadership, if this member has it, so that no write is dropped

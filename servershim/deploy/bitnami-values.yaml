@@ -10,7 +10,7 @@ sidecars: |
     - --etcd-endpoint=127.0.0.1:{{ .Values.containerPorts.client }}
     - --listen=:2378
     - --metrics-listen=:9378
-    - --allow-drain=none # SIGTERM still drains. Behind a service mesh, every caller would look local.
+    - --allow-drain=none # SIGTERM still drains. A service mesh that runs as root would make every caller look local.
     - --handover=always # A sidecar stops with etcd.
     {{- if $tls.secureTransport }}
     {{- if $tls.useAutoTLS }}{{ fail "quorumshim cannot verify auth.client.useAutoTLS: use auth.client.existingSecret" }}{{ end }}

@@ -34,7 +34,7 @@ spec:
         - --cert-file=/pki/server.crt
         - --key-file=/pki/server.key
         - --metrics-listen=127.0.0.1:9378
-        - --allow-drain=local # Only from this host. With cn=NAME, only with that client certificate.
+        - --allow-drain=local # Only root on this host. With cn=NAME, only with that client certificate.
         - --drain-time=0 # etcd does not stop with the shim: else clients leave each member when the shims are upgraded
         livenessProbe:
           tcpSocket:

@@ -20,7 +20,7 @@ spec:
         - serve
         - --listen=:2378
         - --metrics-listen=:9378
-        - --allow-drain=none # SIGTERM still drains. Behind a service mesh, every caller would look local.
+        - --allow-drain=none # SIGTERM still drains. A service mesh that runs as root would make every caller look local.
         - --handover=always # A sidecar stops with etcd. With authentication, its user needs the root role.
         ports:
         - name: shim

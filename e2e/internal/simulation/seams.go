@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"os"
 	"runtime/debug"
 	"strconv"
@@ -38,6 +39,9 @@ var gatewayDialer func(net.Listener) virtual.Dial
 //go:linkname shimListen github.com/quorumwise/quorumwise/servershim.netListen
 var shimListen func(network, address string) (net.Listener, error)
 
+//go:linkname ownerOfPeer github.com/quorumwise/quorumwise/healthsvc.ownerOfPeer
+var ownerOfPeer func(local, peer netip.AddrPort) (uid int, err error)
+
 //go:linkname scraperDial github.com/quorumwise/quorumwise/servershim/internal/etcdmetrics.dialContext
 var scraperDial func(dialer *net.Dialer, ctx context.Context, network, address string) (net.Conn, error)
 
@@ -62,6 +66,7 @@ func replaceSockets() {
 	neverDone = nil
 	gatewayListen, shimListen = listenForOwner, listenForOwner
 	gatewayDialer = func(lis net.Listener) virtual.Dial { return picker.Dialer(memnet.ProcessOf(lis).Dial) }
+	ownerOfPeer = func(_, _ netip.AddrPort) (int, error) { return os.Geteuid(), nil }
 	scraperDial = func(_ *net.Dialer, ctx context.Context, _, address string) (net.Conn, error) {
 		return dialFromOutside(ctx, address)
 	}

@@ -240,7 +240,7 @@ func TestDeployedShimsRestrictDraining(t *testing.T) {
 	for name, text := range deployed(t) {
 		startsShim := strings.Contains(text, "- serve\n") || strings.Contains(text, "bin/quorumshim serve")
 		if startsShim && !strings.Contains(text, "--allow-drain=") && !strings.Contains(text, "\nEnvironment=QUORUMSHIM_ALLOW_DRAIN=") {
-			t.Errorf("%s lets every client certificate drain the member", name)
+			t.Errorf("%s does not say who may drain the member", name)
 		}
 	}
 }

@@ -33,16 +33,17 @@ stopped. For example, 'reboot' exits too early. Without COMMAND, the drain lasts
 If this process dies, the drain ends. MEMBER is a name, an ID or a client URL.
 
 Drain refuses if the other members would not form a quorum; see 'quorumshim status --without'. Clients
-move only if the member has a shim, whose --allow-drain says who may drain. With authentication
-enabled, transferring the leadership needs the role root.
+move only if the member has a shim, whose --allow-drain says who may drain: by default, root and the
+shim's user on the member's host. With authentication enabled, transferring the leadership needs the
+role root.
 
 Connection flags fall back to etcdctl's variables, such as ETCDCTL_ENDPOINTS. Drain refuses if that
 variable leads to one cluster and 127.0.0.1:2379 to another: choose with --endpoints.
 
 Exit code: that of COMMAND; otherwise 1 if the drain was refused or the member is not back within a
 minute, 2 if no endpoint answers, 3 for bad input.`,
-		Example: `  quorumshim drain m1 -- systemctl restart etcd
-  quorumshim drain m1 --endpoints a:2379 -- etcdctl --endpoints a:2379 defrag`,
+		Example: `  sudo quorumshim drain m1 -- systemctl restart etcd
+  sudo quorumshim drain m1 --endpoints a:2379 -- etcdctl --endpoints a:2379 defrag`,
 		Args: memberAndCommand,
 		RunE: withPrintableError(o.run),
 	}

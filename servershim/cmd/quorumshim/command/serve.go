@@ -92,7 +92,7 @@ func (o *serveOptions) register(f *pflag.FlagSet) {
 	f.BoolVar(&c.MoveSlowLeader, "move-slow-leader", false, "transfer the leadership when this member's disk is persistently slower than another voter's")
 	f.StringVar((*string)(&o.handover), "handover", string(handoverNever), "`when` to transfer the leadership on SIGTERM: never, always, or announced (only after SIGUSR1)")
 	f.StringVar(&c.PeerShims, "peer-shims", "", "`addresses` of the other shims, for --handover and --move-slow-leader (default: the members' hosts, at the port of --listen)")
-	f.StringVar((*string)(&c.AllowDrain), "allow-drain", "local,verified", "`clients` that may drain the member: none, or a list of local, verified (any trusted certificate) and cn=NAME")
+	f.StringVar((*string)(&c.AllowDrain), "allow-drain", "local", "`clients` that may drain the member: none, or a list of local (on Linux, root and the shim's user on this host), verified (any trusted certificate) and cn=NAME")
 	f.DurationVar(&c.DrainTime, "drain-time", 5*time.Second, "how long to report draining after SIGTERM, while etcd is up")
 }
 
