@@ -14,7 +14,7 @@ import (
 )
 
 // ourName matches a registry and a name that no other module would choose.
-var ourName = regexp.MustCompile(`^\S+ (quorumwise|quorumshim)([_./-]|$)`)
+var ourName = regexp.MustCompile(`^\S+ quorumwise([_./-]|$)`)
 
 // namesOfLibraries match what the libraries that we import register. A program that uses such a library shares the entry.
 var namesOfLibraries = []string{
