@@ -119,7 +119,7 @@ func TestExec(t *testing.T) {
 		{"hits the used leader", "leader-frozen", app, 1, `uses m3.*fault leader-frozen.*read failed`},
 		{"gateway protects", "follower-cut --gateway --for 4s --after 1ms --check true", app, 0, `check +passes.*fault .*healed.*downtime: 0.0 s.*passed: .*still running`},
 		{"unused cluster", "follower-cut --start-timeout 1s", idle, 0, `inconclusive: the application used no member`},
-		{"unused gateway", "follower-cut --gateway --start-timeout 2s --strict", idle, 3, `inconclusive`},
+		{"unused relay", "gateway-follower-cut --start-timeout 2s --strict", idle, 3, `inconclusive`},
 		{"unused gRPC gateway", "gateway-grpc-follower-cut --start-timeout 6s --for 1s --strict", idle, 3, `inconclusive: the application used no member`},
 		{"writes follow the leader", "gateway-grpc-follower-cut --for 1s --after 1ms --strict", writer, 0, `calls follow the leader.*fault .*healed.*passed: `},
 		{"bad report directory", "follower-cut --report /dev/null/there", idle, 2, `--report /dev/null/there: want a writable directory`},

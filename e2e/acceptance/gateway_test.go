@@ -146,12 +146,15 @@ func gatewayWatchSilence(t *testing.T, c *cluster.Cluster, cli *clientv3.Client,
 	return longest.Round(10 * time.Millisecond)
 }
 
-// With -v and -real, and without -short, this prints medians of five cuts of 8 s each.
+// relayCut outlasts the relay's failover, in which a busy connection is held for etcd's request timeout.
+const relayCut = etcdRequestTimeout + 2500*time.Millisecond
+
+// With -v and -real, and without -short, this prints medians of five cuts.
 func TestGatewayFailsOverBehindOneEndpoint(t *testing.T) {
 	t.Parallel()
-	runs, cut, limit := 5, 8*time.Second, time.Second
+	runs, limit := 5, etcdRequestTimeout+time.Second
 	if avoidsWaiting() {
-		runs, cut, limit = 1, 2500*time.Millisecond, 2*time.Second // A single run on a shared machine is noisy.
+		runs, limit = 1, etcdRequestTimeout+2*time.Second // A single run on a shared machine is noisy.
 	}
 	for name, cfg := range map[string]cluster.Config{
 		"dns":             {Topology: cluster.DNS},
@@ -176,7 +179,7 @@ func TestGatewayFailsOverBehindOneEndpoint(t *testing.T) {
 					g := gatewayStart(t, c, endpoints, flags...)
 					g.awaitHealthy()
 					g.await("/health", "warning", 0)
-					silences = append(silences, gatewayWatchSilence(t, c, g.connectTo(follower), follower, cut))
+					silences = append(silences, gatewayWatchSilence(t, c, g.connectTo(follower), follower, relayCut))
 					g.Kill()
 				}
 				slices.Sort(silences)
@@ -311,10 +314,10 @@ func TestGatewayFailsOverToADrainingMember(t *testing.T) {
 		m.Shim().Signal(syscall.SIGTERM)
 	}
 	g.await("/health", " excluded", 2)
-	silence := gatewayWatchSilence(t, c, g.connectTo(followers[0]), followers[0], 2500*time.Millisecond)
+	silence := gatewayWatchSilence(t, c, g.connectTo(followers[0]), followers[0], relayCut)
 	t.Logf("longest watch silence: %v", silence)
-	if silence >= 2*time.Second {
-		t.Error("want under 2s")
+	if limit := etcdRequestTimeout + 2*time.Second; silence >= limit {
+		t.Errorf("want under %v", limit)
 	}
 }
 

@@ -44,7 +44,7 @@ func TestInstalledSecondGatewayFailsOverBesideTheFirst(t *testing.T) {
 			i.startGateway(c)
 			cfg := c.ClientConfig()
 			cfg.Endpoints = []string{i.startUnit(c, secondGatewayService)}
-			if !partitionAFollower(t, c, cfg.Endpoints[0]) {
+			if !partitionAFollower(t, c, cfg.Endpoints[0], 0) {
 				t.Error("the client had to reconnect, so the second gateway lacks the mode of the first")
 			}
 			list, err := newOfficialClient(t, cfg).MemberList(harnessContext(t, setupTimeout))

@@ -190,10 +190,10 @@ func watchAtAFollower(t *testing.T, c *cluster.Cluster, gateway string) (*client
 	return nil, nil, nil
 }
 
-// partitionAFollower requires that a watch fails over. It reports whether the client's connection has
-// survived, which tells the gRPC mode from the relay.
-func partitionAFollower(t *testing.T, c *cluster.Cluster, gateway string) (connectionSurvived bool) {
-	const cut, limit = 3 * time.Second, 2 * time.Second
+// partitionAFollower requires that a watch fails over within 2 s after the gateway's hold. It reports whether the client's
+// connection has survived, which tells the gRPC mode from the relay.
+func partitionAFollower(t *testing.T, c *cluster.Cluster, gateway string, hold time.Duration) (connectionSurvived bool) {
+	cut, limit := hold+3*time.Second, hold+2*time.Second
 	cli, follower, dials := watchAtAFollower(t, c, gateway)
 	silence := gatewayWatchSilence(t, c, cli, follower, cut)
 	t.Logf("in a partition of %v, the watch was silent for %v", cut, silence)
@@ -210,7 +210,7 @@ func TestInstalledGatewayFailsOverInItsMode(t *testing.T) {
 			install(i)
 			c := start(t, cluster.Config{})
 			i.addSetting("QUORUMSHIM_ENDPOINTS=" + strings.Join(c.Endpoints(), ","))
-			if !partitionAFollower(t, c, i.startGateway(c)) {
+			if !partitionAFollower(t, c, i.startGateway(c), 0) {
 				t.Error("the client had to reconnect, as with the relay")
 			}
 		})
@@ -219,7 +219,7 @@ func TestInstalledGatewayFailsOverInItsMode(t *testing.T) {
 			i.addSetting("QUORUMSHIM_GRPC=false")
 			i.addSetting("QUORUMSHIM_ENDPOINTS=" + strings.Join(c.Endpoints(), ","))
 			install(i)
-			if partitionAFollower(t, c, i.startGateway(c)) {
+			if partitionAFollower(t, c, i.startGateway(c), etcdRequestTimeout) {
 				t.Error("the client kept its connection, as in the gRPC mode")
 			}
 		})

@@ -61,7 +61,7 @@ Exit status:
 	}
 	f := cmd.Flags()
 	s.register(f)
-	f.BoolVar(&s.app.Gateway, "gateway", false, "put the gateway's TCP relay between the command and the cluster")
+	f.BoolVar(&s.app.Gateway, "gateway", false, "put the gateway between the command and the cluster")
 	f.StringVar(&s.app.Check, "check", "", "shell `command` that is polled to measure downtime; it exits with 0 while the application works")
 	f.StringVar(&s.app.Invariant, "invariant", "", "shell `command` that is polled like --check, but must never fail once it has passed")
 	f.DurationVar(&s.app.CheckTimeout, "check-timeout", time.Second, "timeout of each run of --check or --invariant; a timeout counts as a failure")
@@ -123,6 +123,9 @@ func (s execFlags) config(name string, command []string) (cfg apprun.Config, err
 		return cfg, err
 	}
 	sc.For, sc.After = cmp.Or(s.lasts, sc.For), cmp.Or(s.after, sc.After, defaultAfter)
+	if s.app.Gateway && sc.Gateway == nil { // A scenario with a gateway has a mode of its own.
+		sc.GRPC = true
+	}
 	cfg = s.app
 	cfg.Scenario, cfg.Command, cfg.HasPast = sc, command, isRestore
 	cfg.Gateway = cfg.Gateway || sc.Gateway != nil || sc.GRPC
