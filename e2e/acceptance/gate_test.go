@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
@@ -267,4 +268,25 @@ func getAndPutOnce(t *testing.T, c *cluster.Cluster) {
 	if err := putWithTimeout(t, cli, 10*time.Second); err != nil {
 		t.Errorf("Put: %v", err)
 	}
+}
+
+// The pause is longer than the latency of a write, so the write waits for a check. But it is shorter than that latency times
+// the number of members, all of which are checked while the next leader is elected.
+func TestWriteThatWaitsForItsCheckAvoidsThePartitionedLeader(t *testing.T) {
+	simulateWithEachWriter(t, cluster.Config{}, func(t *testing.T, c *cluster.Cluster, connect func() *clientv3.Client) {
+		const rtt, pause = 16 * time.Millisecond, 40 * time.Millisecond
+		cli := connect()
+		for range 3 {
+			setClientRTT(t, c, rtt)
+			time.Sleep(10 * time.Second)
+			leader := leaderOf(t, c)
+			must(t, putWithTimeout(t, cli, time.Second))
+			heal := injectFault(t, fault.Cut, c, leader)
+			time.Sleep(pause)
+			if err := putWithTimeout(t, cli, 20*time.Second); err != nil {
+				t.Errorf("the write has failed: %v", err)
+			}
+			heal()
+		}
+	})
 }

@@ -198,8 +198,17 @@ func (g *gate) admit(now time.Time, w pendingWrite) (to *candidate, toCheck []ca
 // busy client gets responses only that often. The latency counts up to 100 ms, and once for each member that takes turns.
 // The age is measured at the arrival of the write, so one passed check is enough however long the write waits afterwards.
 func (g *gate) isRecent(e inflight.Evidence, w pendingWrite) bool {
-	maxAge := recentFor + time.Duration(len(g.members))*min(e.Latency, inflight.SlowWrite)
+	maxAge := recentFor + time.Duration(g.turns())*min(e.Latency, inflight.SlowWrite)
 	return w.At.Sub(e.Shown) < maxAge && !e.Shown.Before(g.doubted)
+}
+
+// turns returns how many members take turns with the writes. Members that race take none. If they counted, a response that
+// was too old when a write began to wait would become recent during that wait, and the write would go to the lost leader.
+func (g *gate) turns() int {
+	if g.racing {
+		return 1
+	}
+	return len(g.members)
 }
 
 // reliesOnProber reports whether the write goes without a check, and so is protected only by the prober. That is never so
