@@ -128,8 +128,8 @@ func usesSystemRoots(cfg clientv3.Config) bool {
 	return err == nil && first.UsesTLS(false)
 }
 
-// WithDialer sets the function that opens all connections, including those for quorum checks. The default connects
-// directly, and falls back to HTTPS_PROXY if that is set.
+// WithDialer sets the function that opens all connections, including those for quorum checks. The default follows
+// HTTPS_PROXY and NO_PROXY, as the official client does.
 //
 // The function must be safe for concurrent use: while an attempt hangs, the client starts another every two seconds.
 func WithDialer(dial func(ctx context.Context, address string) (net.Conn, error)) Option {

@@ -8,8 +8,8 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/dial"
 )
 
-// Dial is the default dialer for members and shims, for use with grpc.WithContextDialer. It tries a direct connection
-// first, and falls back to the proxy in HTTPS_PROXY if one applies to the address. While an attempt hangs, Dial starts
+// Dial is the default dialer for members and shims, for use with grpc.WithContextDialer. As gRPC does, it uses only
+// the proxy in HTTPS_PROXY if that applies to the address, and otherwise connects directly. While an attempt hangs, Dial starts
 // another in parallel every two seconds, so that it connects soon after a partition has healed.
 func Dial(ctx context.Context, address string) (net.Conn, error) {
 	return dial.Default(ctx, address)

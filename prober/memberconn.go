@@ -260,7 +260,7 @@ func (c *memberConn) search(ctx context.Context, cause searchCause) *link.Link {
 func (c *memberConn) dialLink(ctx context.Context) (*link.Link, error) {
 	ctx, cancel := context.WithTimeout(ctx, Reconnect.MinConnectTimeout)
 	defer cancel()
-	raw, err := link.Dialer(c.config.Dial).Dial(ctx, c.endpoint.Address)
+	raw, err := link.Dialer(c.config.Dial).Dial(endpoint.WithServerName(ctx, c.endpoint.ServerName), c.endpoint.Address)
 	if err != nil {
 		return nil, err
 	}

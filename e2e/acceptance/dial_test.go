@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -173,12 +174,42 @@ func dialProxy(t *testing.T, c *cluster.Cluster, endpoints []string) string {
 func TestDialWithAProxy(t *testing.T) {
 	t.Parallel()
 	c := start(t, cluster.Config{})
-	proxied, direct := dialNames(c, "proxied", false), dialNames(c, "direct", true)
+	proxied := dialNames(c, "proxied", false)
 	proxy := dialProxy(t, c, proxied)
 	dialInChild(t, c, "dial", proxy, "official", proxied...)
 	for _, kind := range []string{"New", "DialOptions"} {
 		dialInChild(t, c, "dial", proxy, kind, proxied...)
-		dialInChild(t, c, "dial", proxy, kind, direct...)
+	}
+}
+
+// Here the name resolves to a server that is not the member to which the proxy leads.
+func TestNameBehindAProxyIsNeverDialedDirectly(t *testing.T) {
+	t.Parallel()
+	c := start(t, cluster.Config{Members: 1})
+	stranger, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer stranger.Close()
+	var connections atomic.Int32
+	go func() {
+		for {
+			conn, err := stranger.Accept()
+			if err != nil {
+				return
+			}
+			connections.Add(1)
+			conn.Close()
+		}
+	}()
+	const name = "etcd.behind-a-proxy.test."
+	address := netip.MustParseAddrPort(stranger.Addr().String())
+	cluster.SetRecords(name, address.Addr())
+	endpoint := fmt.Sprintf("%s:%d", name, address.Port())
+	proxy := dialProxy(t, c, []string{endpoint})
+	for kind := range dialClients {
+		dialInChild(t, c, "dial", proxy, kind, endpoint)
+		if got := connections.Swap(0); got > 0 {
+			t.Errorf("%s: %d connections have bypassed the proxy", kind, got)
+		}
 	}
 }
 

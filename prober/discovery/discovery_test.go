@@ -470,3 +470,18 @@ func TestAResetDoesNotHideTheAlertBeforeIt(t *testing.T) {
 		}
 	})
 }
+
+func TestNameIsLookedUpOnlyIfNoProxyResolvesIt(t *testing.T) {
+	t.Setenv("no_proxy", "")
+	t.Setenv("HTTPS_PROXY", "127.0.0.1:3128")
+	for exceptions, want := range map[string]string{"": pinned, "etcd": byRecord} {
+		t.Setenv("NO_PROXY", exceptions)
+		inNetwork(t, func(t *testing.T, n *network) {
+			hideMembers(n)
+			n.headless(n.Members...)
+			n.Routes["etcd:2379"] = n.Members
+			n.balanceInTurn()
+			expect(t, n.open(t, discovery.Config{}), time.Minute, want)
+		})
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumwise/quorumwise/membership"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -124,6 +125,9 @@ func (s surveyor) resolve(ctx context.Context) {
 		host, port, err := net.SplitHostPort(e.Address)
 		if _, notIP := netip.ParseAddr(host); err != nil || notIP == nil || isSocket(e.Address) {
 			return nil
+		}
+		if endpoint.Proxy(ctx, e.Address) != nil {
+			return nil // The proxy resolves the name, and may know other addresses for it than we do.
 		}
 		hosts, _ := lookup(ctx, host) // The dialer reports a name that does not resolve.
 		var addresses []string

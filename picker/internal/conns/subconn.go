@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/resolver"
 
+	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/picker/internal/heldtoken"
 	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 )
@@ -66,6 +67,7 @@ func (c connector) open(address resolver.Address, owner *inflight.Conn) *subConn
 	s := &subConn{}
 	s.state.Store(&connectingState)
 	s.owner.Store(owner)
+	address = endpoint.ShowingServerName(address)
 	address.Attributes = address.Attributes.WithValue(subConnKey{}, s)
 	opts := balancer.NewSubConnOptions{StateListener: func(state balancer.SubConnState) {
 		s.onState(state)

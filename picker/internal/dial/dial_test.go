@@ -3,7 +3,6 @@ package dial
 import (
 	"bufio"
 	"context"
-	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -53,63 +52,12 @@ func TestRedialingNoticesARecovery(t *testing.T) {
 	})
 }
 
-func TestFallback(t *testing.T) {
-	const ms = time.Millisecond
-	refused := errors.New("refused")
-	for name, tt := range map[string]struct {
-		direct, proxy Func
-		took          time.Duration
-		err           error
-	}{
-		"direct is preferred":       {after(100*ms, nil), after(ms, nil), 100 * ms, nil},
-		"direct is refused":         {after(ms, refused), after(ms, nil), 2 * ms, nil},
-		"direct is dropped":         {after(time.Hour, nil), after(ms, nil), 301 * ms, nil},
-		"slow direct, broken proxy": {after(time.Second, nil), after(ms, refused), time.Second, nil},
-		"both fail":                 {after(ms, refused), after(ms, io.EOF), 2 * ms, refused},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
-			if _, err := withFallback(t.Context(), "a:1", tt.direct, tt.proxy); !errors.Is(err, tt.err) || time.Since(began) != tt.took {
-				t.Errorf("%s: %v after %v, want %v after %v", name, err, time.Since(began), tt.err, tt.took)
-			}
-		})
-	}
-}
-
 // setProxy also clears the variables in lower case, which count where those in upper case are empty.
 func setProxy(t *testing.T, proxy, exceptions string) {
 	t.Setenv("https_proxy", "") // This comes first, because Windows ignores the case.
 	t.Setenv("no_proxy", "")
 	t.Setenv("HTTPS_PROXY", proxy)
 	t.Setenv("NO_PROXY", exceptions)
-}
-
-func TestProxyExceptions(t *testing.T) {
-	setProxy(t, "127.0.0.1:3128", ".near.test")
-	for address, want := range map[string]bool{"far.test:1": true, "a.near.test:1": false, "127.0.0.1:1": false, "unix:etcd.sock": false} {
-		if got := proxyFor(address) != nil; got != want {
-			t.Errorf("%s has a proxy: %t, want %t", address, got, want)
-		}
-	}
-}
-
-func TestProxyExceptionCoversANameWithAFinalDot(t *testing.T) {
-	setProxy(t, "127.0.0.1:3128", ".near.test,exact.test.")
-	for address, want := range map[string]bool{"far.test.:1": true, "a.near.test.:1": false, "exact.test.:1": false} {
-		if got := proxyFor(address) != nil; got != want {
-			t.Errorf("%s has a proxy: %t, want %t", address, got, want)
-		}
-	}
-}
-
-func TestProxyVariablesInUpperCaseWinAsInGRPC(t *testing.T) {
-	t.Setenv("https_proxy", "lower.test:3128")
-	t.Setenv("no_proxy", "etcd.test")
-	t.Setenv("HTTPS_PROXY", "upper.test:3128")
-	t.Setenv("NO_PROXY", "other.test")
-	if p := proxyFor("etcd.test:2379"); p == nil || p.address != "upper.test:3128" {
-		t.Errorf("the proxy is %v, want upper.test:3128", p)
-	}
 }
 
 // tunnel connects through a proxy that checks the request and sends the given bytes.
@@ -132,7 +80,7 @@ func tunnel(t *testing.T, answer string) (net.Conn, error) {
 		io.WriteString(conn, answer)
 	}()
 	setProxy(t, "http://me:secret@"+listener.Addr().String(), "other.test")
-	return proxyFor("etcd.test:2379").connect(t.Context(), "etcd.test:2379")
+	return Default(t.Context(), "etcd.test:2379")
 }
 
 func TestTunnelKeepsTheMembersFirstBytes(t *testing.T) {

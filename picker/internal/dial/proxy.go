@@ -10,9 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
-
-	"golang.org/x/net/http/httpproxy"
 
 	"github.com/quorumwise/quorumwise/membership/endpoint"
 )
@@ -26,34 +23,13 @@ type proxy struct {
 	user    *url.Userinfo
 }
 
-// proxySettings reads the environment as net/http does for gRPC. The defaults of httpproxy would prefer the names in lower case.
-func proxySettings() *httpproxy.Config {
-	return &httpproxy.Config{
-		HTTPSProxy: cmp.Or(os.Getenv("HTTPS_PROXY"), os.Getenv("https_proxy")),
-		NoProxy:    cmp.Or(os.Getenv("NO_PROXY"), os.Getenv("no_proxy")),
-	}
-}
-
-// hasProxy reports whether the environment names a proxy for gRPC connections.
-func hasProxy() bool { return proxySettings().HTTPSProxy != "" }
-
-// proxyFor applies HTTPS_PROXY and NO_PROXY. It returns nil if the address has no proxy.
-func proxyFor(address string) *proxy {
-	if network, _ := endpoint.Network(address); network != "tcp" || !hasProxy() {
-		return nil
-	}
-	u := proxyURL(address)
-	// The target of an SRV record has a final dot, which NO_PROXY usually lacks.
-	if u == nil || proxyURL(endpoint.WithoutFinalDot(address)) == nil {
+// proxyFor returns nil if the address has no proxy.
+func proxyFor(ctx context.Context, address string) *proxy {
+	u := endpoint.Proxy(ctx, address)
+	if u == nil {
 		return nil
 	}
 	return &proxy{address: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")), user: u.User}
-}
-
-// proxyURL returns nil if NO_PROXY matches the address as it is written, or if HTTPS_PROXY is invalid.
-func proxyURL(address string) *url.URL {
-	u, _ := proxySettings().ProxyFunc()(&url.URL{Scheme: "https", Host: address})
-	return u
 }
 
 // connect returns a tunnel to the address.

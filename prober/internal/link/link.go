@@ -56,7 +56,7 @@ func New(t Target, options ...grpc.DialOption) (*Link, error) {
 	addresses := manual.NewBuilderWithScheme("member")
 	addresses.InitialState(resolver.State{Addresses: []resolver.Address{{Addr: t.Address, ServerName: t.ServerName}}})
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
-		socket, err := t.Dial.Dial(ctx, address)
+		socket, err := t.Dial.Dial(endpoint.WithServerName(ctx, t.ServerName), address)
 		if err != nil {
 			return nil, err
 		}
