@@ -19,8 +19,11 @@ import (
 // The settings and dial options in cfg keep their effect, with two things to note. If cfg.DialKeepAliveTime is zero,
 // New turns HTTP/2 keepalive on, with a ping after 10 s and a default timeout of 2 minutes; a negative value keeps it
 // off. A grpc.WithDefaultServiceConfig is ignored, as it is by clientv3.New.
+//
+// A "user:password@" in an endpoint does not log in, and New removes it. Use cfg.Username and cfg.Password.
 func New(cfg clientv3.Config, opts ...Option) (*clientv3.Client, error) {
 	cfg = withDefaultKeepAlive(cfg)
+	cfg.Endpoints = withoutPasswords(cfg.Endpoints)
 	options, policy := dialOptions(append([]Option{withCredentials(cfg)}, opts...))
 	// gRPC would disconnect a client that only asks for its health, as that is no call.
 	defaults := []grpc.DialOption{grpc.WithContextDialer(picker.Dial), grpc.WithIdleTimeout(0)}

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/net/http/httpproxy"
 	"google.golang.org/grpc"
 
+	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/picker"
 	"github.com/quorumwise/quorumwise/prober"
 )
@@ -29,6 +30,16 @@ func withDefaultKeepAlive(cfg clientv3.Config) clientv3.Config {
 		cfg.PermitWithoutStream = false // It had no effect without an interval, and etcd would reject such pings.
 	}
 	return cfg
+}
+
+// withoutPasswords keeps passwords from clientv3, which puts the first endpoint into its log and errors, and can take a part of
+// a password for the host. The policy would see only that part, and could not recognize it.
+func withoutPasswords(endpoints []string) []string {
+	var cleaned []string
+	for _, text := range endpoints {
+		cleaned = append(cleaned, endpoint.WithoutPassword(text))
+	}
+	return cleaned
 }
 
 // connectionOptions say how to connect. They include a dialer only if one is needed, because it

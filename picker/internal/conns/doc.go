@@ -7,6 +7,7 @@
 // A [Set] holds one slot per endpoint, and each slot has one gRPC subchannel:
 //
 //	set.go            which slots there are, given the client's endpoints and the result of discovery
+//	password.go       keeping a password in an endpoint out of all messages
 //	adoption.go       whether the discovered members belong to the cluster that the client is connected to
 //	slot.go           one slot, and when its connection is verified
 //	subconn.go        the subchannel of a slot

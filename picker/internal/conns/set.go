@@ -68,6 +68,7 @@ func (set *Set) SetEndpoints(resolved []resolver.Endpoint, options Options) []pr
 	set.options, set.given, set.attributes = options, nil, make(map[string]*attributes.Attributes)
 	for _, endpoint := range resolved {
 		for _, a := range endpoint.Addresses {
+			a = withoutPassword(a)
 			if _, duplicate := set.attributes[a.Addr]; !duplicate {
 				set.given = append(set.given, prober.Endpoint{Address: a.Addr, ServerName: a.ServerName})
 				set.attributes[a.Addr] = a.Attributes
