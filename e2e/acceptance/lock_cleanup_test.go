@@ -4,8 +4,10 @@ package acceptance
 
 import (
 	"context"
+	"fmt"
 	"runtime"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -210,6 +212,45 @@ func TestCloseLeavesNoGoroutineOfALockOrAnUnreadStream(t *testing.T) {
 			if strings.Contains(stack, "quorumwise/picker") {
 				t.Errorf("this goroutine is left:\n%s", stack)
 			}
+		}
+	})
+}
+
+// The frozen leader has the first write of each call. It passes those on when it thaws, after the callers have had their turns.
+func TestKeyOfAnAbandonedLockStaysAwayAfterAThaw(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		const contenders, deadline, freeze = 10, 500 * time.Millisecond, 6 * time.Second
+		c := start(t, cluster.Config{})
+		conn, _ := via.connect(t, c)
+		leader, admin := leaderOf(t, c), followersOf(t, c)[0].Client()
+		lease := grantLease(t, admin.ActiveConnection())
+		time.Sleep(2 * time.Second)
+		// After this write, the next ones need no check.
+		must(t, errorOf(lockCall.call(t.Context(), conn, "other", lease)))
+
+		thaw := injectFault(t, fault.Frozen, c, leader)
+		var turns sync.WaitGroup
+		for i := range contenders {
+			turns.Go(func() {
+				name := fmt.Sprint(lockName, i)
+				if _, err := rpcOf(i).call(harnessContext(t, deadline), conn, name, lease); err == nil {
+					t.Errorf("%s was taken at a frozen leader", name)
+				}
+				release, err := rpcOf(i).call(t.Context(), conn, name, lease)
+				if err == nil {
+					err = release(t.Context())
+				}
+				if err != nil {
+					t.Errorf("the turn at %s has failed: %v", name, err)
+				}
+			})
+		}
+		time.Sleep(freeze)
+		thaw()
+		turns.Wait()
+		time.Sleep(3 * time.Second)
+		if returned := countKeys(t, admin, lockName); returned != 0 {
+			t.Errorf("%d of %d keys have returned", returned, contenders)
 		}
 	})
 }

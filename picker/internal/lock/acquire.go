@@ -30,9 +30,11 @@ func (c *call) leaseOrNew(ctx context.Context, lease int64) (int64, error) {
 // more, because a goroutine still needs them to take the key out of the queue. That goroutine ends when etcd has
 // answered it, or when the channel is closed.
 func (c *call) acquire(ctx context.Context, machine *recipe.Acquisition) error {
-	outcome := make(chan error)
+	key, outcome := string(machine.Key()), make(chan error)
+	c.state.beginAcquiring(key, c)
 	go func() {
 		stack.Grow()
+		defer c.state.endAcquiring(key, c)
 		var w withdrawal
 		err := c.awaitTurn(ctx, machine, &w)
 		select {
@@ -41,6 +43,9 @@ func (c *call) acquire(ctx context.Context, machine *recipe.Acquisition) error {
 				return
 			}
 		case <-ctx.Done():
+		}
+		if c.hasMetRelease.Load() {
+			w.prepare(ctx, c, machine.WithdrawalAfterRelease())
 		}
 		w.send(c, err)
 	}()
@@ -66,11 +71,7 @@ func (c *call) awaitTurn(ctx context.Context, machine *recipe.Acquisition, w *wi
 			c.state.noteHeld(string(machine.Key()), machine.Revisions())
 			return nil
 		}
-		if machine.HasQueued() && w.write == nil {
-			// Once is enough. The call writes again only when its key is the oldest, and must not delete it after that. The
-			// prepared deletion then compares an outdated revision, and does nothing.
-			w.prepare(ctx, c, machine.Withdrawal())
-		}
+		w.prepare(ctx, c, machine.Withdrawal())
 		if err := c.step(ctx, machine); err != nil {
 			return err
 		}
@@ -85,7 +86,12 @@ type withdrawal struct {
 	registry *inflight.ClosingWrites
 }
 
+// prepare keeps the first deletion that is not nil. The call writes again only when its key is the oldest, and must not delete
+// it after that. The first deletion then compares an outdated revision, and does nothing.
 func (w *withdrawal) prepare(ctx context.Context, c *call, deletion *pb.TxnRequest) {
+	if deletion == nil || w.write != nil {
+		return
+	}
 	w.write = &inflight.ClosingWrite{Context: context.WithoutCancel(c.leaderMode.Replace(ctx)), Request: deletion, Options: c.options}
 	if c.policy != nil {
 		w.registry = c.policy.ClosingWrites()

@@ -116,6 +116,40 @@ func TestAbandonedCallSparesAKeyThatWasOldest(t *testing.T) {
 	})
 }
 
+func TestAbandonedCallDeletesOnlyAKeyThatItHasCreatedAfterItsRelease(t *testing.T) {
+	for name, tt := range map[string]struct {
+		released string
+		answer   *mvccpb.KeyValue
+		deletes  bool
+	}{
+		"created":            {"name/1", own, true},
+		"taken over":         {"name/1", keyOf("name/1", 4, 5), false},
+		"another key's turn": {"name/2", own, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withMember(t, func(m *member) {
+				m.acquire(rpc.LockMethod)
+				write := m.expect(txn)
+				m.abandon()
+				m.expectOutcome(errAbandoned)
+				m.begin(rpc.UnlockMethod, asMessage(&unlockRequest{Key: []byte(tt.released)}))
+				m.expect(read).respond(queueOf(keyOf(tt.released, 2, 2)))
+				release := m.expectDeletion(2)
+
+				write.respond(written(tt.answer)) // This response overtakes that of the Unlock.
+				if tt.deletes {
+					m.expectDeletion(5).respond(&pb.TxnResponse{Succeeded: true})
+				}
+				release.respond(&pb.TxnResponse{Succeeded: true})
+				m.expectOutcome(nil)
+				if left := stateOf(m.channel).acquiring; len(left) > 0 {
+					m.Errorf("the channel still remembers %v", left)
+				}
+			})
+		})
+	}
+}
+
 func TestAbandonedCallRepeatsNoWrite(t *testing.T) {
 	withMember(t, func(m *member) {
 		m.acquire(rpc.LockMethod)

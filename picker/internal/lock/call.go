@@ -54,6 +54,9 @@ type call struct {
 	// queuedHeader is that of the first write that was applied, and latestHeader that of the latest response.
 	queuedHeader, latestHeader *pb.ResponseHeader
 
+	// hasMetRelease is set by an Unlock or Resign of the call's key that begins while the call is under way.
+	hasMetRelease atomic.Bool
+
 	// These two are for [call.noteResult], which can run while a goroutine still withdraws the key.
 	latestAttempt atomic.Pointer[inflight.Call]
 	hasWaited     atomic.Bool // It has found the lock taken.

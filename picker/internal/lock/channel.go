@@ -2,6 +2,7 @@ package lock
 
 import (
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 	"weak"
@@ -14,13 +15,15 @@ import (
 // maxHeldKeys bounds the memory for locks that end with their lease, and so never see an Unlock.
 const maxHeldKeys = 4096
 
-// channelState is what the calls of one channel remember. It only saves round trips.
+// channelState is what the calls of one channel remember. No lock depends on it for having one holder.
 type channelState struct {
 	mu        sync.Mutex
 	namespace namespaceFinding
 	// held has the keys that Lock and Campaign have returned. With their revisions, Unlock and Resign need no read. So they
 	// take one round trip as with etcd, and take effect even if the caller does not wait for the response.
 	held map[string]recipe.Revisions
+	// acquiring has the Lock and Campaign calls that are under way for each key, including those that outlast their callers.
+	acquiring map[string][]*call
 }
 
 // namespaceFinding is the result of [namespaceProbe]. Its time is zero before the first.
@@ -62,10 +65,33 @@ func (s *channelState) noteHeld(key string, revisions recipe.Revisions) {
 	s.held[key] = revisions
 }
 
-// takeHeld returns the zero value if the key is not remembered.
-func (s *channelState) takeHeld(key string) recipe.Revisions {
+// beginAcquiring lets a call learn of the releases of its key, until [channelState.endAcquiring].
+func (s *channelState) beginAcquiring(key string, c *call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.acquiring == nil {
+		s.acquiring = make(map[string][]*call)
+	}
+	s.acquiring[key] = append(s.acquiring[key], c)
+}
+
+func (s *channelState) endAcquiring(key string, c *call) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.acquiring[key] = slices.DeleteFunc(s.acquiring[key], func(other *call) bool { return other == c })
+	if len(s.acquiring[key]) == 0 {
+		delete(s.acquiring, key)
+	}
+}
+
+// beginRelease forgets a key and returns its revisions, which are zero if it was not remembered. It also tells the calls that
+// are acquiring the key. That cannot wait for the response to the release, which the response to a later write can overtake.
+func (s *channelState) beginRelease(key string) recipe.Revisions {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.acquiring[key] {
+		c.hasMetRelease.Store(true)
+	}
 	revisions := s.held[key]
 	delete(s.held, key)
 	return revisions

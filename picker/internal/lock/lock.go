@@ -111,7 +111,7 @@ func (c *call) unlock(ctx context.Context) (proto.Message, error) {
 		return nil, err
 	}
 	key := string(request.Key)
-	return c.release(ctx, recipe.Unlock(key, c.state.takeHeld(key)))
+	return c.release(ctx, recipe.Unlock(key, c.state.beginRelease(key)))
 }
 
 func (c *call) resign(ctx context.Context) (proto.Message, error) {
@@ -123,7 +123,7 @@ func (c *call) resign(ctx context.Context) (proto.Message, error) {
 		return c.passOn(ctx) // The member has the error for that.
 	}
 	key := string(request.Leader.Key)
-	return c.release(ctx, recipe.Resign(key, request.Leader.Rev, c.state.takeHeld(key)))
+	return c.release(ctx, recipe.Resign(key, request.Leader.Rev, c.state.beginRelease(key)))
 }
 
 // release leaves the call to a member if our requests cannot succeed, because the member's own Unlock needs less. That

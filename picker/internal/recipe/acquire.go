@@ -135,3 +135,16 @@ func (a *Acquisition) Withdrawal() *pb.TxnRequest {
 	}
 	return deleteIfUnchanged(a.key, a.ownWrite)
 }
+
+// WithdrawalAfterRelease is for a call that is [Done] too late for its caller, who has meanwhile released the key in another
+// turn. If the call has created the key again, nobody holds it and it blocks the queue. The result then deletes the key, and is
+// otherwise nil: a key that the call has only taken over may be that of a holder.
+//
+// A later call of this package cannot lose the key that way, because it writes the key before it succeeds. A call that a member
+// runs takes the key without a write. So without a release, the key has to stay for a retry that may have gone to a member.
+func (a *Acquisition) WithdrawalAfterRelease() *pb.TxnRequest {
+	if a.phase != done || a.seen.Create != a.ownWrite {
+		return nil
+	}
+	return deleteIfUnchanged(a.key, a.ownWrite)
+}

@@ -1,6 +1,7 @@
 package recipe
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,6 +16,9 @@ import (
 //
 // A request and its response are one step of the model. A response that is late equals a next request that is late, and
 // one that is lost equals a failed write that is applied at once.
+//
+// A Lock that is abandoned before it has queued still gets the answer to its write, at any later time or never. The model then
+// withdraws as if an Unlock had begun meanwhile. That includes the runs in which none has, because a withdrawal need not arrive.
 const (
 	lockCalls, unlockCalls = 2, 2
 	// maxFailedWrites bounds the writes that fail and are repeated. Those of abandoned calls come on top.
@@ -28,6 +32,7 @@ type stage uint8
 const (
 	notBegun stage = iota
 	running
+	awaitingLateAnswer
 	ended
 )
 
@@ -75,6 +80,7 @@ type world struct {
 	late         [maxLateWrites]lateWrite
 	failedWrites uint8
 	ownerHolds   bool // A Lock has succeeded, and the owner has begun no Unlock since.
+	hasOrphan    bool // An abandoned Lock has learned that it has created the key, and does not withdraw it.
 }
 
 // event is what happens in one step of the model.
@@ -88,6 +94,7 @@ const (
 	succeeds               event = "succeeds"
 	losesItsPlace          event = "loses its place"
 	isAbandoned            event = "is abandoned"
+	isAnsweredLate         event = "is answered after its caller has left"
 	repeatsAWrite          event = "repeats a write that may still arrive"
 	latePutArrives         event = "a late put arrives"
 	lateDeletionArrives    event = "a late deletion arrives"
@@ -118,7 +125,7 @@ func TestEveryInterleavingHasOneHolder(t *testing.T) {
 	if fault := e.visit(world{}); fault != "" {
 		t.Fatalf("%s, after:\n%s", fault, e.describePath())
 	}
-	for _, needed := range []event{succeeds, losesItsPlace, latePutArrives, lateDeletionArrives} {
+	for _, needed := range []event{succeeds, losesItsPlace, isAnsweredLate, latePutArrives, lateDeletionArrives} {
 		if !e.happened[needed] {
 			t.Errorf("this happens in no interleaving: %s", needed)
 		}
@@ -137,6 +144,8 @@ func (e *exploration) visit(w world) (fault string) {
 		return "the lock has two holders"
 	case w.ownerHolds && !w.store.owner.exists():
 		return "the holder has lost its key, so the next rival makes two holders"
+	case w.hasOrphan:
+		return "the key of an abandoned call has returned"
 	}
 	for _, t := range transitions(w) {
 		e.happened[t.event], e.path = true, append(e.path, t)
@@ -181,6 +190,8 @@ func transitions(w world) []transition {
 			add(begins, i, func(w *world) { w.beginUnlock(i, Unlock(ownerKey, Revisions{})) })
 			add(beginsWithOldRevisions, i, func(w *world) { w.beginUnlock(i, Unlock(ownerKey, Revisions{outdated, outdated})) })
 			add(beginsAsResign, i, func(w *world) { w.beginUnlock(i, Resign(ownerKey, w.store.owner.created, Revisions{})) })
+		case c.stage == awaitingLateAnswer:
+			add(isAnsweredLate, i, func(w *world) { w.answerLate(i) })
 		case c.stage == running:
 			answered := w
 			outcome := answered.answer(i)
@@ -238,6 +249,10 @@ func (w *world) answer(i int) event {
 // abandon leaves the write that is on its way, and the withdrawal, to arrive at any time or never.
 func (w *world) abandon(i int) {
 	c := &w.calls[i]
+	if !c.isUnlock && !c.acquisition.HasQueued() {
+		c.stage = awaitingLateAnswer
+		return
+	}
 	if write, isWrite := c.machine().Next().(Write); isWrite {
 		w.addLateWrite(write.Request)
 	}
@@ -245,6 +260,18 @@ func (w *world) abandon(i int) {
 		w.addLateWrite(withdrawal)
 	}
 	*c = modelCall{stage: ended}
+}
+
+// answerLate applies the write of an abandoned Lock. The call then sends nothing but its withdrawal.
+func (w *world) answerLate(i int) {
+	a, existed := &w.calls[i].acquisition, w.store.owner.exists()
+	w.store.answer(a)
+	if withdrawal := cmp.Or(a.Withdrawal(), a.WithdrawalAfterRelease()); withdrawal != nil {
+		w.addLateWrite(withdrawal)
+	} else {
+		w.hasOrphan = !existed && w.store.owner.exists()
+	}
+	w.calls[i] = modelCall{stage: ended}
 }
 
 func (w *world) addLateWrite(r *pb.TxnRequest) {

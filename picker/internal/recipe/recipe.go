@@ -15,6 +15,7 @@
 //  3. Every write compares the key's mod revision, so a copy that arrives late or twice changes nothing. Only a
 //     creation can pass again, once the key is gone. An abandoned call deletes its key only if its own last write found a
 //     key ahead. If that write found the key oldest, another call with the same lease may already hold the lock under it.
+//     [Acquisition.WithdrawalAfterRelease] is the one exception.
 //
 // TestEveryInterleavingHasOneHolder checks these rules against a model of etcd. A key that is deleted and created again has
 // its own test, TestWaiterWhoseKeyIsDeletedLosesItsPlace.
