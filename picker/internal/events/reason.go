@@ -47,6 +47,7 @@ const (
 	HeldToken          incident.Reason = "held_token"
 	NotResent          incident.Reason = "not_resent"
 	OtherHistory       incident.Reason = "other_history"
+	RevisionUndone     incident.Reason = "revision_undone"
 	NotResumable       incident.Reason = "not_resumable"
 	Compacted          incident.Reason = "compacted"
 	Refused            incident.Reason = "refused"
@@ -73,7 +74,7 @@ func init() {
 	incident.Declare(incident.Ended, incident.Write, MemberLeft, LeaderLost, EndpointRemoved, ConnectionReplaced, NoLeader, Timeout, HeldToken, NotResent)
 	incident.Declare(incident.Ended, incident.Read, HeldToken)
 	incident.Declare(incident.Ended, incident.WatchStream, Token, Refused, OtherHistory, NotResumable, NoMember)
-	incident.Declare(incident.Ended, incident.Watch, Token, Refused, Compacted)
+	incident.Declare(incident.Ended, incident.Watch, Token, Refused, Compacted, RevisionUndone)
 	incident.Declare(incident.Ended, incident.KeepAliveStream, NoMember)
 	incident.Declare(incident.Ended, incident.ObserveStream, NoMember, Refused)
 	incident.Declare(incident.Ended, incident.OtherStream, MemberLeft)

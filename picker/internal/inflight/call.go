@@ -96,6 +96,8 @@ func (p Placement) SeesOutage() bool { return p.Policy != nil && p.Policy.SeesOu
 type Policy interface {
 	// Newest returns the record of the newest revision that its calls have seen.
 	Newest() *Newest
+	// HighWater returns the record of the highest revision that its watches have seen.
+	HighWater() *HighWater
 	// HasUntried reports whether a member that is not among the refusers can take the request.
 	HasUntried(rpc.Request, Refusers) bool
 	// HasLaterTerm reports whether a usable member, other than the sender and the refusers, is in a later term than a header.

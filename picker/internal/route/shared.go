@@ -26,6 +26,7 @@ type shared struct {
 	turns     turns
 	order     writeOrder
 	newest    inflight.Newest
+	highWater inflight.HighWater
 	latest    atomic.Pointer[routes]
 	incidents atomic.Pointer[incident.Log]
 	leases    *leaselog.Monitor
@@ -52,6 +53,9 @@ func newShared() *shared {
 
 // Newest implements [inflight.Policy].
 func (s *shared) Newest() *inflight.Newest { return &s.newest }
+
+// HighWater implements [inflight.Policy].
+func (s *shared) HighWater() *inflight.HighWater { return &s.highWater }
 
 // HasUntried implements [inflight.Policy].
 func (s *shared) HasUntried(r rpc.Request, refusers inflight.Refusers) bool {

@@ -178,6 +178,7 @@ func (s *Stream) RecvMsg(m any) error {
 	s.call.NoteResult(nil)
 	if r, ok := m.(*pb.WatchResponse); ok {
 		s.call.Observe(r.GetHeader())
+		s.HighWater().Observe(time.Now(), r.GetHeader())
 		s.progress.onResponse(s.call, r)
 	}
 	if s.call.IsStreamedList() {
@@ -294,6 +295,14 @@ func (s *Stream) NewestRevision() int64 {
 		}
 	}
 	return 0
+}
+
+// HighWater returns that of the stream's policy. A stream that our policy has not placed gets an empty one.
+func (s *Stream) HighWater() *inflight.HighWater {
+	if policy := s.placement().Policy; policy != nil {
+		return policy.HighWater()
+	}
+	return &inflight.HighWater{}
 }
 
 // RunningSince returns since when the cluster has certainly not been restored, or nil.

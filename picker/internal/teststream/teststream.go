@@ -29,10 +29,14 @@ type message = any
 type Cluster struct {
 	inflight.Policy // Streams do not use its other methods.
 	members         [3]inflight.Conn
+	highWater       inflight.HighWater
 
 	mu      sync.Mutex
 	streams []*Stream
 }
+
+// HighWater implements inflight.Policy.
+func (c *Cluster) HighWater() *inflight.HighWater { return &c.highWater }
 
 // HasUntried implements inflight.Policy.
 func (c *Cluster) HasUntried(_ rpc.Request, refusers inflight.Refusers) bool {

@@ -39,5 +39,6 @@
 //	progress.go   progress requests, and when a stream has caught up
 //	trust.go      whose progress replies are reliable
 //	history.go    restored clusters, and the reads that let a compacted watch continue
+//	undone.go     ending a watch whose start revision a restore has undone
 //	rewind.go     taking the watches back to the client's own revisions, in case the cluster is being restored
 package resume

@@ -35,6 +35,8 @@ type Response struct {
 	Progress *pb.WatchResponse
 	// WasMoved is set if the response ends a watch that has not caught up since the session moved it.
 	WasMoved bool
+	// WasUndone is set if the response ends a watch whose start revision a restore has undone, see [Session.OnStartRead].
+	WasUndone bool
 }
 
 // Kind tells the responses that etcd could have sent from those that the watch protocol has no message for.

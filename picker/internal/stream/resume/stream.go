@@ -27,6 +27,7 @@ type Stream struct {
 	holdsRejections bool                       // See HoldRejections.
 	rejectNewReason string                     // See RejectNewWatches.
 	keyReads        map[string][]*subscription // The subscriptions whose key read has not been taken yet, by key.
+	doubted         []*watch                   // The watches whose StartRead has not been taken yet.
 	outbox          []*pb.WatchRequest         // The requests that wait to be sent, other than create requests.
 	fragments       []*mvccpb.Event            // The events of an unfinished response. etcd sends nothing between its fragments.
 	progress        progress

@@ -45,6 +45,7 @@ type attempt struct {
 	isForNewWatch          bool // It was opened only because a new watch was rejected.
 	loggingIn, awaitsLogin bool // The goroutine of logIn is running, or that of awaitLogin has been started.
 	sending, reading       bool // The goroutine of sendRequests, or that of readKeys, is running.
+	verifyingStarts        bool // The goroutine of verifyStarts is running.
 	stopped                bool // It has been canceled, and its responses no longer count.
 }
 
@@ -192,6 +193,9 @@ func (a *attempt) deliver(opened *send.Stream, r *pb.WatchResponse) (continues, 
 	a.update(func() {
 		a.hasResponded = true
 		a.owner.lastResponse = time.Now()
+		if r.GetCreated() {
+			a.state.DoubtStart(r, revisionBeforeOutage(opened, a.owner.lastResponse))
+		}
 		switch {
 		case r.GetCreated() && r.GetCanceled(): // The member has rejected a create request.
 			continues = a.onRejection(r)
@@ -225,7 +229,7 @@ func (a *attempt) tick() {
 	a.owner.noteHeldWatches()
 }
 
-// startIO starts a goroutine for the requests and one for the key reads that the session has queued, unless they are
+// startIO starts a goroutine for the requests and one for each kind of read that the session has queued, unless they are
 // running. The receiver may be nil.
 func (a *attempt) startIO() {
 	if a == nil || a.stream == nil {
@@ -240,6 +244,11 @@ func (a *attempt) startIO() {
 		a.reading = true
 		reads := a.state.TakeKeyReads()
 		a.owner.running.Go(func() { a.readKeys(opened, reads) })
+	}
+	if !a.verifyingStarts && a.state.HasStartRead() {
+		a.verifyingStarts = true
+		read := a.state.TakeStartRead()
+		a.owner.running.Go(func() { a.verifyStarts(opened, read) })
 	}
 }
 

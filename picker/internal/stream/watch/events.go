@@ -96,7 +96,7 @@ func (s *stream) noteHeldWatches() {
 	})
 }
 
-// noteResponse sees each response that the client is given. It reports a watch that has ended because it had to move.
+// noteResponse sees each response that the client is given. It reports a watch that has ended because of a move or a restore.
 func (s *stream) noteResponse(r resume.Response) {
 	isEnd := r.GetCanceled() || r.GetCompactRevision() != 0
 	if !isEnd && !r.GetCreated() {
@@ -104,7 +104,7 @@ func (s *stream) noteResponse(r resume.Response) {
 	}
 	watchID := slog.Int64("watch_id", r.GetWatchId())
 	switch {
-	case r.WasMoved:
+	case r.WasMoved, r.WasUndone:
 		s.planner.Events.Note(explainLostWatch(r), watchID)
 	case isEnd:
 		s.planner.Events.Debug("a watch is canceled, compacted or refused", watchID, slog.Int64("compact_revision", r.GetCompactRevision()))
@@ -116,6 +116,10 @@ func (s *stream) noteResponse(r resume.Response) {
 func explainLostWatch(r resume.Response) incident.Event {
 	e := incident.Event{Action: incident.Ended, Kind: incident.Watch, Weight: incident.Serious}
 	switch {
+	case r.WasUndone:
+		e.Reason = events.RevisionUndone
+		e.Detail = "a watch was ended as compacted, because the cluster no longer has the revision from which it had to continue, as after a restore from a snapshot"
+		e.Remedy = "the client has to read its keys again, and watch from that revision; restore with --bump-revision and --mark-compacted, or other watches can miss events"
 	case r.GetCompactRevision() != 0:
 		e.Reason, e.Detail = events.Compacted, "a watch was ended after a move, because etcd has compacted the revision from which it had to continue"
 		e.Remedy = "the client has to read its keys again, and watch from that revision"

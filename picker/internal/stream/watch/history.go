@@ -54,7 +54,7 @@ func (a *attempt) verifyHistory(opened *send.Stream, first *pb.WatchResponse) (d
 		check := a.owner.session.HistoryCheck()
 		a.owner.running.Go(func() {
 			defer verified()
-			switch current, err := a.readAtMember(opened, check); {
+			switch current, err := a.readAtMember(a.ctx, opened, check); {
 			case rpc.IsNoLeader(err):
 				a.update(func() { a.owner.onEnd(a, err) })
 			case err != nil:
@@ -72,21 +72,26 @@ func (a *attempt) verifyHistory(opened *send.Stream, first *pb.WatchResponse) (d
 
 // readAtMember makes a read at the member of a gRPC stream, and returns its header. It retries while that member is
 // unavailable.
-func (a *attempt) readAtMember(opened *send.Stream, read *pb.RangeRequest) (*pb.ResponseHeader, error) {
+func (a *attempt) readAtMember(ctx context.Context, opened *send.Stream, read *pb.RangeRequest) (*pb.ResponseHeader, error) {
 	sameMember, _ := opened.SameMember()
 	for {
-		r, err := pb.NewKVClient(a.owner.conn).Range(a.ctx, read, sameMember, grpc.WaitForReady(true))
-		if !send.CanReopen(err) || !send.Sleep(a.ctx, maxReopenPause) {
+		r, err := pb.NewKVClient(a.owner.conn).Range(ctx, read, sameMember, grpc.WaitForReady(true))
+		if !send.CanReopen(err) || !send.Sleep(ctx, maxReopenPause) {
 			return r.GetHeader(), err
 		}
 	}
 }
 
-// clusterKeptRunning reports whether the cluster has certainly not been restored since the watches got their revisions. That
-// is so if the client has been connected to some healthy member throughout, because a restore stops all of them.
+// clusterKeptRunning reports whether the cluster has certainly not been restored since the watches got their revisions.
 func (a *attempt) clusterKeptRunning(opened *send.Stream) bool {
+	return hasKeptRunning(opened, a.revisionsLearnedSince)
+}
+
+// hasKeptRunning reports whether the cluster has certainly not been restored since the given time. That is so if the client
+// has been connected to some healthy member throughout, because a restore stops all of them.
+func hasKeptRunning(opened *send.Stream, from time.Time) bool {
 	since := opened.RunningSince()
-	return since != nil && since.Sub(a.revisionsLearnedSince) < minRestoreTime
+	return since != nil && since.Sub(from) < minRestoreTime
 }
 
 // rewindAfterOutage rewinds the watches if all members may have been down since the stream's last response. We could not
@@ -99,6 +104,29 @@ func (s *stream) rewindAfterOutage(now time.Time) {
 	if runningSince.Sub(s.lastResponse) >= minRestoreTime {
 		s.session.Rewind()
 	}
+}
+
+// revisionBeforeOutage returns the highest revision that the watches of any stream have seen, if the cluster may have been
+// restored since. Otherwise it returns zero, so that a member which lags in a running cluster costs no read.
+func revisionBeforeOutage(opened *send.Stream, now time.Time) int64 {
+	mark := opened.HighWater().Mark(now)
+	if hasKeptRunning(opened, mark.At) {
+		return 0
+	}
+	return mark.Revision
+}
+
+// verifyStarts ends the watches whose start revision a restore has undone. They run while it waits for the read, so a member
+// without a quorum delays nothing. If the member refuses the read, they continue as on a direct connection.
+func (a *attempt) verifyStarts(opened *send.Stream, read resume.StartRead) {
+	// The first member of a restored cluster creates watches before there is a leader.
+	current, _ := a.readAtMember(rpc.AwaitLeader.Replace(a.ctx), opened, read.Request)
+	a.update(func() {
+		a.verifyingStarts = false
+		if hasEndedAny := a.owner.session.OnStartRead(read, current); hasEndedAny {
+			opened.HighWater().NoteUndone(time.Now())
+		}
+	})
 }
 
 // readKeys reads the keys of the watches that the member has reported as compacted. The session lets such a watch continue
