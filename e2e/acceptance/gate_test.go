@@ -17,8 +17,8 @@ import (
 
 	"github.com/quorumwise/quorumwise/client"
 	"github.com/quorumwise/quorumwise/e2e/cluster"
-	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
 // The tests in this file show that the check before a write has no side effects.
