@@ -49,7 +49,11 @@ func TestWatchEndsOnlyIfAReadShowsThatItsStartIsUndone(t *testing.T) {
 				t.Fatalf("a read is queued: %t, want %t", st.HasStartRead(), tt.reads)
 			}
 			if tt.reads {
-				s.OnStartRead(st.TakeStartRead(), tt.read)
+				read := st.TakeStartRead()
+				if read.Request.GetSerializable() {
+					t.Error("a member that lags could answer the read with its old revision")
+				}
+				s.OnStartRead(read, tt.read)
 			}
 			r, _ := s.TakeResponse()
 			if ends := r.GetCompactRevision() == memberRevision && r.WasUndone; ends != tt.ends || s.HasWatches() == tt.ends {
