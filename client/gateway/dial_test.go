@@ -9,7 +9,7 @@ import (
 )
 
 func TestNameOfTheGatewayItselfIsNotDialled(t *testing.T) {
-	t.Setenv("HTTPS_PROXY", "") // A proxy would be asked if the direct connection is slow.
+	t.Setenv("HTTPS_PROXY", "") // The name would be left to a proxy.
 	t.Setenv("https_proxy", "")
 	testdns.Use(t, func() []string { return nil })
 	g := newGateway(Config{}, listenOnLoopback(t))

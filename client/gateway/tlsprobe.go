@@ -62,7 +62,7 @@ func (m *grpcMode) explainMissingConnection(ctx context.Context) {
 func (m *grpcMode) probeTLS(ctx context.Context, address string) *prober.Warning {
 	ctx, cancel := context.WithTimeout(ctx, tlsProbeInterval)
 	defer cancel()
-	conn, err := m.parts.dial(ctx, address)
+	conn, err := m.parts.relay.Dial(ctx, address)
 	if err != nil {
 		return nil
 	}

@@ -21,8 +21,6 @@ const (
 	dnsVariable = "QUORUMWISE_DNS"
 	// testDomain is reserved for tests by RFC 2606.
 	testDomain = ".test"
-	// testDomainInNoProxy also has the form with a final dot, as in SRV targets, which NO_PROXY takes for another name.
-	testDomainInNoProxy = testDomain + "," + testDomain + "."
 )
 
 // zone holds the A records of all clusters, because the resolver is global to the process too.
@@ -49,7 +47,7 @@ func zoneKey(name string) string { return strings.ToLower(strings.TrimSuffix(nam
 // UseDNS makes this process resolve only the names of [SetRecords] and of the hosts file, and reach
 // them without a proxy. Call it from TestMain, before any lookup.
 func UseDNS() {
-	os.Setenv("NO_PROXY", testDomainInNoProxy+","+cmp.Or(os.Getenv("NO_PROXY"), os.Getenv("no_proxy")))
+	os.Setenv("NO_PROXY", testDomain+","+cmp.Or(os.Getenv("NO_PROXY"), os.Getenv("no_proxy")))
 	if net.DefaultResolver != zoneResolver { // A simulation calls this again, when others may be dialling.
 		net.DefaultResolver = zoneResolver
 	}

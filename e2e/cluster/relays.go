@@ -160,7 +160,7 @@ func (r *Relays) Command(host, program string, args ...string) (*exec.Cmd, error
 	}
 	cmd := exec.Command(program, args...)
 	cmd.Env = append(os.Environ(), "HTTPS_PROXY=http://"+proxy, "https_proxy=http://"+proxy,
-		"NO_PROXY="+testDomainInNoProxy, "no_proxy="+testDomainInNoProxy, dnsVariable+"="+dns)
+		"NO_PROXY="+testDomain, "no_proxy="+testDomain, dnsVariable+"="+dns)
 	return cmd, nil
 }
 

@@ -22,10 +22,18 @@ func Proxy(ctx context.Context, address string) *url.URL {
 		return nil
 	}
 	_, notIP := netip.ParseAddrPort(address)
-	if name := serverNameOf(ctx); notIP == nil && name != "" && proxyOf(name) == nil {
+	if name := serverNameOf(ctx); notIP == nil && name != "" && isExempt(name) {
+		return nil
+	}
+	if isExempt(address) {
 		return nil
 	}
 	return proxyOf(address)
+}
+
+// isExempt also tries a name without its final dot, which the target of an SRV record has and NO_PROXY usually lacks.
+func isExempt(hostPort string) bool {
+	return proxyOf(hostPort) == nil || proxyOf(WithoutFinalDot(hostPort)) == nil
 }
 
 // proxyOf reads the environment as net/http does for gRPC. The defaults of httpproxy would prefer the names in lower case.

@@ -13,7 +13,8 @@ func TestProxyExceptions(t *testing.T) {
 	}{
 		{"far.test:1", "", true},
 		{"a.near.test:1", "", false},
-		{"a.near.test.:1", "", true}, // gRPC does not ignore a final dot either.
+		{"a.near.test.:1", "", false},
+		{"192.0.2.99:1", "a.near.test.:1", false},
 		{"127.0.0.1:1", "", false},
 		{"unix:etcd.sock", "", false},
 		{"192.0.2.99:1", "", true},

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/cenkalti/backoff/v4"
+
+	"github.com/quorumwise/quorumwise/membership/endpoint"
 )
 
 const (
@@ -87,9 +89,17 @@ func (r *Relay) Endpoints() []string {
 	return r.candidates(time.Now())
 }
 
+// Dial connects to an endpoint on the path that its quorum checks take: NO_PROXY also exempts the addresses behind a name.
+func (r *Relay) Dial(ctx context.Context, address string) (net.Conn, error) {
+	r.mu.Lock()
+	name := r.view.ServerNames[address]
+	r.mu.Unlock()
+	return r.config.Dial(endpoint.WithServerName(ctx, name), address)
+}
+
 // DialEndpoint connects for HTTP/1.1. The relay neither counts nor closes that connection.
 func (r *Relay) DialEndpoint(ctx context.Context, endpoint string) (net.Conn, error) {
-	conn, err := r.config.Dial(ctx, endpoint)
+	conn, err := r.Dial(ctx, endpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +157,7 @@ func (r *Relay) dialWithTimeout(ctx context.Context, address string) (net.Conn, 
 	defer cancel()
 	timeout := time.AfterFunc(r.config.DialTimeout, cancel)
 	defer timeout.Stop()
-	return r.config.Dial(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+	return r.Dial(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		DNSStart: func(httptrace.DNSStartInfo) { timeout.Stop() },
 		DNSDone:  func(httptrace.DNSDoneInfo) { timeout.Reset(r.config.DialTimeout) },
 	}), address)

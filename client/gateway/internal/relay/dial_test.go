@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorumwise/quorumwise/client/gateway/internal/testdns"
+	"github.com/quorumwise/quorumwise/membership/endpoint"
 	"github.com/quorumwise/quorumwise/prober"
 )
 
@@ -60,5 +61,23 @@ func TestSharedEndpointIsTheLastResort(t *testing.T) {
 	}
 	if _, err := r.tryEachMember(t.Context(), nil, nil); err != nil || !slices.Equal(dialled, []string{"b", "a", "shared"}) {
 		t.Errorf("dialled %v: %v", dialled, err)
+	}
+}
+
+func TestAddressOfANameInNoProxyIsRelayedWithoutTheProxy(t *testing.T) {
+	t.Setenv("HTTPS_PROXY", "proxy.test:3128")
+	t.Setenv("NO_PROXY", "near.test")
+	var proxied []string
+	r := New(Config{Dial: func(ctx context.Context, address string) (net.Conn, error) {
+		if endpoint.Proxy(ctx, address) != nil {
+			proxied = append(proxied, address)
+		}
+		return nil, net.ErrClosed
+	}})
+	const near, far = "192.0.2.1:2379", "192.0.2.2:2379"
+	r.SetView(View{Shared: []string{near, far}, ServerNames: map[string]string{near: "near.test:2379", far: "far.test:2379"}})
+	r.tryEachMember(t.Context(), nil, nil)
+	if len(proxied) != 1 || proxied[0] != far {
+		t.Errorf("%v have a proxy, want only %s", proxied, far)
 	}
 }
