@@ -32,6 +32,11 @@ func Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientCo
 	case lock.Answers(method):
 		return interceptLock(ctx, chain.Call{Method: method, Request: req, Reply: reply, Channel: cc, Next: invoke, Options: opts})
 	}
+	if txn, isTxn := req.(*pb.TxnRequest); isTxn {
+		if err := lock.AwaitWithdrawals(ctx, cc, txn); err != nil {
+			return err
+		}
+	}
 	return send.Unary(ctx, method, req, reply, cc, invoke, opts...)
 }
 

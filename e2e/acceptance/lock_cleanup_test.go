@@ -14,6 +14,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -251,6 +252,44 @@ func TestKeyOfAnAbandonedLockStaysAwayAfterAThaw(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		if returned := countKeys(t, admin, lockName); returned != 0 {
 			t.Errorf("%d of %d keys have returned", returned, contenders)
+		}
+	})
+}
+
+// Go's Mutex takes an existing key of its lease without a write. The thawed leader answers late, so the returned keys stay a while.
+func TestWithdrawalOfAReturnedKeyTakesNoMutexFromItsHolder(t *testing.T) {
+	simulateWithEachEntry(t, func(t *testing.T, via entry) {
+		const contenders, deadline, freeze = 20, 500 * time.Millisecond, 5 * time.Second
+		c := start(t, cluster.Config{})
+		cli := via.opener(t, c)()
+		session, err := concurrency.NewSession(cli)
+		must(t, err)
+		defer session.Orphan()
+		conn, lease := cli.ActiveConnection(), int64(session.Lease())
+		leader, admin := leaderOf(t, c), followersOf(t, c)[0].Client()
+		thaw := loseLeaderUnnoticed(t, c, fault.Frozen, cli)
+		thawsAt := time.Now().Add(freeze)
+		var turns sync.WaitGroup
+		for i := range contenders {
+			turns.Go(func() {
+				name := fmt.Sprint(lockName, i)
+				if _, err := lockCall.call(harnessContext(t, deadline), conn, name, lease); err == nil {
+					t.Errorf("%s was taken at a frozen leader", name)
+				}
+				release, err := lockCall.call(t.Context(), conn, name, lease)
+				must(t, err)
+				must(t, release(t.Context()))
+				time.Sleep(time.Until(thawsAt) + time.Duration(i)*50*time.Millisecond)
+				must(t, concurrency.NewMutex(session, name).Lock(t.Context()))
+			})
+		}
+		time.Sleep(freeze)
+		must(t, c.SetClientFault(leader, cluster.Fault{Delay: 500 * time.Millisecond}))
+		thaw()
+		turns.Wait()
+		time.Sleep(3 * time.Second)
+		if held := countKeys(t, admin, lockName); held != contenders {
+			t.Errorf("%d of %d holders have lost their keys", contenders-held, contenders)
 		}
 	})
 }

@@ -31,9 +31,11 @@ func (c *call) leaseOrNew(ctx context.Context, lease int64) (int64, error) {
 // answered it, or when the channel is closed.
 func (c *call) acquire(ctx context.Context, machine *recipe.Acquisition) error {
 	key, outcome := string(machine.Key()), make(chan error)
+	c.ended = make(chan struct{})
 	c.state.beginAcquiring(key, c)
 	go func() {
 		stack.Grow()
+		defer close(c.ended)
 		defer c.state.endAcquiring(key, c)
 		var w withdrawal
 		err := c.awaitTurn(ctx, machine, &w)
@@ -53,6 +55,7 @@ func (c *call) acquire(ctx context.Context, machine *recipe.Acquisition) error {
 	case err := <-outcome:
 		return err
 	case <-ctx.Done():
+		c.isAbandoned.Store(true)
 		return ctx.Err()
 	}
 }

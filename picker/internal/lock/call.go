@@ -56,6 +56,9 @@ type call struct {
 
 	// hasMetRelease is set by an Unlock or Resign of the call's key that begins while the call is under way.
 	hasMetRelease atomic.Bool
+	// isAbandoned is set when the caller of a Lock or Campaign has left, and ended is closed when its goroutine has too.
+	isAbandoned atomic.Bool
+	ended       chan struct{}
 
 	// These two are for [call.noteResult], which can run while a goroutine still withdraws the key.
 	latestAttempt atomic.Pointer[inflight.Call]

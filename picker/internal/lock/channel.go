@@ -15,7 +15,7 @@ import (
 // maxHeldKeys bounds the memory for locks that end with their lease, and so never see an Unlock.
 const maxHeldKeys = 4096
 
-// channelState is what the calls of one channel remember. No lock depends on it for having one holder.
+// channelState is what the calls of one channel remember.
 type channelState struct {
 	mu        sync.Mutex
 	namespace namespaceFinding

@@ -9,6 +9,7 @@
 //	call.go       sends the requests of a recipe, and repeats them; errors.go says when, and what the caller is told
 //	wait.go       waits for the deletion of the key ahead
 //	namespace.go  leaves the RPCs to a grpc-proxy that adds a namespace
+//	takeover.go   keeps Go's Mutex and Election from taking a key that is about to be withdrawn
 //	channel.go    what the calls of one channel remember
 package lock
 
