@@ -63,6 +63,7 @@ func playPrepared(t *testing.T, c Config, prepare, tell func(*story)) {
 		defer func() {
 			stop()
 			running.Wait()
+			synctest.Wait() // net/http closes the connection of a cancelled request in a goroutine of its own.
 			if left := s.relay.Usage(); len(left.Endpoints) > 0 || left.Dialling != 0 {
 				t.Errorf("%+v is left", left)
 			}

@@ -86,11 +86,18 @@ func speaksTLS(ctx context.Context, conn net.Conn, serverName string) bool {
 	return err == nil || errors.As(err, new(*tls.CertificateVerificationError))
 }
 
-// wantsCertificate reports whether a server that config trusts asks for a client certificate.
+// wantsCertificate reports whether a server that config trusts asks for a client certificate, and refuses to go on without
+// one. A proxy can ask for one that is optional.
 func wantsCertificate(ctx context.Context, conn net.Conn, serverName string, config *tls.Config) bool {
-	errAsked := errors.New("the server has asked for a certificate")
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	wasAsked := false
 	config = config.Clone()
 	config.ServerName = serverName
-	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return nil, errAsked }
-	return errors.Is(tls.Client(conn, config).HandshakeContext(ctx), errAsked)
+	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		wasAsked = true
+		return &tls.Certificate{}, nil
+	}
+	_, err := tls.Client(conn, config).Read(make([]byte, 1)) // In TLS 1.3, the refusal follows the handshake.
+	alert, isAlert := errors.AsType[*net.OpError](err)
+	return wasAsked && isAlert && alert.Op == "remote error"
 }

@@ -14,9 +14,9 @@ type connection struct {
 	client, member net.Conn // client is nil if the gateway itself uses the member's connection.
 	toMember       valve
 	began          time.Time
-	wasSpared      bool   // That has been logged. The lock of the relay guards it.
-	isHeld         bool   // The lock of the relay guards it.
-	closeIfIdle    func() // It is nil unless client is. Only the gateway's own HTTP client knows that no request is in flight.
+	wasSpared      bool        // That has been logged. The lock of the relay guards it.
+	isHeld         bool        // The lock of the relay guards it.
+	owner          *HTTPClient // It is set if client is nil.
 	download       downloadMeter
 	host           atomic.Pointer[string] // It is set once the client's first bytes have passed.
 }
@@ -30,7 +30,11 @@ func (c *connection) dialledHost() string {
 }
 
 func (c *connection) link() link {
-	return link{endpoint: c.endpoint, remote: c.member.RemoteAddr().String(), progress: c.download.lastProgress(), lastRequest: c.toMember.lastUse()}
+	l := link{endpoint: c.endpoint, remote: c.member.RemoteAddr().String(), progress: c.download.lastProgress()}
+	if c.owner == nil || c.owner.writes.Load() > 0 {
+		l.lastRequest = c.toMember.lastUse()
+	}
+	return l
 }
 
 // run copies bytes in both directions until either connection ends. It reports whether the member hung up

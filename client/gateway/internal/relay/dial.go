@@ -29,14 +29,14 @@ var errNoMember = errors.New("no member accepts the connection")
 
 // connect tries one member after the other until one takes the connection. Each has the dial timeout to accept it, and
 // a shared endpoint is the last resort. If none accepts, connect holds the client and tries again until connectTimeout.
-func (r *Relay) connect(ctx context.Context, client net.Conn, closeIfIdle func()) (*connection, error) {
+func (r *Relay) connect(ctx context.Context, client net.Conn, owner *HTTPClient) (*connection, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	pauses := backoff.NewExponentialBackOff(backoff.WithInitialInterval(redialPause), backoff.WithMaxInterval(maxRedialPause))
-	return backoff.RetryWithData(func() (*connection, error) { return r.tryEachMember(ctx, client, closeIfIdle) }, backoff.WithContext(pauses, ctx))
+	return backoff.RetryWithData(func() (*connection, error) { return r.tryEachMember(ctx, client, owner) }, backoff.WithContext(pauses, ctx))
 }
 
-func (r *Relay) tryEachMember(ctx context.Context, client net.Conn, closeIfIdle func()) (*connection, error) {
+func (r *Relay) tryEachMember(ctx context.Context, client net.Conn, owner *HTTPClient) (*connection, error) {
 	var tried []string
 	for ctx.Err() == nil {
 		address, ok := r.reserve(tried)
@@ -50,7 +50,7 @@ func (r *Relay) tryEachMember(ctx context.Context, client net.Conn, closeIfIdle 
 			continue
 		}
 		limitRetransmissions(member)
-		c := &connection{endpoint: address, client: client, member: member, toMember: valve{member: member}, began: time.Now(), closeIfIdle: closeIfIdle}
+		c := &connection{endpoint: address, client: client, member: member, toMember: valve{member: member}, began: time.Now(), owner: owner}
 		if r.register(c) {
 			return c, nil
 		}

@@ -35,7 +35,7 @@ type link struct {
 	endpoint    string    // As it was dialled.
 	remote      string    // The IP address and port that it reached.
 	progress    time.Time // When a download last advanced.
-	lastRequest time.Time // When bytes of the client last passed to the member.
+	lastRequest time.Time // When bytes of the client last passed to the member. It is zero if they cannot have been a write.
 }
 
 // decide returns what to do with a connection, and because of which member.

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"bufio"
 	"context"
 	"io"
 	"net"
@@ -158,6 +159,27 @@ func TestHTTPRequestInFlightIsAnsweredAndTheNextOneDoesNotWait(t *testing.T) {
 			if answered += put(); answered != "ab" || time.Since(began) != 0 {
 				t.Errorf("the members %q have answered, the second after %v, want a and then b at once", answered, time.Since(began))
 			}
+		})
+	}
+}
+
+func TestOnlyHTTPRequestsThatCanWriteAreHeld(t *testing.T) {
+	for _, tt := range []struct {
+		method, upgrade string
+		want            time.Duration
+	}{{http.MethodGet, "", 0}, {http.MethodPut, "", requestTimeout}, {http.MethodGet, "websocket", requestTimeout}} {
+		synctest.Test(t, func(t *testing.T) {
+			dialled, member := net.Pipe()
+			r, setStates := runRelay(t, func(context.Context, string) (net.Conn, error) { return dialled, nil })
+			request := httptest.NewRequest(tt.method, "/", nil)
+			request.ProtoMajor = 2 // A failure in HTTP/1 would abort the handler.
+			request.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {tt.upgrade}}
+			go r.NewHTTPClient().ServeHTTP(httptest.NewRecorder(), request)
+			if _, err := http.ReadRequest(bufio.NewReader(member)); err != nil {
+				t.Fatal(err)
+			}
+			setStates("uh")
+			expectEnd(t, member, tt.want)
 		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -26,24 +27,38 @@ var errConnectionLimit = errors.New("the gateway has reached its connection limi
 type HTTPClient struct {
 	transport *http.Transport
 	proxy     *httputil.ReverseProxy
+	writes    atomic.Int64 // The requests in flight for which [mayWrite] holds.
 }
 
 // NewHTTPClient returns the handler for one client's connection, which has to be closed. It has its own connections to
 // members, and makes the first with its first request. The connections of all such handlers together are limited, see
 // [Relay.dialForHTTP].
 func (r *Relay) NewHTTPClient() *HTTPClient {
-	transport := &http.Transport{MaxIdleConnsPerHost: 1, IdleConnTimeout: idleTimeout, DisableCompression: true}
-	transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return r.dialForHTTP(ctx, transport.CloseIdleConnections)
+	c := &HTTPClient{}
+	c.transport = &http.Transport{
+		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return r.dialForHTTP(ctx, c) },
+		MaxIdleConnsPerHost: 1, IdleConnTimeout: idleTimeout, DisableCompression: true,
 	}
-	return &HTTPClient{transport, &httputil.ReverseProxy{Transport: transport, Rewrite: keepRequest, ErrorLog: Unlogged, ErrorHandler: reportFailure}}
+	c.proxy = &httputil.ReverseProxy{Transport: c.transport, Rewrite: keepRequest, ErrorLog: Unlogged, ErrorHandler: reportFailure}
+	return c
 }
 
 // Unlogged takes what net/http says about broken connections, which any client could fill the log with.
 var Unlogged = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
 
 // ServeHTTP implements http.Handler.
-func (c *HTTPClient) ServeHTTP(w http.ResponseWriter, r *http.Request) { c.proxy.ServeHTTP(w, r) }
+func (c *HTTPClient) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if mayWrite(r) {
+		c.writes.Add(1)
+		defer c.writes.Add(-1)
+	}
+	c.proxy.ServeHTTP(w, r)
+}
+
+// mayWrite reports whether a request needs a hold. A WebSocket begins with a GET too, and can carry any call.
+func mayWrite(r *http.Request) bool {
+	return r.Method != http.MethodGet || r.Header.Get("Upgrade") != ""
+}
 
 // Close ends the connections to members, each as soon as it has no request.
 func (c *HTTPClient) Close() { c.transport.CloseIdleConnections() }
@@ -69,9 +84,7 @@ func reportFailure(w http.ResponseWriter, r *http.Request, err error) {
 // dialForHTTP returns a connection to a member, which ends when that member is ejected. It counts against the limit,
 // because a client of HTTP/2 needs one for each concurrent request. While --max-connections of them are open, a further
 // request waits for slotWait, and then fails as [reportFailure] says: with status 503 in HTTP/2.
-//
-// closeIdle keeps the next request off a held connection. It also closes one that becomes idle before that request.
-func (r *Relay) dialForHTTP(ctx context.Context, closeIdle func()) (net.Conn, error) {
+func (r *Relay) dialForHTTP(ctx context.Context, owner *HTTPClient) (net.Conn, error) {
 	waiting, cancel := context.WithTimeout(ctx, slotWait)
 	defer cancel()
 	if r.httpSlots.Acquire(waiting, 1) != nil {
@@ -80,7 +93,7 @@ func (r *Relay) dialForHTTP(ctx context.Context, closeIdle func()) (net.Conn, er
 		}
 		return nil, errConnectionLimit
 	}
-	c, err := r.connect(ctx, nil, closeIdle)
+	c, err := r.connect(ctx, nil, owner)
 	if err != nil {
 		r.httpSlots.Release(1)
 		return nil, err

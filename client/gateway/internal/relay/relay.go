@@ -96,7 +96,8 @@ func (r *Relay) SetView(v View) {
 // eject holds the connections that have to leave their member, and closes those whose hold has ended. While any is spared
 // or held, it is called again soon.
 func (r *Relay) eject() {
-	var held, ended []*connection
+	var owners []*HTTPClient
+	var ended []*connection
 	now := time.Now()
 	r.mu.Lock()
 	for c := range r.connections {
@@ -106,22 +107,23 @@ func (r *Relay) eject() {
 		if !c.isHeld {
 			continue
 		}
+		if c.owner != nil {
+			owners = append(owners, c.owner)
+		}
 		if now.Before(r.view.holdEnd(c.link())) {
-			held = append(held, c)
+			signal(r.review)
 			continue
 		}
 		r.unregister(c)
 		ended = append(ended, c)
 	}
 	r.mu.Unlock()
+	for _, owner := range owners {
+		// That keeps the next request off the connection, because one in use is then closed as soon as it becomes idle.
+		owner.transport.CloseIdleConnections()
+	}
 	for _, c := range ended {
 		c.close()
-	}
-	for _, c := range held {
-		signal(r.review)
-		if c.closeIfIdle != nil {
-			c.closeIfIdle()
-		}
 	}
 }
 

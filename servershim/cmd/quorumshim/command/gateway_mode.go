@@ -4,6 +4,7 @@ package command
 // guess what the user wants, and prints the commands to choose from.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -63,7 +64,7 @@ func (o *gatewayOptions) relayChoice() modeChoice {
 func (o *gatewayOptions) lendingChoice() modeChoice {
 	changes := o.withServerTLS(settings{"grpc": "true", "lend-certificate": "true"})
 	if o.grpc.server.CA == "" {
-		changes["trusted-ca-file"] = "clients-ca.pem"
+		changes["trusted-ca-file"] = cmp.Or(o.connection.files.CA, "ca.pem")
 	}
 	return modeChoice{"Every client with a certificate of the CA in --trusted-ca-file gets the permissions of --cert, and the gateway forwards its calls", changes}
 }
@@ -84,10 +85,13 @@ func (o *gatewayOptions) withServerTLS(changes settings) settings {
 }
 
 func (o *gatewayOptions) offer(flags *pflag.FlagSet, problem string, choices ...modeChoice) error {
-	login := o.shownLogin()
+	common := o.shownLogin()
+	if o.connection.files.CA == "" && o.grpc.server.CA != "" {
+		common["cacert"] = o.grpc.server.CA // Without a mode, --trusted-ca-file may have been meant as in "etcd gateway".
+	}
 	lines := []string{problem + ". Choose one of these commands, of which the first is the safest:"}
 	for i, choice := range choices {
-		maps.Copy(choice.changes, login)
+		maps.Copy(choice.changes, common)
 		lines = append(lines, "", fmt.Sprintf("%d. %s:", i+1, choice.purpose), "   "+commandLine(flags, choice.changes))
 	}
 	if len(variablesInUse(flags)) > 0 {
@@ -102,7 +106,7 @@ func (o *gatewayOptions) shownLogin() settings {
 		return settings{"user": "", "password": "", "password-file": ""} // An unused --password-file may be the password.
 	}
 	if o.connection.passwordFile != "" {
-		return settings{"user": o.connection.user}
+		return settings{"user": o.connection.user, "password": ""}
 	}
 	return settings{"user": o.connection.user, "password": "PASSWORD"}
 }

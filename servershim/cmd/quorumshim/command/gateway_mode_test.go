@@ -43,7 +43,6 @@ const (
 func prepareCommand(t *testing.T, variables, line string) (args []string, roots *x509.CertPool) {
 	t.Chdir(t.TempDir())
 	authority := newCA(t, ".", "ca")
-	newCA(t, ".", "clients-ca")
 	for _, name := range []string{"member", "server", "client"} {
 		authority.issue(name, "127.0.0.1", time.Hour)
 	}
@@ -160,12 +159,19 @@ func TestDefaultThatWouldGiveAccessExitsWithCommandsThatWork(t *testing.T) {
 		{"the last release's help", "", toTLSMembers + " --cluster --prefer first" + withClient, withCert},
 		{"lending without the mode", "", toTLSMembers + withClient + withServer + " --lend-certificate --max-request-bytes 99999", withCert},
 		{"the same in variables", dropInEnv + lendingEnv, "gateway", withCert},
+		{
+			"the variables of a shim", strings.Replace(dropInEnv, "CACERT", "TRUSTED_CA_FILE", 1) + lendingEnv, "gateway",
+			[]access{relays, {forwards: true, terminatesTLS: true, wantsCertificate: true}, lendsToAdmitted},
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			args, roots := prepareCommand(t, tt.variables, tt.line)
 			printed := refusal(t, args)
 			var got []access
 			for _, command := range regexp.MustCompile(`(?m)^ +quorumshim (gateway .*)`).FindAllStringSubmatch(printed, -1) {
+				if !strings.Contains(command[1], "--cacert=ca.pem") {
+					t.Errorf("%s does not trust the members", command[1])
+				}
 				got = append(got, observeAccess(t, strings.Fields(command[1]), roots))
 			}
 			if !slices.Equal(got, tt.want) {
