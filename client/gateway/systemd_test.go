@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(m.Run())
 	}
-	panic(Run(context.Background(), Config{Endpoints: os.Args[1:], Credentials: insecure.NewCredentials()}))
+	panic(Run(context.Background(), Config{Endpoints: os.Args[1:], Credentials: insecure.NewCredentials(), Relay: true}))
 }
 
 func listenOnLoopback(t testing.TB) *net.TCPListener {

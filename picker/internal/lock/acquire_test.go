@@ -3,6 +3,7 @@ package lock
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -142,6 +143,7 @@ func TestAbandonedCallDeletesOnlyAKeyThatItHasCreatedAfterItsRelease(t *testing.
 				}
 				release.respond(&pb.TxnResponse{Succeeded: true})
 				m.expectOutcome(nil)
+				synctest.Wait() // The goroutine of the abandoned call ends.
 				if left := stateOf(m.channel).acquiring; len(left) > 0 {
 					m.Errorf("the channel still remembers %v", left)
 				}

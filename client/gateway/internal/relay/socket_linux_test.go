@@ -22,7 +22,7 @@ func TestConnectionToAMemberHasARetransmissionTimeout(t *testing.T) {
 	r := New(Config{})
 	r.view.Members = []prober.Member{{Endpoint: member.Addr().String()}}
 	r.config.Dial = func(_ context.Context, address string) (net.Conn, error) { return net.Dial("tcp", address) }
-	c, err := r.tryEachMember(t.Context(), nil)
+	c, err := r.tryEachMember(t.Context(), nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

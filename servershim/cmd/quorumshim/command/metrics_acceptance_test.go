@@ -13,7 +13,7 @@ import (
 func TestRelayRoutesAndMetrics(t *testing.T) {
 	members := startStubMembers(t, 2)
 	first, address, metrics := members[1].address, "127.0.0.1:"+testport.Free(t), "127.0.0.1:"+testport.Free(t)
-	start(t, "gateway", "start", "--endpoints", first+","+members[0].address, "--prefer=first", "--listen-addr", address, "--metrics-listen", metrics)
+	start(t, "gateway", "start", "--grpc=false", "--endpoints", first+","+members[0].address, "--prefer=first", "--listen-addr", address, "--metrics-listen", metrics)
 	awaitPage(t, "http://"+metrics+"/health", first+" healthy")
 	client, err := net.Dial("tcp", address)
 	if err != nil {
