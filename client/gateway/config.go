@@ -2,10 +2,12 @@ package gateway
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"math"
+	"net"
 	"net/http"
 	"slices"
 	"time"
@@ -182,10 +184,10 @@ func (c Config) discoveryMode() discovery.Mode {
 	return discovery.Auto
 }
 
-func (c Config) forRelay(p parts, onLimit func()) relay.Config {
+func (c Config) forRelay(dial func(context.Context, string) (net.Conn, error), onLimit func()) relay.Config {
 	return relay.Config{
 		Prefer: relay.Prefer(c.Prefer), RetryDelay: c.RetryDelay, DialTimeout: c.DialTimeout, StallTolerance: c.StallTolerance,
-		MaxConnections: c.MaxConnections, OnLimit: onLimit, Log: p.log,
-		Dial: p.dial, Credentials: c.Credentials, MemberTLS: c.GRPC.memberTLS(),
+		MaxConnections: c.MaxConnections, OnLimit: onLimit,
+		Dial: dial, Credentials: c.Credentials, MemberTLS: c.GRPC.memberTLS(),
 	}
 }

@@ -166,7 +166,7 @@ func newGateway(c Config, lis net.Listener) *gateway {
 		g.log.Warn("the members speak TLS, but the gateway serves plain text beyond loopback, so its clients' passwords and data cross the network unencrypted",
 			"address", lis.Addr().String(), "remedy", "give --cert-file and --key-file, or listen on loopback")
 	}
-	g.relay = relay.New(c.forRelay(g.parts, g.noteRefusal))
+	g.relay = relay.New(c.forRelay(g.dial, g.noteRefusal))
 	g.views = newPublisher(g.relay, c.Prefer, g.log)
 	if !c.WaitForDNS {
 		g.views.startSettling()

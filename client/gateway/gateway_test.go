@@ -46,7 +46,7 @@ func playPrepared(t *testing.T, c Config, prepare, tell func(*story)) {
 		s.gateway = newGateway(c, s.lis)
 		s.dialer = s.Cluster.Dial
 		if !c.Relay {
-			s.relay = relay.New(s.forRelay(parts{dial: s.dialSilentMember, log: s.log}, s.noteRefusal))
+			s.relay = relay.New(s.forRelay(s.dialSilentMember, s.noteRefusal))
 			s.views.relay = s.relay
 		}
 		seeds, err := c.firstSeeds()

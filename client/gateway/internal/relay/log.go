@@ -28,18 +28,16 @@ func (c *connection) attrs() []slog.Attr {
 
 // noteHeld reports a connection that has to leave its member. The gateway's own connections for HTTP can be idle, so only
 // that of a client begins an incident by itself.
-func (r *Relay) noteHeld(c *connection, member prober.Member, hold time.Duration) {
+func (c *connection) noteHeld(log *incident.Log, member prober.Member, hold time.Duration) {
 	e := incident.Event{Action: incident.Ended, Kind: incident.Connection, Reason: memberLeft}
 	if c.client != nil {
 		e.Weight = incident.Serious
 	}
-	r.view.Incidents.Note(e, append(c.attrs(), slog.String("state", string(member.State)))...)
 	if c.client != nil && hold > quorumWriteTime {
-		r.holdLog.Do(func() {
-			r.config.Log.Info("relayed connections to a lost member pass no more requests, and are closed when no write can be in flight",
-				"endpoint", c.endpoint, "at_most", requestTimeout)
-		})
+		e.Detail = "a relayed connection to a lost member passes no more requests, and is closed within 7 s, when its writes have had their time"
+		e.Remedy = "give leases a TTL of at least 15 s, or let the gateway forward calls, which fail over at once"
 	}
+	log.Note(e, append(c.attrs(), slog.String("state", string(member.State)))...)
 }
 
 func (c *connection) noteSpared(log *incident.Log) {

@@ -10,7 +10,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"net"
@@ -18,7 +17,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
-	"golang.org/x/time/rate"
 	"google.golang.org/grpc/credentials"
 )
 
@@ -32,7 +30,6 @@ type Config struct {
 	DialTimeout    time.Duration // For one member, without the name lookup. Zero means one second.
 	StallTolerance time.Duration // That of the prober whose view the relay gets.
 	MaxConnections int           // To members, for all that [HTTPClient] passes on.
-	Log            *slog.Logger  // It must not block.
 	OnLimit        func()        // It is called for each request that is refused at that limit.
 
 	Dial        func(ctx context.Context, address string) (net.Conn, error)
@@ -47,7 +44,6 @@ type Relay struct {
 	inspection chan struct{} // It asks for the members' certificates to be inspected.
 	review     chan struct{} // It asks for the spared and held connections to be looked at again soon.
 	changed    chan struct{} // See [Relay.WarningsChanged].
-	holdLog    rate.Sometimes
 
 	mu          sync.Mutex // Guards the fields below.
 	view        View
@@ -58,11 +54,9 @@ type Relay struct {
 
 // New returns a relay that knows no member yet.
 func New(c Config) *Relay {
-	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	c.DialTimeout = cmp.Or(c.DialTimeout, defaultDialTimeout)
 	return &Relay{
 		config: c, inspection: make(chan struct{}, 1), review: make(chan struct{}, 1), changed: make(chan struct{}, 1),
-		holdLog:   rate.Sometimes{Interval: requestTimeout},
 		httpSlots: semaphore.NewWeighted(int64(c.MaxConnections)), connections: make(map[*connection]struct{}),
 		order: order{
 			prefer: c.Prefer, retry: c.RetryDelay, random: rand.Float64,
@@ -137,7 +131,7 @@ func (r *Relay) holdIfLeaving(now time.Time, c *connection) {
 	case disconnect:
 		c.hold()
 		countDisconnect(EndpointLabel(c.endpoint), cause.State)
-		r.noteHeld(c, cause, r.view.holdEnd(c.link()).Sub(now))
+		c.noteHeld(r.view.Incidents, cause, r.view.holdEnd(c.link()).Sub(now))
 	}
 }
 
