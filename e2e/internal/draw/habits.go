@@ -86,6 +86,9 @@ func (p Plan) drawStubs(seed uint) habit.Stubs {
 	for api := p.drawAPI(seed, stubs); stubs.Wire.API != api || !p.suits(stubs); {
 		stubs.Wire = wire.Draw(random, p.TLS)
 	}
+	if p.TLS && p.Entry == GRPCGateway {
+		stubs.Wire = stubs.Wire.WithoutOrigin()
+	}
 	return stubs
 }
 

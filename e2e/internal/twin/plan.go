@@ -98,6 +98,9 @@ func orZero[T any](d dice, probability float64, value T) (chosen T) {
 func drawPlan(seed uint64) plan {
 	p := plan{deployment: drawDeployment(newDice(seed, 1))}
 	p.habits = wire.Draw(newDice(seed, 2).Rand, p.tls == tlsEverywhere)
+	if p.tls != noTLS {
+		p.habits = p.habits.WithoutOrigin()
+	}
 	if p.entry == viaLibrary {
 		p.habits = wire.Habits{Model: "clientv3", API: wire.GRPC, Version: wire.HTTP2, Connections: wire.OneConnection, Usage: p.habits.Usage}
 		p.habits.Usage.TokenHeader = "token"

@@ -72,13 +72,22 @@ var realClients = []Habits{
 	},
 }
 
-var expectsContinue = Header{"expect", "100-continue"}
+var (
+	expectsContinue = Header{"expect", "100-continue"}
+	foreignOrigin   = Header{"origin", "http://console.test"}
+)
+
+// WithoutOrigin returns the habits for a gateway that lends a certificate, which refuses the requests of web pages.
+func (h Habits) WithoutOrigin() Habits {
+	h.Headers = slices.DeleteFunc(slices.Clone(h.Headers), func(header Header) bool { return header == foreignOrigin })
+	return h
+}
 
 // addedHeaders are those that an application, a tracer or a proxy can add to any request.
 var addedHeaders = []Header{
 	{"traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}, {"baggage", "tenant=a%20b,stage=test"},
 	{"x-forwarded-for", "127.0.0.9, 127.0.0.8"}, {"x-forwarded-proto", "https"}, {"via", "1.1 proxy"},
-	{"x-envoy-expected-rq-timeout-ms", "15000"}, {"cookie", "a=1; b=2"}, {"origin", "http://console.test"},
+	{"x-envoy-expected-rq-timeout-ms", "15000"}, {"cookie", "a=1; b=2"}, foreignOrigin,
 	{"accept", "*/*"}, {"accept-encoding", "gzip"}, expectsContinue, {"cache-control", "no-cache"},
 	{"x-user", "Zoë"}, {"x-columns", "a\tb"}, {"x-odd!name", "1"}, {"x-empty", ""}, {"x-claims", strings.Repeat("c", 6000)},
 }
