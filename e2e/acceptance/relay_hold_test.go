@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
@@ -33,28 +32,8 @@ func TestRelayedWriteOverwritesNoLaterOne(t *testing.T) {
 		c := start(t, cluster.Config{})
 		follower := followersOf(t, c)[0]
 		g := relayTo(t, c, follower)
-		cli := g.connectTo(follower)
-		heal := injectFault(t, fault.Cut, c, follower)
-		var writing sync.WaitGroup
-		for i := range writers {
-			writing.Go(func() {
-				for _, value := range []string{"first", "second"} {
-					repeatUntilDone(t, func(ctx context.Context) error { return errorOf(cli.Put(ctx, fmt.Sprint("key/", i), value)) })
-				}
-			})
-		}
-		time.Sleep(shortLoss)
-		heal()
-		writing.Wait()
-		time.Sleep(etcdRequestTimeout)
+		expectNoOverwriteInACut(t, c, follower, g.connectTo(follower), writers)
 		g.requireEjection()
-		keys, err := leaderOf(t, c).Client().Get(t.Context(), "key/", clientv3.WithPrefix())
-		must(t, err)
-		for _, kv := range keys.Kvs {
-			if string(kv.Value) != "second" {
-				t.Errorf("%s has the value %q of its caller's earlier write", kv.Key, kv.Value)
-			}
-		}
 	})
 }
 

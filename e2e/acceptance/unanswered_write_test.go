@@ -142,27 +142,32 @@ func TestWriteAtAPartitionedFollowerOverwritesNoLaterOne(t *testing.T) {
 		for range writers { // Both followers show their quorum.
 			must(t, errorOf(cli.Put(t.Context(), "before", "")))
 		}
-		heal := injectFault(t, fault.Cut, c, followers[0])
-		var writing sync.WaitGroup
-		for i := range writers {
-			writing.Go(func() {
-				for _, value := range []string{"first", "second"} {
-					repeatUntilDone(t, func(ctx context.Context) error { return errorOf(cli.Put(ctx, fmt.Sprint("key/", i), value)) })
-				}
-			})
-		}
-		time.Sleep(shortLoss)
-		heal()
-		writing.Wait()
-		time.Sleep(etcdRequestTimeout)
-		keys, err := leaderOf(t, c).Client().Get(t.Context(), "key/", clientv3.WithPrefix())
-		must(t, err)
-		for _, kv := range keys.Kvs {
-			if string(kv.Value) != "second" {
-				t.Errorf("%s has the value %q of its caller's earlier write", kv.Key, kv.Value)
-			}
-		}
+		expectNoOverwriteInACut(t, c, followers[0], cli, writers)
 	})
+}
+
+// expectNoOverwriteInACut has each writer put two values in turn, while a follower is partitioned.
+func expectNoOverwriteInACut(t *testing.T, c *cluster.Cluster, follower *cluster.Member, cli *clientv3.Client, writers int) {
+	heal := injectFault(t, fault.Cut, c, follower)
+	var writing sync.WaitGroup
+	for i := range writers {
+		writing.Go(func() {
+			for _, value := range []string{"first", "second"} {
+				repeatUntilDone(t, func(ctx context.Context) error { return errorOf(cli.Put(ctx, fmt.Sprint("key/", i), value)) })
+			}
+		})
+	}
+	time.Sleep(shortLoss)
+	heal()
+	writing.Wait()
+	time.Sleep(etcdRequestTimeout)
+	keys, err := leaderOf(t, c).Client().Get(t.Context(), "key/", clientv3.WithPrefix())
+	must(t, err)
+	for _, kv := range keys.Kvs {
+		if string(kv.Value) != "second" {
+			t.Errorf("%s has the value %q of its caller's earlier write", kv.Key, kv.Value)
+		}
+	}
 }
 
 // expectEachKeyWrittenOnce reads the keys under "once/".

@@ -117,7 +117,8 @@ func (r *Relay) secure(ctx context.Context, conn net.Conn, endpoint string) (net
 		return nil, err
 	}
 	config = config.Clone()
-	config.ServerName, config.NextProtos = r.ServerName(endpoint), []string{"http/1.1"}
+	config.ServerName = r.ServerName(endpoint)
+	config.NextProtos = []string{"http/1.1"}
 	secured := tls.Client(conn, config)
 	if err := secured.HandshakeContext(ctx); err != nil {
 		conn.Close()
