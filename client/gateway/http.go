@@ -54,7 +54,6 @@ type httpClientKey struct{}
 func newHTTPServer(address net.Addr, calls *forward.Server, toMembers *relay.Relay, api jsonapi.Config, beforeRelay func(*http.Request) error) *httpServer {
 	s := &httpServer{handoff: mux.NewHandoff(address), calls: calls, relay: toMembers, beforeRelay: beforeRelay}
 	api.Channel, api.ToMember, api.Members, api.Dial = calls.Local(), http.HandlerFunc(s.passToMember), toMembers.Endpoints, toMembers.DialEndpoint
-	api.LoadBody = calls.LoadBody
 	api.AdmitMemberJob = calls.AdmitMemberJob
 	s.json = jsonapi.New(api)
 	var protocols http.Protocols
@@ -107,7 +106,7 @@ func (s *httpServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close")
 	}
 	r.Host = cmp.Or(r.Host, noHost)
-	s.json.ServeHTTP(w, r)
+	s.json.ServeHTTP(forward.CountUnread(w, r), r)
 }
 
 func (s *httpServer) passToMember(w http.ResponseWriter, r *http.Request) {

@@ -8,23 +8,13 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 	protobuf "google.golang.org/protobuf/proto"
-
-	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 )
 
 // rawRequest is an encoded message that can be sent several times.
 type rawRequest struct{ data []byte }
 
 // rawResponse is an encoded message in gRPC's own buffers. It can be sent once, without a copy.
-type rawResponse struct {
-	data mem.BufferSlice
-	held *memory.Hold // It is set only for a large response to the JSON API, which releases it.
-}
-
-func (r *rawResponse) discard() {
-	r.data.Free()
-	r.held.Release()
-}
+type rawResponse struct{ data mem.BufferSlice }
 
 // maxHeaderField is more than the four numbers of a response header take.
 const maxHeaderField = 64
@@ -46,17 +36,6 @@ func leadingHeader(start []byte) *pb.ResponseHeader {
 
 // EncodedSize lets the picker tell a read that is large from one that is slow.
 func (r *rawResponse) EncodedSize() int { return r.data.Len() }
-
-// sizeOf returns the encoded size of a message.
-func sizeOf(m message) int {
-	switch m := m.(type) {
-	case *rawRequest:
-		return len(m.data)
-	case *rawResponse:
-		return m.data.Len()
-	}
-	return protobuf.Size(m.(protobuf.Message))
-}
 
 // encode returns a message whose size is known, and to which a buffer can be added.
 func encode(m message) (*rawResponse, error) {

@@ -42,8 +42,8 @@ func isCompressionRefused(err error) bool {
 	return status.Code(err) == codes.Unimplemented && strings.Contains(status.Convert(err).Message(), "Decompressor is not installed")
 }
 
-// respondUncompressedOnLoopback saves work that gains nothing. gRPC would also queue a copy of each response, which the
-// budget of memory cannot follow.
+// respondUncompressedOnLoopback saves work that gains nothing. gRPC would also queue a copy of each response, which would
+// not count towards [maxUnreadBytes].
 func respondUncompressedOnLoopback(ctx context.Context) {
 	if address, isTCP := connectionOf(ctx).remote.(*net.TCPAddr); isTCP && address.IP.IsLoopback() && isCompressed(ctx) {
 		_ = grpc.SetSendCompressor(ctx, encoding.Identity) // It fails only after the first response.

@@ -2,9 +2,7 @@ package forward
 
 import (
 	"net"
-	"sync"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -26,17 +24,6 @@ func TestOnlyAClientsOwnCompressionIsPassedOn(t *testing.T) {
 		if got := s.member.compressed.Load(); err != nil || got != 2 {
 			s.Errorf("%d of a list and a streamed list were compressed (%v)", got, err)
 		}
-	})
-}
-
-func TestBurstOfCompressedListsSucceeds(t *testing.T) {
-	playSizes(t, func(s *sizeStory) {
-		var listing sync.WaitGroup
-		conn := s.connect(withGzip)
-		for range 20 {
-			listing.Go(func() { s.list(conn, listBytes) })
-		}
-		listing.Wait()
 	})
 }
 
@@ -62,14 +49,12 @@ func (l loopbackListener) Accept() (net.Conn, error) {
 }
 
 // gRPC frees a response as soon as it has compressed it, and queues the copy.
-func TestLocalClientThatCompressesIsChargedToo(t *testing.T) {
-	const calls = 100
+func TestUnreadResponsesOfALocalClientThatCompressesAreCounted(t *testing.T) {
 	playSizes(t, func(s *sizeStory) {
 		local := fakemember.Listen()
 		go s.server.Serve(countingListener{loopbackListener{local}, s.server})
-		s.askWithoutReading(s.Context(), s.dial(local, grpc.WithDefaultCallOptions(withGzip)), calls, pb.KV_Range_FullMethodName, listOf(listBytes))
-		if time.Sleep(10 * time.Second); s.member.ranges.Load() >= calls/2 {
-			s.Errorf("%d of %d responses were fetched for a client that reads none", s.member.ranges.Load(), calls)
-		}
+		conn := s.dial(local, grpc.WithDefaultCallOptions(withGzip))
+		s.fallBehind(s.Context(), conn)
+		s.expectRefusedReads(conn)
 	})
 }

@@ -6,14 +6,12 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
 
-	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 	"github.com/quorumwise/quorumwise/picker"
 )
@@ -25,23 +23,22 @@ const maxLogins = 16
 // gRPC and net/http pass on unchanged.
 type connection struct {
 	net.Addr
-	open       context.Context // It ends when the connection is closed.
-	remote     net.Addr
-	calls      openCalls
-	memory     *memory.Client
-	largeLists atomic.Int32           // The streamed ones that are open.
-	logins     atomic.Pointer[logins] // The connections of one JSON client share them, see [tokenIndex].
+	open   context.Context // It ends when the connection is closed.
+	remote net.Addr
+	calls  openCalls
+	logins atomic.Pointer[logins] // The connections of one JSON client share them, see [tokenIndex].
+	// unreadBytes is the size of the large responses that wait for the client, see [maxUnreadBytes].
+	unreadBytes atomic.Int64
 
 	manyCallsWarning rate.Sometimes
+	unreadWarning    sync.Once
 }
 
-// trackedConn is a client's connection, and its [memory.Connection].
+// trackedConn is a client's connection.
 type trackedConn struct {
 	net.Conn
-	config  *Config
 	local   *connection
 	onClose context.CancelFunc
-	written atomic.Int64
 }
 
 // Close implements net.Conn.
@@ -50,64 +47,15 @@ func (c *trackedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// Read implements net.Conn.
-func (c *trackedConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	c.config.memory.Arrivals.NoteRead(n)
-	return n, err
-}
-
-// maxWrite divides a long write, so that a client which reads it slowly does not look like one that has stopped.
-const maxWrite = 64 << 10
-
-// Write implements net.Conn.
-func (c *trackedConn) Write(p []byte) (written int, err error) {
-	for part := range slices.Chunk(p, maxWrite) {
-		n, err := c.Conn.Write(part)
-		written += n
-		c.written.Add(int64(n))
-		if err != nil {
-			return written, err
-		}
-	}
-	return written, nil
-}
-
-// Taken implements [memory.Connection]. It asks the kernel where it can, because a write that has filled the socket's buffer
-// returns only after megabytes have been read.
-func (c *trackedConn) Taken() memory.Bytes {
-	if acknowledged, isKnown := acknowledgedBytes(socketOf(c.Conn)); isKnown {
-		return acknowledged
-	}
-	return memory.Bytes(c.written.Load())
-}
-
-// socketOf takes TLS and other wrappers off a connection.
-func socketOf(conn net.Conn) net.Conn {
-	if wrapper, isWrapper := conn.(interface{ NetConn() net.Conn }); isWrapper {
-		return socketOf(wrapper.NetConn())
-	}
-	return conn
-}
-
-// Evict implements [memory.Connection].
-func (c *trackedConn) Evict(unread memory.Bytes) {
-	c.config.noteEviction(c.RemoteAddr(), unread)
-	c.onClose()
-	_ = c.SetDeadline(time.Unix(1, 0)) // Its server closes it. Close itself can block with TLS.
-}
-
 // LocalAddr implements net.Conn.
 func (c *trackedConn) LocalAddr() net.Addr { return c.local }
 
-// Count prepares a connection for the server, which counts its calls and its memory, and notes its logins.
+// Count prepares a connection for the server, which counts its calls and its unread responses, and notes its logins.
 func (s *Server) Count(conn net.Conn) net.Conn {
 	open, onClose := context.WithCancel(context.Background())
 	local := &connection{Addr: conn.LocalAddr(), open: open, remote: conn.RemoteAddr(), manyCallsWarning: rate.Sometimes{Interval: manyCallsInterval}}
 	local.logins.Store(&logins{})
-	tracked := &trackedConn{Conn: conn, config: &s.config, local: local, onClose: onClose}
-	local.memory = memory.NewClient(tracked)
-	return tracked
+	return &trackedConn{Conn: conn, local: local, onClose: onClose}
 }
 
 func connectionOf(ctx context.Context) *connection {

@@ -12,13 +12,13 @@ import (
 	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 	"github.com/quorumwise/quorumwise/prober/incident"
 )
@@ -32,7 +32,7 @@ const (
 	MaxHeaderBytes = 16 << 10
 
 	// The windows are static, so a client that stops reading costs one StreamWindow for each of its streams, besides the
-	// responses that package memory bounds. gRPC frees the window of a connection as data arrives, whoever reads it, so
+	// responses that wait for it (unread.go). gRPC frees the window of a connection as data arrives, whoever reads it, so
 	// such a client holds up no other.
 	StreamWindow, ConnWindow = 256 << 10, 16 << 20
 
@@ -55,11 +55,11 @@ type Config struct {
 	OnPlainMemberList func(client string)
 
 	// NewServer sets these.
-	work     *pending.Work
-	health   *healthMonitor
-	spent    *spentPool
-	memory   *memory.Pools
-	limitLog *limitLog
+	work                *pending.Work
+	health              *healthMonitor
+	spent               *spentPool
+	maxUnreadBytes      int64 // Tests lower it.
+	largeRequestWarning *rate.Sometimes
 }
 
 // CallOptions returns the default call options that the channel needs.
@@ -123,7 +123,7 @@ func (c *Config) forward(s grpc.ServerStream, name string, m *method) error {
 // forwardLogin notes the result, but not the password.
 func (c *Config) forwardLogin(ctx context.Context, s grpc.ServerStream, seen *logins) error {
 	request, response := &pb.AuthenticateRequest{}, &pb.AuthenticateResponse{}
-	if _, err := c.invoke(ctx, s, pb.Auth_Authenticate_FullMethodName, request, response); err != nil {
+	if err := c.invoke(ctx, s, pb.Auth_Authenticate_FullMethodName, request, response); err != nil {
 		seen.noteFailure(err)
 		return err
 	}
@@ -134,7 +134,7 @@ func (c *Config) forwardLogin(ctx context.Context, s grpc.ServerStream, seen *lo
 // forwardMemberList keeps the clients that follow the member list on the gateway.
 func (c *Config) forwardMemberList(ctx context.Context, s grpc.ServerStream) error {
 	list := &pb.MemberListResponse{}
-	if _, err := c.invoke(ctx, s, pb.Cluster_MemberList_FullMethodName, &rawRequest{}, list); err != nil {
+	if err := c.invoke(ctx, s, pb.Cluster_MemberList_FullMethodName, &rawRequest{}, list); err != nil {
 		return err
 	}
 	if len(c.AdvertiseURLs) == 0 {

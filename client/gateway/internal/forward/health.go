@@ -52,7 +52,7 @@ func requiresLeader(s grpc.ServerStream) bool {
 // forwardHealthList returns the list of one member, with the gateway's status for the empty name.
 func (c *Config) forwardHealthList(ctx context.Context, s grpc.ServerStream) error {
 	list := &healthpb.HealthListResponse{}
-	if _, err := c.invoke(ctx, s, healthpb.Health_List_FullMethodName, &rawRequest{}, list); err != nil {
+	if err := c.invoke(ctx, s, healthpb.Health_List_FullMethodName, &rawRequest{}, list); err != nil {
 		return err
 	}
 	if ofMember, isListed := list.GetStatuses()[""]; isListed && ofMember.GetStatus() != healthpb.HealthCheckResponse_SERVING {

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/membership"
 )
 
@@ -24,14 +23,19 @@ type localChannel struct {
 }
 
 // Local returns a channel for the handlers of an HTTP server whose connections [Server.Count] has wrapped. The context of a
-// call must derive from that of an HTTP request, whose connection is the caller. The only call option is [BeforeDecode].
+// call must derive from that of an HTTP request, whose connection is the caller. Call options are ignored.
 func (s *Server) Local() grpc.ClientConnInterface {
 	return localChannel{config: &s.config, tokens: &s.tokens}
 }
 
+// httpConnectionOf takes the context of an HTTP request.
+func httpConnectionOf(ctx context.Context) *connection {
+	return ctx.Value(http.LocalAddrContextKey).(*connection)
+}
+
 // peerOf takes the context of an HTTP request.
 func peerOf(ctx context.Context) *peer.Peer {
-	client := ctx.Value(http.LocalAddrContextKey).(*connection)
+	client := httpConnectionOf(ctx)
 	return &peer.Peer{Addr: client.remote, LocalAddr: client}
 }
 
@@ -47,17 +51,9 @@ func WithUserAgent(ctx context.Context, agent string) context.Context {
 	return context.WithValue(ctx, userAgentKey{}, agent)
 }
 
-// BeforeDecode is a call option for [Server.Local].
-type BeforeDecode struct {
-	grpc.EmptyCallOption
-	// Wait is called in the receiver's goroutine with the encoded size of each response. Its error replaces the response.
-	// It takes over the memory of a large response, and has to release that when the client has been sent the text.
-	Wait func(size int, held *memory.Hold) error
-}
-
 // Invoke implements grpc.ClientConnInterface.
-func (l localChannel) Invoke(ctx context.Context, name string, request, response message, opts ...grpc.CallOption) error {
-	call := l.newCall(ctx, opts)
+func (l localChannel) Invoke(ctx context.Context, name string, request, response message, _ ...grpc.CallOption) error {
+	call := l.newCall(ctx)
 	if err := call.SendMsg(request); err != nil {
 		return err
 	}
@@ -72,12 +68,9 @@ func (l localChannel) Invoke(ctx context.Context, name string, request, response
 }
 
 // NewStream implements grpc.ClientConnInterface.
-func (l localChannel) NewStream(ctx context.Context, _ *grpc.StreamDesc, name string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	call := l.newCall(ctx, opts)
-	go func() { // It ends with ctx.
-		call.run(name)
-		context.AfterFunc(ctx, call.discardUnread)
-	}()
+func (l localChannel) NewStream(ctx context.Context, _ *grpc.StreamDesc, name string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+	call := l.newCall(ctx)
+	go call.run(name) // It ends with ctx.
 	return call, nil
 }
 
@@ -88,12 +81,11 @@ type localCall struct {
 	cancel              context.CancelCauseFunc
 	requests, responses chan *rawResponse
 	err                 error // The result of the handler. It is set before responses is closed.
-	beforeDecode        BeforeDecode
 }
 
 // newCall prepares a call. If its token came from a JSON login at this gateway, the call's connection shares the logins of
 // the connection that made that login from now on, see [tokenIndex].
-func (l localChannel) newCall(ctx context.Context, opts []grpc.CallOption) *localCall {
+func (l localChannel) newCall(ctx context.Context) *localCall {
 	md, _ := metadata.FromOutgoingContext(ctx)
 	if agent, isKnown := ctx.Value(userAgentKey{}).(string); isKnown {
 		md = metadata.Join(md, metadata.Pairs("user-agent", agent)) // gRPC replaces it on the way to a member.
@@ -104,11 +96,6 @@ func (l localChannel) newCall(ctx context.Context, opts []grpc.CallOption) *loca
 	}
 	call := &localCall{localChannel: l, requests: make(chan *rawResponse, 1), responses: make(chan *rawResponse, 1)}
 	call.ctx, call.cancel = context.WithCancelCause(context.WithValue(ctx, localCallKey{}, call))
-	for _, o := range opts {
-		if hook, ok := o.(BeforeDecode); ok {
-			call.beforeDecode = hook
-		}
-	}
 	return call
 }
 
@@ -122,13 +109,6 @@ func (c *localCall) run(name string) {
 	}
 }
 
-// discardUnread frees the responses of a stream whose client has left.
-func (c *localCall) discardUnread() {
-	for unread := range c.responses {
-		unread.discard()
-	}
-}
-
 func (c *localCall) send(to chan<- *rawResponse, m message) error {
 	encoded, err := encode(m)
 	if err != nil {
@@ -138,7 +118,6 @@ func (c *localCall) send(to chan<- *rawResponse, m message) error {
 	case to <- encoded:
 		return nil
 	case <-c.ctx.Done():
-		encoded.discard()
 		return status.FromContextError(c.ctx.Err()).Err()
 	}
 }
@@ -151,16 +130,6 @@ func (c *localCall) decode(encoded *rawResponse, m message) error {
 	return nil
 }
 
-func (c *localCall) decodeResponse(encoded *rawResponse, m message) error {
-	if wait := c.beforeDecode.Wait; wait == nil {
-		encoded.held.Release()
-	} else if err := wait(encoded.data.Len(), encoded.held); err != nil {
-		encoded.discard()
-		return err
-	}
-	return c.decode(encoded, m)
-}
-
 // SendMsg implements grpc.ClientStream.
 func (c *localCall) SendMsg(m message) error { return c.send(c.requests, m) }
 
@@ -169,7 +138,7 @@ func (c *localCall) RecvMsg(m message) error {
 	encoded, open := <-c.responses
 	switch {
 	case open:
-		return c.decodeResponse(encoded, m)
+		return c.decode(encoded, m)
 	case c.err != nil:
 		return c.err
 	}

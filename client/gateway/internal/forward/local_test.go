@@ -15,8 +15,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-
-	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 )
 
 // newHTTPConnection returns the context that net/http gives the requests of a new connection.
@@ -48,17 +46,6 @@ func TestTokenJoinsTheConnectionsOfOneCaller(t *testing.T) {
 	logIn(withToken(newHTTPConnection(t, server), "ann/made up"), "of a third")
 	if user, newest := watch.UserOf("ann/first"), watch.NewestToken("ann"); user != "ann" || newest != "ann/second" {
 		t.Errorf("the watch is of %q, whose newest token is %q", user, newest)
-	}
-}
-
-func TestLocalResponseWaitsBeforeItIsDecoded(t *testing.T) {
-	server := NewServer(Config{Channel: loginChannel{}, MaxRequestBytes: 1 << 10})
-	defer server.Stop()
-	response, seen := &pb.AuthenticateResponse{}, 0
-	refuse := BeforeDecode{Wait: func(size int, _ *memory.Hold) error { seen = size; return context.Canceled }}
-	err := server.Local().Invoke(newHTTPConnection(t, server), pb.Auth_Authenticate_FullMethodName, &pb.AuthenticateRequest{Name: "ann"}, response, refuse)
-	if err != context.Canceled || seen < len("ann") || response.GetToken() != "" {
-		t.Errorf("got %v and %v after a wait for %d bytes", response, err, seen)
 	}
 }
 

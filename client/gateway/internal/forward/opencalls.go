@@ -38,10 +38,14 @@ func (o *openCalls) add(method string, delta int32) int32 {
 // streams may never have shown before.
 func (c *connection) warnOfManyCalls(ctx context.Context, log *slog.Logger) {
 	c.manyCallsWarning.Do(func() {
-		agent := strings.Join(metadata.ValueFromIncomingContext(ctx, "user-agent"), " ")
 		log.Warn("a client has many calls and streams open on one connection, and its further calls fail at the limit",
-			"client", c.remote.String(), "user_agent", fmt.Sprintf("%.200s", agent),
+			"client", c.remote.String(), "user_agent", userAgentOf(ctx),
 			"open", c.calls.all.Load(), "watch_streams", c.calls.watches.Load(), "keepalive_streams", c.calls.keepAlives.Load(), "limit", MaxCalls,
 			"remedy", "if the count keeps growing, upgrade or fix the client, which leaks streams; if it needs so many, open more connections")
 	})
+}
+
+// userAgentOf returns the name of a call's client for the log.
+func userAgentOf(ctx context.Context) string {
+	return fmt.Sprintf("%.200s", strings.Join(metadata.ValueFromIncomingContext(ctx, "user-agent"), " "))
 }

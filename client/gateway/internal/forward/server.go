@@ -5,10 +5,10 @@ import (
 	"net/http"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/client/gateway/internal/pending"
 )
 
@@ -29,8 +29,8 @@ type Server struct {
 // NewServer returns a server that has to be stopped.
 func NewServer(c Config) *Server {
 	c.work, c.health, c.spent = pending.New(), &healthMonitor{channel: c.Channel}, &spentPool{}
-	c.memory = memory.NewPools(memory.LimitsOfProcess())
-	c.limitLog = newLimitLog()
+	c.maxUnreadBytes = maxUnreadBytes
+	c.largeRequestWarning = &rate.Sometimes{Interval: time.Minute}
 	s := &Server{config: c}
 	common := []grpc.ServerOption{
 		grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {

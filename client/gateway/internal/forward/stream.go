@@ -11,30 +11,38 @@ import (
 var bothWays = &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
 
 func (c *Config) forwardStream(ctx context.Context, client grpc.ServerStream, name string, m *method) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	member, err := c.openStream(ctx, cancel, name)
+	isRead := name == pb.KV_RangeStream_FullMethodName
+	if isRead && c.isTooFarBehind(ctx) {
+		return errTooMuchUnread
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	member, err := c.openStream(ctx, name)
 	if err != nil {
 		return err
 	}
 	go c.forwardRequests(client, member, m) // It can end only after the handler, which closes the client's stream.
-	if name == pb.KV_RangeStream_FullMethodName {
-		return c.forwardChunks(ctx, client, member)
-	}
 	var responder latestMember
 	for {
 		response := m.newResponse()
-		if err := member.RecvMsg(response); err != nil {
-			return unlessEOF(err)
+		err := member.RecvMsg(response)
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if isRead && c.isTooFarBehind(ctx) {
+			return errTooMuchUnread
 		}
 		responder.sign(response)
-		if err := c.send(client, response, c.memory.Streams, nil); err != nil {
+		if err := c.send(client, response); err != nil {
 			return err
 		}
 	}
 }
 
-func (c *Config) openStream(ctx context.Context, cancel context.CancelCauseFunc, name string) (grpc.ClientStream, error) {
+func (c *Config) openStream(ctx context.Context, name string) (grpc.ClientStream, error) {
 	opts := []grpc.CallOption{grpc.WaitForReady(true), c.callerOf(ctx)}
 	if passesCompression(ctx, name) {
 		opts = append(opts, withGzip)
@@ -44,7 +52,7 @@ func (c *Config) openStream(ctx context.Context, cancel context.CancelCauseFunc,
 	case err != nil:
 		return nil, err
 	case name == pb.Watch_Watch_FullMethodName:
-		return &watchStream{ClientStream: &pacedWatchStream{ClientStream: member, config: c, ctx: ctx, cancel: cancel}}, nil
+		return &watchStream{ClientStream: member}, nil
 	case name == pb.Lease_LeaseKeepAlive_FullMethodName:
 		return newRenewalStream(member, c.work), nil
 	}

@@ -14,9 +14,6 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// BodyLoader reads the body of a request, and counts its memory until release is called. It can refuse the body with a status.
-type BodyLoader func(r *http.Request, body io.Reader) (text []byte, release func(), err error)
-
 // requestBody gives the generated handlers the messages of one request. It is read completely beforehand, so that a
 // member can still get it. The exception is an open body: that of a stream whose client may send more at any time.
 type requestBody struct {
@@ -55,22 +52,24 @@ func isFullDuplex(r *http.Request) bool {
 }
 
 // load prepares the body for decoding.
-func (b *requestBody) load(read BodyLoader) (release func(), err error) {
+func (b *requestBody) load() error {
 	if b.isOpen {
 		b.closeAfterResponse()
 		b.messages = json.NewDecoder(&b.source)
-		return func() {}, nil
+		return nil
 	}
 	if b.r.ContentLength > int64(b.source.limit) {
-		return nil, b.source.errTooLarge()
+		return b.source.errTooLarge()
 	}
 	b.source.beginMessage()
-	if b.loaded, release, err = read(b.r, &b.source); err != nil {
-		return nil, err
+	text, err := io.ReadAll(&b.source)
+	if err != nil {
+		return err
 	}
 	b.source.endMessage()
-	b.messages = json.NewDecoder(bytes.NewReader(b.loaded))
-	return release, nil
+	b.loaded = text
+	b.messages = json.NewDecoder(bytes.NewReader(text))
+	return nil
 }
 
 // closeAfterResponse keeps the HTTP/1.1 server from waiting for the rest of the body before it responds.

@@ -12,8 +12,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-
-	"github.com/quorumwise/quorumwise/client/gateway/internal/forward"
 )
 
 // message is a protobuf message. gRPC and its generated handlers take no narrower type.
@@ -25,7 +23,6 @@ type exchange struct {
 	isStream     bool
 	hasResponded bool  // The stream has delivered a message, so the HTTP status has been sent.
 	err          error // It has not been written yet, because its form depends on the release.
-	share        share
 }
 
 type exchangeKey struct{}
@@ -51,7 +48,7 @@ func (c observedChannel) Invoke(ctx context.Context, method string, request, res
 			*header.HeaderAddr = responseHeader
 		}
 	}
-	return asFromMember(method, c.next.Invoke(ctx, method, request, response, forward.BeforeDecode{Wait: x.share.acquire}))
+	return asFromMember(method, c.next.Invoke(ctx, method, request, response))
 }
 
 // asFromMember takes the code off the errors of the lock and election services. A member's own have the code Unknown,
@@ -70,7 +67,7 @@ func asFromMember(method string, err error) error {
 func (c observedChannel) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 	x := exchangeOf(ctx)
 	x.hasCalled, x.isStream = true, true
-	stream, err := c.next.NewStream(ctx, desc, method, forward.BeforeDecode{Wait: x.share.acquire})
+	stream, err := c.next.NewStream(ctx, desc, method)
 	if err != nil {
 		return nil, err
 	}

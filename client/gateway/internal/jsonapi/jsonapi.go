@@ -34,7 +34,6 @@ import (
 	electiongw "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb/gw"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	lockgw "go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb/gw"
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -49,7 +48,6 @@ type Config struct {
 	MaxRequestBytes int          // The limit of Channel, for a request in the protobuf encoding.
 	ToMember        http.Handler // It passes a request to a member as it is.
 	PrefersMember   bool         // The user has chosen which member ToMember takes, so that one gets Status and the like.
-	LoadBody        BodyLoader
 	// AdmitMemberJob returns why a request may not defragment or hash a member. Its context has the outgoing metadata.
 	AdmitMemberJob func(context.Context) error
 
@@ -66,10 +64,8 @@ type Handler struct {
 	prefersMember   bool
 	admitMemberJob  func(context.Context) error
 	maxMessageBytes int
-	loadBody        BodyLoader
 	access          *accessCache
 	routes          map[dialect]*runtime.ServeMux
-	budget          *semaphore.Weighted // See [share].
 }
 
 // New returns a handler that has to be closed.
@@ -77,7 +73,6 @@ func New(c Config) *Handler {
 	h := &Handler{
 		toMember: c.ToMember, prefersMember: c.PrefersMember, admitMemberJob: c.AdmitMemberJob, maxMessageBytes: maxMessageBytes(c.MaxRequestBytes),
 		access: newAccessCache(accessProber{c.Members, c.Dial, c.HasGRPC}.probe), routes: make(map[dialect]*runtime.ServeMux),
-		budget: semaphore.NewWeighted(budgetBytes), loadBody: c.LoadBody,
 	}
 	for _, d := range dialects {
 		h.routes[d] = newRoutes(d, observedChannel{c.Channel})
@@ -183,17 +178,15 @@ func (h *Handler) translate(w http.ResponseWriter, r *http.Request, path string,
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	body := newRequestBody(w, r, path, h.maxMessageBytes, cancel)
-	release, err := body.load(h.loadBody)
-	if err != nil {
+	if err := body.load(); err != nil {
 		body.refuse(d, err)
 		return
 	}
-	defer release()
 	if d != etcd36 {
 		w.Header().Set("Content-Type", contentType) // Also for a stream without a message.
 	}
-	x := &exchange{share: share{budget: h.budget, ctx: ctx}}
-	x.share.serve(h.routes[d], w, forRoutes(withExchange(ctx, x), r, path, body))
+	x := &exchange{}
+	h.routes[d].ServeHTTP(w, forRoutes(withExchange(ctx, x), r, path, body))
 
 	if isLeftToMember(r, a, x) {
 		clear(w.Header())

@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorumwise/quorumwise/client/gateway/internal/memory"
 	"github.com/quorumwise/quorumwise/e2e/fakemember"
 )
 
@@ -51,21 +50,14 @@ type stage struct {
 	probes   atomic.Int32
 	calls    atomic.Int32
 	failure  atomic.Pointer[status.Status] // That of each unary call. By default, they succeed.
-
-	isOutOfMemory atomic.Bool
 }
 
 func onStage(t *testing.T, test func(*stage)) {
-	onStageWith(t, func(s *stage) grpc.ClientConnInterface { return s }, test)
-}
-
-func onStageWith(t *testing.T, channel func(*stage) grpc.ClientConnInterface, test func(*stage)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &stage{T: t, listener: fakemember.Listen()}
 		handler := New(Config{
-			Channel: channel(s), MaxRequestBytes: testMaxRequestBytes, Members: func() []string { return []string{"a", "b"} }, Dial: s.dial,
+			Channel: s, MaxRequestBytes: testMaxRequestBytes, Members: func() []string { return []string{"a", "b"} }, Dial: s.dial,
 			HasGRPC:  func(context.Context) bool { return true },
-			LoadBody: s.loadBody,
 			ToMember: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(passedOn) }),
 		})
 		defer handler.Close()
@@ -77,14 +69,6 @@ func onStageWith(t *testing.T, channel func(*stage) grpc.ClientConnInterface, te
 		defer server.Close()
 		test(s)
 	})
-}
-
-func (s *stage) loadBody(_ *http.Request, body io.Reader) (text []byte, release func(), err error) {
-	if s.isOutOfMemory.Load() {
-		return nil, nil, memory.ErrTooManyRequests
-	}
-	text, err = io.ReadAll(body)
-	return text, func() {}, err
 }
 
 func (s *stage) set(a, b conduct) {

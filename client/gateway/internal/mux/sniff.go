@@ -104,9 +104,6 @@ func (c *sniffedConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// NetConn returns the connection underneath, as tls.Conn does.
-func (c *sniffedConn) NetConn() net.Conn { return c.Conn }
-
 // CloseWrite passes a half-close on.
 func (c *sniffedConn) CloseWrite() error { return CloseWrite(c.Conn) }
 
