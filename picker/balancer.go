@@ -138,12 +138,13 @@ func (p *policy) run() {
 			routing.WakeCalls()
 			continue
 		case <-p.wake:
+		case <-routing.GroupsDue():
 		case <-v.snapshotOutdated:
 		case <-v.discoveryOutdated:
 		case <-timer.C:
 		}
 		wake := new(schedule.New(time.Now()))
-		v = p.state.updateView(p.report.IsRequested(wake), wake)
+		v = p.state.updateView(p.report.IsRequested(wake), routing.PlanGroups(wake), wake)
 		v.topology.Report = p.report
 		next := schedule.Earlier(routing.Step(time.Now(), v.topology), wake.Next)
 		// The report follows the routes, so that the application never reads of a failover that its calls do not yet follow.

@@ -75,7 +75,8 @@ func (c *Config) Bind(logger *slog.Logger, token string) []grpc.DialOption {
 // connection, and reopen watch and keepalive streams. They retry the grant and the revocation of a lease if etcd chooses
 // its ID. They also keep the callers' auth tokens from expiring on any member while those are in use, and try another
 // member if one no longer knows a token. They end a download whose member is lost, which the caller's keepalive cannot show.
-// A gRPC health check for the empty service name returns SERVING if any member does.
+// A gRPC health check for the empty service name returns SERVING if any member does. If a member or a proxy limits the
+// streams of a connection, the policy opens further connections, so that no client waits for the streams of others.
 func (c *Config) BindProxy(logger *slog.Logger, user, password string) []grpc.DialOption {
 	forwarding := send.Options{Caller: send.UnknownCaller{}, Leases: &send.GeneratedLeases{}, AnswersKeepalive: true}
 	options := c.bind(&binding{logs: newLoggers(logger), credentials: login.OfUser(user, password, c.PasswordSource), options: forwarding})

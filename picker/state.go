@@ -35,13 +35,14 @@ type channelState struct {
 	mu       sync.Mutex
 	config   *channelConfig
 	conns    *conns.Set
+	further  furtherSets
 	monitor  monitor.Monitor
 	problems report.ConnProblems
 }
 
 // newChannelState returns a state without endpoints. It calls onChange, which must not block, when its view is outdated.
 func newChannelState(cc balancer.ClientConn, opts balancer.BuildOptions, onChange func()) *channelState {
-	s := &channelState{opts: opts, config: &channelConfig{logs: newLoggers(nil)}, conns: conns.NewSet(cc, opts, onChange)}
+	s := &channelState{opts: opts, config: &channelConfig{logs: newLoggers(nil)}, conns: conns.NewSet(cc, opts, onChange), further: furtherSets{}}
 	if opts.CredsBundle != nil {
 		s.opts.DialCreds = opts.CredsBundle.TransportCredentials()
 	}
@@ -115,8 +116,8 @@ type view struct {
 }
 
 // updateView brings the connections and the checks up to date, and returns their state. healthRequested says whether the
-// application is reading the report.
-func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule) view {
+// application is reading the report, and groups are the further sets of connections that the routes need.
+func (s *channelState) updateView(healthRequested bool, groups []route.GroupID, wake *schedule.Schedule) view {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.config
@@ -127,20 +128,25 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 		s.monitor.Rediscover()
 	}
 	s.monitor.SetMembers(s.conns.Connect(found))
+	s.further.connect(s.conns, groups, found, wake)
 
 	// Tell the prober what the connections carry, and then take its newest snapshot for the rest of the step.
 	snapshot, _ := s.monitor.Snapshot()
 	uses, sawChange := s.conns.TakeUsage(snapshot, wake)
-	s.monitor.SetUsage(monitor.Usage{Members: uses, SawChange: sawChange, HealthRequested: healthRequested}, snapshot)
+	usage := monitor.Usage{Members: uses, SawChange: sawChange, HealthRequested: healthRequested}
+	s.further.addUsage(&usage, snapshot, wake)
+	s.monitor.SetUsage(usage, snapshot)
 	snapshot, snapshotOutdated := s.monitor.Snapshot()
 	s.monitor.ReportFailures(snapshot)
 	s.conns.ExtendToken(c.login.Token(), snapshot, wake)
 
 	// Replace the connections that do not work, and warn of the problems that remain.
 	s.conns.Repair(snapshot, wake)
+	further := s.further.repair(snapshot, wake)
 	statuses := s.conns.Statuses(snapshot)
 	s.problems.Discovery = c.Discovery
-	s.problems.Observe(statuses, snapshot, s.conns.Warnings(), cmp.Or(snapshot.Incidents().Logger(), c.logs.queued), wake)
+	busiest := s.further.busiest(s.conns).Statuses(snapshot)
+	s.problems.Observe(statuses, busiest, snapshot, s.conns.Warnings(), cmp.Or(snapshot.Incidents().Logger(), c.logs.queued), wake)
 	warnings := slices.Concat(report.Clientv3Changed(c.broken), found.Warnings)
 
 	v := view{
@@ -150,6 +156,8 @@ func (s *channelState) updateView(healthRequested bool, wake *schedule.Schedule)
 	}
 	s.conns.AdmitCalls()
 	v.topology.Snapshot, v.topology.Nearest, v.topology.Incidents = v.reported, c.Nearest, s.monitor.Incidents(snapshot)
+	v.topology.Further = further
+	v.topology.MayGrow = c.options.ForGateway()
 	v.topology.HasCheckInterval = c.CheckInterval != 0
 	isConnected := slices.ContainsFunc(statuses, func(status conns.Status) bool { return status.Ready })
 	if only, outdated := s.monitor.CheckOnlyEndpoint(healthRequested, isConnected); only != nil {
@@ -170,6 +178,9 @@ func (s *channelState) checkQuorum(ctx context.Context, ready balancer.Picker) e
 // close releases the connections and the monitor. It takes no lock, so no other method may be running or be called later.
 func (s *channelState) close() {
 	s.config.wasIdle.Store(true)
+	for _, set := range s.further {
+		set.Close()
+	}
 	s.conns.Close()
 	s.monitor.Close()
 	if !s.config.targeted { // The caller of Status waits for such a channel to close.

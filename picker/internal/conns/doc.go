@@ -4,7 +4,8 @@
 // member of another cluster. So a connection to a discovered address carries calls only after the member on it has been
 // identified. These are the *data connections*, which carry the application's calls. The prober has others for its checks.
 //
-// A [Set] holds one slot per endpoint, and each slot has one gRPC subchannel:
+// A [Set] holds one slot per endpoint, and each slot has one gRPC subchannel. The gateway can have several sets, to outgrow a
+// limit of streams.
 //
 //	set.go            which slots there are, given the client's endpoints and the result of discovery
 //	password.go       keeping a password in an endpoint out of all messages

@@ -46,6 +46,8 @@ type Set struct {
 	attributes map[string]*attributes.Attributes // What the resolver has attached to each given address.
 	resolveErr error                             // The error that calls get while there is no endpoint.
 
+	// first is nil unless this set is a further one, see [Set.NewFurther].
+	first    *Set
 	adoption adoption
 	members  []prober.Endpoint // The result of the latest call of Connect.
 	slots    []*slot
@@ -60,6 +62,15 @@ func NewSet(channel balancer.ClientConn, opts balancer.BuildOptions, onChange fu
 	set := &Set{connector: newConnector(channel, opts, onChange), onChange: onChange, resolveErr: errNoAddresses}
 	set.lifetime, set.markClosed = context.WithCancel(context.Background())
 	return set
+}
+
+// NewFurther returns an empty set for further connections to the same members. It takes the endpoints, and the decision about
+// discovered members, from this set, which has to be updated first in each step.
+func (set *Set) NewFurther() *Set {
+	further := &Set{connector: set.connector, onChange: set.onChange, resolveErr: set.resolveErr, first: set}
+	further.lifetime, further.markClosed = context.WithCancel(context.Background())
+	further.hasRedialed = true // Its connections are newer than the prober's.
+	return further
 }
 
 // SetEndpoints records the client's endpoints, and returns them sorted and without duplicates. The connections follow
@@ -105,6 +116,13 @@ func (set *Set) Observe(discovered membership.ID, wake *schedule.Schedule) (newM
 		if needsIdentity && s.isReady() && s.identity == nil {
 			set.startIdentifying(s)
 		}
+	}
+	if set.first != nil {
+		set.options = set.first.options
+		set.given = set.first.given
+		set.attributes = set.first.attributes
+		set.adoption = set.first.adoption
+		return false
 	}
 	hadMismatch := set.adoption.hasMismatch()
 	set.adoption = set.adoption.next(wake.Now, discovered, set.slots, wake)
@@ -165,7 +183,9 @@ func (set *Set) Close() {
 	for _, s := range set.slots {
 		s.close()
 	}
-	set.connector.creds.tokens.Close()
+	if set.first == nil { // Further sets use its detector.
+		set.connector.creds.tokens.Close()
+	}
 	set.background.Wait()
 }
 

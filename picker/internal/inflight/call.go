@@ -155,6 +155,10 @@ func (c *Call) Value(key any) any {
 // IsLasting reports whether the call is a stream that can stay open for long, and so counts towards [StreamCap].
 func (c *Call) IsLasting() bool { return c.Stream != nil && !c.Stream.IsBrief }
 
+// IsPooled reports whether the gateway spreads such calls over further connections. That includes a download, which stays open
+// for as long as its client does not read.
+func (c *Call) IsPooled() bool { return c.IsLasting() || c.Kind == rpc.Download }
+
 // Arrive returns the same until the call is sent. The first time, it takes the next of the turns.
 func (c *Call) Arrive(now time.Time, turns *atomic.Uint32) Arrival {
 	c.mu.Lock()

@@ -29,6 +29,7 @@ type Conn struct {
 
 	inFlight [rpc.Kinds]atomic.Int32
 	ranges   atomic.Int32                // How many of those calls read a range.
+	pooled   atomic.Int32                // How many of them are [Call.IsPooled], on any socket.
 	socket   atomic.Pointer[dial.Socket] // The newest.
 
 	mu       sync.Mutex // Guards the following.
@@ -77,6 +78,9 @@ func (m *Conn) add(s *send) {
 	if c.Ranged {
 		m.ranges.Add(1)
 	}
+	if c.IsPooled() {
+		m.pooled.Add(1)
+	}
 	if c.Stream != nil && m.Streams.take(s) && m.OnUse != nil {
 		m.OnUse()
 	}
@@ -99,6 +103,9 @@ func (m *Conn) remove(s *send, err error) {
 	m.inFlight[s.call.Kind].Add(-1)
 	if s.call.Ranged {
 		m.ranges.Add(-1)
+	}
+	if s.call.IsPooled() {
+		m.pooled.Add(-1)
 	}
 	if s.call.Stream != nil && m.Streams.release(s) && s.placed.Policy != nil {
 		s.placed.Policy.NoteRoom()
@@ -144,6 +151,10 @@ func (m *Conn) Count(of ...rpc.Kind) (n int32) {
 
 // Ranges returns how many reads of ranges are in flight.
 func (m *Conn) Ranges() int32 { return m.ranges.Load() }
+
+// PooledStreams returns how many calls are [Call.IsPooled]. It includes those on a socket that a proxy has replaced, because
+// they need room as soon as they move.
+func (m *Conn) PooledStreams() int32 { return m.pooled.Load() }
 
 // Busy reports whether calls are in flight.
 func (m *Conn) Busy() bool {

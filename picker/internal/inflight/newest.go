@@ -12,10 +12,10 @@ const MaxLag = time.Second
 
 // Sighting is the revision and the raft term in one response.
 type Sighting struct {
-	Conn          *Conn
-	Revision      int64
-	Cluster, Term uint64
-	At            time.Time
+	Conn                  *Conn
+	Revision              int64
+	Cluster, Member, Term uint64
+	At                    time.Time
 }
 
 // yieldsTo counts a write or a later term as newer at the same revision, which a new lease, token or leader does not raise.
@@ -50,7 +50,7 @@ func (n *Newest) Observe(from *Conn, header *pb.ResponseHeader, wrote bool) {
 		return
 	}
 	for known := n.Load(); known.yieldsTo(revision, term, wrote); known = n.Load() {
-		if n.CompareAndSwap(known, &Sighting{Conn: from, Revision: revision, Cluster: header.GetClusterId(), Term: term, At: time.Now()}) {
+		if n.CompareAndSwap(known, &Sighting{Conn: from, Revision: revision, Cluster: header.GetClusterId(), Member: header.GetMemberId(), Term: term, At: time.Now()}) {
 			return
 		}
 	}

@@ -3,7 +3,9 @@
 //
 // The rules are pure functions. Each file uses only those in the rows below it:
 //
-//	loop.go        applies the rules; topology.go is its input, and record.go its memory of a connection
+//	loop.go        applies the rules; topology.go is its input
+//	pool.go        when the gateway opens further groups of connections; poolpicker.go has which group a call gets
+//	group.go       applies the rules to one connection for each member; record.go is its memory of a connection
 //	picker.go      assigns each call; shared.go has what outlasts a picker, and query.go lets a call ask the policy
 //	gate.go        where and when a write goes; checker.go makes the checks that it waits for, and order.go keeps the order
 //	reads.go       where a linearizable read of one key goes; streams.go has where a watch or keepalive stream goes

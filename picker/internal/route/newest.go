@@ -43,9 +43,14 @@ func (r *routes) memberInLaterTerm(header *pb.ResponseHeader, seen *inflight.Sig
 	if leader := r.snapshot.Leader; r.leader >= 0 && precedes(uint64(leader.Cluster), leader.Term) {
 		return r.calls[r.leader].conn
 	}
-	showed := func(c candidate) bool { return c.conn == seen.Conn }
-	if seen != nil && precedes(seen.Cluster, seen.Term) && slices.ContainsFunc(r.calls, showed) {
-		return seen.Conn
+	if seen == nil || !precedes(seen.Cluster, seen.Term) {
+		return nil
+	}
+	for _, c := range r.calls {
+		isInOtherGroup := c.health.ID != 0 && uint64(c.health.ID) == seen.Member
+		if c.conn == seen.Conn || isInOtherGroup {
+			return c.conn
+		}
 	}
 	return nil
 }

@@ -144,8 +144,8 @@ func newSimulation(t *testing.T) *simulation {
 	s := &simulation{t: t, quorums: map[string]*scriptQuorum{}, sockets: map[string]net.Conn{}, topology: Topology{Snapshot: &prober.Snapshot{}}}
 	s.loop = NewLoop(func(state balancer.State) { s.picker = state.Picker.(*picker) }, answerCheck)
 	t.Cleanup(s.loop.checker.close)
-	s.loop.spreading.jitter = 0
-	turns := &s.loop.shared.turns
+	s.loop.pool.first().spreading.jitter = 0
+	turns := &s.loop.common.turns
 	for _, turn := range []*atomic.Uint32{&turns.writes, &turns.pointReads, &turns.ranged, &turns.rest} {
 		turn.Store(0)
 	}
@@ -283,7 +283,7 @@ func (s *simulation) start(name, what string, at []string) {
 	}
 	if len(at) > 0 {
 		m := s.member(at[1])
-		c.done = c.Call.Track(m.Conn, inflight.Placement{Started: time.Now(), Routed: s.picker.created, Choices: len(s.picker.local), AtLeader: m.Health.Leads, Policy: s.loop.shared})
+		c.done = c.Call.Track(m.Conn, inflight.Placement{Started: time.Now(), Routed: s.picker.created, Choices: len(s.picker.local), AtLeader: m.Health.Leads, Policy: s.loop.pool.first().shared})
 	}
 	s.calls = append(s.calls, c)
 	s.observeCalls()

@@ -21,13 +21,18 @@ type turns struct {
 	pointReads, ranged, logins, writes, rest atomic.Uint32
 }
 
-// shared is what outlasts the routes of a policy. It implements [inflight.Policy].
+// shared is what outlasts the routes of one [group]. It implements [inflight.Policy].
 type shared struct {
+	*common
+	latest atomic.Pointer[routes]
+}
+
+// common is what all groups of a policy have in common, so that no call can tell which of them it is in.
+type common struct {
 	turns     turns
 	order     writeOrder
 	newest    inflight.Newest
 	highWater inflight.HighWater
-	latest    atomic.Pointer[routes]
 	incidents atomic.Pointer[incident.Log]
 	leases    *leaselog.Monitor
 
@@ -40,15 +45,15 @@ type shared struct {
 	wake func()
 }
 
-// newShared starts the turns at random, so that the first calls of many clients spread too.
-func newShared() *shared {
-	s := &shared{}
-	s.leases = leaselog.NewMonitor(s.Incidents)
-	t := &s.turns
+// newCommon starts the turns at random, so that the first calls of many clients spread too.
+func newCommon() *common {
+	c := &common{}
+	c.leases = leaselog.NewMonitor(c.incidents.Load)
+	t := &c.turns
 	for _, turn := range []*atomic.Uint32{&t.pointReads, &t.ranged, &t.logins, &t.writes, &t.rest} {
 		turn.Store(rand.Uint32())
 	}
-	return s
+	return c
 }
 
 // Newest implements [inflight.Policy].

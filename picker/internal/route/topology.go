@@ -19,6 +19,11 @@ type Topology struct {
 	Report    Report
 	Incidents *incident.Log
 
+	// Further has the Conns and the Overall state of each group that [Loop.PlanGroups] has asked for.
+	Further map[GroupID]Topology
+	// MayGrow is set for the gateway, whose clients would each have a connection, and so a limit of streams, of their own.
+	MayGrow bool
+
 	HasCheckInterval bool // See [Demand.CheckInterval].
 }
 

@@ -1,0 +1,189 @@
+package route
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/balancer"
+
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
+)
+
+// noLimit is the highest limit that HTTP/2 can state.
+const noLimit = math.MaxUint32
+
+// readiness says whether a group gets streams, see [group.observeLag].
+type readiness int
+
+const (
+	ready   readiness = iota // No group has a better connection.
+	awaited                  // Streams wait for its room.
+	failed                   // It has lagged for groupWait.
+)
+
+type rankedGroup struct {
+	*picker
+	readiness readiness
+}
+
+// poolPicker chooses the group for a call, whose own picker then chooses the member. gRPC picks a waiting call again after each
+// step, so a stream that begins in an outage gets its group only once the limit is known.
+type poolPicker struct {
+	groups []rankedGroup // Oldest first, so that the newest are the first to become idle.
+	limit  int64         // The lowest of any connection.
+	queue  *streamQueue
+}
+
+// Pick implements balancer.Picker. Calls that soon end stay in the first group, where writes keep their order.
+func (p *poolPicker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
+	first := p.groups[0]
+	c, tracked := inflight.CallOf(info.Ctx)
+	if !tracked {
+		return first.Pick(info)
+	}
+	if bound := p.groupBoundTo(c); bound != nil {
+		return bound.Pick(info)
+	}
+	if !c.IsPooled() {
+		return first.Pick(info)
+	}
+	p.queue.mu.Lock()
+	defer p.queue.mu.Unlock()
+	if chosen := p.groupForStream(c); chosen != nil {
+		delete(p.queue.waiting, c)
+		return chosen.Pick(info)
+	}
+	p.queue.waiting[c] = struct{}{}
+	if p.missingGroups(len(p.queue.waiting)) > 0 {
+		p.queue.announceShortage()
+	}
+	first.noteHeld(c)
+	return balancer.PickResult{}, balancer.ErrNoSubConnAvailable
+}
+
+// groupBoundTo returns nil unless a call needs one particular connection. A read that must not be older than an earlier
+// response needs the connection of that response, see [routes.memberAhead].
+func (p *poolPicker) groupBoundTo(c *inflight.Call) *rankedGroup {
+	if c.Required != nil {
+		return p.groupOf(c.Required)
+	}
+	if !c.AtNewest {
+		return nil
+	}
+	seen := p.groups[0].newest.Load()
+	if seen == nil || time.Since(seen.At) >= inflight.MaxLag {
+		return nil
+	}
+	return p.readyGroupOf(seen.Conn)
+}
+
+// groupForStream returns nil if the stream has to wait for a group to connect.
+func (p *poolPicker) groupForStream(c *inflight.Call) *rankedGroup {
+	// Only its own group knows which connections a stream wants to leave.
+	if own := p.readyGroupOf(previousConn(c)); own != nil && own.pooledStreams() < inflight.StreamCap(p.limit) {
+		return own
+	}
+	var emptiest *rankedGroup
+	isRoomAwaited := false
+	for i := range p.groups {
+		g := &p.groups[i]
+		hasRoom := p.room(g) > 0
+		if g.readiness != ready {
+			isRoomAwaited = isRoomAwaited || hasRoom
+			continue
+		}
+		if hasRoom {
+			return g
+		}
+		if emptiest == nil || g.pooledStreams() < emptiest.pooledStreams() {
+			emptiest = g
+		}
+	}
+	if isRoomAwaited || p.canGrow() {
+		return nil
+	}
+	return emptiest
+}
+
+// previousConn returns where a stream has been, or has been refused. It is nil for a new one.
+func previousConn(c *inflight.Call) *inflight.Conn {
+	if len(c.Refusers) > 0 {
+		return c.Refusers[len(c.Refusers)-1]
+	}
+	return c.Stream.Replaces
+}
+
+// groupOf takes a connection that may be nil, or closed, and then returns nil.
+func (p *poolPicker) groupOf(conn *inflight.Conn) *rankedGroup {
+	for i := range p.groups {
+		if slices.ContainsFunc(p.groups[i].all, func(c candidate) bool { return c.conn == conn }) {
+			return &p.groups[i]
+		}
+	}
+	return nil
+}
+
+func (p *poolPicker) readyGroupOf(conn *inflight.Conn) *rankedGroup {
+	if g := p.groupOf(conn); g != nil && g.readiness == ready {
+		return g
+	}
+	return nil
+}
+
+func (p *poolPicker) share() int64 { return max(1, p.limit/2) }
+
+// room returns how many new streams a group takes, now or soon.
+func (p *poolPicker) room(g *rankedGroup) int64 {
+	if g.readiness == failed {
+		return 0
+	}
+	return max(0, p.share()-g.pooledStreams())
+}
+
+// canGrow is false while the newest group cannot connect, because another would not either.
+func (p *poolPicker) canGrow() bool {
+	return len(p.groups) < maxGroups && p.groups[len(p.groups)-1].readiness != failed
+}
+
+// missingGroups returns how many groups to open for a number of waiting streams. They connect in parallel.
+func (p *poolPicker) missingGroups(waiting int) int {
+	if !p.canGrow() {
+		return 0
+	}
+	unplaced := int64(waiting)
+	for i := range p.groups {
+		unplaced -= p.room(&p.groups[i])
+	}
+	return int((max(0, unplaced) + p.share() - 1) / p.share())
+}
+
+// streamQueue has the streams that have found no group. It outlasts the pickers.
+type streamQueue struct {
+	// isShort has a value if the groups have too little room for them.
+	isShort chan struct{}
+
+	mu      sync.Mutex // It guards waiting, and is held from the choice of a group until the stream counts there.
+	waiting map[*inflight.Call]struct{}
+}
+
+func newStreamQueue() *streamQueue {
+	return &streamQueue{isShort: make(chan struct{}, 1), waiting: make(map[*inflight.Call]struct{})}
+}
+
+func (q *streamQueue) announceShortage() {
+	select {
+	case q.isShort <- struct{}{}:
+	default:
+	}
+}
+
+// countWaiting forgets the streams that have ended, or that another picker has placed, and returns how many are left.
+func (q *streamQueue) countWaiting() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	maps.DeleteFunc(q.waiting, func(c *inflight.Call, _ struct{}) bool { return c.Err() != nil || c.WasSent() })
+	return len(q.waiting)
+}
