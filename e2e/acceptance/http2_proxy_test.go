@@ -14,20 +14,20 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/fault"
 )
 
-// http2Proxy is a program that ends HTTP/2 connections before one member, with its default limit of streams.
+// http2Proxy is a program that ends HTTP/2 connections before one member, with its default limit of streams:
+// 128 for nginx, and 100 for HAProxy. nginx needs a connection to the member for each stream, also for direct clients.
 type http2Proxy struct {
 	args   []string // The configuration file follows them.
 	config string   // It is formatted with the proxy's address and the member's.
-	limit  int
 }
 
 var http2Proxies = map[string]http2Proxy{
 	"nginx": {
-		args:  []string{"-e", "stderr", "-p", ".", "-c"},
-		limit: 128,
-		config: `daemon off; master_process off; pid nginx.pid; events {}
+		args: []string{"-e", "stderr", "-p", ".", "-c"},
+		config: `daemon off; master_process off; pid nginx.pid; events { worker_connections 8192; }
 			http {
 				access_log off;
 				client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
@@ -35,8 +35,7 @@ var http2Proxies = map[string]http2Proxy{
 			}`,
 	},
 	"haproxy": {
-		args:  []string{"-db", "-f"},
-		limit: 100,
+		args: []string{"-db", "-f"},
 		config: `listen etcd
 			mode http
 			retries 0
@@ -68,9 +67,8 @@ func (p http2Proxy) start(t *testing.T, program string, c *cluster.Cluster, m *c
 	return address
 }
 
-func TestGatewayExplainsHTTP2Proxies(t *testing.T) {
+func TestThousandClientsOfTheGatewayOutlastFaultsBehindHTTP2Proxies(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 	for program, proxy := range http2Proxies {
 		t.Run(program, func(t *testing.T) {
 			if _, err := exec.LookPath(program); err != nil {
@@ -84,12 +82,11 @@ func TestGatewayExplainsHTTP2Proxies(t *testing.T) {
 			g := gatewayStart(t, c, endpoints, "--grpc")
 			g.awaitHealthy()
 
-			conn, ctx := rawDial(t, g.address, nil), harnessContext(t, setupTimeout)
-			openWatchStreams(ctx, t, conn, 2*proxy.limit)
-			g.awaitWarning("stream_limit")
-			g.await("/health", fmt.Sprint("allows ", proxy.limit, " on a connection, so further streams wait if one member is lost"), 1)
-			must(t, rawPut(ctx, conn, "other"))
-			conn.Close()
+			crowd := startSessionCrowd(t, g.plainConfig(), 1000)
+			crowd.expectUnharmed()
+			crowd.outlast(g, fault.Cut)
+			crowd.outlast(g, fault.Killed)
+			expectCount(t, "warnings", strings.Count(g.Output(), "stream_limit"), 0)
 
 			followersOf(t, c)[0].Etcd().Kill()
 			g.await("/health", "a proxy answers, but its member does not", 1)

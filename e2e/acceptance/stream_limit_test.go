@@ -44,29 +44,28 @@ func openWatchStreams(ctx context.Context, t *testing.T, conn *grpc.ClientConn, 
 	}
 }
 
-func TestGRPCGatewayWarnsOfTheStreamLimit(t *testing.T) {
-	t.Parallel()
-	for name, secure := range map[string]bool{"TLS": true, "plain": false} {
-		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T) {
-				g := grpcGatewayStart(t, startWithStreamLimit(t, secure), fmt.Sprint("--lend-certificate=", secure))
-				conn, ctx := rawDial(t, g.address, nil), harnessContext(t, setupTimeout)
-				openWatchStreams(ctx, t, conn, streamLimit-10)
-				must(t, rawPut(ctx, conn, "other"))
-				if strings.Contains(g.Output(), "stream_limit") {
-					t.Error("there is a warning while streams are free")
-				}
-				for range 3 * streamLimit {
-					_, err := pb.NewWatchClient(conn).Watch(ctx)
-					must(t, err)
-				}
-				g.await("/health", fmt.Sprint(streamCap, " of the ", streamLimit, " streams"), 1)
-				g.await("/metrics", `quorumwise_gateway_unprotected{cause="stream_limit"} 1`, 1)
-				expectCount(t, "lines about a full connection", strings.Count(g.Output(), "unless another member has room"), 1)
-				g.await("/health", "--max-concurrent-streams", 1)
-			})
-		})
-	}
+// maxGroups is how many connections the gateway opens to each member at most.
+const maxGroups = 64
+
+func TestGRPCGatewayWarnsBeyondItsLimitOfConnections(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const limit = 8
+		g := grpcGatewayStart(t, startWithLimitOf(t, limit))
+		conn := rawDial(t, g.address, nil)
+		openWatchStreams(t.Context(), t, conn, maxGroups*limit)
+		time.Sleep(3 * time.Second)
+		expectCount(t, "warnings while streams are free", strings.Count(g.Output(), "stream_limit"), 0)
+		openWatchStreams(t.Context(), t, conn, maxGroups*(3*(limit-spareStreams)-limit))
+		time.Sleep(20 * time.Second)
+		must(t, rawPut(harnessContext(t, time.Second), conn, "other"))
+		g.await("/health", fmt.Sprint(limit-spareStreams, " of the ", limit, " streams"), 1)
+		g.await("/health", "--max-concurrent-streams", 1)
+		g.await("/metrics", `quorumwise_gateway_unprotected{cause="stream_limit"} 1`, 1)
+		expectCount(t, "lines about a full connection", strings.Count(g.Output(), "unless another member has room"), 1)
+		expectCount(t, "ends of the warning", strings.Count(g.Output(), "warning resolved"), 0)
+		conn.Close()
+		g.await("/health", "stream_limit", 0)
+	})
 }
 
 func TestClientWarnsWhenTwoMembersWouldReachTheStreamLimit(t *testing.T) {
@@ -87,41 +86,28 @@ func TestClientWarnsWhenTwoMembersWouldReachTheStreamLimit(t *testing.T) {
 	})
 }
 
-func TestWarningOfTheStreamLimitLastsAsLongAsTheStreams(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		g := grpcGatewayStart(t, startWithStreamLimit(t, false))
-		conn := rawDial(t, g.address, nil)
-		openWatchStreams(t.Context(), t, conn, 3*streamCap)
-		time.Sleep(time.Minute)
-		g.await("/health", "warning stream_limit: ", 1)
-		expectCount(t, "ends of the warning", strings.Count(g.Output(), "warning resolved"), 0)
-		conn.Close()
-		g.await("/health", "stream_limit", 0)
-	})
-}
-
 // The shared endpoint has a connection of its own, which is no fourth member.
-func TestGatewayBehindOneEndpointWarnsOfTheStreamLimitInTime(t *testing.T) {
+func TestClientBehindOneEndpointWarnsOfTheStreamLimitInTime(t *testing.T) {
 	t.Parallel()
 	for _, topology := range []cluster.Topology{cluster.DNS, cluster.Balancer} {
 		t.Run(string(topology), func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
 				const limit = 20
-				g := grpcGatewayStart(t, start(t, cluster.Config{Topology: topology, EtcdFlags: []string{fmt.Sprint("--max-concurrent-streams=", limit)}}))
+				a := startIncidentApp(t, start(t, cluster.Config{Topology: topology, EtcdFlags: limitOf(limit)}), throughLibrary, slog.LevelInfo)
 				time.Sleep(5 * time.Second)
-				conn := rawDial(t, g.address, nil)
+				conn := a.cli.ActiveConnection()
 				openWatchStreams(t.Context(), t, conn, 2*(limit-spareStreams)-1)
 				time.Sleep(5 * time.Second)
-				expectCount(t, "warnings", strings.Count(g.Output(), "stream_limit"), 0)
+				expectCount(t, "warnings", strings.Count(a.output(), "stream_limit"), 0)
 				openWatchStreams(t.Context(), t, conn, 1)
-				g.await("/health", "wait if one member is lost", 1)
+				eventually(t, 5*time.Second, "the client warns", func() bool { return strings.Contains(a.output(), "wait if one member is lost") })
 			})
 		})
 	}
 }
 
 func startWithLimitOf(t *testing.T, streams int) *cluster.Cluster {
-	return start(t, cluster.Config{EtcdFlags: []string{fmt.Sprint("--max-concurrent-streams=", streams)}})
+	return start(t, cluster.Config{EtcdFlags: limitOf(streams)})
 }
 
 // countEvents opens a watch of "key" without waiting for its stream.
@@ -170,10 +156,15 @@ func TestMovingWatchesFillNoConnection(t *testing.T) {
 func TestWritesWorkWhileStreamsWaitForRoom(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const limit, count = 100, 200
-		g := grpcGatewayStart(t, startWithLimitOf(t, limit))
+		var gate connectionGate
+		g := gate.startGateway(t, startWithLimitOf(t, limit))
+		gate.isClosed.Store(true)
 		var clients []*clientv3.Client
 		var events atomic.Int64
-		for range count {
+		for i := range count {
+			if i == limit/2 {
+				time.Sleep(5 * time.Second) // The gateway gives up on further connections, so the later streams keep their order.
+			}
 			cli := newOfficialClient(t, g.plainConfig())
 			clients = append(clients, cli)
 			countEvents(t.Context(), cli, &events)
@@ -185,7 +176,9 @@ func TestWritesWorkWhileStreamsWaitForRoom(t *testing.T) {
 				return errorOf(concurrency.NewSession(cli, concurrency.WithLease(lease.ID)))
 			}))
 		}
-		time.Sleep(20 * time.Second)
+		time.Sleep(5 * time.Second)
+		expectCount(t, "lines about a full connection", strings.Count(g.Output(), "so further streams wait unless"), 1)
+		time.Sleep(15 * time.Second)
 		var writing errgroup.Group
 		for _, cli := range clients {
 			writing.Go(func() error { return putWithin5s(t.Context(), cli) })
@@ -236,10 +229,12 @@ func TestGoneLeaseCostsNoKeepaliveStreamItsRoom(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const limit, goneLease = 8, 7
 		c := start(t, cluster.Config{EtcdFlags: []string{"--snapshot-count=100", "--snapshot-catchup-entries=10", fmt.Sprint("--max-concurrent-streams=", limit)}})
-		conn := rawDial(t, grpcGatewayStart(t, c).address, nil)
+		var gate connectionGate
+		conn := rawDial(t, gate.startGateway(t, c).address, nil)
 		lease := grantLease(t, conn)
 		catchUpBySnapshot(t, c, func() {})
 		time.Sleep(10 * time.Second)
+		gate.isClosed.Store(true)
 		ctx := harnessContext(t, time.Minute)
 		var streams []pb.Lease_LeaseKeepAliveClient
 		for range 3 * (limit - spareStreams) {
@@ -260,7 +255,7 @@ func TestGoneLeaseCostsNoKeepaliveStreamItsRoom(t *testing.T) {
 	})
 }
 
-// Each call is a stream. With a deadline, gRPC queues them. Without one, they count as lasting and wait for room.
+// Each call is a stream. With a deadline, gRPC queues them. Without one, they count as lasting.
 func TestBurstOfSingleRenewalsPassesALowLimitOfStreams(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const limit, calls, timeout = 10, 500, 2 * time.Second

@@ -67,7 +67,9 @@ func (p *pool) resize(wake *schedule.Schedule) (further []GroupID) {
 // that has just been placed there finishes, or moves.
 func (p *pool) closeIdle(wake *schedule.Schedule) {
 	for _, g := range slices.Clone(p.further()) {
-		if g.picker.pooledStreams() > 0 {
+		// A group that cannot connect keeps trying while it is needed. Streams would wait for each successor.
+		isNeeded := !g.laggingSince.IsZero() && p.latest.totalRoom() == 0
+		if isNeeded || g.picker.pooledStreams() > 0 {
 			g.usedAt = wake.Now
 		}
 		if !wake.WakeIfPending(g.usedAt.Add(groupIdleTimeout)) {

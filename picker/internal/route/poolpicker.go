@@ -102,7 +102,7 @@ func (p *poolPicker) groupForStream(c *inflight.Call) *rankedGroup {
 			emptiest = g
 		}
 	}
-	if isRoomAwaited || p.canGrow() {
+	if p.canGrow() || isRoomAwaited && !p.hasFailedGroup() {
 		return nil
 	}
 	return emptiest
@@ -143,21 +143,27 @@ func (p *poolPicker) room(g *rankedGroup) int64 {
 	return max(0, p.share()-g.pooledStreams())
 }
 
-// canGrow is false while the newest group cannot connect, because another would not either.
-func (p *poolPicker) canGrow() bool {
-	return len(p.groups) < maxGroups && p.groups[len(p.groups)-1].readiness != failed
+func (p *poolPicker) totalRoom() (total int64) {
+	for i := range p.groups {
+		total += p.room(&p.groups[i])
+	}
+	return total
 }
+
+// hasFailedGroup reports whether new connections seem to be impossible. No stream then waits for any, and no group is added.
+func (p *poolPicker) hasFailedGroup() bool {
+	return slices.ContainsFunc(p.groups, func(g rankedGroup) bool { return g.readiness == failed })
+}
+
+func (p *poolPicker) canGrow() bool { return len(p.groups) < maxGroups && !p.hasFailedGroup() }
 
 // missingGroups returns how many groups to open for a number of waiting streams. They connect in parallel.
 func (p *poolPicker) missingGroups(waiting int) int {
 	if !p.canGrow() {
 		return 0
 	}
-	unplaced := int64(waiting)
-	for i := range p.groups {
-		unplaced -= p.room(&p.groups[i])
-	}
-	return int((max(0, unplaced) + p.share() - 1) / p.share())
+	unplaced := max(0, int64(waiting)-p.totalRoom())
+	return int((unplaced + p.share() - 1) / p.share())
 }
 
 // streamQueue has the streams that have found no group. It outlasts the pickers.
