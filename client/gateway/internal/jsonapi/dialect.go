@@ -155,8 +155,12 @@ func (m marshaler) Marshal(v message) ([]byte, error) {
 		return m.marshalEvents(events)
 	}
 	response, isUnary := v.(proto.Message)
-	if !isUnary || m.dialect == etcd36 {
+	if !isUnary {
 		return m.JSONPb.Marshal(v)
+	}
+	if m.dialect == etcd36 {
+		list, _ := v.(*pb.RangeResponse)
+		return m.MarshalOptions.MarshalAppend(bufferFor(response, len(list.GetKvs())), response)
 	}
 	var encoded bytes.Buffer
 	err := (&jsonpb.Marshaler{OrigName: true}).Marshal(&encoded, protoadapt.MessageV1Of(response))
@@ -170,13 +174,19 @@ func eventsIn(v message) (*pb.WatchResponse, bool) {
 	return response, isWatch && len(response.GetEvents()) > 0 && response.GetCancelReason() == ""
 }
 
-// fieldNameBytes is about what JSON adds to an event or a header, apart from base64.
+// fieldNameBytes is about what JSON adds to a key, an event or a header, apart from base64.
 const fieldNameBytes = 128
+
+// bufferFor has room for the text of a response with so many keys or events. A buffer that has to grow leaves several times
+// its size as garbage.
+func bufferFor(response proto.Message, entries int) []byte {
+	return make([]byte, 0, proto.Size(response)/3*4+fieldNameBytes*(entries+1))
+}
 
 // marshalEvents gives the same bytes as JSONPb in one buffer. JSONPb copies them four times, and parses them to remove spaces
 // and escape HTML. Events have only numbers, names and base64, so no space is part of a value and nothing needs escaping.
 func (m marshaler) marshalEvents(r *pb.WatchResponse) ([]byte, error) {
-	text := make([]byte, 0, proto.Size(r)/3*4+fieldNameBytes*(len(r.GetEvents())+1))
+	text := bufferFor(r, len(r.GetEvents()))
 	text, err := m.MarshalOptions.MarshalAppend(append(text, `{"result":`...), r)
 	if err != nil {
 		return nil, err
