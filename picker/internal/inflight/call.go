@@ -238,6 +238,9 @@ func (c *Call) NoteDownloading(now time.Time) {
 // NoteReceived records that the caller of a download no longer waits for a message.
 func (c *Call) NoteReceived() { c.receivingSince.Store(nil) }
 
+// IsOpen reports whether a stream has been placed, and gRPC is not done with it yet.
+func (c *Call) IsOpen() bool { return c.spareBusy.Load() }
+
 // WasSent reports whether our policy has given the call to a member.
 func (c *Call) WasSent() bool {
 	m, _ := c.LatestSend()

@@ -26,6 +26,8 @@ type Mover interface {
 type StreamInfo struct {
 	Mover    Mover // Nil if the policy has to end the stream when it should move.
 	Replaces *Conn // That of the predecessor, which is not counted among its streams. It may be nil.
+	// Overlaps is true if that predecessor was still open when this stream began.
+	Overlaps bool
 	// Elsewhere waits until some member passes its checks, and prefers another one than Replaces.
 	Elsewhere bool
 	// OverloadsFollower is true if Replaces is at a follower that cannot keep up with the renewals of this stream.

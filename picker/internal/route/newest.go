@@ -21,7 +21,8 @@ func (r *routes) memberAhead(now time.Time, seen *inflight.Sighting) *candidate 
 	if seen == nil || now.Sub(seen.At) >= inflight.MaxLag {
 		return nil
 	}
-	showed := func(c candidate) bool { return c.conn == seen.Conn }
+	sender := r.senderOf(seen)
+	showed := func(c candidate) bool { return c.conn == sender }
 	if i := slices.IndexFunc(r.leaders, showed); i >= 0 && now.Sub(seen.At) < firstSilence {
 		return &r.leaders[i]
 	}
@@ -29,6 +30,22 @@ func (r *routes) memberAhead(now time.Time, seen *inflight.Sighting) *candidate 
 		return &r.calls[i]
 	}
 	return nil
+}
+
+// senderOf returns the connection of these routes to the member that has sent a response, or nil. The response may have come
+// through another [group].
+func (r *routes) senderOf(seen *inflight.Sighting) *inflight.Conn {
+	var sender *inflight.Conn
+	for _, c := range r.all {
+		if c.conn == seen.Conn {
+			return c.conn
+		}
+		mayBeSameMember := c.health.ID == 0 || uint64(c.health.ID) == seen.Member
+		if sender == nil && c.conn.Address == seen.Conn.Address && mayBeSameMember {
+			sender = c.conn
+		}
+	}
+	return sender
 }
 
 // memberInLaterTerm returns a usable member that is known to be in a later raft term than a header shows, or nil. That is the
@@ -46,11 +63,9 @@ func (r *routes) memberInLaterTerm(header *pb.ResponseHeader, seen *inflight.Sig
 	if seen == nil || !precedes(seen.Cluster, seen.Term) {
 		return nil
 	}
-	for _, c := range r.calls {
-		isInOtherGroup := c.health.ID != 0 && uint64(c.health.ID) == seen.Member
-		if c.conn == seen.Conn || isInOtherGroup {
-			return c.conn
-		}
+	sender := r.senderOf(seen)
+	if !slices.ContainsFunc(r.calls, func(c candidate) bool { return c.conn == sender }) {
+		return nil
 	}
-	return nil
+	return sender
 }

@@ -162,10 +162,11 @@ func TestCallsThatReferToAConnectionGoToItsGroup(t *testing.T) {
 
 		replacement := s.newWatch()
 		replacement.Stream.Replaces = inFirst
+		replacement.Stream.Overlaps = true
 		s.expect(replacement, firstGroup, "a replacement")
-		refused := s.newWatch()
-		refused.Refusers = inflight.Refusers{inFirst}
-		s.expect(refused, firstGroup, "a refused watch")
+		reopened := s.newWatch()
+		reopened.Stream.Replaces = inFirst
+		s.expect(reopened, 1, "a broken stream whose room has been taken")
 		ownRead := inflight.NewCall(s.Context(), rpc.Request{Kind: rpc.Read})
 		ownRead.Required = inFurther
 		s.expect(ownRead, 1, "a read on the connection of a stream")
@@ -178,10 +179,24 @@ func TestCallsThatReferToAConnectionGoToItsGroup(t *testing.T) {
 	})
 }
 
+func TestStreamedListThatFollowsTheNewestResponseKeepsToTheShare(t *testing.T) {
+	playPool(t, func(s *poolStory) {
+		s.overfill(1)
+		s.connect(1, 0, 1)
+		s.loop.common.newest.Observe(s.conns[firstGroup][1].Conn, &pb.ResponseHeader{MemberId: 1, Revision: 2}, true)
+		for range 2 {
+			list := callOf(s.Context(), rpc.Request{Kind: rpc.Download, Serializable: true, AtNewest: true})
+			s.expect(list, 1, "the list")
+			if connOf(list) != s.conns[1][1].Conn {
+				s.Error("the list is not at the member that has answered the write")
+			}
+		}
+	})
+}
+
 func TestMemberInALaterTermIsKnownFromAnotherGroup(t *testing.T) {
 	p := pickerOf("H H H")
-	p.calls[1].health.ID = 7
-	seen := &inflight.Sighting{Conn: &inflight.Conn{}, Cluster: 1, Member: 7, Term: 3}
+	seen := &inflight.Sighting{Conn: &inflight.Conn{Address: "1"}, Cluster: 1, Member: 7, Term: 3}
 	if got := p.memberInLaterTerm(&pb.ResponseHeader{ClusterId: 1, RaftTerm: 2}, seen); got != p.calls[1].conn {
 		t.Errorf("got %v, want the group's own connection to that member", got)
 	}

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -39,16 +40,13 @@ type poolPicker struct {
 
 // Pick implements balancer.Picker. Calls that soon end stay in the first group, where writes keep their order.
 func (p *poolPicker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
-	first := p.groups[0]
+	first := &p.groups[0]
 	c, tracked := inflight.CallOf(info.Ctx)
 	if !tracked {
 		return first.Pick(info)
 	}
-	if bound := p.groupBoundTo(c); bound != nil {
-		return bound.Pick(info)
-	}
 	if !c.IsPooled() {
-		return first.Pick(info)
+		return cmp.Or(p.groupOf(c.Required), p.groupAhead(c), first).Pick(info)
 	}
 	p.queue.mu.Lock()
 	defer p.queue.mu.Unlock()
@@ -64,12 +62,9 @@ func (p *poolPicker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 	return balancer.PickResult{}, balancer.ErrNoSubConnAvailable
 }
 
-// groupBoundTo returns nil unless a call needs one particular connection. A read that must not be older than an earlier
-// response needs the connection of that response, see [routes.memberAhead].
-func (p *poolPicker) groupBoundTo(c *inflight.Call) *rankedGroup {
-	if c.Required != nil {
-		return p.groupOf(c.Required)
-	}
+// groupAhead returns the group that has had the newest response, if a read must not be older than that. Behind a load balancer
+// whose members are not discovered, no other group is known to reach the same member.
+func (p *poolPicker) groupAhead(c *inflight.Call) *rankedGroup {
 	if !c.AtNewest {
 		return nil
 	}
@@ -82,8 +77,9 @@ func (p *poolPicker) groupBoundTo(c *inflight.Call) *rankedGroup {
 
 // groupForStream returns nil if the stream has to wait for a group to connect.
 func (p *poolPicker) groupForStream(c *inflight.Call) *rankedGroup {
-	// Only its own group knows which connections a stream wants to leave.
-	if own := p.readyGroupOf(previousConn(c)); own != nil && own.pooledStreams() < inflight.StreamCap(p.limit) {
+	// Only its own group knows which connections a stream wants to leave. A move exceeds the share only until it is complete.
+	own := cmp.Or(p.readyGroupOf(previousConn(c)), p.groupAhead(c))
+	if own != nil && (p.room(own) > 0 || c.Stream.Overlaps && own.pooledStreams() < inflight.StreamCap(p.limit)) {
 		return own
 	}
 	var emptiest *rankedGroup
@@ -118,6 +114,9 @@ func previousConn(c *inflight.Call) *inflight.Conn {
 
 // groupOf takes a connection that may be nil, or closed, and then returns nil.
 func (p *poolPicker) groupOf(conn *inflight.Conn) *rankedGroup {
+	if conn == nil {
+		return nil
+	}
 	for i := range p.groups {
 		if slices.ContainsFunc(p.groups[i].all, func(c candidate) bool { return c.conn == conn }) {
 			return &p.groups[i]

@@ -114,6 +114,7 @@ func newStreamCall(ctx context.Context, config StreamConfig) *inflight.Call {
 	c.Stream.IsBrief = isBrief(ctx, r)
 	if config.Replaces != nil {
 		c.Stream.Replaces = config.Replaces.conn()
+		c.Stream.Overlaps = config.Replaces.call.IsOpen()
 	}
 	return c
 }
