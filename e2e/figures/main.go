@@ -49,7 +49,7 @@ var figures = []figure{
 	{"leases", "CPU use of the members for the leases of one client, and the most leases that it keeps", bench.Leases},
 	{"features", "rate and CPU use of each feature: directly, through the library, the gateway and grpc-proxy", bench.Features},
 	{"relay", "like features, for Gets, Puts and lists through the TCP relay", bench.Relay},
-	{"memory", "peak memory of the gateway in bursts of calls and with clients that stop reading; needs Linux and 10 GiB", bench.Memory},
+	{"memory", "peak memory of the gateway in bursts of calls and with clients that stop reading; needs Linux and 12 GiB", bench.Memory},
 }
 
 func main() {

@@ -1,13 +1,10 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -21,10 +18,6 @@ func Memory(ctx context.Context, c Config) error {
 	if c.Runs < 1 || runtime.GOOS != "linux" {
 		return fmt.Errorf("--runs %d on %s: memory needs at least 1, and Linux", c.Runs, runtime.GOOS)
 	}
-	sidecar, err := readSidecar()
-	if err != nil {
-		return err
-	}
 	withIdle := c.Only == nil || c.Only.MatchString(idleRowName)
 	rows, err := selectRows(c.Only, memoryRows())
 	if err != nil && !withIdle {
@@ -32,35 +25,33 @@ func Memory(ctx context.Context, c Config) error {
 	}
 	var errs []error
 	if len(rows) > 0 {
-		errs = append(errs, printBursts(ctx, c, sidecar, rows))
+		errs = append(errs, printBursts(ctx, c, rows))
 	}
 	if withIdle {
-		errs = append(errs, printIdleMemory(ctx, c, sidecar))
+		errs = append(errs, printIdleMemory(ctx, c))
 	}
 	return errors.Join(errs...)
 }
 
-func printBursts(ctx context.Context, c Config, sidecar proxyKind, rows []memoryRow) error {
-	fmt.Fprintf(c.Out, "Peak RSS of a new gateway with %s, in front of three new members. The program file includes etcd here.\n"+
-		"A row shows the median of %d runs by peak, and the limits hold for every run. At %dx, the limit is %v, plus %v for each connection and %v for each stream.\n"+
-		"Stalled clients read again after %v, and their time counts from then. The other client's longest calls are shown as before → during the stall.\n\n",
-		strings.Join(sidecar.env, " "), c.Runs, overload, sidecarLimit, connectionAllowance, streamAllowance, stallLength)
-	printHeader(c.Out, 2, "Load", "Calls", "Peak RSS", "Limit", "Time", "Succeeded", "Refused", "Failed",
-		"Other client's Get", "Other client's list", "Without the variables", grpcProxy.name, "First error")
+func printBursts(ctx context.Context, c Config, rows []memoryRow) error {
+	fmt.Fprintf(c.Out, "Peak RSS of a new gateway in front of three new members. The program file includes etcd here.\n"+
+		"A row shows the median of %d runs by peak, and the limit holds for every run. It is %v, plus %v times the gRPC lists and %v times the other bytes in flight,\n"+
+		"plus %v for each connection and %v for each stream. Stalled clients read again after %v, and their time counts from then.\n\n",
+		c.Runs, baseAllowance, grpcListFactor, otherBytesFactor, connectionAllowance, streamAllowance, stallLength)
+	printHeader(c.Out, 2, "Load", "Calls", "In flight", "Peak RSS", "Limit", "Time", "Failed", grpcProxy.name)
 	var exceeded []error
 	for _, row := range rows {
-		runs, err := row.measure(ctx, c, sidecar)
+		runs, err := row.measure(ctx, c, callGateway)
 		if err != nil {
 			return errors.Join(append(exceeded, err)...)
 		}
-		comparisons, err := row.compare(ctx, c)
+		ofProxy, err := row.measureGRPCProxy(ctx, c)
 		if err != nil {
 			return errors.Join(append(exceeded, err)...)
 		}
-		shown := medianRun(runs)
-		printRow(c.Out, slices.Concat(row.cells(shown), comparisons, []string{shown.firstError()})...)
+		printRow(c.Out, row.cells(medianRun(runs), ofProxy)...)
 		for _, run := range runs {
-			for _, limit := range row.exceededLimits(run) {
+			for _, limit := range row.exceededLimits(run, ofProxy) {
 				exceeded = append(exceeded, fmt.Errorf("%s: %s", row, limit))
 			}
 		}
@@ -73,20 +64,13 @@ func medianRun(runs []memoryRun) memoryRun {
 	return medianBy(runs, func(r memoryRun) byteSize { return r.peak })
 }
 
-func (r memoryRow) cells(run memoryRun) []string {
-	cells := []string{r.String(), r.size(), run.peakCell(), r.maxPeak().String()}
-	if run.stopped != nil {
-		return append(cells, "", "", "", "", "", "")
+func (r memoryRow) cells(run memoryRun, ofProxy *memoryRun) []string {
+	proxyCell := unsupportedCell
+	if ofProxy != nil {
+		proxyCell = ofProxy.peakCell()
 	}
-	o := run.Outcomes
-	cells = append(cells, fmt.Sprintf("%.1f s", run.Took.Seconds()), fmt.Sprint(o.Succeeded), fmt.Sprint(o.Refused), fmt.Sprint(o.Failed))
-	if r.Load.Stalled == 0 {
-		return append(cells, "", "")
-	}
-	change := func(before, during callSeries) string {
-		return fmt.Sprintf("%.2f → %.2f s", before.Longest.Seconds(), during.Longest.Seconds())
-	}
-	return append(cells, change(run.BeforeStall.Gets, run.DuringStall.Gets), change(run.BeforeStall.Lists, run.DuringStall.Lists))
+	took := fmt.Sprintf("%.1f s", run.Took.Seconds())
+	return []string{r.String(), r.size(), r.inFlight().String(), run.peakCell(), r.maxPeak().String(), took, fmt.Sprint(run.Failed), proxyCell}
 }
 
 func (r memoryRun) peakCell() string {
@@ -96,40 +80,16 @@ func (r memoryRun) peakCell() string {
 	return r.peak.String()
 }
 
-func (r memoryRun) firstError() string {
-	if r.stopped != nil {
-		return r.stopped.Error()
+// measureGRPCProxy returns the median run of grpc-proxy, or nil if that cannot serve the load.
+func (r memoryRow) measureGRPCProxy(ctx context.Context, c Config) (*memoryRun, error) {
+	if r.Transport == separateJSON || r.Load.Call == streamedListCall {
+		return nil, nil
 	}
-	var first string
-	for _, o := range []outcomes{r.Outcomes, r.DuringStall.Gets.Outcomes, r.DuringStall.Lists.Outcomes} {
-		first = cmp.Or(first, o.FirstFailure, o.FirstRefusal)
+	runs, err := r.measure(ctx, c, grpcProxy)
+	if err != nil {
+		return nil, err
 	}
-	return first
-}
-
-// compare returns the cells of the gateway without the sidecar's variables and of grpc-proxy. No limit applies to them.
-func (r memoryRow) compare(ctx context.Context, c Config) ([]string, error) {
-	cells := make([]string, 2)
-	if r.Scale != ordinary || r.Transport == separateJSON {
-		return cells, nil
-	}
-	kinds := []proxyKind{callGateway, grpcProxy}
-	if r.Load.Call == streamedListCall {
-		kinds = kinds[:1]
-		cells[1] = unsupportedCell
-	}
-	for i, kind := range kinds {
-		runs, err := r.measure(ctx, c, kind)
-		if err != nil {
-			return nil, err
-		}
-		run := medianRun(runs)
-		cells[i] = run.peakCell()
-		if lost := run.Outcomes.Refused + run.Outcomes.Failed; lost > 0 {
-			cells[i] += fmt.Sprintf(", %d calls lost", lost)
-		}
-	}
-	return cells, nil
+	return new(medianRun(runs)), nil
 }
 
 func (r memoryRow) measure(ctx context.Context, c Config, kind proxyKind) ([]memoryRun, error) {

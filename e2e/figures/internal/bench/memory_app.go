@@ -9,65 +9,24 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 const (
-	// burstTimeout is long enough to translate 10 GB of lists into JSON on two cores.
+	// burstTimeout is long enough to translate the largest burst into JSON on two busy cores.
 	burstTimeout = 10 * time.Minute
-	// stallLength gives the members time to answer, and is far above the delay that another client may suffer.
+	// stallLength gives the members time to answer, so that the proxy holds all responses at once.
 	stallLength = 10 * time.Second
-	// arrivalLength lets the proxy take in the stalled calls. A call that arrives among them is one of their burst, and would
-	// wait its turn even if they were read.
-	arrivalLength = time.Second
-	// baselineLength is how long the other client calls before a stall.
-	baselineLength = time.Second
-	// bystanderPause keeps the other client from being a load of its own.
-	bystanderPause = 50 * time.Millisecond
 	// concurrentDials keeps the listener's backlog from overflowing.
 	concurrentDials = 20
 )
 
-// outcomes counts how calls have ended.
-type outcomes struct {
-	Succeeded    int
-	Refused      int // with ResourceExhausted, or the HTTP status 429
-	Failed       int // in any other way
-	FirstRefusal string
-	FirstFailure string
-}
-
-func (o *outcomes) add(err error) {
-	switch {
-	case err == nil:
-		o.Succeeded++
-	case status.Code(err) == codes.ResourceExhausted:
-		o.Refused++
-		o.FirstRefusal = cmp.Or(o.FirstRefusal, err.Error())
-	default:
-		o.Failed++
-		o.FirstFailure = cmp.Or(o.FirstFailure, err.Error())
-	}
-}
-
-// callSeries is one call that was made again and again.
-type callSeries struct {
-	Longest  time.Duration
-	Outcomes outcomes
-}
-
-// bystanderCalls are the calls of a client that takes no part in the load.
-type bystanderCalls struct{ Gets, Lists callSeries }
-
 // burstResult is what the clients of a [memoryRow] have seen.
 type burstResult struct {
-	Took     time.Duration // from the first request to the last response, without the stall
-	Outcomes outcomes
-	// The other client calls only in a row with a stall.
-	BeforeStall, DuringStall bystanderCalls
+	Took         time.Duration // from the first request to the last response, without the stall
+	Failed       int
+	FirstFailure string
 }
 
 // memoryApp makes the calls of one row.
@@ -94,32 +53,26 @@ func (a memoryApp) measure(ctx context.Context) (result burstResult, err error) 
 	if err != nil {
 		return result, err
 	}
-	stalls := a.Row.Load.Stalled > 0
-	if stalls {
-		if result.BeforeStall, err = a.callAsBystander(ctx, baselineLength); err != nil {
-			return result, err
-		}
-	}
 	sockets := new(valve)
 	conns, err := a.connect(ctx, sockets)
 	if err != nil {
 		return result, err
 	}
 	began := time.Now()
-	b := startBurst(ctx, conns, call, a.Row.calls(), stalls)
-	if stalls {
+	b := startBurst(ctx, conns, call, a.Row.calls(), a.Row.Load.Stalls)
+	if a.Row.Load.Stalls {
 		b.awaitSent()
 		sockets.shut()
-		clock.Sleep(ctx, arrivalLength)
-		if result.DuringStall, err = a.callAsBystander(ctx, stallLength); err != nil {
-			return result, err
-		}
+		clock.Sleep(ctx, stallLength)
 		began = time.Now()
 		sockets.open()
 		b.receiving.open()
 	}
 	for range a.Row.calls() {
-		result.Outcomes.add(<-b.ended)
+		if err := <-b.ended; err != nil {
+			result.Failed++
+			result.FirstFailure = cmp.Or(result.FirstFailure, err.Error())
+		}
 	}
 	result.Took = time.Since(began)
 	return result, nil
@@ -180,54 +133,4 @@ func (b *burst) awaitSent() {
 			return
 		}
 	}
-}
-
-// callAsBystander makes small Gets and, beside them, lists as large as those of the load.
-func (a memoryApp) callAsBystander(ctx context.Context, length time.Duration) (calls bystanderCalls, err error) {
-	var callers errgroup.Group
-	callers.Go(func() (err error) {
-		calls.Gets, err = a.repeatCall(ctx, rawList(1), length)
-		return err
-	})
-	callers.Go(func() (err error) {
-		calls.Lists, err = a.repeatCall(ctx, rawList(a.Row.Load.Keys), length)
-		return err
-	})
-	err = callers.Wait()
-	return calls, err
-}
-
-// repeatCall replaces its connection after an error, which may have closed it.
-func (a memoryApp) repeatCall(ctx context.Context, raw rawCall, length time.Duration) (series callSeries, err error) {
-	call, err := a.Row.Transport.encode(raw)
-	if err != nil {
-		return series, err
-	}
-	end := time.Now().Add(length)
-	for time.Now().Before(end) {
-		conn, err := a.Row.Transport.dial(ctx, a.Address, new(valve))
-		if err != nil {
-			return series, err
-		}
-		for err == nil && time.Now().Before(end) {
-			began := time.Now()
-			err = callOnce(ctx, conn, call)
-			series.Longest = max(series.Longest, time.Since(began))
-			series.Outcomes.add(err)
-			clock.Sleep(ctx, bystanderPause)
-		}
-		conn.Close()
-	}
-	return series, nil
-}
-
-// callOnce has a deadline, because the stall does not end before the other client's last call.
-func callOnce(ctx context.Context, conn rawConn, call encodedCall) error {
-	ctx, cancel := context.WithTimeout(ctx, stallLength)
-	defer cancel()
-	receive, err := conn.send(ctx, call)
-	if err != nil {
-		return err
-	}
-	return receive()
 }

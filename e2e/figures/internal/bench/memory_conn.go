@@ -157,9 +157,6 @@ func (c rawJSONConn) receive(call encodedCall) error {
 // error in the last line.
 func endOfJSON(response *http.Response, tail []byte) error {
 	tail = bytes.TrimSpace(tail)
-	if response.StatusCode == http.StatusTooManyRequests {
-		return status.Errorf(codes.ResourceExhausted, "%s: %s", response.Status, tail)
-	}
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s: %s", response.Status, tail)
 	}

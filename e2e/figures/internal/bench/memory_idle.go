@@ -16,7 +16,7 @@ import (
 // idleRowName selects the table of idle clients with --only.
 const idleRowName = "idle connections"
 
-func printIdleMemory(ctx context.Context, c Config, sidecar proxyKind) error {
+func printIdleMemory(ctx context.Context, c Config) error {
 	b, err := startTestbed(ctx, c.Dir, cluster.Config{})
 	if err != nil {
 		return err
@@ -24,7 +24,7 @@ func printIdleMemory(ctx context.Context, c Config, sidecar proxyKind) error {
 	defer b.close()
 	fmt.Fprintf(c.Out, "Resident memory with %d clients, each with a connection and a watch, in one run. The program file includes etcd here.\n\n", watchers)
 	printHeader(c.Out, 1, "Proxy", "Resident", "Without the program file", "Added by each client")
-	for _, kind := range []proxyKind{sidecar, callGateway, grpcProxy, tcpRelay, etcdGateway} {
+	for _, kind := range []proxyKind{callGateway, grpcProxy, tcpRelay, etcdGateway} {
 		if err := b.printIdleRow(ctx, c.Out, kind); err != nil {
 			return fmt.Errorf("%s, through %s: %w", idleRowName, kind.name, err)
 		}

@@ -1,19 +1,17 @@
 package bench
 
-import (
-	"fmt"
-	"time"
-)
+import "fmt"
 
+// These are the terms of the formula in docs/gateway.md.
 const (
-	// In an overload, the limit grows by what connections and streams take before they carry any data. The table of
-	// idle clients shows what one of each takes together.
+	baseAllowance = 64 * mebibyte
+	// A gRPC list passes through as it is. Other messages are decoded, copied or translated.
+	grpcListFactor   = 1.25
+	otherBytesFactor = 4
+	// Connections and streams take memory before they carry any data. The table of idle clients shows what one of each
+	// takes together.
 	connectionAllowance = 64 * kibibyte
 	streamAllowance     = 64 * kibibyte
-
-	// maxHoldUp is how much longer another client's call may take during a stall than before it. An overload may
-	// slow clients down, and takes the members seconds whether or not it is read. Its delays are only printed.
-	maxHoldUp = time.Second
 )
 
 // memoryRun is what a load has cost a new proxy.
@@ -23,45 +21,36 @@ type memoryRun struct {
 	stopped error // It is the watchdog's, and the clients' results are then unknown.
 }
 
-func (r memoryRow) maxPeak() byteSize {
-	if r.Scale == ordinary {
-		return r.Load.MaxPeak
-	}
-	return sidecarLimit + byteSize(r.connections())*connectionAllowance + byteSize(r.calls())*streamAllowance
+func (r memoryRow) isGRPCList() bool {
+	isList := r.Load.Call == listCall || r.Load.Call == streamedListCall
+	return isList && r.Transport != separateJSON
 }
 
-// exceededLimits describes each limit that a run of the sidecar has exceeded.
-func (r memoryRow) exceededLimits(run memoryRun) (exceeded []string) {
+func (r memoryRow) maxPeak() byteSize {
+	fixed := baseAllowance + byteSize(r.connections())*connectionAllowance + byteSize(r.calls())*streamAllowance
+	if r.isGRPCList() {
+		return fixed + byteSize(grpcListFactor*float64(r.inFlight()))
+	}
+	return fixed + otherBytesFactor*r.inFlight()
+}
+
+// exceededLimits describes each limit that a run of the gateway has exceeded. The run of grpc-proxy may be nil.
+func (r memoryRow) exceededLimits(run memoryRun, ofProxy *memoryRun) (exceeded []string) {
 	if run.stopped != nil {
 		return []string{run.stopped.Error()}
 	}
-	if run.peak >= r.maxPeak() {
-		exceeded = append(exceeded, fmt.Sprintf("the peak is %v, and must be below %v", run.peak, r.maxPeak()))
+	if run.peak > r.maxPeak() {
+		exceeded = append(exceeded, fmt.Sprintf("the peak is %v, and may be %v", run.peak, r.maxPeak()))
 	}
-	// No refusal reaches a client that has stopped reading, so the gateway may close its connections.
-	if r.Load.Stalled == 0 {
-		exceeded = append(exceeded, r.forbiddenOutcomes("calls", run.Outcomes)...)
+	if run.Failed > 0 {
+		exceeded = append(exceeded, fmt.Sprintf("%d calls failed, the first with: %s", run.Failed, run.FirstFailure))
 	}
-	exceeded = append(exceeded, r.harmToBystander("Gets", run.BeforeStall.Gets, run.DuringStall.Gets)...)
-	return append(exceeded, r.harmToBystander("lists", run.BeforeStall.Lists, run.DuringStall.Lists)...)
-}
-
-// forbiddenOutcomes accepts refusals only in an overload, and other failures never.
-func (r memoryRow) forbiddenOutcomes(calls string, o outcomes) (forbidden []string) {
-	if o.Failed > 0 {
-		forbidden = append(forbidden, fmt.Sprintf("%d %s failed, the first with: %s", o.Failed, calls, o.FirstFailure))
+	// Only lists and writes have to take less memory than in grpc-proxy.
+	if ofProxy == nil || r.Load.Call == catchUpCall {
+		return exceeded
 	}
-	if o.Refused > 0 && r.Scale == ordinary {
-		forbidden = append(forbidden, fmt.Sprintf("%d %s were refused, the first with: %s", o.Refused, calls, o.FirstRefusal))
+	if run.peak >= ofProxy.peak {
+		exceeded = append(exceeded, fmt.Sprintf("the peak is %v, and must be below the %v of grpc-proxy", run.peak, ofProxy.peak))
 	}
-	return forbidden
-}
-
-func (r memoryRow) harmToBystander(calls string, before, during callSeries) []string {
-	calls += " of the other client"
-	harm := r.forbiddenOutcomes(calls, during.Outcomes)
-	if heldUp := during.Longest - before.Longest; heldUp > maxHoldUp && r.Scale == ordinary {
-		harm = append(harm, fmt.Sprintf("%s were held up by %.2f s, and may be by %v", calls, heldUp.Seconds(), maxHoldUp))
-	}
-	return harm
+	return exceeded
 }

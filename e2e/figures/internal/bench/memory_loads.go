@@ -7,12 +7,6 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// sidecarLimit is the memory limit of the sidecar, and smallLoadLimit applies to loads without large messages.
-const (
-	sidecarLimit   = 512 * mebibyte
-	smallLoadLimit = 400 * mebibyte
-)
-
 // burstCall is the call of which a load makes many at once.
 type burstCall int
 
@@ -27,28 +21,26 @@ const (
 type memoryLoad struct {
 	Name      string
 	Call      burstCall
-	Count     int // at 1x, and for each stalled client
+	Count     int // at 1x
 	Keys      int // that each call reads
 	ValueSize int
-	Stalled   int // the number of clients that make the calls and stop reading; zero if the responses are read
-	MaxPeak   byteSize
+	Stalls    bool // The clients stop reading for a while after their requests.
 }
 
+// memoryLoads stay below 1 GiB at ten times their count, beyond which the gateway may refuse a connection's reads.
 var memoryLoads = []memoryLoad{
-	{Name: "watches", Call: catchUpCall, Count: 1000, Keys: 200, ValueSize: listValueSize, MaxPeak: smallLoadLimit},
-	{Name: "Puts", Call: putCall, Count: 1000, ValueSize: 40_000, MaxPeak: smallLoadLimit},
-	{Name: "lists", Call: listCall, Count: 200, Keys: 5000, ValueSize: listValueSize, MaxPeak: sidecarLimit},
-	{Name: "streamed lists", Call: streamedListCall, Count: 200, Keys: 5000, ValueSize: listValueSize, MaxPeak: sidecarLimit},
-	stalledLoad("stalled lists", listCall, 1),
-	stalledLoad("stalled streamed lists", streamedListCall, 1),
-	stalledLoad("three stalled, lists", listCall, 3),
-	stalledLoad("three stalled, streamed lists", streamedListCall, 3),
-	{Name: "one range", Call: listCall, Count: 1, Keys: 1024, ValueSize: 32 << 10, MaxPeak: sidecarLimit},
+	{Name: "watches", Call: catchUpCall, Count: 400, Keys: 200, ValueSize: listValueSize},
+	{Name: "Puts", Call: putCall, Count: 400, ValueSize: 40_000},
+	{Name: "large Puts", Call: putCall, Count: 16, ValueSize: 1_000_000},
+	{Name: "lists", Call: listCall, Count: 20, Keys: 5000, ValueSize: listValueSize},
+	{Name: "streamed lists", Call: streamedListCall, Count: 20, Keys: 5000, ValueSize: listValueSize},
+	{Name: "stalled lists", Call: listCall, Count: 20, Keys: 5000, ValueSize: listValueSize, Stalls: true},
+	{Name: "stalled streamed lists", Call: streamedListCall, Count: 20, Keys: 5000, ValueSize: listValueSize, Stalls: true},
+	{Name: "one range", Call: listCall, Count: 1, Keys: 1024, ValueSize: 32 << 10},
 }
 
-func stalledLoad(name string, call burstCall, clients int) memoryLoad {
-	return memoryLoad{Name: name, Call: call, Count: 150, Keys: 4000, ValueSize: listValueSize, Stalled: clients, MaxPeak: sidecarLimit}
-}
+// bytesPerCall counts only the values, and so a little less than a call transfers.
+func (l memoryLoad) bytesPerCall() int { return max(1, l.Keys) * l.ValueSize }
 
 // keysPerRevision gives a watch one event in each revision, and writes the keys of a list in few calls.
 func (l memoryLoad) keysPerRevision() int {
@@ -90,15 +82,15 @@ func (l memoryLoad) rawCall() rawCall {
 type transport string
 
 const (
-	sharedGRPC   transport = "gRPC shared"   // one connection for each client
-	separateGRPC transport = "gRPC separate" // one connection for each call, up to maxConnections
+	sharedGRPC   transport = "gRPC shared"   // one connection for all calls
+	separateGRPC transport = "gRPC separate" // one connection for each call
 	// Without TLS, etcd serves JSON only on HTTP/1, where each concurrent call needs a connection.
 	separateJSON transport = "JSON"
 )
 
 func (l memoryLoad) transports() []transport {
 	transports := []transport{sharedGRPC}
-	if l.Stalled == 0 && l.Count > 1 {
+	if !l.Stalls && l.Count > 1 {
 		transports = append(transports, separateGRPC)
 	}
 	if l.rawCall().path != "" {
@@ -112,7 +104,7 @@ type scale int
 
 const (
 	ordinary scale = 1
-	overload scale = 10
+	tenfold  scale = 10
 )
 
 type memoryRow struct {
@@ -122,9 +114,9 @@ type memoryRow struct {
 }
 
 func memoryRows() (rows []memoryRow) {
-	for _, s := range []scale{ordinary, overload} {
+	for _, s := range []scale{ordinary, tenfold} {
 		for _, load := range memoryLoads {
-			if load.Count == 1 && s == overload {
+			if load.Count == 1 && s == tenfold {
 				continue // This load is about the size of one response.
 			}
 			for _, t := range load.transports() {
@@ -139,30 +131,21 @@ func (r memoryRow) String() string {
 	return fmt.Sprintf("%s, %s, %dx", r.Load.Name, r.Transport, r.Scale)
 }
 
-func (r memoryRow) clients() int { return max(1, r.Load.Stalled) }
-
-// maxConnections fits a limit of 20,000 open files, with which the gateway accepts 8,750 clients. It closes further
-// connections before they carry a call, which would test that limit and not its memory.
-const maxConnections = 8000
-
-func (r memoryRow) calls() int {
-	calls := r.clients() * r.Load.Count * int(r.Scale)
-	if r.Transport == separateJSON {
-		return min(calls, maxConnections)
-	}
-	return calls
-}
+func (r memoryRow) calls() int { return r.Load.Count * int(r.Scale) }
 
 func (r memoryRow) connections() int {
 	if r.Transport == sharedGRPC {
-		return r.clients()
+		return 1
 	}
-	return min(r.calls(), maxConnections)
+	return r.calls()
 }
+
+// inFlight is the size of all calls, since they begin at the same moment.
+func (r memoryRow) inFlight() byteSize { return byteSize(r.calls()) * byteSize(r.Load.bytesPerCall()) }
 
 // size describes the calls, such as "200 of 5 MB".
 func (r memoryRow) size() string {
-	bytes := max(1, r.Load.Keys) * r.Load.ValueSize
+	bytes := r.Load.bytesPerCall()
 	if bytes < 1e6 {
 		return fmt.Sprintf("%d of %d KB", r.calls(), bytes/1e3)
 	}

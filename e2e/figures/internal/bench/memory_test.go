@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"slices"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -26,52 +25,57 @@ func TestKeysAreCountedOnceHoweverResponsesAreSplit(t *testing.T) {
 	}
 }
 
-func TestRefusalIsFoundInTheStatusAndAtTheEndOfAJSONStream(t *testing.T) {
-	refused := &http.Response{StatusCode: http.StatusTooManyRequests}
+func TestErrorIsFoundAtTheEndOfAJSONStream(t *testing.T) {
 	begun := &http.Response{StatusCode: http.StatusOK}
-	for _, err := range []error{
-		endOfJSON(refused, []byte(`{"code":8,"message":"full"}`)),
-		endOfJSON(begun, []byte("\"}]}}\n"+`{"error":{"code":8,"message":"full"}}`+"\n")),
-	} {
-		if status.Code(err) != codes.ResourceExhausted {
-			t.Errorf("got %v: want a refusal", err)
-		}
+	err := endOfJSON(begun, []byte("\"}]}}\n"+`{"error":{"code":8,"message":"full"}}`+"\n"))
+	if status.Code(err) != codes.ResourceExhausted {
+		t.Errorf("got %v: want the error of the last line", err)
 	}
 	if err := endOfJSON(begun, []byte(`{"header":{}}`)); err != io.EOF {
 		t.Errorf("got %v for a complete response", err)
 	}
 }
 
-func TestMemoryLimits(t *testing.T) {
-	puts := memoryLoad{Call: putCall, Count: 1000, MaxPeak: smallLoadLimit}
-	stalled := stalledLoad("", listCall, 1)
-	ended := func(o outcomes) memoryRun { return memoryRun{burstResult: burstResult{Outcomes: o}} }
-	listsTook := func(before, during time.Duration) (run memoryRun) {
-		run.BeforeStall.Lists.Longest = before
-		run.DuringStall.Lists.Longest = during
-		return run
+func TestMemoryLimitFollowsTheBytesInFlight(t *testing.T) {
+	for _, c := range []struct {
+		call      burstCall
+		transport transport
+		scale     scale
+		want      byteSize
+	}{
+		{listCall, separateGRPC, ordinary, (64 + 20 + 2) * mebibyte},
+		{listCall, separateGRPC, tenfold, (64 + 200 + 20) * mebibyte},
+		{streamedListCall, sharedGRPC, ordinary, (64+20+1)*mebibyte + connectionAllowance},
+		{listCall, separateJSON, ordinary, (64 + 64 + 2) * mebibyte},
+		{putCall, separateGRPC, ordinary, (64 + 64 + 2) * mebibyte},
+	} {
+		row := memoryRow{memoryLoad{Call: c.call, Count: 16, ValueSize: 1 << 20}, c.transport, c.scale}
+		if got := row.maxPeak(); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
 	}
+}
+
+func TestMemoryLimits(t *testing.T) {
+	puts := memoryRow{memoryLoad{Call: putCall, Count: 100, ValueSize: 1000}, sharedGRPC, ordinary}
+	watches := memoryRow{memoryLoad{Call: catchUpCall, Count: 100, ValueSize: 1000}, sharedGRPC, ordinary}
+	small := memoryRun{peak: mebibyte}
 	for _, c := range []struct {
 		name    string
-		load    memoryLoad
-		scale   scale
+		row     memoryRow
 		run     memoryRun
+		ofProxy *memoryRun
 		exceeds bool
 	}{
-		{"peak below the limit", puts, ordinary, memoryRun{peak: smallLoadLimit - 1}, false},
-		{"peak at the limit", puts, ordinary, memoryRun{peak: smallLoadLimit}, true},
-		{"peak within the allowance", puts, overload, memoryRun{peak: gibibyte}, false},
-		{"peak beyond the allowance", puts, overload, memoryRun{peak: 2 * gibibyte}, true},
-		{"watchdog", puts, overload, memoryRun{stopped: watchdogError{}}, true},
-		{"refusal in an ordinary burst", puts, ordinary, ended(outcomes{Refused: 1}), true},
-		{"refusal in an overload", puts, overload, ended(outcomes{Refused: 1}), false},
-		{"failure in an overload", puts, overload, ended(outcomes{Failed: 1}), true},
-		{"refusal of a stalled client", stalled, ordinary, ended(outcomes{Refused: 1}), false},
-		{"short hold-up", stalled, ordinary, listsTook(time.Second, 2*time.Second), false},
-		{"long hold-up", stalled, ordinary, listsTook(time.Second, 3*time.Second), true},
-		{"long hold-up in an overload", stalled, overload, listsTook(time.Second, 3*time.Second), false},
+		{"peak at the limit", puts, memoryRun{peak: puts.maxPeak()}, nil, false},
+		{"peak above the limit", puts, memoryRun{peak: puts.maxPeak() + 1}, nil, true},
+		{"watchdog", puts, memoryRun{stopped: watchdogError{}}, nil, true},
+		{"failed call", puts, memoryRun{burstResult: burstResult{Failed: 1}}, nil, true},
+		{"writes below grpc-proxy", puts, small, &memoryRun{peak: gibibyte}, false},
+		{"writes level with grpc-proxy", puts, small, &small, true},
+		{"watches level with grpc-proxy", watches, small, &small, false},
 	} {
-		exceeded := memoryRow{c.load, sharedGRPC, c.scale}.exceededLimits(c.run)
+		exceeded := c.row.exceededLimits(c.run, c.ofProxy)
 		if (len(exceeded) > 0) != c.exceeds {
 			t.Errorf("%s: got %q", c.name, exceeded)
 		}

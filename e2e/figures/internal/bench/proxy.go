@@ -19,7 +19,6 @@ type proxyKind struct {
 	name    string
 	role    string // for [cluster.Role]
 	command []string
-	env     []string // further variables
 }
 
 var (
@@ -51,7 +50,7 @@ func (b *testbed) startProxy(ctx context.Context, kind proxyKind, flags ...strin
 	if err != nil {
 		return proxy{}, err
 	}
-	cmd.Env = append(slices.DeleteFunc(cmd.Env, tunesGarbageCollector), kind.env...)
+	cmd.Env = slices.DeleteFunc(cmd.Env, tunesGarbageCollector)
 	cmd.Dir = dir // grpc-proxy keeps its data in the working directory.
 	process, err := cluster.Spawn(cmd, filepath.Join(dir, "log"))
 	if err != nil {

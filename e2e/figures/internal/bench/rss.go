@@ -51,7 +51,7 @@ func (f rssField) of(p *cluster.Process) (byteSize, error) {
 
 // The watchdog protects the machine: etcd builds every concurrent list in full, and a proxy may then hold them all.
 const (
-	maxProxyRSS      = 2 * gibibyte
+	maxProxyRSS      = 5 * gibibyte
 	maxMembersRSS    = 6 * gibibyte
 	watchdogInterval = 20 * time.Millisecond
 )
