@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// largeReaders is how many responses of 32 MiB fit the sidecar's memory limit at once, by the manual's rule.
-const largeReaders = 7
+// largeReaders is how many responses of 32 MiB are in flight at once. The manual's formula gives them 704 MiB.
+const largeReaders = 16
 
-// testMemoryLimit applies both patches under a quota, and makes as many large reads as the manual allows.
+// testMemoryLimit applies both patches under a quota, and makes large reads that have to fit the sidecar's memory limit.
 func testMemoryLimit(ns *namespace) {
 	ns.kubectl("create", "quota", "memory", "--hard=limits.memory=64Gi")
 	ns.startEtcd(ns.shimPatch())

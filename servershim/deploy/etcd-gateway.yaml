@@ -33,8 +33,6 @@ spec:
       readOnlyRootFilesystem: true
       seccompProfile: {type: RuntimeDefault}
       capabilities: {drop: [ALL], add: [DAC_OVERRIDE]} # On some hosts the keys belong to the user etcd.
-    env:
-    - {name: GOMEMLIMIT, value: 2GiB} # Large lists wait while the gateway holds half of this.
     resources: # There is no memory limit, because the API server's lists grow with the cluster.
       requests:
         cpu: 50m

@@ -28,9 +28,7 @@ spec:
           tcpSocket: {port: 23791}
         resources: # There is no CPU limit, because throttling delays detection.
           requests: {cpu: 50m, memory: 64Mi}
-          limits: {memory: 512Mi} # docs/kubernetes.md says how to size it.
-        env:
-        - {name: GOMEMLIMIT, value: 400MiB} # Keep it at about 80 % of the memory limit.
+          limits: {memory: 2Gi} # docs/kubernetes.md says how to size it.
         securityContext:
           runAsNonRoot: true
           runAsUser: 65532 # The image's default user is root.
