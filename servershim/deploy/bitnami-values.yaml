@@ -25,9 +25,8 @@ sidecars: |
     volumeMounts:
     - {name: etcd-client-certs, mountPath: /pki, readOnly: true}
     {{- end }}
-    env:
-    - {name: GOMEMLIMIT, value: 600MiB} # Keep it at about 80 % of the memory limit.
     {{- if or .Values.auth.rbac.create .Values.auth.rbac.enabled }}
+    env:
     # The chart creates only root. Another user needs the root role only for --handover and --move-slow-leader.
     - name: QUORUMSHIM_USER
       value: root

@@ -45,8 +45,6 @@ spec:
             memory: 64Mi
           limits:
             memory: 768Mi # Sized for the default of --max-connections.
-        env:
-        - {name: GOMEMLIMIT, value: 600MiB} # Keep it at about 80 % of the memory limit.
         securityContext: # It runs as root, because only their owner may read kubeadm's keys.
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

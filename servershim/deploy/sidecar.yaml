@@ -37,8 +37,6 @@ spec:
             memory: 64Mi
           limits:
             memory: 768Mi # Sized for the default of --max-connections.
-        env:
-        - {name: GOMEMLIMIT, value: 600MiB} # Keep it at about 80 % of the memory limit.
         securityContext: # to drop late writes; without it the shim says that it does not
           runAsUser: 0
           runAsNonRoot: false # It overrides the pod's setting.
