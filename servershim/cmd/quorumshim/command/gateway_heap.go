@@ -9,8 +9,9 @@ import (
 
 // A gateway with few clients has a heap of a few megabytes, and by default spends a quarter of its CPU time on
 // collecting it. One with many clients would double its memory. The ballast is never touched, and so not
-// resident. With it, the heap grows by 16 MiB plus a quarter between two collections.
-const gcPercent, ballastBytes = 25, 64 << 20
+// resident. With it, the heap grows by 16 MiB plus a fifth between two collections. The formula in docs/gateway.md leaves no room
+// for more, because a write in JSON takes 3.3 times its size.
+const gcPercent, ballastBytes = 20, 80 << 20
 
 // ballastPart limits the ballast to a part of a small GOMEMLIMIT, as its divisor.
 const ballastPart = 6
