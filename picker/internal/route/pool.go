@@ -4,7 +4,7 @@ package route
 // HAProxy, and 128 behind nginx. So the gateway opens further groups of connections for its streams.
 //
 // A group takes new streams up to its *share*, which is half of the limit of one connection. All of them then fit on a single
-// member, even while each has a replacement, and the rules within a group never meet the limit.
+// member beside the calls, and the rules within a group do not meet the limit.
 
 import (
 	"cmp"
