@@ -138,7 +138,6 @@ func (p *policy) run() {
 			routing.WakeCalls()
 			continue
 		case <-p.wake:
-		case <-routing.GroupsDue():
 		case <-v.snapshotOutdated:
 		case <-v.discoveryOutdated:
 		case <-timer.C:

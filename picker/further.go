@@ -51,14 +51,3 @@ func (f furtherSets) repair(snapshot *prober.Snapshot, wake *schedule.Schedule) 
 	}
 	return topologies
 }
-
-// busiest returns the set with the most streams, which is the first to reach a limit.
-func (f furtherSets) busiest(first *conns.Set) *conns.Set {
-	busiest := first
-	for _, set := range f {
-		if set.Streams() > busiest.Streams() {
-			busiest = set
-		}
-	}
-	return busiest
-}

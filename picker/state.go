@@ -25,7 +25,8 @@ import (
 // channelState joins the parts that know the connections and the members of one channel. It decides nothing itself, and
 // only passes values between them. It is safe for concurrent use.
 type channelState struct {
-	opts balancer.BuildOptions
+	opts     balancer.BuildOptions
+	onChange func()
 	// gatewayLogin is the login for the checks before writes. It is nil unless the channel is the gateway's, and that has a user.
 	gatewayLogin atomic.Pointer[membership.Login]
 
@@ -42,7 +43,7 @@ type channelState struct {
 
 // newChannelState returns a state without endpoints. It calls onChange, which must not block, when its view is outdated.
 func newChannelState(cc balancer.ClientConn, opts balancer.BuildOptions, onChange func()) *channelState {
-	s := &channelState{opts: opts, config: &channelConfig{logs: newLoggers(nil)}, conns: conns.NewSet(cc, opts, onChange), further: furtherSets{}}
+	s := &channelState{opts: opts, onChange: onChange, config: &channelConfig{logs: newLoggers(nil)}, conns: conns.NewSet(cc, opts, onChange), further: furtherSets{}}
 	if opts.CredsBundle != nil {
 		s.opts.DialCreds = opts.CredsBundle.TransportCredentials()
 	}
@@ -145,8 +146,7 @@ func (s *channelState) updateView(healthRequested bool, groups []route.GroupID, 
 	further := s.further.repair(snapshot, wake)
 	statuses := s.conns.Statuses(snapshot)
 	s.problems.Discovery = c.Discovery
-	busiest := s.further.busiest(s.conns).Statuses(snapshot)
-	s.problems.Observe(statuses, busiest, snapshot, s.conns.Warnings(), cmp.Or(snapshot.Incidents().Logger(), c.logs.queued), wake)
+	s.problems.Observe(statuses, snapshot, s.conns.Warnings(), cmp.Or(snapshot.Incidents().Logger(), c.logs.queued), wake)
 	warnings := slices.Concat(report.Clientv3Changed(c.broken), found.Warnings)
 
 	v := view{
@@ -157,7 +157,9 @@ func (s *channelState) updateView(healthRequested bool, groups []route.GroupID, 
 	s.conns.AdmitCalls()
 	v.topology.Snapshot, v.topology.Nearest, v.topology.Incidents = v.reported, c.Nearest, s.monitor.Incidents(snapshot)
 	v.topology.Further = further
-	v.topology.MayGrow = c.options.ForGateway()
+	if c.options.ForGateway() {
+		v.topology.OnShortage = s.onChange
+	}
 	v.topology.HasCheckInterval = c.CheckInterval != 0
 	isConnected := slices.ContainsFunc(statuses, func(status conns.Status) bool { return status.Ready })
 	if only, outdated := s.monitor.CheckOnlyEndpoint(healthRequested, isConnected); only != nil {

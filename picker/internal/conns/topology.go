@@ -59,15 +59,6 @@ func (set *Set) TakeUsage(snapshot *prober.Snapshot, wake *schedule.Schedule) (u
 	return uses, sawChange
 }
 
-// Streams returns how many streams the connections hold together, as far as they count towards a limit.
-func (set *Set) Streams() (total int64) {
-	for _, s := range set.slots {
-		held, _ := s.conn.Streams.Usage()
-		total += held
-	}
-	return total
-}
-
 // Status describes one slot to package report.
 type Status struct {
 	Conn     *inflight.Conn // It identifies the slot, also across reconnects.

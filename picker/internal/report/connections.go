@@ -24,10 +24,8 @@ type ConnProblems struct {
 
 // Observe takes in the status of the client's connections, the prober's snapshot and [conns.Set.Warnings]. The latter have
 // to outlast a restart: after a restore, the client and discovery do not meet the new cluster ID at the same moment.
-//
-// busiest has the statuses of the set with the most streams, which is the first unless the gateway has further ones.
-func (p *ConnProblems) Observe(statuses, busiest []conns.Status, snapshot *prober.Snapshot, mismatch []prober.Warning, logger *slog.Logger, wake *schedule.Schedule) {
-	findings := p.shortage.observe(streamUsageOf(busiest, snapshot), wake)
+func (p *ConnProblems) Observe(statuses []conns.Status, snapshot *prober.Snapshot, mismatch []prober.Warning, logger *slog.Logger, wake *schedule.Schedule) {
+	findings := p.shortage.observe(streamUsageOf(statuses, snapshot), wake)
 	for _, w := range mismatch {
 		findings = append(findings, warn.Finding[prober.Warning]{Warning: w, Subject: w.Detail, Wait: warn.RestartTime})
 	}

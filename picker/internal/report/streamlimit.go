@@ -15,7 +15,7 @@ import (
 
 // causeStreamLimit means that a connection has reached its [inflight.StreamCap], or would after the loss of one member. Once
 // all have, further streams wait without any error. The members stay healthy, because the checks have connections of their own.
-// The gateway gets there only if it cannot open further groups of connections.
+// The gateway gets there only if it cannot open further groups of connections. It then fills all alike, so the first stands for them.
 const causeStreamLimit prober.Cause = "stream_limit"
 
 const streamLimitRemedy = "raise the limit of concurrent HTTP/2 streams in a proxy before the members (nginx: http2_max_concurrent_streams, " +

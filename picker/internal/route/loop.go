@@ -35,9 +35,6 @@ func NewLoop(publish func(balancer.State), check Check) *Loop {
 // PlanGroups returns the further groups of connections that the topology of the next step has to have.
 func (l *Loop) PlanGroups(wake *schedule.Schedule) []GroupID { return l.pool.resize(wake) }
 
-// GroupsDue announces that streams wait for a further group. That calls for [Loop.PlanGroups] and a step.
-func (l *Loop) GroupsDue() <-chan struct{} { return l.pool.queue.isShort }
-
 // Step returns when the next step is due. It publishes the new routes before it ends any call, so
 // that a repeated call does not return to the same member.
 func (l *Loop) Step(now time.Time, t Topology) time.Time {
@@ -49,7 +46,7 @@ func (l *Loop) Step(now time.Time, t Topology) time.Time {
 	for _, g := range l.pool.further() {
 		g.plan(t, t.Further[g.id], l.leadership, l.checker, wake)
 	}
-	l.published = balancer.State{ConnectivityState: t.Overall.ConnectivityState, Picker: l.pool.newPicker(t.MayGrow, wake)}
+	l.published = balancer.State{ConnectivityState: t.Overall.ConnectivityState, Picker: l.pool.newPicker(t.OnShortage, wake)}
 	l.publish(l.published)
 	for _, g := range l.pool.groups {
 		g.judgeCalls(wake)

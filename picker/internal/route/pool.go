@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc/balancer"
 
+	"github.com/quorumwise/quorumwise/picker/internal/inflight"
 	"github.com/quorumwise/quorumwise/picker/internal/schedule"
 )
 
@@ -37,7 +38,7 @@ type pool struct {
 }
 
 func newPool(c *common) *pool {
-	return &pool{groups: []*group{newGroup(time.Time{}, firstGroup, c)}, queue: newStreamQueue()}
+	return &pool{groups: []*group{newGroup(time.Time{}, firstGroup, c)}, queue: &streamQueue{waiting: make(map[*inflight.Call]struct{})}}
 }
 
 func (p *pool) first() *group     { return p.groups[0] }
@@ -80,9 +81,9 @@ func (p *pool) closeIdle(wake *schedule.Schedule) {
 }
 
 // newPicker returns the picker of the whole policy, once each group has planned its own.
-func (p *pool) newPicker(mayGrow bool, wake *schedule.Schedule) balancer.Picker {
+func (p *pool) newPicker(onShortage func(), wake *schedule.Schedule) balancer.Picker {
 	limit := p.lowestLimit()
-	if !mayGrow || limit == noLimit && len(p.groups) == 1 {
+	if onShortage == nil || limit == noLimit && len(p.groups) == 1 {
 		p.latest = nil
 		return p.first().picker
 	}
@@ -90,7 +91,7 @@ func (p *pool) newPicker(mayGrow bool, wake *schedule.Schedule) balancer.Picker 
 	for _, g := range p.groups {
 		best = min(best, g.picker.bestRank())
 	}
-	p.latest = &poolPicker{limit: limit, queue: p.queue}
+	p.latest = &poolPicker{limit: limit, queue: p.queue, onShortage: onShortage}
 	for _, g := range p.groups {
 		p.latest.groups = append(p.latest.groups, rankedGroup{picker: g.picker, readiness: g.observeLag(best, wake)})
 	}

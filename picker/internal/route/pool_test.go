@@ -22,10 +22,11 @@ const poolLimit = 10
 // poolStory is the loop of a gateway with two healthy members. A new group has no connection until the test gives it one.
 type poolStory struct {
 	*testing.T
-	loop   *Loop
-	picker balancer.Picker
-	conns  map[GroupID][]ConnState
-	groups []GroupID // The further ones.
+	loop    *Loop
+	picker  balancer.Picker
+	conns   map[GroupID][]ConnState
+	groups  []GroupID // The further ones.
+	isShort bool
 }
 
 func playPool(t *testing.T, tell func(*poolStory)) {
@@ -48,7 +49,7 @@ func (s *poolStory) connsOf(id GroupID) []ConnState {
 
 func (s *poolStory) step() {
 	s.groups = s.loop.PlanGroups(new(schedule.New(time.Now())))
-	t := Topology{Conns: s.connsOf(firstGroup), Snapshot: &prober.Snapshot{}, MayGrow: true, Further: make(map[GroupID]Topology)}
+	t := Topology{Conns: s.connsOf(firstGroup), Snapshot: &prober.Snapshot{}, OnShortage: func() { s.isShort = true }, Further: make(map[GroupID]Topology)}
 	for _, id := range s.groups {
 		t.Further[id] = Topology{Conns: s.connsOf(id)}
 	}
@@ -102,7 +103,9 @@ func (s *poolStory) overfill(count int) (waiting []*inflight.Call) {
 		waiting = append(waiting, s.newWatch())
 		s.expect(waiting[i], noGroup, "a watch beyond the share")
 	}
-	<-s.loop.GroupsDue()
+	if !s.isShort {
+		s.Fatal("the picker has asked for no step")
+	}
 	s.step()
 	return waiting
 }

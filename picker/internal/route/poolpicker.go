@@ -33,9 +33,10 @@ type rankedGroup struct {
 // poolPicker chooses the group for a call, whose own picker then chooses the member. gRPC picks a waiting call again after each
 // step, so a stream that begins in an outage gets its group only once the limit is known.
 type poolPicker struct {
-	groups []rankedGroup // Oldest first, so that the newest are the first to become idle.
-	limit  int64         // The lowest of any connection.
-	queue  *streamQueue
+	groups     []rankedGroup // Oldest first, so that the newest are the first to become idle.
+	limit      int64         // The lowest of any connection.
+	queue      *streamQueue
+	onShortage func()
 }
 
 // Pick implements balancer.Picker. Calls that soon end stay in the first group, where writes keep their order.
@@ -56,7 +57,7 @@ func (p *poolPicker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 	}
 	p.queue.waiting[c] = struct{}{}
 	if p.missingGroups(len(p.queue.waiting)) > 0 {
-		p.queue.announceShortage()
+		p.onShortage()
 	}
 	first.noteHeld(c)
 	return balancer.PickResult{}, balancer.ErrNoSubConnAvailable
@@ -83,22 +84,19 @@ func (p *poolPicker) groupForStream(c *inflight.Call) *rankedGroup {
 		return own
 	}
 	var emptiest *rankedGroup
-	isRoomAwaited := false
 	for i := range p.groups {
 		g := &p.groups[i]
-		hasRoom := p.room(g) > 0
 		if g.readiness != ready {
-			isRoomAwaited = isRoomAwaited || hasRoom
 			continue
 		}
-		if hasRoom {
+		if p.room(g) > 0 {
 			return g
 		}
 		if emptiest == nil || g.pooledStreams() < emptiest.pooledStreams() {
 			emptiest = g
 		}
 	}
-	if p.canGrow() || isRoomAwaited && !p.hasFailedGroup() {
+	if p.canGrow() || p.totalRoom() > 0 && !p.hasFailedGroup() {
 		return nil
 	}
 	return emptiest
@@ -167,22 +165,8 @@ func (p *poolPicker) missingGroups(waiting int) int {
 
 // streamQueue has the streams that have found no group. It outlasts the pickers.
 type streamQueue struct {
-	// isShort has a value if the groups have too little room for them.
-	isShort chan struct{}
-
 	mu      sync.Mutex // It guards waiting, and is held from the choice of a group until the stream counts there.
 	waiting map[*inflight.Call]struct{}
-}
-
-func newStreamQueue() *streamQueue {
-	return &streamQueue{isShort: make(chan struct{}, 1), waiting: make(map[*inflight.Call]struct{})}
-}
-
-func (q *streamQueue) announceShortage() {
-	select {
-	case q.isShort <- struct{}{}:
-	default:
-	}
 }
 
 // countWaiting forgets the streams that have ended, or that another picker has placed, and returns how many are left.

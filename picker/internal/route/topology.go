@@ -21,8 +21,8 @@ type Topology struct {
 
 	// Further has the Conns and the Overall state of each group that [Loop.PlanGroups] has asked for.
 	Further map[GroupID]Topology
-	// MayGrow is set for the gateway, whose clients would each have a connection, and so a limit of streams, of their own.
-	MayGrow bool
+	// OnShortage asks for a step if streams wait for a further group, and must not block. It is nil unless the policy may open any.
+	OnShortage func()
 
 	HasCheckInterval bool // See [Demand.CheckInterval].
 }
