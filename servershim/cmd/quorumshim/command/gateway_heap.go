@@ -1,7 +1,6 @@
 package command
 
 import (
-	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -13,22 +12,16 @@ import (
 // for more, because a write in JSON takes 3.3 times its size.
 const gcPercent, ballastBytes = 20, 80 << 20
 
-// ballastPart limits the ballast to a part of a small GOMEMLIMIT, as its divisor.
-const ballastPart = 6
-
-// tuneHeap leaves the operator's GOGC alone. It adds the ballast to GOMEMLIMIT, towards which Go counts it although it takes
-// no memory. The result restores the previous settings.
+// tuneHeap does nothing if the operator has tuned the collector. Go would count the ballast towards GOMEMLIMIT. The result restores
+// the previous setting.
 func tuneHeap() (restore func()) {
-	if os.Getenv("GOGC") != "" {
+	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}
-	limit := debug.SetMemoryLimit(-1)
-	ballast := make([]byte, min(ballastBytes, limit/ballastPart))
-	debug.SetMemoryLimit(limit + min(int64(len(ballast)), math.MaxInt64-limit))
+	ballast := make([]byte, ballastBytes)
 	percent := debug.SetGCPercent(gcPercent)
 	return func() {
 		debug.SetGCPercent(percent)
-		debug.SetMemoryLimit(limit)
 		runtime.KeepAlive(ballast)
 	}
 }
