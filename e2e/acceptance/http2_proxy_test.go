@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -82,7 +83,8 @@ func TestThousandClientsOfTheGatewayOutlastFaultsBehindHTTP2Proxies(t *testing.T
 			g := gatewayStart(t, c, endpoints, "--grpc")
 			g.awaitHealthy()
 
-			crowd := startSessionCrowd(t, g.plainConfig(), 1000)
+			// The clients, the members and the proxies can saturate two cores for 15 s, which a shorter TTL would not outlast.
+			crowd := startSessionCrowd(t, g.plainConfig(), 1000, 45*time.Second)
 			crowd.expectUnharmed()
 			crowd.outlast(g, fault.Cut)
 			crowd.outlast(g, fault.Killed)

@@ -27,18 +27,19 @@ import (
 // sessionCrowd is many official clients, each with a watch stream and a keepalive stream.
 type sessionCrowd struct {
 	t        *testing.T
+	ttl      time.Duration // Of the sessions. A call or an event may take up to a third of it, and a fault lasts longer.
 	clients  []*clientv3.Client
 	sessions []*concurrency.Session
 	events   atomic.Int64
 	changes  int // How often the watched key has been written.
 }
 
-func startSessionCrowd(t *testing.T, cfg clientv3.Config, size int) *sessionCrowd {
-	crowd := &sessionCrowd{t: t}
+func startSessionCrowd(t *testing.T, cfg clientv3.Config, size int, ttl time.Duration) *sessionCrowd {
+	crowd := &sessionCrowd{t: t, ttl: ttl}
 	for range size {
 		cli := newOfficialClient(t, cfg)
 		countEvents(t.Context(), cli, &crowd.events)
-		lease, err := cli.Grant(harnessContext(t, 5*time.Second), 15)
+		lease, err := cli.Grant(harnessContext(t, ttl/3), int64(ttl.Seconds()))
 		must(t, err)
 		session, err := concurrency.NewSession(cli, concurrency.WithLease(lease.ID))
 		must(t, err)
@@ -54,15 +55,15 @@ func (c *sessionCrowd) expectUnharmed() {
 	var writing errgroup.Group
 	for _, session := range c.sessions {
 		writing.Go(func() error {
-			return within(c.t.Context(), 5*time.Second, func(ctx context.Context) error {
+			return within(c.t.Context(), c.ttl/3, func(ctx context.Context) error {
 				return errorOf(session.Client().Put(ctx, "other", "", clientv3.WithLease(session.Lease())))
 			})
 		})
 	}
 	must(c.t, writing.Wait())
-	must(c.t, putWithin5s(c.t.Context(), c.clients[0]))
+	must(c.t, errorOf(c.clients[0].Put(harnessContext(c.t, c.ttl/3), "key", "")))
 	c.changes++
-	eventually(c.t, 3*time.Second, "each watch has each event once", func() bool { return int(c.events.Load()) == c.changes*len(c.clients) })
+	eventually(c.t, c.ttl/5, "each watch has each event once", func() bool { return int(c.events.Load()) == c.changes*len(c.clients) })
 	for i, session := range c.sessions {
 		select {
 		case <-session.Done():
@@ -77,7 +78,7 @@ func (c *sessionCrowd) outlast(g *gatewayRun, kind fault.Kind) {
 	c.t.Helper()
 	before, leader := len(g.Output()), leaderOf(c.t, g.cluster)
 	heal := injectFault(c.t, kind, g.cluster, leader)
-	time.Sleep(20 * time.Second)
+	time.Sleep(c.ttl + 5*time.Second)
 	c.expectUnharmed()
 	heal()
 	g.awaitHealthy()
@@ -104,7 +105,7 @@ func TestClientsOfTheGatewayOutgrowALimitOfStreams(t *testing.T) {
 					ofClients.Username = cluster.AppUser
 					ofClients.Password = cluster.AppPassword
 				}
-				crowd := startSessionCrowd(t, ofClients, 40)
+				crowd := startSessionCrowd(t, ofClients, 40, 15*time.Second)
 				for _, kind := range []fault.Kind{fault.Cut, fault.Killed} {
 					crowd.outlast(g, kind)
 					time.Sleep(time.Minute) // The incident ends.
@@ -245,6 +246,6 @@ func TestUnreadStreamedListsLeaveOtherClientsRoomUnderALimitOfStreams(t *testing
 			must(t, errorOf(stalled.RangeStream(t.Context(), &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})))
 		}
 		time.Sleep(5 * time.Second)
-		startSessionCrowd(t, g.plainConfig(), 2).expectUnharmed()
+		startSessionCrowd(t, g.plainConfig(), 2, 15*time.Second).expectUnharmed()
 	})
 }
