@@ -105,7 +105,9 @@ func (g *group) updateLinks(now time.Time, t Topology) []candidate {
 		if c.Unresponsive && !record.unresponsive {
 			record.silent = now
 		}
-		record.health, record.unresponsive, record.answered = c.Health, c.Unresponsive, c.Answered
+		record.health = c.Health
+		record.unresponsive = c.Unresponsive
+		record.answered = c.Answered
 		record.stalled = c.Stalled
 		all[i] = record.candidate(c.Conn)
 	}
@@ -115,7 +117,7 @@ func (g *group) updateLinks(now time.Time, t Topology) []candidate {
 // applyVerdict carries out the verdict on a connection of the topology, also if that is to keep its calls. choices is how
 // many members take watches.
 func (g *group) applyVerdict(c candidate, v verdict, t inflight.Traffic, choices int, wake *schedule.Schedule) {
-	if g.id == firstGroup && v >= vacate && g.conns[c.conn].verdict < vacate && c.memberRank() != rankFallback {
+	if g.countsAsDeparture(c, v) {
 		Departures.WithLabelValues(EndpointLabel(c.health.Endpoint), string(c.health.State)).Inc()
 	}
 	g.apply(c, v, t, leftError{c.health, wake.Now}, choices, wake)
@@ -125,6 +127,12 @@ func (g *group) applyVerdict(c candidate, v verdict, t inflight.Traffic, choices
 	if socket := c.conn.Socket(); isLost && socket != nil && socket.MayHideAbandonedWrite() {
 		socket.Reset()
 	}
+}
+
+// countsAsDeparture reports whether a verdict newly leaves a member. All groups leave it together, so only the first counts.
+func (g *group) countsAsDeparture(c candidate, v verdict) bool {
+	beginsToLeave := v >= vacate && g.conns[c.conn].verdict < vacate
+	return beginsToLeave && g.id == firstGroup && c.memberRank() != rankFallback
 }
 
 // apply ends the calls that a verdict concerns, and advises the streams that move themselves.

@@ -78,9 +78,9 @@ func (p *poolPicker) groupAhead(c *inflight.Call) *rankedGroup {
 
 // groupForStream returns nil if the stream has to wait for a group to connect.
 func (p *poolPicker) groupForStream(c *inflight.Call) *rankedGroup {
-	// Only its own group knows which connections a stream wants to leave. A move exceeds the share only until it is complete.
+	// Only its own group knows which connections a stream wants to leave.
 	own := cmp.Or(p.readyGroupOf(previousConn(c)), p.groupAhead(c))
-	if own != nil && (p.room(own) > 0 || c.Stream.Overlaps && own.pooledStreams() < inflight.StreamCap(p.limit)) {
+	if own != nil && p.canKeep(own, c.Stream) {
 		return own
 	}
 	var emptiest *rankedGroup
@@ -100,6 +100,14 @@ func (p *poolPicker) groupForStream(c *inflight.Call) *rankedGroup {
 		return nil
 	}
 	return emptiest
+}
+
+// canKeep reports whether a stream fits into its own group. A move may exceed the share, because it soon frees its old place.
+func (p *poolPicker) canKeep(own *rankedGroup, s *inflight.StreamInfo) bool {
+	if s.Overlaps {
+		return own.pooledStreams() < inflight.StreamCap(p.limit)
+	}
+	return p.room(own) > 0
 }
 
 // previousConn returns where a stream has been, or has been refused. It is nil for a new one.
