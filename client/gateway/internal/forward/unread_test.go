@@ -46,6 +46,7 @@ func (s *sizeStory) expectRefusedReads(conn *grpc.ClientConn) {
 	for method, request := range reads {
 		stream, _ := conn.NewStream(s.Context(), bothWays, method, CallOptions()...)
 		stream.SendMsg(request) // The refusal can come first.
+		stream.CloseSend()
 		if err := readToTheEnd(stream); status.Code(err) != codes.ResourceExhausted {
 			s.Errorf("%s got %v, want a refusal", method, err)
 		}
