@@ -1,5 +1,5 @@
 module github.com/quorumwise/quorumwise/ci/doccheck
 
-go 1.26.0
+go 1.27.0
 
 require github.com/yuin/goldmark v1.8.8

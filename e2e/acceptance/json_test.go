@@ -325,16 +325,27 @@ func TestJSONIsStillRelayedToEndpointsWithoutGRPC(t *testing.T) {
 	g.await("/health", "warning checks_fail", 1)
 }
 
-// The built-in etcd is compiled with our grpc-gateway, which ignores these headers. The releases of etcd take them.
-func TestJSONTakesMetadataFromItsHeaders(t *testing.T) {
+func TestJSONParityOfMetadataHeaders(t *testing.T) {
 	t.Parallel()
 	c := startWatchCluster(t, cluster.Config{Members: 1, Auth: true})
-	address := grpcGatewayStart(t, c).address
-	app := newJSONClient(t, address, nil, false)
-	app.logIn()
-	raw := jsonTranscript{T: t, address: address, host: "localhost"}
-	if got := raw.post("/v3/kv/put", jsonKey, "Grpc-Metadata-Token: "+app.token); !strings.Contains(got, "revision") {
-		t.Errorf("got %s", got)
+	addresses := []string{grpcGatewayStart(t, c).address}
+	if *watchEtcd != "" { // The built-in etcd is compiled with our grpc-gateway, whose default drops these headers.
+		addresses = append(addresses, strings.TrimPrefix(c.Endpoints()[0], "http://"))
+	}
+	for _, address := range addresses {
+		app := newJSONClient(t, address, nil, false)
+		app.logIn()
+		raw := jsonTranscript{T: t, address: address, host: "localhost"}
+		for header, want := range map[string]string{
+			"Grpc-Metadata-Token: " + app.token: "revision",
+			"grpc-metadata-token: " + app.token: "revision",
+			"Grpc-Metadata-Token: wrong.1":      "invalid auth token",
+			"Token: " + app.token:               "user name is empty",
+		} {
+			if got := raw.post("/v3/kv/put", jsonKey, header); !strings.Contains(got, want) {
+				t.Errorf("%s has answered %q with %s, want %q", address, header, got, want)
+			}
+		}
 	}
 }
 

@@ -1,7 +1,8 @@
 module github.com/quorumwise/quorumwise/ci/etcd3.5
 
-go 1.26.0
+go 1.27.0
 
+// CI tests the latest patch release of etcd 3.5, with the dependencies of that release.
 require go.etcd.io/etcd/server/v3 v3.5.37
 
 require (

@@ -87,7 +87,7 @@ func (h *Handler) Close() { h.access.close() }
 func newRoutes(d dialect, channel grpc.ClientConnInterface) *runtime.ServeMux {
 	routes := runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, newMarshaler(d)),
-		runtime.WithIncomingHeaderMatcher(metadataKeyOf),
+		runtime.WithLegacyHeaderMatching(), // etcd takes headers such as Grpc-Metadata-Hasleader.
 		runtime.WithErrorHandler(func(ctx context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, _ http.ResponseWriter, _ *http.Request, err error) {
 			exchangeOf(ctx).err = err
 		}),
@@ -103,15 +103,6 @@ func newRoutes(d dialect, channel grpc.ClientConnInterface) *runtime.ServeMux {
 	_ = lockgw.RegisterLockHandlerClient(unused, routes, v3lockpb.NewLockClient(channel))
 	_ = electiongw.RegisterElectionHandlerClient(unused, routes, v3electionpb.NewElectionClient(channel))
 	return routes
-}
-
-// metadataKeyOf returns the gRPC metadata key for an HTTP header. etcd takes headers such as Grpc-Metadata-Hasleader,
-// but whether grpc-gateway forwards them by default depends on its version, which the importing program chooses.
-func metadataKeyOf(header string) (key string, isForwarded bool) {
-	if key, isMetadata := strings.CutPrefix(http.CanonicalHeaderKey(header), runtime.MetadataHeaderPrefix); isMetadata {
-		return key, !strings.HasPrefix(strings.ToLower(key), runtime.MetadataPrefix) // That prefix marks real HTTP headers.
-	}
-	return runtime.DefaultHeaderMatcher(header)
 }
 
 // routeOf returns the path of the generated handler for a request, unless only a member can serve it.

@@ -56,19 +56,24 @@ func (m *member) serveClientPort(lis net.Listener) *clientPort {
 	ports.Set(reflect.MakeMap(ports.Type()))
 	ports.SetMapIndex(reflect.ValueOf(lis.Addr().String()), port)
 	state, hasTLS := port.Interface(), m.flags.ListenClientUrls[0].Scheme == "https"
-	*field[net.Listener](state, "l"), *field[string](state, "addr") = lis, lis.Addr().String()
+	servers := sync.OnceValues(func() (*grpc.Server, *http.Server) {
+		started, isServing := fieldValue(state, "serversC").Recv()
+		if !isServing {
+			return nil, nil
+		}
+		return *field[*grpc.Server](started.Interface(), "grpc"), *field[*http.Server](started.Interface(), "http")
+	})
+	*field[net.Listener](state, "l") = &preparedListener{Listener: lis, prepare: func() {
+		_, requests := servers()
+		takeMetadataHeaders(requests)
+	}}
+	*field[string](state, "addr") = lis.Addr().String()
 	*field[bool](state, "secure"), *field[bool](state, "insecure") = hasTLS, !hasTLS
 	serveClients(e)
 
 	return &clientPort{
 		listener: lis, hasTLS: hasTLS, closeJSON: *field[context.CancelFunc](state, "cancel"), running: field[sync.WaitGroup](e, "wg"),
-		servers: sync.OnceValues(func() (*grpc.Server, *http.Server) {
-			started, isServing := fieldValue(state, "serversC").Recv()
-			if !isServing {
-				return nil, nil
-			}
-			return *field[*grpc.Server](started.Interface(), "grpc"), *field[*http.Server](started.Interface(), "http")
-		}),
+		servers: servers,
 	}
 }
 
