@@ -19,7 +19,8 @@ type Options struct {
 	// Logger receives warnings and each change of the member's health. The default is [slog.Default].
 	Logger *slog.Logger
 	// Registerer is where the shim registers its metrics. By default, they are not registered. They are never
-	// unregistered, and registering them twice panics, so give each shim its own registry.
+	// unregistered, and registering them twice panics, so give each shim its own registry. [Config.MetricsListen] serves
+	// them either way.
 	Registerer prometheus.Registerer
 
 	// MoveSlowLeader transfers the leadership away from this member when its disk is persistently slower than that of a
@@ -27,14 +28,16 @@ type Options struct {
 	// It is off by default.
 	MoveSlowLeader bool
 	// PeerShims is a comma-separated list of the addresses of the other members' shims, for Handover and
-	// MoveSlowLeader. By default, an embedded shim looks for them at the members' client URLs.
+	// MoveSlowLeader. By default, an embedded shim looks for them at the members' client URLs. [Serve] tries the host of
+	// each client URL at the port of [Config.Listen], at port 2378 and at the client port.
 	PeerShims string
 	// AllowDrain says which clients may drain the member. It replaces any policy that was set with
 	// [healthsvc.Server.SetDrainPolicy]. The default is "local".
 	AllowDrain healthsvc.DrainPolicy
 
 	// Handover makes [Shim.Drain] first transfer the leadership, if this member has it, so that no write is dropped
-	// when etcd stops. It has the same requirements as MoveSlowLeader, and is off by default.
+	// when etcd stops. [Serve] does so when its context is done, for at most half of a non-zero [Config.DrainTime], towards
+	// which the attempt counts. It has the same requirements as MoveSlowLeader, and is off by default.
 	Handover bool
 }
 

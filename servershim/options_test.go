@@ -1,8 +1,14 @@
 package servershim
 
 import (
+	"context"
+	"log/slog"
 	"strings"
 	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 )
 
 func TestBadSettingsNameTheirFlag(t *testing.T) {
@@ -16,6 +22,20 @@ func TestBadSettingsNameTheirFlag(t *testing.T) {
 		cfg.EtcdEndpoint, cfg.Listen = "127.0.0.1:1", "no port"
 		if err := Serve(t.Context(), cfg); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("got %v, want an error about %s", err, want)
+		}
+	}
+}
+
+func TestServeRegistersItsMetricsBesideThoseOfTheProgram(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewGoCollector())
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	cfg := Config{EtcdEndpoint: "127.0.0.1:1", Listen: "127.0.0.1:0", Registerer: registry, Logger: slog.New(slog.DiscardHandler)}
+	_ = Serve(ctx, cfg) // The server may have been stopped before it has begun to serve.
+	for _, name := range []string{"quorumshim_quorum", "quorumshim_connections"} {
+		if count, err := testutil.GatherAndCount(registry, name); count == 0 || err != nil {
+			t.Errorf("the registry has %d series of %s: %v", count, name, err)
 		}
 	}
 }

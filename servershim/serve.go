@@ -39,10 +39,9 @@ func Serve(ctx context.Context, cfg Config) error {
 	log, flushLog := incident.NonBlocking(cmp.Or(cfg.Logger, slog.Default()))
 	defer flushLog()
 	registry := prometheus.NewRegistry()
-	opts := Options{
-		ElectionTimeout: cfg.ElectionTimeout, MoveSlowLeader: cfg.MoveSlowLeader, PeerShims: cfg.PeerShims, AllowDrain: cfg.AllowDrain,
-		Logger: log, Registerer: registry,
-	}
+	opts := cfg.Options
+	opts.Logger = log
+	opts.Registerer = registry
 	if err := opts.Validate(); err != nil {
 		return err
 	}
@@ -76,6 +75,9 @@ func Serve(ctx context.Context, cfg Config) error {
 	health := healthsvc.NewServer()
 	all := newServers(open, creds, limitedHealth{health, limitConnections(limits, log, registry)})
 	shim := New(etcd, health, opts)
+	if cfg.Registerer != nil {
+		cfg.Registerer.MustRegister(registry)
+	}
 	stop := shim.startBeside(context.WithoutCancel(ctx), etcd, cfg)
 	defer stop()
 	defer context.AfterFunc(ctx, func() {
@@ -144,9 +146,10 @@ func newServer(creds grpc.ServerOption) *grpc.Server {
 const maxMetricsConnections = 16
 
 func serveMetrics(address string, registry *prometheus.Registry, pprof http.Handler) (*http.Server, error) {
-	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	process := prometheus.NewRegistry() // These stay out of the caller's Registerer, which may have them already.
+	process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
-	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	mux.Handle("/metrics", promhttp.HandlerFor(prometheus.Gatherers{registry, process}, promhttp.HandlerOpts{}))
 	if pprof != nil {
 		mux.Handle("/debug/pprof/", pprof)
 	}
