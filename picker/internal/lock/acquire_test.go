@@ -17,6 +17,7 @@ import (
 
 var (
 	own, rival = keyOf("name/1", 5, 5), keyOf("name/2", 3, 3)
+	created    = &pb.WatchResponse{Created: true}
 	deleted    = &pb.WatchResponse{Events: []*mvccpb.Event{{Type: mvccpb.Event_DELETE}}}
 
 	errBroken    = status.Error(codes.Unavailable, "the connection has broken")
@@ -33,7 +34,8 @@ func (m *member) queue(method string) exchange {
 	m.acquire(method)
 	m.expect(txn).respond(written(own, rival))
 	w := m.expect(watch)
-	_ = w.SendMsg(&pb.WatchResponse{Created: true})
+	_ = w.SendMsg(created)
+	m.expect(read).respond(queueOf(own, rival))
 	return w
 }
 
@@ -209,20 +211,40 @@ func TestNewCallOutlastsTheTimeoutOfOneMember(t *testing.T) {
 	})
 }
 
-func TestWaiterThatMovesWatchesTheKeyThatIsAheadNow(t *testing.T) {
-	for ahead, reads := range map[*mvccpb.KeyValue]int{rival: 1, keyOf("name/3", 2, 2): 2} {
-		withMember(t, func(m *member) {
-			m.queue(rpc.LockMethod).fail(errBroken)
-			for range reads {
-				m.expect(read).respond(queueOf(own, ahead))
-			}
-			r := &pb.WatchRequest{}
-			if _ = m.expect(watch).RecvMsg(r); string(r.GetCreateRequest().GetKey()) != string(ahead.Key) {
-				m.Errorf("got %v, want a watch of %s", r, ahead.Key)
-			}
-			m.channel.Close()
-		})
+// expectWatchOf returns the next request, which must watch the key from now on. A start revision would delay the event.
+func (m *member) expectWatchOf(key *mvccpb.KeyValue) exchange {
+	m.Helper()
+	x := m.expect(watch)
+	r := &pb.WatchRequest{}
+	_ = x.RecvMsg(r)
+	if create := r.GetCreateRequest(); string(create.GetKey()) != string(key.Key) || create.GetStartRevision() != 0 {
+		m.Fatalf("got %v, want a watch of %s without a start revision", r, key.Key)
 	}
+	return x
+}
+
+func TestWaiterFindsADeletionThatHasPrecededItsWatch(t *testing.T) {
+	withMember(t, func(m *member) {
+		m.acquire(rpc.LockMethod)
+		m.expect(txn).respond(written(own, rival))
+		w := m.expectWatchOf(rival) // No read may come before the member has created the watch.
+		_ = w.SendMsg(created)
+		m.expect(read).respond(queueOf(own))
+		m.expect(read).respond(queueOf(own))
+		m.expectOutcome(nil)
+	})
+}
+
+func TestWaiterThatMovesWatchesTheKeyThatIsAheadNow(t *testing.T) {
+	withMember(t, func(m *member) {
+		m.queue(rpc.LockMethod).fail(errBroken)
+		_ = m.expectWatchOf(rival).SendMsg(created)
+		older := keyOf("name/3", 2, 2)
+		m.expect(read).respond(queueOf(own, older))
+		m.expect(read).respond(queueOf(own, older))
+		m.expectWatchOf(older)
+		m.channel.Close()
+	})
 }
 
 // Our recipe would queue inside the namespace, where the proxy's other clients do not.

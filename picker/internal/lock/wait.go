@@ -38,44 +38,32 @@ type deletionWatch struct {
 	read recipe.Read
 }
 
-// Open implements follow.Source.
+// Open implements follow.Source. It creates the watch on a stream of its own.
+//
+// The watch has no start revision. etcd serves a watch that begins in the past only every 100 ms, and that revision could be
+// compacted or from before a restore. [deletionWatch.checkQueue] finds a deletion that has preceded the watch.
 func (w deletionWatch) Open(ctx context.Context, placement send.StreamConfig) (*send.Stream, error) {
-	return w.watchFrom(ctx, placement, w.read.After.Revision)
-}
-
-// Reopen implements follow.Source. It reads the queue instead of resuming the watch, whose revision may be compacted or from
-// before a restore.
-func (w deletionWatch) Reopen(ctx context.Context, placement send.StreamConfig) (*send.Stream, error) {
-	c, queue := w.call, &pb.RangeResponse{}
-	if !c.hasReachedMember() {
-		return nil, follow.ErrDone
-	}
-	if err := send.Unary(ctx, pb.KV_Range_FullMethodName, w.read.Request, queue, c.channel, chain.Invoke, c.options...); err != nil {
-		return nil, err
-	}
-	if !w.read.StillWaits(queue) {
-		return nil, follow.ErrDone
-	}
-	return w.watchFrom(ctx, placement, queue.GetHeader().GetRevision())
-}
-
-// watchFrom creates the watch on a stream of its own. It begins at a revision at which the key still existed, and not at the
-// next one. If the start revision is compacted, older releases of etcd accept the watch but lose a deletion at that revision.
-func (w deletionWatch) watchFrom(ctx context.Context, config send.StreamConfig, revision int64) (*send.Stream, error) {
-	config.Method, config.Open = pb.Watch_Watch_FullMethodName, w.call.openWatchStream
-	stream, err := send.OpenStream(ctx, config)
+	placement.Method = pb.Watch_Watch_FullMethodName
+	placement.Open = w.call.openWatchStream
+	stream, err := send.OpenStream(ctx, placement)
 	if err != nil {
 		return nil, err
 	}
-	watch := &pb.WatchCreateRequest{
-		Key: w.read.After.Key, StartRevision: revision, Filters: []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT},
-	}
+	watch := &pb.WatchCreateRequest{Key: w.read.After, Filters: []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT}}
 	_ = stream.SendMsg(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: watch}}) // RecvMsg reports a failure.
 	return stream, nil
 }
 
+// Reopen implements follow.Source.
+func (w deletionWatch) Reopen(ctx context.Context, placement send.StreamConfig) (*send.Stream, error) {
+	if !w.call.hasReachedMember() {
+		return nil, follow.ErrDone
+	}
+	return w.Open(ctx, placement)
+}
+
 // Receive implements follow.Source.
-func (deletionWatch) Receive(stream *send.Stream) (*pb.WatchResponse, error) {
+func (w deletionWatch) Receive(stream *send.Stream) (*pb.WatchResponse, error) {
 	r := &pb.WatchResponse{}
 	switch err := stream.RecvMsg(r); {
 	case err != nil:
@@ -84,8 +72,23 @@ func (deletionWatch) Receive(stream *send.Stream) (*pb.WatchResponse, error) {
 		return nil, refusalOf(r.GetCancelReason())
 	case len(r.GetEvents()) > 0, r.GetCanceled():
 		return nil, follow.ErrDone
+	case r.GetCreated():
+		return r, w.checkQueue(stream.CallerContext())
 	}
 	return r, nil
+}
+
+// checkQueue returns [follow.ErrDone] unless the call still has to wait for the watched key. The read is linearizable and begins
+// after a member has created the watch, so any deletion shows in the one or the other.
+func (w deletionWatch) checkQueue(ctx context.Context) error {
+	queue := &pb.RangeResponse{}
+	if err := send.Unary(ctx, pb.KV_Range_FullMethodName, w.read.Request, queue, w.call.channel, chain.Invoke, w.call.options...); err != nil {
+		return err
+	}
+	if !w.read.StillWaits(queue) {
+		return follow.ErrDone
+	}
+	return nil
 }
 
 // refusalOf trusts only a reason that names the token. The caller has just read the key, and old releases of etcd give

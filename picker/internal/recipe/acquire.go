@@ -22,9 +22,8 @@ type Acquisition struct {
 	seen Revisions
 	// ownWrite is the revision of the call's own last write. It is zero until the call has queued.
 	ownWrite int64
-	// ahead is the key to wait for while the phase is reading. It existed at the revision aheadAt.
-	ahead   string
-	aheadAt int64
+	// ahead is the key to wait for while the phase is reading.
+	ahead string
 }
 
 // Lock returns the machine of a call that queues for the named lock. The lease must not be zero.
@@ -54,7 +53,7 @@ func (a *Acquisition) Next() Step {
 	case writing:
 		return Write{ifUnchanged(a.key, a.seen.Mod, a.put(), rangeOp(a.readQueue()))}
 	case reading:
-		return Read{Request: a.readQueue(), After: &Deletion{Key: []byte(a.ahead), Revision: a.aheadAt}}
+		return Read{Request: a.readQueue(), After: []byte(a.ahead)}
 	case placeLost:
 		return PlaceLost
 	}
@@ -87,7 +86,7 @@ func (a *Acquisition) OnWrite(r *pb.TxnResponse) {
 	if r.GetSucceeded() {
 		queue := lastRange(r)
 		a.seen.Create, a.ownWrite = keyAt(queue, 0).GetCreateRevision(), r.GetHeader().GetRevision()
-		a.onQueue(queue, a.ownWrite)
+		a.OnRead(queue)
 		return
 	}
 	key := currentKey(r)
@@ -98,19 +97,17 @@ func (a *Acquisition) OnWrite(r *pb.TxnResponse) {
 	a.seen = revisionsOf(key)
 }
 
-// OnRead implements [Machine].
-func (a *Acquisition) OnRead(r *pb.RangeResponse) { a.onQueue(r, r.GetHeader().GetRevision()) }
-
-// onQueue takes the result of [Acquisition.readQueue] at a revision. The call gets the lock if its key has kept its create
-// revision, no key is ahead, and the last write of the key is the call's own. If only the last condition fails, it writes
+// OnRead implements [Machine], and takes the result of [Acquisition.readQueue]. The call gets the lock if its key has kept its
+// create revision, no key is ahead, and the last write of the key is the call's own. If only the last condition fails, it writes
 // the key again. The package comment gives the reasons.
-func (a *Acquisition) onQueue(queue *pb.RangeResponse, revision int64) {
+func (a *Acquisition) OnRead(queue *pb.RangeResponse) {
 	own, ahead := keyAt(queue, 0), keyAt(queue, 1)
 	switch {
 	case !a.hasPlace(own):
 		a.phase = placeLost
 	case ahead != nil:
-		a.phase, a.ahead, a.aheadAt = reading, string(ahead.GetKey()), revision
+		a.phase = reading
+		a.ahead = string(ahead.GetKey())
 	case !a.wroteLast(own):
 		a.phase, a.seen.Mod = writing, own.GetModRevision()
 	default:

@@ -32,7 +32,7 @@ func (w *world) renumberRevisions() {
 	}
 	for i := range lockCalls {
 		a := &w.calls[i].acquisition
-		a.ahead, a.aheadAt = "", 0 // The model does not wait, but reads at any time.
+		a.ahead = "" // The model does not wait, but reads at any time.
 		if a.phase == reading {
 			a.seen.Mod = a.ownWrite // The next read replaces it.
 		}

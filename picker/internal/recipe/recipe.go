@@ -22,9 +22,8 @@
 package recipe
 
 import (
-	"slices"
-
 	"bytes"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -49,21 +48,15 @@ type Write struct{ Request *pb.TxnRequest }
 // Read asks for a linearizable read.
 type Read struct {
 	Request *pb.RangeRequest
-	// After, unless it is nil, is the deletion to wait for first. Reading earlier costs a request, but does no harm.
-	After *Deletion
+	// After, unless it is nil, is the key whose deletion to wait for first. Reading earlier costs a request, but does no harm.
+	After []byte
 }
 
 // StillWaits reports whether an early response to a read with After would only lead to the same read again: the caller's key
 // has kept its place, behind the same key.
 func (r Read) StillWaits(queue *pb.RangeResponse) bool {
 	own, ahead := keyAt(queue, 0), keyAt(queue, 1)
-	return own.GetCreateRevision() == r.Request.GetMaxCreateRevision() && bytes.Equal(ahead.GetKey(), r.After.Key)
-}
-
-// Deletion is that of a key which still existed at a revision.
-type Deletion struct {
-	Key      []byte
-	Revision int64
+	return own.GetCreateRevision() == r.Request.GetMaxCreateRevision() && bytes.Equal(ahead.GetKey(), r.After)
 }
 
 // Result ends a call.

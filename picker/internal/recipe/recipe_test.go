@@ -57,8 +57,8 @@ func TestRepeatedLockKeepsTheValueOfItsKey(t *testing.T) {
 func TestWaiterWatchesTheKeyAheadAndThenReadsOnce(t *testing.T) {
 	s, a := behindRival(), Lock(lockName, ownerLease)
 	s.answer(a)
-	if wait := a.Next().(Read).After; string(wait.Key) != rivalKey || wait.Revision != s.revision {
-		t.Errorf("the call waits for %s from revision %d, want %s from %d", wait.Key, wait.Revision, rivalKey, s.revision)
+	if ahead := a.Next().(Read).After; string(ahead) != rivalKey {
+		t.Errorf("the call waits for %s, want %s", ahead, rivalKey)
 	}
 	s.delete([]byte(rivalKey))
 	expectResult(t, s, a, 1, Done)

@@ -138,6 +138,9 @@ func kindOfStream(r rpc.Request) incident.Kind {
 	return incident.OtherStream
 }
 
+// CallerContext returns the context with which the stream was opened, for a call that is to have the same token and end.
+func (s *Stream) CallerContext() context.Context { return s.caller }
+
 // Attempt returns the record of the gRPC stream, or nil if the receiver is nil.
 func (s *Stream) Attempt() *inflight.Call {
 	if s == nil {
