@@ -184,7 +184,7 @@ func (c comparison) cell(rounds []round) string {
 }
 
 func (t featureTable) misses(row feature, rounds []round) (misses []miss) {
-	for _, pair := range t.comparisons {
+	for _, pair := range slices.Concat(t.comparisons, row.ownGoals()) {
 		got, isSupported := pair.ratiosOf(rounds)
 		if m, isMiss := pair.missOf(row.String(), got); isSupported && isMiss {
 			misses = append(misses, m)

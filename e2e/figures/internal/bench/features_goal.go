@@ -20,6 +20,17 @@ var (
 	relayToDirect   = comparison{route: relayRoute, reference: directRoute}
 )
 
+// ownGoals returns the goals that a row has beyond those of every row.
+func (f feature) ownGoals() (goals []comparison) {
+	if f.timesDirect == 0 {
+		return nil
+	}
+	for _, name := range []routeName{libraryRoute, gatewayRoute, jsonRoute} {
+		goals = append(goals, comparison{route: name, reference: directRoute, minRate: f.timesDirect})
+	}
+	return goals
+}
+
 // ratios are medians of the ratios within each round, on which a change in the machine's other load has little effect.
 type ratios struct {
 	rate float64

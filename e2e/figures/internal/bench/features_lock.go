@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
@@ -43,6 +44,23 @@ func locks(contenders int, create newLocker) preparation {
 			return l.Unlock(ctx)
 		}, nil
 	}
+}
+
+// heldLock is a [locker] that keeps the lock for a while, so that a rival has begun to wait when it is released.
+type heldLock struct{ locker }
+
+// holdTime is how long a [heldLock] is held.
+const holdTime = time.Millisecond
+
+func newHeldLockRPC(ctx context.Context, cli routeClient, name string, lease clientv3.LeaseID) (locker, error) {
+	l, err := newLockRPC(ctx, cli, name, lease)
+	return heldLock{l}, err
+}
+
+// Unlock implements [locker].
+func (l heldLock) Unlock(ctx context.Context) error {
+	time.Sleep(holdTime)
+	return l.locker.Unlock(ctx)
 }
 
 // newMutex leaves out the renewals of the session, which its lease does not need during a turn.

@@ -36,6 +36,8 @@ type feature struct {
 	reaches memberMethod
 	// waitsForSync is set if calls wait for etcd's loop that serves history every 100 ms. Their turns are longer.
 	waitsForSync bool
+	// timesDirect, unless it is zero, is the multiple of the direct rate that the library and the gateway have to reach.
+	timesDirect float64
 	// ofRelay is set for the rows that [Relay] measures too.
 	ofRelay bool
 }
@@ -78,12 +80,22 @@ var features = []feature{
 
 	{name: "Lock RPC, free", concurrent: 1, prepare: locks(1, newLockRPC)},
 	{name: "Lock RPC, contended", concurrent: lockContenders, prepare: locks(lockContenders, newLockRPC)},
+	handOverRow(2, 3),
+	handOverRow(lockContenders, 1),
 	{name: "Mutex, free", concurrent: 1, prepare: locks(1, newMutex)},
 	{name: "Mutex, contended", concurrent: lockContenders, prepare: locks(lockContenders, newMutex)},
 }
 
 func catchUpRow(name string, concurrent int, h history) feature {
 	return feature{name: name, concurrent: concurrent, prepare: h.catchUps, reaches: watchMethod, waitsForSync: true}
+}
+
+// handOverRow has long turns, because the waiters of etcd's own RPC wait for its loop that serves history.
+func handOverRow(contenders int, timesDirect float64) feature {
+	return feature{
+		name: "Lock RPC, held for 1 ms", concurrent: contenders, prepare: locks(contenders, newHeldLockRPC),
+		waitsForSync: true, timesDirect: timesDirect,
+	}
 }
 
 func eventRow(name string, a audience) feature {
