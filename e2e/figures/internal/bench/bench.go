@@ -23,12 +23,10 @@ import (
 type Config struct {
 	Runs      int            // runs per row, of which the median is shown
 	Parallel  int            // fault runs at the same time
-	Clients   int            // the number of idle clients with a watch
 	Services  int            // the number of services whose cost in CPU is measured
 	StartRate int            // clients of a fleet that start in a second
 	Quota     int            // each member's percentage of a core in capacity; zero selects the defaults
-	Etcd      string         // the path of an etcd binary for leases; empty selects the built-in one
-	Turn      time.Duration  // how long a route is measured at a time in features and relay
+	Turn      time.Duration  // how long a route is measured at a time in features
 	Profile   string         // the directory for their CPU profiles; empty means none
 	Only      *regexp.Regexp // selects rows by name; nil selects all
 	Dir       string         // for data and logs
@@ -38,10 +36,8 @@ type Config struct {
 // Roles returns the child processes of the benchmarks, for cluster.Main.
 func Roles() map[string]func() {
 	roles := maps.Clone(load.Role)
-	roles["fleet"] = fleetMain
 	roles["service"] = serviceMain
 	roles["writer"] = serviceMain // The name keeps its log apart.
-	roles[speedApp{}.role()] = appMain[speedApp]
 	roles[memoryApp{}.role()] = appMain[memoryApp]
 	roles[featureApp{}.role()] = appMain[featureApp]
 	return roles

@@ -21,14 +21,11 @@ func endedEarly(p *cluster.Process) error {
 // the unused members.
 const costWindow = 20 * time.Second
 
-// effort is what all members together spent on a fleet, and the fleet itself.
+// effort is what all members together spent on a fleet.
 type effort struct {
 	elapsed          time.Duration
 	etcdCPU, shimCPU time.Duration
-	clientCPU        time.Duration
 	requests         float64 // gRPC calls and streams that were started
-	messages         float64 // gRPC messages received, including those on open streams
-	ejections        int     // of a member by a client
 	machine          machineUse
 }
 
@@ -51,13 +48,12 @@ func (b *testbed) effortFor(ctx context.Context, clients *runningFleet, window t
 	after, err := b.totalEffort(ctx, clients)
 	return effort{
 		elapsed: elapsed, etcdCPU: after.etcdCPU - before.etcdCPU, shimCPU: after.shimCPU - before.shimCPU,
-		clientCPU: after.clientCPU - before.clientCPU,
-		requests:  after.requests - before.requests, messages: after.messages - before.messages,
-		ejections: after.ejections - before.ejections, machine: machine,
+		requests: after.requests - before.requests,
+		machine:  machine,
 	}, err
 }
 
-var counters = regexp.MustCompile(`(?m)^grpc_server_(started|msg_received)_total{.*} (\S+)$`)
+var startedCounters = regexp.MustCompile(`(?m)^grpc_server_started_total{.*} (\S+)$`)
 
 func (b *testbed) totalEffort(ctx context.Context, clients *runningFleet) (e effort, err error) {
 	if err := clients.checkRunning(); err != nil {
@@ -72,16 +68,10 @@ func (b *testbed) totalEffort(ctx context.Context, clients *runningFleet) (e eff
 		if err != nil {
 			return e, err
 		}
-		for _, found := range counters.FindAllSubmatch(text, -1) {
-			n, _ := strconv.ParseFloat(string(found[2]), 64)
-			if string(found[1]) == "started" {
-				e.requests += n
-			} else {
-				e.messages += n
-			}
+		for _, found := range startedCounters.FindAllSubmatch(text, -1) {
+			n, _ := strconv.ParseFloat(string(found[1]), 64)
+			e.requests += n
 		}
 	}
-	e.clientCPU = clients.cpu()
-	e.ejections, err = clients.ejections("")
-	return e, err
+	return e, nil
 }

@@ -7,129 +7,149 @@ import (
 	"runtime"
 	"slices"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/quorumwise/quorumwise/e2e/cluster"
+	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 const (
-	fewLeases, manyLeases = 100, 10_000
-	// maxLeaseCPURatio limits the members' CPU for manyLeases, relative to an official client at a follower.
+	leaseCount = 10_000
+	leaseTTL   = 30 * time.Second
+	// leaseWindow is how long the leases are observed. clientv3 gives one up within a second after its TTL.
+	leaseWindow = leaseTTL + 2*time.Second
+	// concurrentGrants lets etcd commit the grants in batches.
+	concurrentGrants = 256
+	// maxLeaseCPURatio limits the members' CPU use, relative to that with an official client at a follower.
 	maxLeaseCPURatio = 0.25
-
-	// The search for the most leases halves mostLeasesTried until a client keeps them, or they are fewer than fewestLeasesTried.
-	mostLeasesTried, fewestLeasesTried = 320_000, 1000
-	// leasePeerRTT is between the members during that search, as in the zones of one region.
-	leasePeerRTT = 2 * time.Millisecond
 )
 
-// leaseTable is a part of the figure, which --only selects by this name.
-type leaseTable string
+var ourLeaseClients = []contender{
+	{name: "library", open: openWithoutShims},
+	{name: "gateway", open: openOfficial, proxy: startGRPCGateway},
+}
 
-func (t leaseTable) String() string { return string(t) }
-
-const (
-	leaseCPUTable   leaseTable = "cpu"
-	mostLeasesTable leaseTable = "most"
-)
-
-// Leases prints what the leases of one client cost the members, and how many of them it can keep.
+// Leases checks that the library and the gateway keep many leases after a leader change, and that this costs the
+// members far less CPU than an official client whose stream stays at the old leader.
 func Leases(ctx context.Context, c Config) error {
-	if c.Runs < 1 {
-		return fmt.Errorf("--runs %d: leases needs at least 1", c.Runs)
-	}
-	tables, err := selectRows(c.Only, []leaseTable{leaseCPUTable, mostLeasesTable})
-	if err != nil {
-		return err
-	}
-	if slices.Contains(tables, leaseCPUTable) {
-		err = printLeaseCPU(ctx, c)
-	}
-	if slices.Contains(tables, mostLeasesTable) {
-		err = errors.Join(err, printMostLeases(ctx, c))
-	}
-	return err
-}
-
-func printLeaseCPU(ctx context.Context, c Config) error {
 	if runtime.GOOS != "linux" {
-		fmt.Fprintln(c.Out, "CPU is left out, because it needs Linux.")
-		return nil
+		return errors.New("leases measures the members' CPU use, which needs Linux")
 	}
-	printHeader(c.Out, 1, "Client", "Leases", "CPU of members", "Relative to the first row", "Most leases lost in a run")
+	official, err := measureLeases(ctx, c.Dir, contender{open: openOfficialAtLeader(ctx)})
+	if err != nil {
+		return fmt.Errorf("official client: %w", err)
+	}
+	printHeader(c.Out, 1, fmt.Sprint("Client with ", leaseCount, " leases"), "CPU of members, relative to the official client", "Leases lost")
 	var violations []error
-	for _, count := range []int{fewLeases, manyLeases} {
-		c.Parallel = 1
-		if count == fewLeases {
-			c.Parallel = c.Runs // These runs leave the machine almost idle.
-		}
-		runs, err := repeat(ctx, c, func(ctx context.Context, dir string) ([]leaseResult, error) {
-			return runEachLeaseClient(ctx, dir, leaseTrial{etcd: c.Etcd, count: count})
-		})
-		if err != nil {
-			return fmt.Errorf("%d leases: %w", count, err)
-		}
-		for i, client := range leaseClients {
-			cores := median(runs, func(run []leaseResult) float64 { return run[i].cores })
-			ratio := median(runs, func(run []leaseResult) float64 { return run[i].cores / run[0].cores })
-			lost := 0
-			for _, run := range runs {
-				lost = max(lost, run[i].lost)
-			}
-			printRow(c.Out, client.name, fmt.Sprint(count), fmt.Sprintf("%.1f %%", 100*cores), fmt.Sprintf("%.2f", ratio), fmt.Sprint(lost))
-			// The limits are for the built-in etcd, because some releases make a linearizable read for each renewal.
-			if client.isOurs && c.Etcd == "" {
-				violations = append(violations, checkLeaseLimits(client.name, count, ratio, lost))
-			}
-		}
-	}
-	fmt.Fprintln(c.Out)
-	return errors.Join(violations...)
-}
-
-func checkLeaseLimits(client string, count int, cpuRatio float64, lost int) error {
-	if lost > 0 {
-		return fmt.Errorf("%s has lost %d of %d leases", client, lost, count)
-	}
-	if count == manyLeases && cpuRatio > maxLeaseCPURatio {
-		return fmt.Errorf("%s: the members use %.2f times the CPU for %d leases; the limit is %v", client, cpuRatio, count, maxLeaseCPURatio)
-	}
-	return nil
-}
-
-// runEachLeaseClient returns the results in the order of leaseClients.
-func runEachLeaseClient(ctx context.Context, dir string, trial leaseTrial) (results []leaseResult, err error) {
-	for _, client := range leaseClients {
-		result, err := trial.run(ctx, dir, client)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", client.name, err)
-		}
-		results = append(results, result)
-	}
-	return results, nil
-}
-
-func printMostLeases(ctx context.Context, c Config) error {
-	c.Parallel = 1 // The runs would compete for the CPU.
-	printHeader(c.Out, 1, "Client", "Most leases kept, to a factor of two", "In each run")
-	for _, client := range leaseClients {
-		first := mostLeasesTried
-		runs, err := repeat(ctx, c, func(ctx context.Context, dir string) (int, error) {
-			most, err := findMostLeases(ctx, dir, client, leaseTrial{etcd: c.Etcd, count: first, peerRTT: leasePeerRTT, endsAtLoss: true})
-			first = min(max(2*most, fewestLeasesTried), mostLeasesTried) // The next run need not repeat the hopeless counts.
-			return most, err
-		})
+	for _, client := range ourLeaseClients {
+		ours, err := measureLeases(ctx, c.Dir, client)
 		if err != nil {
 			return fmt.Errorf("%s: %w", client.name, err)
 		}
-		printRow(c.Out, client.name, fmt.Sprint(median(runs, func(most int) int { return most })), fmt.Sprint(runs))
-	}
-	return nil
-}
-
-// findMostLeases halves the count of the trial until the client loses no lease. It returns zero if that never happens.
-func findMostLeases(ctx context.Context, dir string, client leaseClient, trial leaseTrial) (int, error) {
-	for ; trial.count >= fewestLeasesTried; trial.count /= 2 {
-		if result, err := trial.run(ctx, dir, client); err != nil || result.lost == 0 {
-			return trial.count, err
+		ratio := ours.cores / official.cores
+		printRow(c.Out, client.name, fmt.Sprintf("%.2f", ratio), fmt.Sprint(ours.lost))
+		if ours.lost > 0 || ratio > maxLeaseCPURatio {
+			violations = append(violations, fmt.Errorf("%s: want no lost lease, and a CPU ratio of at most %v", client.name, maxLeaseCPURatio))
 		}
 	}
-	return 0, nil
+	return errors.Join(violations...)
+}
+
+// openOfficialAtLeader opens a client that knows only the current leader, so that its stream begins where ours do.
+func openOfficialAtLeader(ctx context.Context) func(*testbed, clientv3.Config) (*clientv3.Client, error) {
+	return func(b *testbed, _ clientv3.Config) (*clientv3.Client, error) {
+		leader, err := b.Leader(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return officialClient(leader.Client().Endpoints()...)
+	}
+}
+
+type leaseResult struct {
+	cores float64 // This is the CPU use of all members.
+	lost  int     // clientv3 has given up so many leases.
+}
+
+// measureLeases has one client renew leases on a new cluster, and moves the leadership once they are granted.
+func measureLeases(ctx context.Context, dir string, client contender) (leaseResult, error) {
+	b, err := startTestbed(ctx, dir, cluster.Config{})
+	if err != nil {
+		return leaseResult{}, err
+	}
+	defer b.close()
+	leader, err := b.Leader(ctx)
+	if err != nil {
+		return leaseResult{}, err
+	}
+	cli, disconnect, err := client.connect(ctx, b)
+	if err != nil {
+		return leaseResult{}, err
+	}
+	defer disconnect()
+	held, err := holdLeases(ctx, cli)
+	if err != nil {
+		return leaseResult{}, err
+	}
+	next := slices.IndexFunc(b.Members(), func(m *cluster.Member) bool { return m != leader })
+	err = b.Transfer(ctx, b.Members()[next])
+	if err != nil {
+		return leaseResult{}, err
+	}
+	before := b.etcdCPU()
+	clock.Sleep(ctx, leaseWindow)
+	cores := (b.etcdCPU() - before).Seconds() / leaseWindow.Seconds()
+	return leaseResult{cores: cores, lost: held.countLost()}, ctx.Err()
+}
+
+func (b *testbed) etcdCPU() (total time.Duration) {
+	for _, m := range b.Members() {
+		total += m.Etcd().CPU()
+	}
+	return total
+}
+
+// heldLeases has the channel of each lease that clientv3 renews. It closes the channel when it gives the lease up.
+type heldLeases []<-chan *clientv3.LeaseKeepAliveResponse
+
+// holdLeases grants leases as fast as etcd can, and has them renewed until the client is closed.
+func holdLeases(ctx context.Context, cli *clientv3.Client) (heldLeases, error) {
+	held := make(heldLeases, leaseCount)
+	granting, ctx := errgroup.WithContext(ctx)
+	granting.SetLimit(concurrentGrants)
+	for i := range held {
+		granting.Go(func() error {
+			lease, err := cli.Grant(ctx, int64(leaseTTL/time.Second))
+			if err == nil {
+				held[i], err = cli.KeepAlive(context.Background(), lease.ID) // Another context would cost a goroutine.
+			}
+			return err
+		})
+	}
+	return held, granting.Wait()
+}
+
+func (h heldLeases) countLost() (lost int) {
+	for _, responses := range h {
+		if isClosed(responses) {
+			lost++
+		}
+	}
+	return lost
+}
+
+// isClosed discards the responses that have arrived.
+func isClosed(responses <-chan *clientv3.LeaseKeepAliveResponse) bool {
+	for {
+		select {
+		case _, isOpen := <-responses:
+			if !isOpen {
+				return true
+			}
+		default:
+			return false
+		}
+	}
 }

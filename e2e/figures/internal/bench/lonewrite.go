@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -122,7 +123,7 @@ func alternateLoneWrites(ctx context.Context, n int, ours, official *clientv3.Cl
 func timeLoneWrite(ctx context.Context, cli *clientv3.Client) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	op := put.randomOp()
+	op := clientv3.OpPut(fmt.Sprint("/lone/", rand.IntN(1000)), value)
 	clock.Sleep(ctx, loneWritePause)
 	began := time.Now()
 	_, err := cli.Do(ctx, op)

@@ -16,6 +16,9 @@ import (
 // idleRowName selects the table of idle clients with --only.
 const idleRowName = "idle connections"
 
+// watchers is the number of idle clients.
+const watchers = 1000
+
 func printIdleMemory(ctx context.Context, c Config) error {
 	b, err := startTestbed(ctx, c.Dir, cluster.Config{})
 	if err != nil {

@@ -2,18 +2,15 @@ package bench
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
-	"github.com/quorumwise/quorumwise/e2e/internal/clock"
 )
 
 const (
@@ -28,7 +25,6 @@ const (
 // runningFleet is the processes of a fleet.
 type runningFleet struct {
 	processes []fleetProcess
-	startUp   time.Duration // Until the last client was ready.
 }
 
 type fleetProcess struct {
@@ -37,19 +33,9 @@ type fleetProcess struct {
 	lines *bufio.Reader
 }
 
-// startFleet starts the clients and lets them settle.
-func (b *testbed) startFleet(ctx context.Context, f fleet) (*runningFleet, error) {
-	f.Endpoints, f.Shims = b.endpoints, b.shims
-	running, err := b.launchFleet(ctx, "fleet", f)
-	if err == nil {
-		clock.Sleep(ctx, settleTime)
-	}
-	return running, err
-}
-
 // launchFleet returns when all clients are ready. They run in a role of this program.
 func (b *testbed) launchFleet(ctx context.Context, role string, f fleet) (*runningFleet, error) {
-	running, began := &runningFleet{}, time.Now()
+	running := &runningFleet{}
 	count := (f.Clients + clientsPerProcess - 1) / clientsPerProcess
 	for i := range count {
 		share := f
@@ -64,7 +50,6 @@ func (b *testbed) launchFleet(ctx context.Context, role string, f fleet) (*runni
 	if err := running.awaitLines(ctx, time.Minute+time.Duration(f.Clients)*f.StartEvery); err != nil {
 		return nil, fmt.Errorf("%d clients did not become ready; use an idle machine or a lower --start-rate: %w", f.Clients, err)
 	}
-	running.startUp = time.Since(began)
 	return running, nil
 }
 
@@ -121,25 +106,6 @@ func (f *runningFleet) checkRunning() error {
 		}
 	}
 	return nil
-}
-
-// ejections returns how often the clients have ejected a member whose endpoint starts with prefix.
-func (f *runningFleet) ejections(prefix string) (count int, err error) {
-	for _, p := range f.processes {
-		text, err := os.ReadFile(p.Log)
-		if err != nil {
-			return 0, err
-		}
-		count += bytes.Count(text, []byte("etcd member is unhealthy endpoint="+prefix))
-	}
-	return count, nil
-}
-
-func (f *runningFleet) cpu() (total time.Duration) {
-	for _, p := range f.processes {
-		total += p.CPU()
-	}
-	return total
 }
 
 func (f *runningFleet) kill() {
