@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v3"
+	"sigs.k8s.io/yaml"
 )
 
 const runbookURL = "https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md"
