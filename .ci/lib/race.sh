@@ -7,9 +7,8 @@ export CGO_ENABLED=1
 # Go 1.27 does not. See https://github.com/golang/go/issues/78156.
 [[ $(go env GOVERSION) != go1.26.* ]] || export GOTOOLCHAIN=$newer_go
 
-# The race detector makes etcd too slow for the time limits of these packages. They have steps of their own, apart from
-# leaderloss, whose tagged test only prints a table for the benchmarks.
-too_slow='e2e/(acceptance|maintenance|partition|pods|programs|internal/leaderloss)'
+# The race detector makes etcd too slow for the time limits of these packages. They have steps of their own.
+too_slow='e2e/(acceptance|maintenance|partition|pods|programs)'
 # These packages and tests start no goroutine, so the race detector would add nothing to the step "test".
 sequential='e2e/(judge|report|scenario|internal/(draw|verdict))|picker/internal/(recipe|stream/resume)'
 sequential_tests='^TestRules$|^TestOutageHidesOnlyTheLogLinesThatItExplains$|^TestOverloadEjectsNobodyAtAClientWithoutCalls$'
