@@ -3,10 +3,6 @@ need gcc gcc libc6-dev
 need_fault_tools
 export CGO_ENABLED=1
 
-# Go 1.26 gives all timers of a synctest bubble one context of the race detector, which crashes if two of them fire at once.
-# Go 1.27 does not. See https://github.com/golang/go/issues/78156.
-[[ $(go env GOVERSION) != go1.26.* ]] || export GOTOOLCHAIN=$newer_go
-
 # The race detector makes etcd too slow for the time limits of these packages. They have steps of their own.
 too_slow='e2e/(acceptance|maintenance|partition|pods|programs)'
 # These packages and tests start no goroutine, so the race detector would add nothing to the step "test".

@@ -4,9 +4,6 @@ step=$(basename "$0")
 cd "$(dirname "$0")/../.."
 top=$PWD
 
-# These are the supported versions of Go. The matrices in .github/workflows/ci.yaml have the same minor versions.
-older_go=go1.26.12 newer_go=go1.27.5
-
 # Most of the time goes into compiling and simulating, which this trades for memory.
 export GOGC=${GOGC:-400}
 

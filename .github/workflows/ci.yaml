@@ -9,22 +9,11 @@ on:
 permissions:
   contents: read
 
-# .ci/lib/step.sh lists the same versions of Go.
 jobs:
   first-tier:
-    strategy:
-      fail-fast: false
-      matrix:
-        go: ['1.26', '1.27']
     uses: ./.github/workflows/tier.yaml
-    with:
-      go: ${{ matrix.go }}
 
   macos:
-    strategy:
-      fail-fast: false
-      matrix:
-        go: ['1.26', '1.27']
     runs-on: macos-15
     timeout-minutes: 30
     steps:
@@ -33,5 +22,5 @@ jobs:
         persist-credentials: false
     - uses: actions/setup-go@v6
       with:
-        go-version: ${{ matrix.go }}.x
+        go-version: 1.27.x
     - run: go test ./...

@@ -8,10 +8,6 @@ on:
         description: nightly, release, or empty for the first tier
         type: string
         default: ''
-      go:
-        description: the minor version of Go
-        type: string
-        default: '1.27'
 
 permissions:
   contents: read
@@ -46,7 +42,7 @@ jobs:
     container:
       # The steps install Debian's packages. Their faults need network namespaces and loop devices.
       # The step maintenance boots hosts, for which it needs root and cgroups that it can write.
-      image: golang:${{ inputs.go }}-bookworm
+      image: golang:1.27-bookworm
       options: --init --privileged --user root
     steps:
     - uses: actions/checkout@v5
@@ -65,7 +61,7 @@ jobs:
         path: |
           /go/pkg/mod
           ~/.cache/go-build
-        key: go${{ inputs.go }}-${{ matrix.steps }}-${{ hashFiles('**/go.sum') }}
+        key: go1.27-${{ matrix.steps }}-${{ hashFiles('**/go.sum') }}
     - env:
         STEPS: ${{ matrix.steps }}
       run: echo "$STEPS" | xargs .ci/run
@@ -76,6 +72,6 @@ jobs:
     - uses: actions/upload-artifact@v6
       if: failure()
       with:
-        name: reports of ${{ matrix.steps }}, Go ${{ inputs.go }}, attempt ${{ github.run_attempt }}
+        name: reports of ${{ matrix.steps }}, attempt ${{ github.run_attempt }}
         path: reports.tar.gz
         retention-days: 14
