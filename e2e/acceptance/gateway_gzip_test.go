@@ -20,7 +20,7 @@ func newCompressingClient(t *testing.T, g *gatewayRun) *clientv3.Client {
 	return newOfficialClient(t, cfg)
 }
 
-// The step etcd34 repeats this with members that have no gzip.
+// The step old_etcd repeats this with members that have no gzip.
 func TestCompressedCallsWorkThroughTheGateway(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		cli := newCompressingClient(t, grpcGatewayStart(t, start(t, cluster.Config{Etcd: []string{*watchEtcd}})))

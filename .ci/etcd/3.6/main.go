@@ -1,4 +1,4 @@
-// Command etcd is for the CI step pinned_etcd, because neither Debian 12 nor conda-forge has etcd 3.6. go.mod pins the
+// Command etcd is for the CI step old_etcd, because neither Debian 12 nor conda-forge has etcd 3.6. go.mod pins the
 // release.
 package main
 

@@ -1,4 +1,4 @@
-// These tests give the step "patterns" one of each outcome.
+// These tests give the step "lint" one of each outcome.
 package outcomes
 
 import "testing"
