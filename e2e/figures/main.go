@@ -46,7 +46,7 @@ var figures = []figure{
 func main() {
 	cluster.Main(bench.Roles())
 	c := bench.Config{Out: os.Stdout}
-	flag.IntVar(&c.Runs, "runs", 5, "number of runs for each table row, which shows their median; 0 skips the failover runs of alternatives and service")
+	flag.IntVar(&c.Runs, "runs", 5, "number of runs for each table row, which shows their median")
 	flag.IntVar(&c.Parallel, "parallel", 1, "number of failover runs at the same time; they share the CPUs")
 	flag.IntVar(&c.StartRate, "start-rate", 200, "number of clients started per second in service")
 	flag.IntVar(&c.Services, "clients", 100, "number of clients with which service measures CPU use; its limit is meant for the default")
@@ -89,11 +89,8 @@ func usage() {
 }
 
 func run(ctx context.Context, c bench.Config, names []string) error {
-	if c.StartRate < 1 {
-		return fmt.Errorf("--start-rate %d: want at least 1", c.StartRate)
-	}
-	if c.Runs < 0 || c.Parallel < 1 {
-		return fmt.Errorf("--runs %d --parallel %d: want at least 0 and 1", c.Runs, c.Parallel)
+	if min(c.Runs, c.Parallel, c.StartRate, c.Services) < 1 {
+		return fmt.Errorf("--runs %d --parallel %d --start-rate %d --clients %d: want at least 1 of each", c.Runs, c.Parallel, c.StartRate, c.Services)
 	}
 	chosen, err := choose(names)
 	if err != nil {

@@ -68,12 +68,9 @@ func Reversible(do, undo func(*cluster.Member) error) Injector {
 	}
 }
 
-// DropsPackets reports whether the fault is in the network. Healing such a fault also removes any latency from its links.
-func (k Kind) DropsPackets() bool { return networkFaults[k] != 0 }
-
 // Inject is the [Injector] of the kind.
 func (k Kind) Inject(c *cluster.Cluster, m *cluster.Member) (heal func() error, err error) {
-	if k.DropsPackets() {
+	if networkFaults[k] != 0 {
 		return OnLinks(networkFaults[k], cluster.Fault{Drop: true})(c, m)
 	}
 	if inject, ok := hostFaults[k]; ok {

@@ -31,7 +31,7 @@ var faults = []timedFault{
 // cluster in each run, so they see the same fault and the same election.
 func Alternatives(ctx context.Context, c Config) error {
 	selected, err := selectRows(c.Only, faults)
-	if err != nil || c.Runs == 0 {
+	if err != nil {
 		return err
 	}
 	present := installedContenders(c)

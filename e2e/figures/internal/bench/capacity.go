@@ -81,9 +81,6 @@ func (s capacitySetup) rows() (rows []capacityRow) {
 // Capacity measures how much of a cluster's capacity the library and the gateway use. Each member has a CPU quota,
 // because on shared cores a busy leader would take the time that its followers leave.
 func Capacity(ctx context.Context, c Config) error {
-	if c.Runs < 1 {
-		return fmt.Errorf("--runs %d: want at least 1", c.Runs)
-	}
 	if c.Quota != 0 && c.Quota < int(cgroup.MinQuota) {
 		return fmt.Errorf("--quota %d: want at least %d", c.Quota, cgroup.MinQuota)
 	}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"regexp"
-	"strconv"
 	"time"
 
 	"github.com/quorumwise/quorumwise/e2e/cluster"
@@ -29,9 +27,9 @@ type effort struct {
 	machine          machineUse
 }
 
-func (e effort) perSecond(n float64) string { return fmt.Sprintf("%.0f", n/e.elapsed.Seconds()) }
-
-func (e effort) ofACore(cpu time.Duration) string { return e.perSecond(100*cpu.Seconds()) + " %" }
+func (e effort) ofACore(cpu time.Duration) string {
+	return fmt.Sprintf("%.0f %%", 100*cpu.Seconds()/e.elapsed.Seconds())
+}
 
 // effortFor measures the effort over a window.
 func (b *testbed) effortFor(ctx context.Context, clients *runningFleet, window time.Duration) (effort, error) {
@@ -48,12 +46,9 @@ func (b *testbed) effortFor(ctx context.Context, clients *runningFleet, window t
 	after, err := b.totalEffort(ctx, clients)
 	return effort{
 		elapsed: elapsed, etcdCPU: after.etcdCPU - before.etcdCPU, shimCPU: after.shimCPU - before.shimCPU,
-		requests: after.requests - before.requests,
-		machine:  machine,
+		requests: after.requests - before.requests, machine: machine,
 	}, err
 }
-
-var startedCounters = regexp.MustCompile(`(?m)^grpc_server_started_total{.*} (\S+)$`)
 
 func (b *testbed) totalEffort(ctx context.Context, clients *runningFleet) (e effort, err error) {
 	if err := clients.checkRunning(); err != nil {
@@ -64,14 +59,11 @@ func (b *testbed) totalEffort(ctx context.Context, clients *runningFleet) (e eff
 		if m.HasShim {
 			e.shimCPU += m.Shim().CPU()
 		}
-		text, err := m.Metrics(ctx)
+		started, err := m.Metric(ctx, "grpc_server_started_total")
 		if err != nil {
 			return e, err
 		}
-		for _, found := range startedCounters.FindAllSubmatch(text, -1) {
-			n, _ := strconv.ParseFloat(string(found[1]), 64)
-			e.requests += n
-		}
+		e.requests += started
 	}
 	return e, nil
 }

@@ -39,9 +39,6 @@ func (l latencies) ratio() float64 { return float64(l.ours) / float64(l.official
 
 // LoneWrite compares the latency of a single Put after a pause.
 func LoneWrite(ctx context.Context, c Config) error {
-	if c.Runs < 1 {
-		return fmt.Errorf("--runs %d: lone-write needs at least 1", c.Runs)
-	}
 	var rows []loneWriteRow
 	for _, fsync := range []bool{false, true} {
 		for _, rtt := range []time.Duration{0, 10 * time.Millisecond, 40 * time.Millisecond} {

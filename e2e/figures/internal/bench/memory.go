@@ -15,8 +15,8 @@ import (
 
 // Memory measures the peak memory of the gateway in bursts of calls, and the memory of idle clients.
 func Memory(ctx context.Context, c Config) error {
-	if c.Runs < 1 || runtime.GOOS != "linux" {
-		return fmt.Errorf("--runs %d on %s: memory needs at least 1, and Linux", c.Runs, runtime.GOOS)
+	if runtime.GOOS != "linux" {
+		return fmt.Errorf("memory needs Linux, and this is %s", runtime.GOOS)
 	}
 	withIdle := c.Only == nil || c.Only.MatchString(idleRowName)
 	rows, err := selectRows(c.Only, memoryRows())

@@ -13,11 +13,8 @@ import (
 // Service measures what ordinary services cost the members, and how they fail over. See [service] for what they do.
 // It returns an error if a median exceeds its limit or a call fails in a partition, unless the machine was saturated.
 func Service(ctx context.Context, c Config) error {
-	if c.Services < 1 {
-		return fmt.Errorf("--clients %d: service needs at least 1", c.Services)
-	}
 	rows, err := selectRows(c.Only, slices.Concat(serviceCallsRows(), serviceCPURows, serviceCutRows))
-	if err != nil || c.Runs == 0 {
+	if err != nil {
 		return err
 	}
 	c.Parallel = 1 // Parallel runs would saturate the machine and measure each other.
