@@ -11,7 +11,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/quorumwise/quorumwise/client"
@@ -21,7 +20,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
-func newClient(t testing.TB, cfg clientv3.Config) (k *kubernetes.Client, err error) {
+func newClient(t T, cfg clientv3.Config) (k *kubernetes.Client, err error) {
 	defer func() {
 		if k != nil {
 			t.Cleanup(func() { k.Close() }) // Upstream leaves its clients open. This one ends before its gateway.
@@ -54,7 +53,7 @@ func newClient(t testing.TB, cfg clientv3.Config) (k *kubernetes.Client, err err
 }
 
 // startGateway runs the gateway's gRPC mode until the test ends, and returns its address once it listens.
-func startGateway(t testing.TB, endpoints []string) (string, error) {
+func startGateway(t T, endpoints []string) (string, error) {
 	ports, err := getAvailablePorts(1)
 	if err != nil {
 		return "", err
@@ -85,7 +84,7 @@ func startGateway(t testing.TB, endpoints []string) (string, error) {
 }
 
 // startMembers starts $MEMBERS members with the settings of cfg, and returns the one that the caller closes.
-func startMembers(t testing.TB, cfg *embed.Config) (*embed.Etcd, error) {
+func startMembers(t T, cfg *embed.Config) (*embed.Etcd, error) {
 	n, err := strconv.Atoi(os.Getenv("MEMBERS"))
 	if err != nil {
 		return nil, err
