@@ -33,20 +33,9 @@ func Features(ctx context.Context, c Config) error {
 	return nil
 }
 
-// Relay times Gets, Puts and lists through the TCP relay, to which all other features are the same bytes.
-func Relay(ctx context.Context, c Config) error {
-	table := featureTable{
-		rows:        slices.DeleteFunc(slices.Clone(features), func(f feature) bool { return !f.ofRelay }),
-		routes:      []routeName{directRoute, relayRoute},
-		comparisons: []comparison{relayToDirect},
-	}
-	_, err := table.print(ctx, c)
-	return err
-}
-
 func (t featureTable) print(ctx context.Context, c Config) (misses []miss, err error) {
-	if c.Runs < 1 || c.Turn <= 0 {
-		return nil, fmt.Errorf("--runs %d --turn %v: want at least one run, and a positive length", c.Runs, c.Turn)
+	if c.Turn <= 0 {
+		return nil, fmt.Errorf("--turn %v: want a positive length", c.Turn)
 	}
 	if t.rows, err = selectRows(c.Only, t.rows); err != nil {
 		return nil, err
@@ -99,7 +88,7 @@ func (b *testbed) measureFeature(ctx context.Context, app featureApp, f feature)
 func (b *testbed) checkNoCache(ctx context.Context, app featureApp) error {
 	method := features[app.Feature].reaches
 	i := slices.IndexFunc(app.Routes, func(r route) bool { return r.Name == grpcProxyRoute })
-	if method == "" || i < 0 {
+	if method == "" {
 		return nil
 	}
 	before, err := b.messagesReceived(ctx, method)

@@ -17,7 +17,6 @@ type comparison struct {
 var (
 	gatewayToProxy  = comparison{route: gatewayRoute, reference: grpcProxyRoute, minRate: 1, maxCPU: 1}
 	libraryToDirect = comparison{route: libraryRoute, reference: directRoute, minRate: 0.9}
-	relayToDirect   = comparison{route: relayRoute, reference: directRoute}
 )
 
 // ownGoals returns the goals that a row has beyond those of every row.

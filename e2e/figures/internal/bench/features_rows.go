@@ -38,8 +38,6 @@ type feature struct {
 	waitsForSync bool
 	// timesDirect, unless it is zero, is the multiple of the direct rate that the library and the gateway have to reach.
 	timesDirect float64
-	// ofRelay is set for the rows that [Relay] measures too.
-	ofRelay bool
 }
 
 func (f feature) String() string {
@@ -52,17 +50,17 @@ func (f feature) String() string {
 // features begins with the rows that write nothing. The database file never shrinks, so a snapshot would otherwise
 // depend on the rows before it.
 var features = []feature{
-	{name: "Get", concurrent: 1, prepare: gets, reaches: rangeMethod, ofRelay: true},
-	{name: "Get", concurrent: 64, prepare: gets, reaches: rangeMethod, ofRelay: true},
-	{name: "list of 1 MB", concurrent: 1, prepare: lists(smallList), reaches: rangeMethod, ofRelay: true},
-	{name: "list of 10 MB", concurrent: 1, prepare: lists(largeList), reaches: rangeMethod, ofRelay: true},
+	{name: "Get", concurrent: 1, prepare: gets, reaches: rangeMethod},
+	{name: "Get", concurrent: 64, prepare: gets, reaches: rangeMethod},
+	{name: "list of 1 MB", concurrent: 1, prepare: lists(smallList), reaches: rangeMethod},
+	{name: "list of 10 MB", concurrent: 1, prepare: lists(largeList), reaches: rangeMethod},
 	{name: "streamed list of 10 MB", concurrent: 1, prepare: streamedLists(largeList)},
 	{name: "streamed list of 1 MB", concurrent: 6, prepare: streamedLists(smallList)},
 	{name: "snapshot", concurrent: 1, prepare: snapshots},
 	{name: "connect", concurrent: 1, prepare: connections, reaches: rangeMethod},
 
-	{name: "Put of 100 B", concurrent: 1, prepare: puts(len(value)), ofRelay: true},
-	{name: "Put of 100 B", concurrent: 64, prepare: puts(len(value)), ofRelay: true},
+	{name: "Put of 100 B", concurrent: 1, prepare: puts(len(value))},
+	{name: "Put of 100 B", concurrent: 64, prepare: puts(len(value))},
 	{name: "Put of 100 KB", concurrent: 1, prepare: puts(100_000)},
 	{name: "Txn", concurrent: 1, prepare: txns, reaches: txnMethod},
 

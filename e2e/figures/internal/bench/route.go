@@ -22,12 +22,11 @@ const (
 	gatewayRoute   routeName = "gateway"
 	jsonRoute      routeName = "gateway JSON"
 	grpcProxyRoute routeName = "grpc-proxy"
-	relayRoute     routeName = "TCP relay"
 )
 
 // routeProxies has the proxy of each route that needs one. The two APIs have a gateway each, so that neither pays for
 // the garbage of the other.
-var routeProxies = map[routeName]proxyKind{gatewayRoute: callGateway, jsonRoute: callGateway, grpcProxyRoute: grpcProxy, relayRoute: tcpRelay}
+var routeProxies = map[routeName]proxyKind{gatewayRoute: callGateway, jsonRoute: callGateway, grpcProxyRoute: grpcProxy}
 
 // route is what an app needs to know to use a [routeName].
 type route struct {
