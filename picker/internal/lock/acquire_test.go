@@ -230,7 +230,6 @@ func TestWaiterFindsADeletionThatHasPrecededItsWatch(t *testing.T) {
 		w := m.expectWatchOf(rival) // No read may come before the member has created the watch.
 		_ = w.SendMsg(created)
 		m.expect(read).respond(queueOf(own))
-		m.expect(read).respond(queueOf(own))
 		m.expectOutcome(nil)
 	})
 }
@@ -240,7 +239,6 @@ func TestWaiterThatMovesWatchesTheKeyThatIsAheadNow(t *testing.T) {
 		m.queue(rpc.LockMethod).fail(errBroken)
 		_ = m.expectWatchOf(rival).SendMsg(created)
 		older := keyOf("name/3", 2, 2)
-		m.expect(read).respond(queueOf(own, older))
 		m.expect(read).respond(queueOf(own, older))
 		m.expectWatchOf(older)
 		m.channel.Close()

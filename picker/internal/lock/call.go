@@ -97,11 +97,7 @@ func (c *call) step(ctx context.Context, machine recipe.Machine) error {
 		}
 		machine.OnWrite(response)
 	case recipe.Read:
-		if step.After != nil {
-			c.hasWaited.Store(true)
-			c.awaitDeletion(ctx, step)
-		}
-		response, err := request[pb.RangeResponse](ctx, c, pb.KV_Range_FullMethodName, step.Request)
+		response, err := c.read(ctx, step)
 		if err != nil {
 			return err
 		}

@@ -16,20 +16,41 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
-// awaitDeletion returns when the key that a read waits for may have been deleted, or when its watch cannot continue. The read
-// then shows both the key and any error that concerns the caller.
+// read makes a read. One with a key to wait for is made when that key may have been deleted, or when its watch cannot
+// continue. The read then shows both the key and any error that concerns the caller.
+func (c *call) read(ctx context.Context, read recipe.Read) (*pb.RangeResponse, error) {
+	if read.After != nil {
+		c.hasWaited.Store(true)
+		if queue := c.awaitDeletion(ctx, read); queue != nil {
+			return queue, nil
+		}
+	}
+	return request[pb.RangeResponse](ctx, c, pb.KV_Range_FullMethodName, read.Request)
+}
+
+// awaitDeletion returns the response to the read if it has one that shows a changed queue, and otherwise nil.
 //
-// The watch moves like other streams, and that is how a waiting call fails over. It may borrow a token for that, but it only
+// The watch moves like other streams, and that is how a waiting call fails over. It may borrow a token for that, but then it only
 // wakes the call. The read that can give the caller the lock has the caller's own token.
-func (c *call) awaitDeletion(ctx context.Context, read recipe.Read) {
+func (c *call) awaitDeletion(ctx context.Context, read recipe.Read) *pb.RangeResponse {
 	client := reopen.NewClient(ctx, reopen.Lock, c.channel, send.OptionsOf(c.options))
 	stream, err := follow.Open(rpc.AwaitLeader.Replace(ctx), client, deletionWatch{c, read}, 0)
 	for err == nil {
-		_, err = stream.Next()
+		var queue follow.Response[*pb.RangeResponse]
+		queue, err = stream.Next()
+		if err != nil || read.StillWaits(queue.Message) {
+			continue
+		}
+		stream.Close()
+		if queue.IsBorrowed {
+			return nil
+		}
+		return queue.Message
 	}
 	if err != follow.ErrDone && !errors.Is(err, send.ErrClientClosed) {
 		c.afterFailedWatch.Wait(ctx)
 	}
+	return nil
 }
 
 // deletionWatch is the follow.Source of a waiting call, which it does not change.
@@ -41,7 +62,7 @@ type deletionWatch struct {
 // Open implements follow.Source. It creates the watch on a stream of its own.
 //
 // The watch has no start revision. etcd serves a watch that begins in the past only every 100 ms, and that revision could be
-// compacted or from before a restore. [deletionWatch.checkQueue] finds a deletion that has preceded the watch.
+// compacted or from before a restore. [deletionWatch.Receive] finds a deletion that has preceded the watch.
 func (w deletionWatch) Open(ctx context.Context, placement send.StreamConfig) (*send.Stream, error) {
 	placement.Method = pb.Watch_Watch_FullMethodName
 	placement.Open = w.call.openWatchStream
@@ -62,33 +83,28 @@ func (w deletionWatch) Reopen(ctx context.Context, placement send.StreamConfig) 
 	return w.Open(ctx, placement)
 }
 
-// Receive implements follow.Source.
-func (w deletionWatch) Receive(stream *send.Stream) (*pb.WatchResponse, error) {
-	r := &pb.WatchResponse{}
-	switch err := stream.RecvMsg(r); {
-	case err != nil:
-		return nil, err
-	case r.GetCreated() && r.GetCanceled():
-		return nil, refusalOf(r.GetCancelReason())
-	case len(r.GetEvents()) > 0, r.GetCanceled():
-		return nil, follow.ErrDone
-	case r.GetCreated():
-		return r, w.checkQueue(stream.CallerContext())
+// Receive implements follow.Source. Its only response is the queue, which it reads once a member has created the watch. That
+// read is linearizable, so any deletion shows in the queue or in the watch.
+func (w deletionWatch) Receive(stream *send.Stream) (*pb.RangeResponse, error) {
+	for {
+		r := &pb.WatchResponse{}
+		switch err := stream.RecvMsg(r); {
+		case err != nil:
+			return nil, err
+		case r.GetCreated() && r.GetCanceled():
+			return nil, refusalOf(r.GetCancelReason())
+		case len(r.GetEvents()) > 0, r.GetCanceled():
+			return nil, follow.ErrDone
+		case r.GetCreated():
+			return w.readQueue(stream.CallerContext())
+		}
 	}
-	return r, nil
 }
 
-// checkQueue returns [follow.ErrDone] unless the call still has to wait for the watched key. The read is linearizable and begins
-// after a member has created the watch, so any deletion shows in the one or the other.
-func (w deletionWatch) checkQueue(ctx context.Context) error {
+func (w deletionWatch) readQueue(ctx context.Context) (*pb.RangeResponse, error) {
 	queue := &pb.RangeResponse{}
-	if err := send.Unary(ctx, pb.KV_Range_FullMethodName, w.read.Request, queue, w.call.channel, chain.Invoke, w.call.options...); err != nil {
-		return err
-	}
-	if !w.read.StillWaits(queue) {
-		return follow.ErrDone
-	}
-	return nil
+	err := send.Unary(ctx, pb.KV_Range_FullMethodName, w.read.Request, queue, w.call.channel, chain.Invoke, w.call.options...)
+	return queue, err
 }
 
 // refusalOf trusts only a reason that names the token. The caller has just read the key, and old releases of etcd give

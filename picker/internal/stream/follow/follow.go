@@ -65,7 +65,7 @@ type Stream[T any] struct {
 	err        error // Why the stream has ended, or nil.
 }
 
-// Open opens a stream, whose goroutines end with ctx or when [Stream.Next] fails. The probation is how
+// Open opens a stream, whose goroutines end with ctx, with [Stream.Close] or when [Stream.Next] fails. The probation is how
 // long a replacement must stay open after its first response before it is promoted.
 func Open[T any](ctx context.Context, client reopen.Client, source Source[T], probation time.Duration) (_ *Stream[T], err error) {
 	s := &Stream[T]{source: source, probation: probation, planner: reopen.Planner{Client: client}, adviceChanged: make(chan struct{}, 1)}
@@ -100,9 +100,14 @@ func (s *Stream[T]) Next() (Response[T], error) {
 		}
 	}
 	s.planner.NoteEnd(s.explainEnd(), 0)
+	s.Close()
+	return Response[T]{}, s.err
+}
+
+// Close ends the stream, and waits for its goroutines.
+func (s *Stream[T]) Close() {
 	s.cancel()
 	s.running.Wait()
-	return Response[T]{}, s.err
 }
 
 // errRefused stands for [reopen.ErrUnexplained] in the log.
