@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
+	"github.com/quorumwise/quorumwise/picker/internal/teststream"
 )
 
 var (
@@ -242,6 +243,20 @@ func TestWaiterThatMovesWatchesTheKeyThatIsAheadNow(t *testing.T) {
 		m.expect(read).respond(queueOf(own, older))
 		m.expectWatchOf(older)
 		m.channel.Close()
+	})
+}
+
+func TestReadWithABorrowedTokenGivesNoWaiterTheLock(t *testing.T) {
+	withMember(t, func(m *member) {
+		m.caller = teststream.CallerWithNewerToken{}
+		first := m.queue(rpc.LockMethod)
+		synctest.Wait()
+		first.fail(errBroken)
+		m.expect(watch).fail(rpctypes.ErrGRPCInvalidAuthToken)
+		_ = m.expect(watch).SendMsg(created)
+		m.expect(read).respond(queueOf(own))
+		m.expect(read).fail(rpctypes.ErrGRPCInvalidAuthToken) // This one has the caller's own token.
+		m.expectOutcome(rpctypes.ErrGRPCInvalidAuthToken)
 	})
 }
 

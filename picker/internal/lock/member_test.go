@@ -19,6 +19,7 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/rpc"
 	"github.com/quorumwise/quorumwise/picker/internal/send"
 	"github.com/quorumwise/quorumwise/picker/internal/teststream"
+	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
 const txn, read, watch = pb.KV_Txn_FullMethodName, pb.KV_Range_FullMethodName, pb.Watch_Watch_FullMethodName
@@ -68,6 +69,7 @@ type member struct {
 	*testing.T
 	policy   fakePolicy
 	channel  *grpc.ClientConn
+	caller   grpc.CallOption
 	requests chan exchange
 	outcome  chan error
 	abandon  context.CancelFunc // It ends the context of the latest call.
@@ -75,7 +77,7 @@ type member struct {
 
 func withMember(t *testing.T, test func(*member)) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &member{T: t, requests: make(chan exchange, 10), outcome: make(chan error, 1)}
+		m := &member{T: t, caller: send.UnknownCaller{}, requests: make(chan exchange, 10), outcome: make(chan error, 1)}
 		m.channel = channelTo(t, m.serve, grpc.WithStatsHandler(&m.policy))
 		stateOf(m.channel).noteNamespace(false)
 		test(m)
@@ -99,11 +101,11 @@ func (m *member) serve(stream grpc.ServerStream) error {
 
 // begin starts a call for a client of the gateway.
 func (m *member) begin(method string, request proto.Message) {
-	ctx, cancel := context.WithCancel(m.Context())
+	ctx, cancel := context.WithCancel(token.With(m.Context(), teststream.OwnToken))
 	m.abandon = cancel
 	outer := chain.Call{
 		Method: method, Request: request, Reply: &headerResponse{}, Channel: m.channel,
-		Next: lastInvoker(m.T), Options: []grpc.CallOption{send.UnknownCaller{}},
+		Next: lastInvoker(m.T), Options: []grpc.CallOption{m.caller},
 	}
 	go func() { m.outcome <- Answer(ctx, outer) }()
 }
