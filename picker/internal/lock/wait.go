@@ -16,8 +16,8 @@ import (
 	"github.com/quorumwise/quorumwise/picker/internal/token"
 )
 
-// read makes a read. One with a key to wait for is made when that key may have been deleted, or when its watch cannot
-// continue. The read then shows both the key and any error that concerns the caller.
+// read returns the queue. If the step names a key ahead, read first waits until that key may have been deleted, or until its
+// watch cannot continue. The result then shows both the key and any error that concerns the caller.
 func (c *call) read(ctx context.Context, read recipe.Read) (*pb.RangeResponse, error) {
 	if read.After != nil {
 		c.hasWaited.Store(true)
@@ -28,7 +28,8 @@ func (c *call) read(ctx context.Context, read recipe.Read) (*pb.RangeResponse, e
 	return request[pb.RangeResponse](ctx, c, pb.KV_Range_FullMethodName, read.Request)
 }
 
-// awaitDeletion returns the response to the read if it has one that shows a changed queue, and otherwise nil.
+// awaitDeletion returns the queue if the read that follows the creation of a watch has found it changed. Otherwise it returns
+// nil when the watch ends, and the caller has to read the queue.
 //
 // The watch moves like other streams, and that is how a waiting call fails over. It may borrow a token for that, but then it only
 // wakes the call. The read that can give the caller the lock has the caller's own token.
