@@ -23,6 +23,11 @@ const (
 	CauseNoLogin Cause = "no_login"
 	// CauseCertificateUser means that the common name of the shim's client certificate is not an etcd user.
 	CauseCertificateUser Cause = "certificate_user"
+	// CauseCertificateExpiry means that a certificate or CA in use has expired, or will soon. A gateway reports it too.
+	CauseCertificateExpiry Cause = "certificate_expiry"
+	// CauseCertificateFile means that the file of a certificate, key, CA or CRL has become unusable, so that its last good
+	// content stays in use. A gateway reports it too.
+	CauseCertificateFile Cause = "certificate_file"
 	// CauseLateWrites means that the shim cannot see or reset the member's peer connections. It therefore cannot drop
 	// late writes, which arrive after a partition has healed and after their callers saw them fail.
 	CauseLateWrites Cause = "late_writes"

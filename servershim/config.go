@@ -38,6 +38,9 @@ type Config struct {
 	// Server names the files with which the shim serves TLS, like etcd's --trusted-ca-file, --cert-file and --key-file.
 	// The default is plain text.
 	Server TLS
+	// ClientCRLFile names a certificate revocation list in DER or PEM, like etcd's --client-crl-file. It needs the field CA
+	// of Server, and is read again like that file. By default, no certificate counts as revoked.
+	ClientCRLFile string
 	// MetricsListen is the host:port on which to serve /metrics over HTTP. By default, metrics are not served.
 	MetricsListen string
 

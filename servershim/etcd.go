@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/membership"
 	"github.com/quorumwise/quorumwise/membership/endpoint"
+	"github.com/quorumwise/quorumwise/servershim/internal/connect"
 	"github.com/quorumwise/quorumwise/servershim/internal/etcdmetrics"
 	"github.com/quorumwise/quorumwise/servershim/internal/slowleader"
 )
@@ -23,7 +24,7 @@ type remote struct {
 	conn     *grpc.ClientConn
 	secure   bool              // conn uses TLS
 	login    *membership.Login // nil without a user
-	peerTLS  TLS               // towards other shims
+	peerTLS  connect.Source    // towards other shims
 	shimPort string            // of this shim, and presumably of the others
 
 	checks  quietChecks
@@ -35,16 +36,15 @@ var (
 	_ identifier        = (*remote)(nil)
 )
 
-func dialRemote(cfg Config) (*remote, error) {
+func dialRemote(cfg Config, client, server connect.Source) (*remote, error) {
 	member, err := endpoint.Parse(cfg.EtcdEndpoint)
 	if err != nil {
 		return nil, fmt.Errorf("--etcd-endpoint: %w", err)
 	}
-	hasFiles := cfg.Client != TLS{}
-	r := &remote{secure: member.UsesTLS(hasFiles), peerTLS: cfg.Client}
+	r := &remote{secure: member.UsesTLS(client.HasFiles()), peerTLS: client}
 	if !r.secure {
 		// A member can serve plain text on loopback and TLS to other hosts.
-		r.peerTLS = cfg.Server
+		r.peerTLS = server
 	}
 	if cfg.User != "" {
 		r.login = membership.NewLogin(cfg.User, cfg.Password).WithPasswordSource(cfg.PasswordSource)
@@ -58,11 +58,12 @@ func dialRemote(cfg Config) (*remote, error) {
 	}
 	var metricsTLS func() (*tls.Config, error)
 	if metrics.UsesTLS(r.secure) {
-		metricsTLS = r.peerTLS.clientConfig
+		metricsTLS = r.peerTLS.ClientConfig
 	}
 	r.Scraper = etcdmetrics.NewScraper(metrics, metricsTLS)
 
-	if r.conn, err = cfg.Client.dialer(cfg.DialTimeout).Dial(member); err != nil {
+	r.conn, err = connect.Dialer{Source: client, Timeout: cfg.DialTimeout}.Dial(member)
+	if err != nil {
 		return nil, fmt.Errorf("--etcd-endpoint: %w", err)
 	}
 	return r, nil
@@ -117,8 +118,8 @@ func (r *remote) ShimsOf(clientURL endpoint.Endpoint) []endpoint.Endpoint {
 }
 
 func (r *remote) DialShim(shim endpoint.Endpoint) (*grpc.ClientConn, error) {
-	if !shim.UsesTLS(r.peerTLS != TLS{}) {
-		return TLS{}.Dial(shim.String(), "")
+	if !shim.UsesTLS(r.peerTLS.HasFiles()) {
+		return connect.Dialer{}.Dial(shim)
 	}
-	return r.peerTLS.Dial(shim.String(), "")
+	return connect.Dialer{Source: r.peerTLS}.Dial(shim)
 }

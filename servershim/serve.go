@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/quorumwise/quorumwise/healthsvc"
 	"github.com/quorumwise/quorumwise/prober/incident"
+	"github.com/quorumwise/quorumwise/servershim/internal/connect"
 	"github.com/quorumwise/quorumwise/servershim/internal/connlimit"
 )
 
@@ -51,12 +53,16 @@ func Serve(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return fmt.Errorf("--max-connections %d: %w", cfg.MaxConnections, err)
 	}
-	etcd, err := dialRemote(cfg)
+	client := cfg.Client.forClient()
+	server := connect.Files(cfg.Server).ForServer(cfg.ClientCRLFile)
+	sources := connect.Sources{client, server}
+	registry.MustRegister(sources)
+	etcd, err := dialRemote(cfg, client, server)
 	if err != nil {
 		return err
 	}
 	defer etcd.Close()
-	creds, err := cfg.Server.serverCredentials(cfg.ServerRestrictions)
+	creds, err := server.ServerCredentials(cfg.ServerRestrictions)
 	if err != nil {
 		return err
 	}
@@ -78,7 +84,7 @@ func Serve(ctx context.Context, cfg Config) error {
 	if cfg.Registerer != nil {
 		cfg.Registerer.MustRegister(registry)
 	}
-	stop := shim.startBeside(context.WithoutCancel(ctx), etcd, cfg)
+	stop := shim.startBeside(context.WithoutCancel(ctx), etcd, sources, cfg)
 	defer stop()
 	defer context.AfterFunc(ctx, func() {
 		end := time.Now().Add(cfg.DrainTime)
@@ -98,7 +104,7 @@ func Serve(ctx context.Context, cfg Config) error {
 }
 
 // startBeside runs the shim with the tasks that it has beside a separate etcd process, until stop is called.
-func (s *Shim) startBeside(ctx context.Context, etcd *remote, cfg Config) (stop func()) {
+func (s *Shim) startBeside(ctx context.Context, etcd *remote, sources connect.Sources, cfg Config) (stop func()) {
 	if etcd.secure && cfg.Server == (TLS{}) {
 		s.warnings.set(healthsvc.Warning{
 			Cause:  healthsvc.CauseNoTLS,
@@ -109,6 +115,9 @@ func (s *Shim) startBeside(ctx context.Context, etcd *remote, cfg Config) (stop 
 	ctx, cancel := context.WithCancel(ctx)
 	var tasks sync.WaitGroup
 	tasks.Go(func() { s.Run(ctx) })
+	if slices.ContainsFunc(sources, connect.Source.HasFiles) {
+		tasks.Go(func() { s.watchCertificates(ctx, sources) })
+	}
 	if cfg.Client.Cert != "" {
 		tasks.Go(func() { s.watchCertificateUser(ctx, etcd) })
 	}

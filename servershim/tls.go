@@ -1,9 +1,6 @@
 package servershim
 
 import (
-	"crypto/tls"
-	"time"
-
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
@@ -12,7 +9,7 @@ import (
 )
 
 // TLS holds the paths of the PEM files of a TLS client or server. The files are read again for each new connection,
-// so certificates can be renewed without a restart.
+// so certificates can be renewed without a restart. While a file is unusable, its last good content stays in use.
 type TLS struct {
 	// CA is the file with the CAs that verify the other side. If it is empty, a client uses the system's CAs, and a
 	// server does not require client certificates.
@@ -34,21 +31,13 @@ func (f TLS) Dial(clientURL, port string) (*grpc.ClientConn, error) {
 	if port != "" {
 		e = e.WithPort(port)
 	}
-	return f.dialer(connect.DefaultTimeout).Dial(e)
+	return connect.Dialer{Source: f.forClient()}.Dial(e)
 }
 
 // ClientCredentials returns the transport credentials for a gRPC client. If secure is true, they use TLS with the
 // files of f. Otherwise they use plain text, and it is an error if f names a file.
 func (f TLS) ClientCredentials(secure bool) (credentials.TransportCredentials, error) {
-	return connect.Files(f).ClientCredentials(secure)
+	return f.forClient().ClientCredentials(secure)
 }
 
-func (f TLS) dialer(timeout time.Duration) connect.Dialer {
-	return connect.Dialer{Files: connect.Files(f), Timeout: timeout}
-}
-
-func (f TLS) clientConfig() (*tls.Config, error) { return connect.Files(f).ClientConfig() }
-
-func (f TLS) serverCredentials(restrictions *tls.Config) (credentials.TransportCredentials, error) {
-	return connect.Files(f).ServerCredentials(restrictions)
-}
+func (f TLS) forClient() connect.Source { return connect.Files(f).ForClient() }

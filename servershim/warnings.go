@@ -57,7 +57,7 @@ func (w *warnings) suspect(warning healthsvc.Warning, looks *retrySchedule) {
 	}
 }
 
-// update takes in zero or one findings of a cause.
+// update takes in all findings of a cause.
 func (w *warnings) update(cause healthsvc.Cause, found ...warn.Finding[healthsvc.Warning]) (isRaised bool) {
 	w.mu.Lock()
 	board := w.boards[cause]
@@ -66,7 +66,7 @@ func (w *warnings) update(cause healthsvc.Cause, found ...warn.Finding[healthsvc
 		changes.Raised = board.Raised() // The operator has mended one thing, and has to learn of the next.
 	}
 	w.boards[cause] = board
-	w.gauge.WithLabelValues(string(cause)).Set(float64(len(board.Raised())))
+	w.gauge.WithLabelValues(string(cause)).Set(oneIf(board.Raised() != nil))
 	w.mu.Unlock()
 	if cause == healthsvc.CauseLateWritesOff && len(changes.Raised) > 0 { // The operator has chosen it, so it is no alarm.
 		w.log.Info(changes.Raised[0].Detail, "cause", cause, "remedy", changes.Raised[0].Remedy, "event", "warning")

@@ -77,6 +77,8 @@ type gateway struct {
 	clients   atomic.Int64 // It counts the open connections of clients. Only accept raises it.
 	overLimit rate.Sometimes
 	flushLog  func()
+
+	certificates atomic.Pointer[CertificateReport] // The latest report, which is never nil.
 }
 
 // parts are what both modes work with.
@@ -110,6 +112,10 @@ func Run(ctx context.Context, c Config) (err error) {
 	}
 	c = c.withDefaults()
 	if c.MaxConnections, err = connectionLimit(c.MaxConnections, descriptorLimit()); err != nil {
+		return err
+	}
+	err = c.inspectCertificates().Err
+	if err != nil {
 		return err
 	}
 	given, err := c.firstSeeds()
@@ -161,6 +167,7 @@ func newGateway(c Config, lis net.Listener) *gateway {
 		overLimit: rate.Sometimes{Interval: logInterval},
 	}
 	g.dial = g.dialMember
+	g.certificates.Store(&CertificateReport{})
 	g.log, g.flushLog = incident.NonBlocking(slog.Default())
 	if c.dropsTLS() && isBeyondLoopback(lis.Addr()) {
 		g.log.Warn("the members speak TLS, but the gateway serves plain text beyond loopback, so its clients' passwords and data cross the network unencrypted",
@@ -209,6 +216,7 @@ func (g *gateway) run(ctx context.Context, given seeds.List) error {
 	newSeeds := make(chan seeds.List)
 	tasks.Go(func() error { return g.supplySeeds(ctx, given, newSeeds) })
 	running.Go(func() { g.relay.Run(ctx) })
+	running.Go(func() { g.watchCertificates(ctx) })
 	running.Go(func() { m.run(ctx, given, newSeeds) })
 	tasks.Go(func() error { return g.accept(ctx, &running, func(client net.Conn) { m.serve(ctx, client) }) })
 	return tasks.Wait()

@@ -75,11 +75,16 @@ func export(earlier, current view) {
 			states.DeleteLabelValues(label, string(m.State))
 		}
 	}
-	causes := map[prober.Cause]float64{prober.CauseChecksFail: 0} // One series exists even if all is well.
-	for _, w := range earlier.warnings {
+	unprotected.WithLabelValues(string(prober.CauseChecksFail)) // One series exists even if all is well.
+	exportWarnings(earlier.warnings, current.warnings)
+}
+
+func exportWarnings(earlier, current []prober.Warning) {
+	causes := make(map[prober.Cause]float64)
+	for _, w := range earlier {
 		causes[w.Cause] = 0
 	}
-	for _, w := range current.warnings {
+	for _, w := range current {
 		causes[w.Cause] = 1
 	}
 	for cause, value := range causes {
@@ -139,18 +144,19 @@ func (g *gateway) serveMetricsOn(lis net.Listener, limit int) *http.Server {
 	return server
 }
 
-// health is 200 while a member has a quorum, and 503 otherwise. Warnings do not change the status,
-// because an unprotected gateway still serves its clients.
+// health is 200 while a member has a quorum and new clients can connect, and 503 otherwise. Warnings do not
+// change the status, because an unprotected gateway still serves its clients.
 func (g *gateway) health(w http.ResponseWriter, r *http.Request) {
 	v := g.views.current(r.Context())
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	if !v.servesReads() {
+	certificates := g.certificates.Load()
+	if !v.servesReads() || certificates.Err != nil {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
 	for _, m := range v.members {
 		fmt.Fprintln(w, m.Endpoint, m.State, m.Reason)
 	}
-	for _, warning := range v.warnings {
+	for _, warning := range slices.Concat(v.warnings, certificates.Warnings) {
 		fmt.Fprintf(w, "warning %s: %s; remedy: %s\n", warning.Cause, warning.Detail, warning.Remedy)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
+	"math/big"
 	"net"
 	"os"
 	"time"
@@ -94,4 +95,14 @@ func (r Request) template(now time.Time) *x509.Certificate {
 // Write saves the pair as PEM files.
 func (p *Pair) Write(certFile, keyFile string) error {
 	return errors.Join(os.WriteFile(certFile, p.CertPEM, 0o600), os.WriteFile(keyFile, p.KeyPEM, 0o600))
+}
+
+// Revoke returns a certificate revocation list in DER, which the authority p has signed.
+func (p *Pair) Revoke(certificates ...*x509.Certificate) ([]byte, error) {
+	list := &x509.RevocationList{Number: big.NewInt(1)}
+	for _, certificate := range certificates {
+		entry := x509.RevocationListEntry{SerialNumber: certificate.SerialNumber, RevocationTime: time.Now()}
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, entry)
+	}
+	return x509.CreateRevocationList(rand.Reader, list, p.Cert, p.Key)
 }

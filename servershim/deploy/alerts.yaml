@@ -96,7 +96,7 @@ groups:
       summary: "{{ $labels.instance }}: the shim could not move the leadership away from a slow disk; its log tells why"
       runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdslowleadernotreplaced
   - alert: QuorumshimUnprotected
-    expr: quorumshim_unprotected{cause!="late_writes_off"} > 0 # That cause is the operator's choice.
+    expr: quorumshim_unprotected{cause!~"late_writes_off|certificate_expiry"} > 0 # The first is the operator's choice, and the second has its own alert.
     for: 10m
     labels:
       severity: warning
@@ -112,13 +112,33 @@ groups:
       summary: "{{ $labels.instance }}: failover or leader routing cannot work ({{ $labels.cause }}); the application's log names the remedy"
       runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdclientunprotected
   - alert: EtcdGatewayUnprotected
-    expr: quorumwise_gateway_unprotected > 0
+    expr: quorumwise_gateway_unprotected{cause!="certificate_expiry"} > 0 # That cause has its own alert.
     for: 10m
     labels:
       severity: warning
     annotations:
-      summary: "{{ $labels.instance }}: failover or leader routing cannot work ({{ $labels.cause }}); the gateway's /health names the remedy"
+      summary: "{{ $labels.instance }}: the gateway cannot give full protection ({{ $labels.cause }}); its /health names the remedy"
       runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdgatewayunprotected
+  - alert: EtcdCertificateExpiry
+    # Only the process knows a certificate's lifetime. Without its warning, a short-lived one would always fire.
+    expr: >-
+      (0 < quorumwise_certificate_expiry_timestamp_seconds - time() < 30 * 86400)
+      and on (instance) (
+        quorumwise_gateway_unprotected{cause="certificate_expiry"} > 0 or quorumshim_unprotected{cause="certificate_expiry"} > 0
+      )
+    for: 10m
+    labels:
+      severity: warning
+    annotations:
+      summary: "{{ $labels.instance }}: the certificate in {{ $labels.file }} expires in {{ $value | humanizeDuration }}; renew it"
+      runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdcertificateexpiry
+  - alert: EtcdCertificateExpiry
+    expr: quorumwise_certificate_expiry_timestamp_seconds <= time()
+    labels:
+      severity: critical
+    annotations:
+      summary: "{{ $labels.instance }}: the certificate in {{ $labels.file }} has expired; renew it before anything restarts"
+      runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdcertificateexpiry
   - alert: QuorumshimConnectionLimit
     expr: increase(quorumshim_refused_connections_total[5m]) > 0
     labels:

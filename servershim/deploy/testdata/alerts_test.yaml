@@ -270,7 +270,7 @@ tests:
     exp_alerts:
     - exp_labels: {instance: bad, cause: checks_fail, severity: warning}
       exp_annotations:
-        summary: "bad: failover or leader routing cannot work (checks_fail); the gateway's /health names the remedy"
+        summary: "bad: the gateway cannot give full protection (checks_fail); its /health names the remedy"
         runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdgatewayunprotected
 - name: QuorumshimConnectionLimit
   interval: 1m
@@ -321,3 +321,34 @@ tests:
       exp_annotations:
         summary: "etcd refuses writes because of an alarm (no_space); etcdctl alarm list names the member"
         runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdrefuseswrites
+- name: EtcdCertificateExpiry
+  interval: 1m
+  input_series: # The test begins at the Unix time 0.
+  - {series: 'quorumwise_certificate_expiry_timestamp_seconds{instance="gateway",file="soon.pem"}', values: 865200x20}
+  - {series: 'quorumwise_certificate_expiry_timestamp_seconds{instance="gateway",file="ca.pem"}', values: 300000000x20}
+  - {series: 'quorumwise_gateway_unprotected{instance="gateway",cause="certificate_expiry"}', values: 1x20}
+  - {series: 'quorumwise_certificate_expiry_timestamp_seconds{instance="shim",file="soon.pem"}', values: 87600x20}
+  - {series: 'quorumwise_certificate_expiry_timestamp_seconds{instance="shim",file="expired.pem"}', values: 1140x20}
+  - {series: 'quorumshim_unprotected{instance="shim",cause="certificate_expiry"}', values: 1x20}
+  - {series: 'quorumwise_certificate_expiry_timestamp_seconds{instance="short-lived",file="hourly.pem"}', values: 3600x20}
+  - {series: 'quorumwise_gateway_unprotected{instance="short-lived",cause="certificate_expiry"}', values: 0x20}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{alertname="EtcdCertificateExpiry"}', value: 3}]
+  alert_rule_test:
+  - alertname: EtcdCertificateExpiry
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {instance: gateway, file: soon.pem, severity: warning}
+      exp_annotations:
+        summary: "gateway: the certificate in soon.pem expires in 10d 0h 0m 0s; renew it"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdcertificateexpiry
+    - exp_labels: {instance: shim, file: soon.pem, severity: warning}
+      exp_annotations:
+        summary: "shim: the certificate in soon.pem expires in 1d 0h 0m 0s; renew it"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdcertificateexpiry
+    - exp_labels: {instance: shim, file: expired.pem, severity: critical}
+      exp_annotations:
+        summary: "shim: the certificate in expired.pem has expired; renew it before anything restarts"
+        runbook_url: https://github.com/quorumwise/quorumwise/blob/main/docs/runbook.md#etcdcertificateexpiry

@@ -44,7 +44,7 @@ func New(config Config) (*Client, error) {
 		return nil, errors.New("--endpoints is empty: give the client URL of a member")
 	}
 	for _, e := range config.Endpoints {
-		if _, err := config.Dialer.Files.ClientCredentials(config.Dialer.UsesTLS(e)); err != nil {
+		if _, err := config.Dialer.Source.ClientCredentials(config.Dialer.UsesTLS(e)); err != nil {
 			return nil, fmt.Errorf("%s: %w", e, err)
 		}
 	}

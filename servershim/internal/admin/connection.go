@@ -28,7 +28,7 @@ type connection struct {
 
 // open returns when the first attempt to connect has ended. If that has failed, the next call returns the cause.
 func open(ctx context.Context, config Config, e endpoint.Endpoint) (*connection, error) {
-	creds, err := config.Dialer.Files.ClientCredentials(config.Dialer.UsesTLS(e))
+	creds, err := config.Dialer.Source.ClientCredentials(config.Dialer.UsesTLS(e))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", e, err)
 	}

@@ -18,16 +18,16 @@ const DefaultTimeout = time.Second
 
 // Dialer connects to members and shims.
 type Dialer struct {
-	Files   Files
+	Source  Source
 	Timeout time.Duration // For one connection attempt; zero is DefaultTimeout.
 }
 
 // UsesTLS reports whether a connection to e is encrypted.
-func (d Dialer) UsesTLS(e endpoint.Endpoint) bool { return e.UsesTLS(d.Files != Files{}) }
+func (d Dialer) UsesTLS(e endpoint.Endpoint) bool { return e.UsesTLS(d.Source.HasFiles()) }
 
 // Dial returns a connection without waiting for it. An error means that the files are unusable.
 func (d Dialer) Dial(e endpoint.Endpoint) (*grpc.ClientConn, error) {
-	creds, err := d.Files.ClientCredentials(d.UsesTLS(e))
+	creds, err := d.Source.ClientCredentials(d.UsesTLS(e))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", e, err)
 	}

@@ -31,12 +31,12 @@ func save(t *testing.T, text string) string {
 
 // handshake returns the result as the server sees it.
 func handshake(t *testing.T, client, server Files) error {
-	cfg, err := client.ClientConfig()
+	cfg, err := client.ForClient().ClientConfig()
 	if err != nil {
 		t.Fatal(err)
 	}
 	cfg.ServerName = "etcd"
-	reload := func(*tls.ClientHelloInfo) (*tls.Config, error) { return server.serverConfig(nil) }
+	reload := func(*tls.ClientHelloInfo) (*tls.Config, error) { return server.ForServer("").handshakeConfig(nil) }
 	lis, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{GetConfigForClient: reload})
 	if err != nil {
 		t.Fatal(err)
@@ -86,12 +86,13 @@ func TestUnusableFileIsNamed(t *testing.T) {
 	certificate, key := selfSigned(t)
 	_, otherKey := selfSigned(t)
 	for want, cases := range map[string][]Files{
-		"file.pem contains no certificate": {{CA: save(t, key)}, {CA: save(t, certificate[:100])}},
-		"file.pem has an indented":         {{CA: save(t, certificate+"  "+certificate)}},
+		"file.pem contains no certificate": {{CA: save(t, key)}, {Cert: save(t, ""), Key: save(t, key)}},
+		"file.pem has an incomplete":       {{CA: save(t, certificate[:100])}, {Cert: save(t, certificate+certificate[:100]), Key: save(t, key)}},
+		"file.pem has an indented":         {{CA: save(t, certificate+"  "+certificate)}, {Cert: save(t, certificate), Key: save(t, "  "+key)}},
 		"file.pem are not a certificate":   {{Cert: save(t, certificate), Key: save(t, "")}, {Cert: save(t, certificate), Key: save(t, otherKey)}},
 	} {
 		for i, files := range cases {
-			if _, err := files.ClientConfig(); err == nil || !strings.Contains(err.Error(), want) {
+			if _, err := files.ForClient().ClientConfig(); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("case %d: got %v, want %q", i, err, want)
 			}
 		}

@@ -62,7 +62,7 @@ func (c *clusterFlags) newClient(cmd *cobra.Command) (*admin.Client, error) {
 	return admin.New(admin.Config{
 		Endpoints: endpoints,
 		ShimPort:  c.shimPort,
-		Dialer:    connect.Dialer{Files: connect.Files(c.connection.files), Timeout: c.connection.dialTimeout},
+		Dialer:    connect.Dialer{Source: connect.Files(c.connection.files).ForClient(), Timeout: c.connection.dialTimeout},
 		User:      c.connection.user,
 		Password:  c.connection.password,
 		Timeout:   c.timeout,

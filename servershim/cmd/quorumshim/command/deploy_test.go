@@ -182,7 +182,10 @@ func TestImageHoldsWhatIsBuilt(t *testing.T) {
 
 func TestDeployedMetricsExist(t *testing.T) {
 	member, shim, gateway := listen(t, "", "", nil), testport.Free(t), testport.Free(t)
-	start(t, "serve", "--etcd-endpoint", member, "--listen", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+shim, "--drain-time", "0")
+	dir := t.TempDir()
+	newCA(t, dir, "shim")
+	start(t, "serve", "--etcd-endpoint", member, "--listen", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+shim, "--drain-time", "0",
+		"--cert-file", filepath.Join(dir, "shim.pem"), "--key-file", filepath.Join(dir, "shim.key"))
 	start(t, "gateway", "--grpc=false", "--endpoints", member, "--listen-addr", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:"+gateway)
 	files, ofClient := deployed(t), describeClientMetrics()
 	eventually(t, func() error { // Some series exist only after the first check.

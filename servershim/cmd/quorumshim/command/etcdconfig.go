@@ -47,6 +47,9 @@ func applyEtcdConfig(c *servershim.Config, path string, flags *pflag.FlagSet) er
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
+	if c.Server.CA != "" {
+		c.ClientCRLFile = etcd.ClientTLSInfo.CRLFile
+	}
 	if etcd.ElectionTimeout != "" && !flags.Changed("election-timeout") {
 		if c.ElectionTimeout, err = parseElectionTimeout(etcd.ElectionTimeout); err != nil {
 			return fmt.Errorf("%s: election-timeout %w", path, err)
@@ -54,7 +57,8 @@ func applyEtcdConfig(c *servershim.Config, path string, flags *pflag.FlagSet) er
 	}
 	c.Logger.Info("read etcd's configuration", "file", path, "etcd-endpoint", c.EtcdEndpoint, "listen", c.Listen,
 		"election-timeout", c.ElectionTimeout, "cacert", c.Client.CA, "cert", c.Client.Cert, "key", c.Client.Key,
-		"cert-file", c.Server.Cert, "key-file", c.Server.Key, "trusted-ca-file", c.Server.CA, "tls-restrictions", c.ServerRestrictions != nil)
+		"cert-file", c.Server.Cert, "key-file", c.Server.Key, "trusted-ca-file", c.Server.CA, "client-crl-file", c.ClientCRLFile,
+		"tls-restrictions", c.ServerRestrictions != nil)
 	return nil
 }
 

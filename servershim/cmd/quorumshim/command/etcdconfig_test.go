@@ -2,18 +2,18 @@ package command
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"io"
-	"math/big"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/net/http2"
 
 	"github.com/quorumwise/quorumwise/servershim/internal/connect"
 )
@@ -25,26 +25,26 @@ const (
 
 // enterPKI changes to a directory with a server certificate and those of the clients "good" and
 // "bad". The latter is revoked by crl.der and crl.pem, but not by empty.der.
-func enterPKI(t *testing.T) {
+func enterPKI(t *testing.T) *ca {
 	t.Chdir(t.TempDir())
 	authority := newCA(t, ".", "ca")
 	authority.issue("server", "127.0.0.1", time.Hour)
 	authority.issue("good", "127.0.0.2", time.Hour)
 	bad := authority.issue("bad", "127.0.0.3", time.Hour).Cert
-	revoke := func(entries ...x509.RevocationListEntry) []byte {
-		list := &x509.RevocationList{Number: big.NewInt(1), RevokedCertificateEntries: entries}
-		der, err := x509.CreateRevocationList(rand.Reader, list, authority.Cert, authority.Key)
+	revoke := func(certificates ...*x509.Certificate) []byte {
+		der, err := authority.Revoke(certificates...)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return der
 	}
-	der := revoke(x509.RevocationListEntry{SerialNumber: bad.SerialNumber, RevocationTime: time.Now()})
+	der := revoke(bad)
 	for name, data := range map[string][]byte{"empty.der": revoke(), "crl.der": der, "crl.pem": pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: der})} {
 		if err := os.WriteFile(name, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+	return authority
 }
 
 func serveArgsFor(t *testing.T, config string, flags ...string) []string {
@@ -65,9 +65,12 @@ type tlsClient struct {
 	sessions tls.ClientSessionCache
 }
 
+// emptySettings is the frame with which an HTTP/2 client follows its preface.
+const emptySettings = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+
 // connect waits for the server's first byte, because TLS 1.3 reports a refusal after the handshake.
 func (c tlsClient) connect(t *testing.T, address string) error {
-	cfg, err := connect.Files{CA: "ca.pem", Cert: c.name + ".pem", Key: c.name + ".key"}.ClientConfig()
+	cfg, err := connect.Files{CA: "ca.pem", Cert: c.name + ".pem", Key: c.name + ".key"}.ForClient().ClientConfig()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,6 +81,7 @@ func (c tlsClient) connect(t *testing.T, address string) error {
 		return err
 	}
 	defer conn.Close()
+	_, _ = io.WriteString(conn, http2.ClientPreface+emptySettings) // The gateway waits for it. A refusal shows in the read.
 	_, err = conn.Read(make([]byte, 1))
 	return err
 }

@@ -53,7 +53,7 @@ If one DNS name stands for the cluster, the gateway finds the members behind it.
 enabled, give --user, which is only for the gateway's own checks. The log and /health say when failover
 cannot work, and why.
 
-SIGHUP stops the gateway like SIGTERM. Certificates and the password file are read again without a signal.`,
+SIGHUP stops the gateway like SIGTERM. Certificates, the CRL and the password file are read again without a signal.`,
 		Example: `  quorumshim gateway --endpoints a:2379,b:2379,c:2379
   quorumshim gateway --endpoints etcd.default.svc:2379 --user gateway --password-file password.txt
   quorumshim gateway --endpoints https://etcd.example.com:2379 --cacert ca.pem --cert-file server.pem --key-file server.key
@@ -144,14 +144,17 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 	}
 	c := o.config
 	c.Pprof = o.pprof.handler()
-	if c.Credentials, err = o.connection.files.ClientCredentials(secure); err != nil {
+	sources := gatewaySources{member: connect.Files(o.connection.files).ForClient(), server: o.grpc.serverSource()}
+	c.InspectCertificates = sources.inspector()
+	c.Credentials, err = sources.member.ClientCredentials(secure)
+	if err != nil {
 		return err
 	}
 	if err := o.requireSafeDefault(cmd.Flags(), secure); err != nil {
 		return err
 	}
 	c.Relay = !o.grpc.enabled
-	if c.GRPC, err = o.grpc.config(cmd.Flags(), connect.Files(o.connection.files), secure); err != nil {
+	if c.GRPC, err = o.grpc.config(cmd.Flags(), connect.Files(o.connection.files), sources, secure); err != nil {
 		return err
 	}
 	if err := o.grpc.logLending(log, connect.Files(o.connection.files)); err != nil {
@@ -159,9 +162,12 @@ func (o *gatewayOptions) run(cmd *cobra.Command) error {
 	}
 	c.User, c.Password, c.DialTimeout = o.connection.user, o.connection.password, o.connection.dialTimeout
 	c.PasswordSource = o.connection.passwordSource(log)
-	// Registering fails only if another gateway of this process already reports the version.
+	// Registering fails only if another gateway of this process already has these metrics.
 	if build := buildinfo.Gauge("quorumwise_gateway_build_info"); prometheus.Register(build) == nil {
 		defer prometheus.Unregister(build)
+	}
+	if prometheus.Register(sources.all()) == nil {
+		defer prometheus.Unregister(sources.all())
 	}
 	return gateway.Run(cmd.Context(), c)
 }

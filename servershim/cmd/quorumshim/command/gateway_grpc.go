@@ -15,6 +15,7 @@ import (
 type grpcFlags struct {
 	enabled            bool
 	server             connect.Files
+	policy             tlsPolicyFlags
 	lendCertificate    bool
 	advertiseClientURL string
 	maxRequestBytes    int
@@ -25,20 +26,36 @@ func (g *grpcFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&g.server.Cert, "cert-file", "", "serve TLS with this certificate `file` (default: plain text)")
 	f.StringVar(&g.server.Key, "key-file", "", "private key `file` for --cert-file")
 	f.StringVar(&g.server.CA, "trusted-ca-file", "", "with --cert-file, require client certificates signed by a CA in this `file`; with --grpc=false, an alias of --cacert, as in 'etcd gateway'")
+	g.policy.register(f)
 	f.BoolVar(&g.lendCertificate, "lend-certificate", false, "together with --grpc, give every client the permissions that --cert has in etcd")
 	f.StringVar(&g.advertiseClientURL, "advertise-client-url", "", "in the gRPC mode, replace the client URLs in etcd's member list with this `URL`, which needs a port; that keeps clients with AutoSync on the gateway, but hides dead members from etcdctl; 'auto' means the gateway's listen address, and a comma-separated list of URLs names several gateways")
 	f.IntVar(&g.maxRequestBytes, "max-request-bytes", 0, "in the gRPC mode, refuse requests of more than this `number` of bytes (default: 16 MiB)")
 }
 
+// serverSource has no files for the relay, which ignores variables that are meant for a shim.
+func (g *grpcFlags) serverSource() connect.Source {
+	if !g.enabled {
+		return connect.Source{}
+	}
+	return g.server.ForServer(g.policy.crlFile)
+}
+
 // config returns nil for the relay. member holds the files for the connections to etcd.
-func (g *grpcFlags) config(flags *pflag.FlagSet, member connect.Files, secure bool) (*gateway.GRPCConfig, error) {
+func (g *grpcFlags) config(flags *pflag.FlagSet, member connect.Files, sources gatewaySources, secure bool) (*gateway.GRPCConfig, error) {
 	if !g.enabled {
 		return nil, refuseGRPCFlags(flags)
 	}
 	if err := g.checkLending(member); err != nil {
 		return nil, err
 	}
-	serverTLS, err := g.server.ServerConfig(nil)
+	restrictions, err := g.policy.restrictions()
+	if err != nil {
+		return nil, err
+	}
+	if restrictions != nil && g.server.Cert == "" {
+		return nil, errors.New("--tls-min-version, --tls-max-version and --listen-cipher-suites restrict the gateway's clients, which use plain text: give --cert-file and --key-file")
+	}
+	serverTLS, err := sources.server.ServerConfig(restrictions)
 	if err != nil {
 		return nil, err
 	}
@@ -47,13 +64,13 @@ func (g *grpcFlags) config(flags *pflag.FlagSet, member connect.Files, secure bo
 		AdvertiseClientURL: g.advertiseClientURL, MaxRequestBytes: g.maxRequestBytes,
 	}
 	if secure {
-		c.MemberTLS = member.ClientConfig
+		c.MemberTLS = sources.member.ClientConfig
 	}
 	return c, nil
 }
 
 // grpcOnlyFlags have no effect on the relay.
-var grpcOnlyFlags = []string{"cert-file", "key-file", "lend-certificate", "advertise-client-url", "max-request-bytes"}
+var grpcOnlyFlags = append([]string{"cert-file", "key-file", "lend-certificate", "advertise-client-url", "max-request-bytes"}, tlsPolicyFlagNames...)
 
 // refuseGRPCFlags ignores variables, which may be meant for a shim.
 func refuseGRPCFlags(flags *pflag.FlagSet) error {

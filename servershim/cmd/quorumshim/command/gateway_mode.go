@@ -118,7 +118,7 @@ func commandLine(flags *pflag.FlagSet, changes settings) string {
 		value, isChanged := changes[flag.Name]
 		switch {
 		case isChanged && value == "" && ownEnvironment.value(flag.Name) != "":
-			words = append(words, argument(flag, flag.DefValue)) // That overrides the variable.
+			words = append(words, argument(flag, strings.Trim(flag.DefValue, "[]"))) // That overrides the variable. A list has brackets.
 		case isChanged && value != "":
 			words = append(words, argument(flag, value))
 		case !isChanged && isInEffect(flag):

@@ -19,7 +19,6 @@ const (
 	noMemberPings     = noEquivalent + ", because the gateway checks and pings the members by itself"
 	noOwnCertificates = noEquivalent + ": issue a certificate, and give --cert-file and --key-file"
 	noRegistration    = noEquivalent + ", because the gateway does not register itself in etcd"
-	noTLSTuning       = noEquivalent + ": the gateway serves TLS 1.2 and 1.3 with Go's default cipher suites"
 )
 
 // grpcProxyFlags says for each flag of "etcd grpc-proxy start" what to give the gateway.
@@ -29,7 +28,7 @@ var grpcProxyFlags = map[string]string{
 	"cacert":                             sameFlag,
 	"cert":                               "keep it only if etcd requires client certificates; every client then acts with it, which --lend-certificate has to allow",
 	"cert-file":                          sameFlag,
-	"client-crl-file":                    noEquivalent + ": with --grpc=false, etcd sees the clients' certificates and applies its own list",
+	"client-crl-file":                    sameFlag,
 	"data-dir":                           noEquivalent + ", because the gateway stores nothing",
 	"debug":                              "use --log-level debug",
 	"dial-keepalive-time":                noMemberPings,
@@ -50,7 +49,7 @@ var grpcProxyFlags = map[string]string{
 	"key":                                "keep it if you keep --cert",
 	"key-file":                           sameFlag,
 	"listen-addr":                        sameFlag,
-	"listen-cipher-suites":               noTLSTuning,
+	"listen-cipher-suites":               sameFlag,
 	"max-concurrent-streams":             noEquivalent + ": the limit for each connection is fixed, and --max-connections limits the connections",
 	"max-recv-bytes":                     noEquivalent + ", because the gateway passes on responses of any size",
 	"max-send-bytes":                     "use --max-request-bytes",
@@ -60,8 +59,8 @@ var grpcProxyFlags = map[string]string{
 	"resolver-prefix":                    noRegistration,
 	"resolver-ttl":                       noRegistration,
 	"self-signed-cert-validity":          noOwnCertificates,
-	"tls-max-version":                    noTLSTuning,
-	"tls-min-version":                    noTLSTuning,
+	"tls-max-version":                    sameFlag,
+	"tls-min-version":                    sameFlag,
 	"trusted-ca-file":                    sameFlag,
 }
 
