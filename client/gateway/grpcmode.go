@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -258,8 +259,16 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 	}
 }
 
+// hasLeft reports whether a client has closed or reset its connection without a word. TCP health checks do that, and so
+// does a client that closes a channel while that still dials, as kube-apiserver does at its start. A client that rejects our
+// certificate sends a TLS alert first.
+func hasLeft(reason error) bool {
+	_, isOfSocket := errors.AsType[*os.SyscallError](reason)
+	return isOfSocket || errors.Is(reason, io.EOF) || errors.Is(reason, io.ErrUnexpectedEOF)
+}
+
 func (m *grpcMode) logRefusal(client net.Addr, reason error) {
-	if errors.Is(reason, io.EOF) { // TCP health checks connect and leave.
+	if hasLeft(reason) {
 		return
 	}
 	if !errors.Is(reason, mux.ErrUnexpectedTLS) {
