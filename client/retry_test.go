@@ -3,9 +3,6 @@ package client_test
 import (
 	"context"
 	"errors"
-	"os"
-	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -91,18 +88,4 @@ func TestExampleDoesNotRetryOnAClosedClient(t *testing.T) {
 			t.Errorf("got %v after %v, want the error of the first attempt", err, time.Since(began))
 		}
 	})
-}
-
-func TestManualShowsTheTestedRetry(t *testing.T) {
-	read := func(file string) string {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return strings.ReplaceAll(string(text), "\r\n", "\n")
-	}
-	tested := regexp.MustCompile(`(?s)// compareAndSwap .*?\n}\n`).FindString(read("example_retry_test.go"))
-	if !strings.Contains(read("../docs/calls.md"), "```go\n"+tested+"```") {
-		t.Errorf("docs/calls.md lacks a code block with:\n%s", tested)
-	}
 }

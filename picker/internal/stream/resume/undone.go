@@ -8,6 +8,9 @@ import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 // The request does not tell such a watch from one that is meant to start in the future. But if the cluster has once had the
 // revision before the start, and a linearizable read now shows a lower one, history has been undone. The watch then ends as
 // compacted, which is the one error after which every client reads its keys again.
+//
+// This finds nothing if the restored cluster has already passed that revision, if this process has not seen the earlier history,
+// or once the mark has expired. A restore therefore still needs the bump.
 
 // StartRead is a linearizable read that decides whether the start revisions of some watches have been undone.
 type StartRead struct {
