@@ -4,17 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/keepalive"
@@ -55,8 +51,7 @@ type grpcMode struct {
 	wasConnected atomic.Bool // The channel has reached a member at some time.
 	firstAnswer  sync.Once   // See hasGRPC.
 	needsRelay   atomic.Bool // Some client has depended on the relay's failover.
-	refusals     rate.Sometimes
-	tlsRefusals  rate.Sometimes // No other refusal may hide those of clients that speak TLS.
+	refusals     refusalLog
 
 	// These are nil unless there is something to warn of. See [grpcMode.findings].
 	memberListClient atomic.Pointer[string] // The address of the latest client that has listed the members.
@@ -70,7 +65,7 @@ func newGRPCMode(c Config, p parts, given seeds.List, address net.Addr) (*grpcMo
 	}
 	m := &grpcMode{
 		config: c, parts: p, endpoints: manual.NewBuilderWithScheme("gateway"), handoff: mux.NewHandoff(address),
-		refusals: rate.Sometimes{Interval: logInterval}, tlsRefusals: rate.Sometimes{Interval: logInterval},
+		refusals: refusalLog{log: p.log},
 	}
 	if given != nil {
 		m.start(given)
@@ -246,7 +241,7 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 	if err != nil {
 		raw.Close()
 		if ctx.Err() == nil {
-			m.logRefusal(raw.RemoteAddr(), err)
+			m.refusals.note(raw.RemoteAddr(), err)
 		}
 		return
 	}
@@ -257,26 +252,4 @@ func (m *grpcMode) serve(ctx context.Context, raw net.Conn) {
 	} else {
 		m.http.serve(client)
 	}
-}
-
-// hasLeft reports whether a client has closed or reset its connection without a word. TCP health checks do that, and so
-// does a client that closes a channel while that still dials, as kube-apiserver does at its start. A client that rejects our
-// certificate sends a TLS alert first.
-func hasLeft(reason error) bool {
-	_, isOfSocket := errors.AsType[*os.SyscallError](reason)
-	return isOfSocket || errors.Is(reason, io.EOF) || errors.Is(reason, io.ErrUnexpectedEOF)
-}
-
-func (m *grpcMode) logRefusal(client net.Addr, reason error) {
-	if hasLeft(reason) {
-		return
-	}
-	if !errors.Is(reason, mux.ErrUnexpectedTLS) {
-		m.refusals.Do(func() { m.parts.log.Warn("a client was refused", "client", client.String(), "error", reason) })
-		return
-	}
-	m.tlsRefusals.Do(func() {
-		m.parts.log.Warn("a client was refused, because it speaks TLS and the gateway has no certificate", "client", client.String(),
-			"remedy", "give --cert-file and --key-file, or --grpc=false to pass TLS through to the members")
-	})
 }

@@ -51,12 +51,13 @@ func (s Source) RefuseExpired(now time.Time) error {
 	if pair == nil || !now.After(pair.chain[0].NotAfter) {
 		return nil
 	}
-	return fmt.Errorf("%s %s: the certificate expired at %s, so no client can connect: renew it", s.flags.cert, s.files.Cert, endOf(pair.chain[0]))
+	return fmt.Errorf("%s %s: the certificate expired at %s, so no client can connect: renew it", s.side.certFlag, s.files.Cert, endOf(pair.chain[0]))
 }
 
 // expiry is the certificate that decides for how long a file works.
 type expiry struct {
 	flag, path  string
+	consequence string
 	certificate *x509.Certificate
 }
 
@@ -65,11 +66,11 @@ type expiry struct {
 func (s Source) expiries() (all []expiry) {
 	trusted := s.ca.lastGood()
 	if trusted != nil {
-		all = append(all, expiry{flag: s.flags.ca, path: s.files.CA, certificate: slices.MaxFunc(trusted.certificates, compareEnds)})
+		all = append(all, expiry{flag: s.side.caFlag, path: s.files.CA, consequence: s.side.consequence, certificate: slices.MaxFunc(trusted.certificates, compareEnds)})
 	}
 	pair := s.pair.lastGood()
 	if pair != nil {
-		all = append(all, expiry{flag: s.flags.cert, path: s.files.Cert, certificate: slices.MinFunc(pair.chain, compareEnds)})
+		all = append(all, expiry{flag: s.side.certFlag, path: s.files.Cert, consequence: s.side.consequence, certificate: slices.MinFunc(pair.chain, compareEnds)})
 	}
 	return all
 }
@@ -88,13 +89,13 @@ func (e expiry) isDue(now time.Time) bool {
 }
 
 func (e expiry) warning(now time.Time) healthsvc.Warning {
-	state := "expires at %s, and new connections will then fail"
+	state := "expires"
 	if now.After(e.certificate.NotAfter) {
-		state = "expired at %s, so new connections fail, while open ones still work"
+		state = "expired"
 	}
 	return healthsvc.Warning{
 		Cause:  healthsvc.CauseCertificateExpiry,
-		Detail: fmt.Sprintf("the certificate in %s %s "+state, e.flag, e.path, endOf(e.certificate)),
+		Detail: fmt.Sprintf("the certificate in %s %s %s at %s: from then on, %s", e.flag, e.path, state, endOf(e.certificate), e.consequence),
 		Remedy: "renew it and replace the files, which needs no restart",
 	}
 }

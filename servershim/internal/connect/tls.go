@@ -19,30 +19,38 @@ type Files struct{ CA, Cert, Key string }
 // each. Its copies share that content. The zero value has no files.
 type Source struct {
 	files Files
-	flags flagNames
+	side  side
 	ca    *renewable[authorities]
 	pair  *renewable[keyPair]
 	crl   *renewable[revocations]
 }
 
-// flagNames has the flags that name the files of a [Source].
-type flagNames struct{ ca, cert string }
+// side has the words for the messages about a [Source].
+type side struct {
+	caFlag, certFlag string
+	consequence      string // What an expired certificate or CA causes.
+}
+
+var (
+	clientSide = side{caFlag: "--cacert", certFlag: "--cert", consequence: "open connections to etcd still work, but each member that restarts becomes unreachable"}
+	serverSide = side{caFlag: "--trusted-ca-file", certFlag: "--cert-file", consequence: "connected clients still work, but no client can connect anew"}
+)
 
 // ForClient returns the source for connections to members and shims. It reads no file yet.
 func (f Files) ForClient() Source {
-	return f.source(flagNames{ca: "--cacert", cert: "--cert"})
+	return f.source(clientSide)
 }
 
 // ForServer returns the source for a listener, which refuses the clients that crlFile revokes. That path may be empty.
 // It reads no file yet.
 func (f Files) ForServer(crlFile string) Source {
-	s := f.source(flagNames{ca: "--trusted-ca-file", cert: "--cert-file"})
+	s := f.source(serverSide)
 	s.crl = newRenewable(parseRevocations, crlFile)
 	return s
 }
 
-func (f Files) source(flags flagNames) Source {
-	return Source{files: f, flags: flags, ca: newRenewable(parseAuthorities, f.CA), pair: newRenewable(parseKeyPair, f.Cert, f.Key)}
+func (f Files) source(of side) Source {
+	return Source{files: f, side: of, ca: newRenewable(parseAuthorities, f.CA), pair: newRenewable(parseKeyPair, f.Cert, f.Key)}
 }
 
 // HasFiles reports whether s names a certificate, a key or a CA.

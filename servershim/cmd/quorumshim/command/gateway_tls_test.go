@@ -2,6 +2,7 @@ package command
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"net/http"
@@ -171,9 +172,8 @@ func TestGatewayAppliesTheTLSPolicy(t *testing.T) {
 	}
 }
 
-// Only one refusal is logged in a minute, so a line about the reset would also hide the real one.
-func TestResetIsNoRefusal(t *testing.T) {
-	enterPKI(t)
+func TestLogTellsRefusalsApartAndIgnoresAReset(t *testing.T) {
+	authority := enterPKI(t)
 	d := startTLSDaemon(t, gatewayCommand)
 	conn, err := net.Dial("tcp", d.address)
 	if err != nil {
@@ -182,11 +182,17 @@ func TestResetIsNoRefusal(t *testing.T) {
 	d.expectAdmitted(t, tlsClient{name: "good"}) // The gateway has accepted the first connection by now.
 	conn.(*net.TCPConn).SetLinger(0)
 	conn.Close()
-	d.expectAdmitted(t, tlsClient{name: "good"})
-	newCA(t, ".", "stranger")
-	d.expectRefused(t, tlsClient{name: "stranger"})
-	refusal := says(t, d.log, `a client was refused.*`)[0]
-	if !strings.Contains(refusal, "unknown authority") {
-		t.Errorf("the first refusal is: %s", refusal)
+
+	authority.issue("late", "", -time.Minute)
+	d.expectRefused(t, tlsClient{name: "late"})
+	says(t, d.log, `its certificate is not valid.* subject="CN=late" error=.*has expired`)
+
+	_, err = tls.Dial("tcp", d.address, &tls.Config{RootCAs: x509.NewCertPool(), MaxVersion: tls.VersionTLS12})
+	if err == nil {
+		t.Fatal("a client without CAs has accepted the gateway")
+	}
+	says(t, d.log, `a client has rejected the gateway's certificate.* remedy=`)
+	if strings.Contains(d.log.String(), "reset") {
+		t.Errorf("the reset is logged:\n%s", d.log)
 	}
 }
