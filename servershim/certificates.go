@@ -16,8 +16,12 @@ const certificateInterval = time.Second
 // does not stop the shim, which still drops late writes, and without which etcd's pod would not be ready.
 func (s *Shim) watchCertificates(ctx context.Context, sources connect.Sources) {
 	every(ctx, certificateInterval, func() {
+		warnings, err := sources.Inspect(ctx, time.Now())
+		if err != nil {
+			return
+		}
 		found := make(map[healthsvc.Cause][]warn.Finding[healthsvc.Warning])
-		for _, w := range sources.Inspect(time.Now()) {
+		for _, w := range warnings {
 			// With this key, each file is logged, and so is the expiry of one that was warned of.
 			found[w.Cause] = append(found[w.Cause], warn.Finding[healthsvc.Warning]{Warning: w, Key: w.Detail})
 		}

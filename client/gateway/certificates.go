@@ -20,11 +20,11 @@ type CertificateReport struct {
 	Err error
 }
 
-func (c Config) inspectCertificates() CertificateReport {
+func (c Config) inspectCertificates(ctx context.Context) CertificateReport {
 	if c.InspectCertificates == nil {
 		return CertificateReport{}
 	}
-	return c.InspectCertificates()
+	return c.InspectCertificates(ctx)
 }
 
 // watchCertificates publishes each report until ctx ends. It is apart from the view of the cluster, which has to wait
@@ -35,8 +35,11 @@ func (g *gateway) watchCertificates(ctx context.Context) {
 	}
 	var board warn.Board[prober.Warning, prober.Cause]
 	defer func() { exportWarnings(board.Raised(), nil) }() // The metrics outlive the gateway.
-	for ctx.Err() == nil {
-		report := g.InspectCertificates()
+	for {
+		report := g.InspectCertificates(ctx)
+		if ctx.Err() != nil {
+			return
+		}
 		var findings []warn.Finding[prober.Warning]
 		for _, w := range report.Warnings {
 			findings = append(findings, warn.Finding[prober.Warning]{Warning: w, Key: w.Detail})
@@ -47,6 +50,7 @@ func (g *gateway) watchCertificates(ctx context.Context) {
 		g.certificates.Store(&report)
 		select {
 		case <-ctx.Done():
+			return
 		case <-time.After(certificateInterval):
 		}
 	}

@@ -67,8 +67,8 @@ type Config struct {
 	// [GRPCConfig.MemberTLS] for gRPC connections, but only with [GRPCConfig.LendCertificate].
 	Credentials credentials.TransportCredentials
 	// InspectCertificates, if set, reports on the certificates behind Credentials and GRPC. It is called at the start, and
-	// then every second.
-	InspectCertificates func() CertificateReport
+	// then every second. It has to return when its context ends.
+	InspectCertificates func(context.Context) CertificateReport
 	// User is the etcd user for the gateway's own calls, such as Status and MemberList. Set it if etcd has
 	// authentication enabled. It is never used for a client's calls. By default, the gateway does not log in.
 	User string

@@ -114,7 +114,7 @@ func Run(ctx context.Context, c Config) (err error) {
 	if c.MaxConnections, err = connectionLimit(c.MaxConnections, descriptorLimit()); err != nil {
 		return err
 	}
-	err = c.inspectCertificates().Err
+	err = c.inspectCertificates(ctx).Err
 	if err != nil {
 		return err
 	}

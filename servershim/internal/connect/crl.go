@@ -1,15 +1,18 @@
 package connect
 
 import (
+	"bytes"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"fmt"
 	"math/big"
 
 	"github.com/quorumwise/quorumwise/servershim/internal/textfile"
 )
 
-// derSequence is the first byte of a CRL in DER.
-const derSequence = 0x30
+// crlFormat has room for over a million entries.
+var crlFormat = format[revocations]{parse: parseRevocations, maxSize: 64 << 20}
 
 // serialNumber is the serial number of a certificate in bytes, without a sign.
 type serialNumber string
@@ -23,11 +26,11 @@ type revocations struct {
 	revoked map[serialNumber]bool
 }
 
-// parseRevocations takes one list in DER, which etcd needs, or several in PEM, which most CAs write.
+// parseRevocations takes lists in DER, which etcd needs, or in PEM, which most CAs write.
 func parseRevocations(files []textfile.File) (*revocations, error) {
 	file := files[0]
 	r := &revocations{path: file.Path, revoked: make(map[serialNumber]bool)}
-	if len(file.Data) > 0 && file.Data[0] == derSequence {
+	if isDER(file.Data) {
 		return r, r.add(file.Data)
 	}
 	blocks, err := pemBlocks(file, "CRL")
@@ -46,15 +49,26 @@ func parseRevocations(files []textfile.File) (*revocations, error) {
 	return r, nil
 }
 
+// isDER reports whether data begins with a sequence. Text can begin with the same byte, the digit 0.
+func isDER(data []byte) bool {
+	return bytes.HasPrefix(data, []byte{0x30}) && !blockStart.Match(data)
+}
+
+// add does not use [x509.ParseRevocationList], which rejects the version 1 lists that etcd 3.4 accepts, and silently drops
+// a second list.
 func (r *revocations) add(der []byte) error {
-	//lint:ignore SA1019 Its replacement rejects the version 1 CRLs that etcd 3.4 accepts.
-	list, err := x509.ParseDERCRL(der)
-	if err != nil {
-		// The parser's error is a dump of its own types.
-		return fmt.Errorf("%s is not a complete CRL: want DER or PEM", r.path)
-	}
-	for _, entry := range list.TBSCertList.RevokedCertificates {
-		r.revoked[serialNumberOf(entry.SerialNumber)] = true
+	for len(bytes.TrimSpace(der)) > 0 {
+		//lint:ignore SA1019 See above.
+		var list pkix.CertificateList
+		rest, err := asn1.Unmarshal(der, &list)
+		if err != nil {
+			// The parser's error is a dump of its own types.
+			return fmt.Errorf("%s is not a complete CRL: want DER or PEM", r.path)
+		}
+		for _, entry := range list.TBSCertList.RevokedCertificates {
+			r.revoked[serialNumberOf(entry.SerialNumber)] = true
+		}
+		der = rest
 	}
 	return nil
 }

@@ -1,6 +1,8 @@
 package connect
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -49,7 +51,7 @@ func TestExpiryIsWarnedOfInTheLastQuarterOrMonth(t *testing.T) {
 			"--cacert": Files{CA: file}.ForClient(), "--cert": Files{Cert: file, Key: file}.ForClient(),
 			"--trusted-ca-file": Files{CA: file}.ForServer(""), "--cert-file": Files{Cert: file, Key: file}.ForServer(""),
 		} {
-			warnings := Sources{source}.Inspect(pair.Cert.NotAfter.Add(-tt.left))
+			warnings := Sources{source}.inspect(pair.Cert.NotAfter.Add(-tt.left))
 			if tt.want == "" {
 				expectNoWarning(t, warnings)
 				continue
@@ -77,18 +79,43 @@ func TestGaugeHasTheEndOfAChainAndOfABundle(t *testing.T) {
 	early := issue(t, 100*day)
 	late := issue(t, 200*day)
 	chain := saveBundle(t, late, early)
-	bundle := saveBundle(t, early, late)
-	// The chain is a CA too, as in a shim that trusts etcd's own certificate.
+	bundle := saveBundle(t, late, issue(t, -day), early)
+	// The chain is a CA too, as in a shim that trusts etcd's own certificate. The bundle keeps a CA that has expired.
 	sources := Sources{Files{CA: chain, Cert: chain, Key: chain}.ForClient(), Files{CA: bundle}.ForServer("")}
-	expectNoWarning(t, sources.Inspect(time.Now()))
+	expectNoWarning(t, sources.inspect(time.Now()))
 	want := fmt.Sprintf(`# HELP %[1]s When the certificate in use from this file expires, as a Unix time.
 # TYPE %[1]s gauge
 %[1]s{file=%[2]q} %[3]d
 %[1]s{file=%[4]q} %[5]d
-`, "quorumwise_certificate_expiry_timestamp_seconds", chain, early.Cert.NotAfter.Unix(), bundle, late.Cert.NotAfter.Unix())
+`, "quorumwise_certificate_expiry_timestamp_seconds", chain, early.Cert.NotAfter.Unix(), bundle, early.Cert.NotAfter.Unix())
 	err := testutil.CollectAndCompare(sources, strings.NewReader(want))
 	if err != nil {
 		t.Error(err)
+	}
+}
+
+func TestCAOfABundleIsWarnedOfWhenItExpiresInUse(t *testing.T) {
+	old := issue(t, 100*day)
+	sources := Sources{Files{CA: saveBundle(t, issue(t, 900*day), old)}.ForClient()}
+	expectWarning(t, sources.inspect(old.Cert.NotAfter.Add(-day)), healthsvc.CauseCertificateExpiry, "expires at "+endOf(old.Cert))
+	expectWarning(t, sources.inspect(old.Cert.NotAfter.Add(day)), healthsvc.CauseCertificateExpiry, "expired at "+endOf(old.Cert))
+}
+
+func TestBundleOfExpiredCAsIsWarnedOf(t *testing.T) {
+	last := issue(t, -day)
+	sources := Sources{Files{CA: saveBundle(t, issue(t, -2*day), last)}.ForClient()}
+	expectWarning(t, sources.inspect(time.Now()), healthsvc.CauseCertificateExpiry, "expired at "+endOf(last.Cert))
+}
+
+func TestInspectionEndsWhileAReadHangs(t *testing.T) {
+	source := Files{CA: saveBundle(t, issue(t, day))}.ForClient()
+	source.ca.reloading.Lock()
+	defer source.ca.reloading.Unlock()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, err := Sources{source}.Inspect(ctx, time.Now())
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want the context's error", err)
 	}
 }
 
@@ -96,7 +123,7 @@ func TestOnlyAnExpiredLeafIsRefused(t *testing.T) {
 	leaf := issue(t, day)
 	file := saveBundle(t, leaf, issue(t, -day))
 	source := Files{Cert: file, Key: file}.ForServer("")
-	expectWarning(t, Sources{source}.Inspect(time.Now()), healthsvc.CauseCertificateExpiry, "expired at")
+	expectWarning(t, Sources{source}.inspect(time.Now()), healthsvc.CauseCertificateExpiry, "expired at")
 	err := source.RefuseExpired(leaf.Cert.NotAfter)
 	if err != nil {
 		t.Error(err)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/quorumwise/quorumwise/servershim/internal/textfile"
 )
@@ -48,7 +49,7 @@ func pemBlocks(file textfile.File, typeSuffix string) (blocks []*pem.Block, _ er
 
 // ReadCertificates returns the certificates in a PEM file. It is an error if there is none.
 func ReadCertificates(path string) ([]*x509.Certificate, error) {
-	file, err := textfile.Load(path)
+	file, err := textfile.Load(path, textfile.MaxSize)
 	if err != nil {
 		return nil, err
 	}
@@ -77,15 +78,17 @@ func parseCertificates(file textfile.File) ([]*x509.Certificate, error) {
 // ReadPool returns the certificates in a PEM file as a pool. For an empty path it returns nil,
 // which stands for the system's CAs.
 func ReadPool(path string) (*x509.CertPool, error) {
-	trusted, err := newRenewable(parseAuthorities, path).current()
+	trusted, err := caFormat.at(path).current()
 	return trusted.certPool(), err
 }
 
 // authorities are the CAs in one file.
 type authorities struct {
-	certificates []*x509.Certificate
-	pool         *x509.CertPool
+	pool  *x509.CertPool
+	first *x509.Certificate // See [firstToExpire].
 }
+
+var caFormat = format[authorities]{parse: parseAuthorities, maxSize: textfile.MaxSize}
 
 func parseAuthorities(files []textfile.File) (*authorities, error) {
 	certificates, err := parseCertificates(files[0])
@@ -96,7 +99,7 @@ func parseAuthorities(files []textfile.File) (*authorities, error) {
 	for _, certificate := range certificates {
 		pool.AddCert(certificate)
 	}
-	return &authorities{certificates: certificates, pool: pool}, nil
+	return &authorities{pool: pool, first: firstToExpire(certificates, time.Now())}, nil
 }
 
 // certPool returns nil for nil, which stands for the system's CAs.
@@ -112,6 +115,8 @@ type keyPair struct {
 	tls.Certificate
 	chain []*x509.Certificate // The leaf comes first.
 }
+
+var keyPairFormat = format[keyPair]{parse: parseKeyPair, maxSize: textfile.MaxSize}
 
 // parseKeyPair takes the file of the certificate, and that of the key.
 func parseKeyPair(files []textfile.File) (*keyPair, error) {

@@ -2,11 +2,15 @@ package connect
 
 import (
 	"crypto/tls"
+	"errors"
 	"os"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/quorumwise/quorumwise/healthsvc"
+	"github.com/quorumwise/quorumwise/servershim/internal/textfile"
 )
 
 func replace(t *testing.T, path string, data []byte) {
@@ -47,7 +51,7 @@ func TestLastGoodFilesOutlastARenewal(t *testing.T) {
 			if !during.Certificates[0].Leaf.Equal(old.Cert) || !during.ClientCAs.Equal(before.ClientCAs) {
 				t.Error("the last good files are not in use")
 			}
-			expectWarning(t, Sources{source}.Inspect(time.Now()), healthsvc.CauseCertificateFile, damaged)
+			expectWarning(t, Sources{source}.inspect(time.Now()), healthsvc.CauseCertificateFile, damaged)
 
 			replace(t, files.CA, next.CertPEM)
 			replace(t, files.Cert, next.CertPEM)
@@ -56,7 +60,31 @@ func TestLastGoodFilesOutlastARenewal(t *testing.T) {
 			if !after.Certificates[0].Leaf.Equal(next.Cert) || after.ClientCAs.Equal(before.ClientCAs) {
 				t.Error("the renewed files are not in use")
 			}
-			expectNoWarning(t, Sources{source}.Inspect(time.Now()))
+			expectNoWarning(t, Sources{source}.inspect(time.Now()))
 		})
+	}
+}
+
+func TestBurstParsesEachContentOnce(t *testing.T) {
+	var parses atomic.Int32
+	parse := func(files []textfile.File) (*string, error) {
+		parses.Add(1)
+		if len(files[0].Data) == 0 {
+			return nil, errors.New("empty")
+		}
+		return new(string(files[0].Data)), nil
+	}
+	path := save(t, "")
+	r := format[string]{parse: parse, maxSize: 10}.at(path)
+	for i, content := range []string{"good", ""} {
+		replace(t, path, []byte(content))
+		var burst sync.WaitGroup
+		for range 50 {
+			burst.Go(func() { _ = r.reload() })
+		}
+		burst.Wait()
+		if int(parses.Load()) != i+1 || *r.lastGood() != "good" {
+			t.Errorf("after %q, there were %d parses, and the value is %q", content, parses.Load(), *r.lastGood())
+		}
 	}
 }

@@ -45,12 +45,12 @@ func (f Files) ForClient() Source {
 // It reads no file yet.
 func (f Files) ForServer(crlFile string) Source {
 	s := f.source(serverSide)
-	s.crl = newRenewable(parseRevocations, crlFile)
+	s.crl = crlFormat.at(crlFile)
 	return s
 }
 
 func (f Files) source(of side) Source {
-	return Source{files: f, side: of, ca: newRenewable(parseAuthorities, f.CA), pair: newRenewable(parseKeyPair, f.Cert, f.Key)}
+	return Source{files: f, side: of, ca: caFormat.at(f.CA), pair: keyPairFormat.at(f.Cert, f.Key)}
 }
 
 // HasFiles reports whether s names a certificate, a key or a CA.

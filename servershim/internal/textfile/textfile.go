@@ -11,8 +11,8 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// maxSize is about twenty times the size of a system's CA bundle.
-const maxSize = 4 << 20
+// MaxSize is the limit of [Read], which is about twenty times the size of a system's CA bundle.
+const MaxSize = 4 << 20
 
 // notText holds the characters that a parser would silently take for part of a name, a value or a password.
 const notText = "\x00\r\x1a\ufeff"
@@ -25,21 +25,21 @@ type File struct {
 
 // Read returns the [File.Text] of a file. Errors name the file.
 func Read(path string) (string, error) {
-	file, err := Load(path)
+	file, err := Load(path, MaxSize)
 	if err != nil {
 		return "", err
 	}
 	return file.Text()
 }
 
-// Load reads a file, unless it is too large. Errors name the file.
-func Load(path string) (File, error) {
+// Load reads a file, unless it has more than maxSize bytes. Errors name the file.
+func Load(path string, maxSize int) (File, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return File{}, err
 	}
 	defer file.Close()
-	data, err := io.ReadAll(io.LimitReader(file, maxSize+1))
+	data, err := io.ReadAll(io.LimitReader(file, int64(maxSize)+1))
 	if err != nil {
 		return File{}, err
 	}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -72,16 +73,17 @@ type gatewaySources struct{ member, server connect.Source }
 func (s gatewaySources) all() connect.Sources { return connect.Sources{s.member, s.server} }
 
 // inspector returns nil if there are no files.
-func (s gatewaySources) inspector() func() gateway.CertificateReport {
+func (s gatewaySources) inspector() func(context.Context) gateway.CertificateReport {
 	if !s.member.HasFiles() && !s.server.HasFiles() {
 		return nil
 	}
 	return s.inspect
 }
 
-func (s gatewaySources) inspect() (report gateway.CertificateReport) {
+func (s gatewaySources) inspect(ctx context.Context) (report gateway.CertificateReport) {
 	now := time.Now()
-	for _, w := range s.all().Inspect(now) {
+	warnings, _ := s.all().Inspect(ctx, now) // It fails only when the gateway stops.
+	for _, w := range warnings {
 		report.Warnings = append(report.Warnings, prober.Warning{Cause: prober.Cause(w.Cause), Detail: w.Detail, Remedy: w.Remedy})
 	}
 	report.Err = s.server.RefuseExpired(now)

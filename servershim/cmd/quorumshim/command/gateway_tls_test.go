@@ -89,11 +89,11 @@ func TestExpiryOfTheCertificateForTheMembersIsReported(t *testing.T) {
 		d.awaitExpiry(t, "ca.pem", authority.Pair)
 
 		d.awaitExpiry(t, "good.pem", authority.issue("good", "", 5*time.Minute))
-		says(t, d.log, `WARN msg="the certificate in --cert good.pem expires at 20.*cause=certificate_expiry remedy=`)
+		says(t, d.log, `WARN msg="the certificate \(CN=good\) in --cert good.pem expires at 20.*cause=certificate_expiry remedy=`)
 		d.awaitCause(t, "certificate_expiry", 1)
 
 		d.awaitExpiry(t, "good.pem", authority.issue("good", "", -time.Minute))
-		says(t, d.log, `WARN msg="the certificate in --cert good.pem expired at 20`)
+		says(t, d.log, `WARN msg="the certificate \(CN=good\) in --cert good.pem expired at 20`)
 
 		d.awaitExpiry(t, "good.pem", authority.issue("good", "", time.Hour))
 		says(t, d.log, `"warning resolved" cause=certificate_expiry`)
@@ -107,7 +107,7 @@ func TestClientsConnectInTheMiddleOfARenewal(t *testing.T) {
 		d := startTLSDaemon(t, command)
 		mustEmpty(t, "server.pem")
 		d.expectAdmitted(t, tlsClient{name: "good"})
-		says(t, d.log, `last good content stays in use: server.pem contains no certificate.*cause=certificate_file`)
+		says(t, d.log, `last good certificate stays in use: server.pem contains no certificate.*cause=certificate_file`)
 		d.awaitCause(t, "certificate_file", 1)
 
 		d.awaitExpiry(t, "server.pem", authority.issue("server", "127.0.0.1", 2*time.Hour))
