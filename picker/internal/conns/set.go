@@ -46,6 +46,10 @@ type Set struct {
 	attributes map[string]*attributes.Attributes // What the resolver has attached to each given address.
 	resolveErr error                             // The error that calls get while there is no endpoint.
 
+	// listedFirst is the address that came first in the client's list. It stays for as long as it is listed, because a
+	// resolver can return the same addresses in another order each time.
+	listedFirst string
+
 	// first is nil unless this set is a further one, see [Set.NewFurther].
 	first    *Set
 	adoption adoption
@@ -86,6 +90,10 @@ func (set *Set) SetEndpoints(resolved []resolver.Endpoint, options Options) []pr
 			}
 		}
 	}
+	_, isStillListed := set.attributes[set.listedFirst]
+	if !isStillListed && len(set.given) > 0 {
+		set.listedFirst = set.given[0].Address
+	}
 	slices.SortFunc(set.given, func(a, b prober.Endpoint) int { return cmp.Compare(a.Address, b.Address) })
 	return set.given
 }
@@ -120,6 +128,7 @@ func (set *Set) Observe(discovered membership.ID, wake *schedule.Schedule) (newM
 	if set.first != nil {
 		set.options = set.first.options
 		set.given = set.first.given
+		set.listedFirst = set.first.listedFirst
 		set.attributes = set.first.attributes
 		set.adoption = set.first.adoption
 		return false

@@ -19,7 +19,7 @@ func (set *Set) Topology(snapshot *prober.Snapshot) route.Topology {
 	t := route.Topology{Overall: failedState(set.resolveErr), Conns: make([]route.ConnState, 0, len(set.slots))}
 	for _, s := range set.slots {
 		c := route.ConnState{
-			Conn: s.conn, State: s.state, Health: s.healthOfPeer(set.slots, snapshot),
+			Conn: s.conn, State: s.state, Health: s.healthOfPeer(set.slots, snapshot), ListedFirst: s.endpoint.Address == set.listedFirst,
 			Stalled: s.liveness.stalled, Unresponsive: s.liveness.unresponsive, Answered: s.liveness.reachableSince,
 		}
 		if s.isReady() && !s.isVerified(set.adoption.cluster) {

@@ -28,6 +28,7 @@ type link struct {
 	picker       balancer.Picker // nil while there is no connection
 	downSince    time.Time       // zero while there is one
 	upSince      time.Time       // when the newest connection was made
+	listedFirst  bool            // see ConnState
 	stalled      bool            // see ConnState
 	unresponsive bool            // see ConnState
 	silent       time.Time       // when it last became unresponsive

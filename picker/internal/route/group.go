@@ -109,6 +109,7 @@ func (g *group) updateLinks(now time.Time, t Topology) []candidate {
 		record.unresponsive = c.Unresponsive
 		record.answered = c.Answered
 		record.stalled = c.Stalled
+		record.listedFirst = c.ListedFirst
 		all[i] = record.candidate(c.Conn)
 	}
 	return all

@@ -32,6 +32,7 @@ type ConnState struct {
 	Conn         *inflight.Conn
 	State        balancer.State // One that is not verified shows as connecting.
 	Health       prober.Member
+	ListedFirst  bool      // Its address is the first of the client's endpoints.
 	Stalled      bool      // It has missed a ping that another connection has answered, but may well recover.
 	Unresponsive bool      // It counts as lost because it answers no ping, whatever the checks say about its member.
 	Answered     time.Time // When it answered a ping that the others were sent too, if that is over a second ago. Else zero.
