@@ -128,7 +128,8 @@ func checkExamples(i *installation, l layout) {
 	for _, name := range []string{
 		"servershim/deploy/alerts.yaml", "servershim/deploy/prometheus.yaml", "servershim/deploy/dashboard.json",
 		"servershim/deploy/daemonset.yaml", "servershim/deploy/sidecar.yaml", "servershim/deploy/bitnami-values.yaml",
-		"servershim/deploy/etcd-gateway.yaml", "servershim/deploy/quorumshim.env", "servershim/deploy/gateway-sidecar.yaml", credentialsExample,
+		"servershim/deploy/etcd-gateway.yaml", "servershim/deploy/etcd-gateway-2.yaml",
+		"servershim/deploy/quorumshim.env", "servershim/deploy/gateway-sidecar.yaml", credentialsExample,
 	} {
 		if contentOf(i.t, filepath.Join(i.root, l.docs, name)) != contentOf(i.t, filepath.Join(repositoryRoot, name)) {
 			i.t.Errorf("%s differs from its source", name)

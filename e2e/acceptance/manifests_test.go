@@ -24,7 +24,7 @@ import (
 var manifestChecks = map[string]func(k kubeAPI, file string){
 	"servershim/deploy/sidecar.yaml":        checkShimSidecarPatch,
 	"servershim/deploy/bitnami-values.yaml": checkChartValues,
-	"docs/kubernetes.md":                    checkKubeadmSnippets,
+	"docs/kubernetes.md":                    checkKubeadmRecipe,
 }
 
 // These types have those fields of the Kubernetes API that the tests read.
@@ -64,6 +64,30 @@ func TestManifestsAllHaveACheck(t *testing.T) {
 		if file := dir + "/" + entry.Name(); isManifest && manifestChecks[file] == nil && !strings.Contains(runInPods, file) {
 			t.Errorf("add %s to package pods or to manifestChecks", file)
 		}
+	}
+}
+
+// These are the static pods for a control-plane host.
+const (
+	firstStaticPod  = "servershim/deploy/etcd-gateway.yaml"
+	secondStaticPod = "servershim/deploy/etcd-gateway-2.yaml"
+)
+
+func TestManifestsOfBothGatewaysDifferOnlyInNameAndPorts(t *testing.T) {
+	want := contentOf(t, filepath.Join(repositoryRoot, firstStaticPod))
+	for first, second := range map[string]string{
+		"name: etcd-gateway\n":             "name: etcd-gateway-2\n",
+		"--listen-addr=127.0.0.1:23790":    "--listen-addr=127.0.0.1:23792",
+		"--metrics-listen=127.0.0.1:23791": "--metrics-listen=127.0.0.1:23793",
+		"port: 23791":                      "port: 23793",
+	} {
+		if !strings.Contains(want, first) {
+			t.Errorf("%s lacks %q", firstStaticPod, first)
+		}
+		want = strings.ReplaceAll(want, first, second)
+	}
+	if contentOf(t, filepath.Join(repositoryRoot, secondStaticPod)) != want {
+		t.Errorf("%s should be:\n%s", secondStaticPod, want)
 	}
 }
 
@@ -192,6 +216,46 @@ func checkChartValues(k kubeAPI, file string) {
 	}
 }
 
+func checkKubeadmRecipe(k kubeAPI, page string) {
+	checkKubeadmSnippets(k, page)
+	checkListingOfMembers(k, page)
+}
+
+// checkListingOfMembers runs the page's command on copies of the static pods, in a cluster whose etcd pods are labelled
+// and annotated as by kubeadm.
+func checkListingOfMembers(k kubeAPI, page string) {
+	localNode, err := os.Hostname()
+	must(k.t, err)
+	for i, node := range []string{"other-1", strings.ToLower(localNode), "other-3"} {
+		k.kubectl("", "run", fmt.Sprint("etcd-", i+1), "--namespace=kube-system", "--image=etcd", "--labels=component=etcd",
+			fmt.Sprintf("--annotations=kubeadm.kubernetes.io/etcd.advertise-client-urls=https://192.0.2.%d:2379", i+1),
+			fmt.Sprintf(`--overrides={"spec": {"nodeName": %q}}`, node))
+	}
+	dir := k.t.TempDir()
+	shipped := make(map[string]string)
+	for _, file := range []string{firstStaticPod, secondStaticPod} {
+		path := filepath.Join(dir, filepath.Base(file))
+		shipped[path] = contentOf(k.t, filepath.Join(repositoryRoot, file))
+		must(k.t, os.WriteFile(path, []byte(shipped[path]), 0o600))
+	}
+	command := regexp.MustCompile("others=[^`]+").FindString(contentOf(k.t, page))
+	// A user repeats the command when the members have changed.
+	cmd := exec.CommandContext(harnessContext(k.t, setupTimeout), "sh", "-ec", command+command)
+	cmd.Dir = dir
+	cmd.Env = []string{"HOME=" + k.home, "PATH=" + k.programs + ":/usr/bin:/bin"}
+	output, err := cmd.CombinedOutput()
+	if err != nil {
+		k.t.Fatalf("%s: %v: %s", command, err, output)
+	}
+	const local = "--endpoints=https://127.0.0.1:2379"
+	for path, before := range shipped {
+		got := contentOf(k.t, path)
+		if got == before || got != strings.Replace(before, local, local+",https://192.0.2.1:2379,https://192.0.2.3:2379", 1) {
+			k.t.Errorf("want the local member and then the two others in %s, and no other change:\n%s", filepath.Base(path), got)
+		}
+	}
+}
+
 // checkKubeadmSnippets asks kubeadm, because the page's YAML is its configuration and no object of the API.
 func checkKubeadmSnippets(k kubeAPI, page string) {
 	// Without a version, kubeadm would look up the latest.
@@ -201,8 +265,8 @@ func checkKubeadmSnippets(k kubeAPI, page string) {
 	for _, block := range regexp.MustCompile("(?s)( *)```yaml(.*?)```").FindAllStringSubmatch(contentOf(k.t, page), -1) {
 		config += strings.ReplaceAll(block[2], "\n"+block[1], "\n")
 	}
-	if !strings.Contains(config, "etcd-servers") {
-		k.t.Fatalf("%s no longer sets etcd-servers", page)
+	if !strings.Contains(config, "etcd-servers") || !strings.Contains(config, "https://127.0.0.1:23790,https://127.0.0.1:23792") {
+		k.t.Fatalf("%s no longer sets etcd-servers to both gateways", page)
 	}
 	_, err = k.run(config, "kubeadm", "config", "validate", "--config=/dev/stdin")
 	must(k.t, err)

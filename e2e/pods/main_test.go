@@ -34,6 +34,7 @@ const (
 const (
 	gatewaySidecarPatch = "../../servershim/deploy/gateway-sidecar.yaml"
 	gatewayStaticPod    = "../../servershim/deploy/etcd-gateway.yaml"
+	secondStaticPod     = "../../servershim/deploy/etcd-gateway-2.yaml"
 	shimSidecarPatch    = "../../servershim/deploy/sidecar.yaml"
 	shimDaemonSet       = "../../servershim/deploy/daemonset.yaml"
 )

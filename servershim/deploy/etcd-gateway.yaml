@@ -1,4 +1,5 @@
-# For /etc/kubernetes/manifests of each control-plane host: see docs/kubernetes.md.
+# One of two gateways for /etc/kubernetes/manifests of each control-plane host: see docs/kubernetes.md.
+# Each is a pod of its own, so that the API server can use one while the other restarts.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -24,10 +25,11 @@ spec:
     - --trusted-ca-file=/etc/kubernetes/pki/etcd/ca.crt # Without it, every process on the host could use etcd.
     - --cert-file=/etc/kubernetes/pki/etcd/server.crt
     - --key-file=/etc/kubernetes/pki/etcd/server.key
+    - --listen-addr=127.0.0.1:23790
     - --metrics-listen=127.0.0.1:23791
     livenessProbe: # Do not probe /health, which fails while etcd has no quorum.
       tcpSocket: {host: 127.0.0.1, port: 23791} # Keep it the same as --metrics-listen.
-      failureThreshold: 8 # A restart interrupts the API server.
+      failureThreshold: 8 # A restart interrupts the API server's calls and watches.
     securityContext: # It runs as root, because only their owner may read kubeadm's keys.
       allowPrivilegeEscalation: false
       readOnlyRootFilesystem: true
