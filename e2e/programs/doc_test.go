@@ -18,6 +18,7 @@
 //	QUORUMWISE_TRAEFIK   the program traefik
 //	QUORUMWISE_SEAWEEDFS the program weed
 //	QUORUMWISE_RABBITMQ  a directory into which Debian's RabbitMQ and Erlang are unpacked
+//	QUORUMWISE_APISERVER the program kube-apiserver, which is set up as in docs/kubernetes.md
 //
 // The step "libraries" builds the drivers in testdata, which use the Java and Rust clients, and sets these:
 //

@@ -30,6 +30,9 @@ type gateway struct {
 
 	// flags override those of the command.
 	flags []string
+
+	// shipped are the arguments from a manifest, already adapted to the stage. If they are set, they replace the command.
+	shipped []string
 }
 
 // newGateway reserves the addresses that stand for a port, and for the next one, which serves the metrics.
@@ -79,6 +82,9 @@ func (g *gateway) launch() {
 
 // arguments adapts the page's command to the addresses, certificates and passwords of the cluster.
 func (g *gateway) arguments() []string {
+	if g.shipped != nil {
+		return g.shipped
+	}
 	s := g.stage
 	var members []string
 	for _, m := range s.cluster.Members() {

@@ -32,6 +32,7 @@ const (
 	pageGateway       = "127.0.0.1:23790"
 	pageMetrics       = "127.0.0.1:23791"
 	pageSecondGateway = "127.0.0.1:23792"
+	pageSecondMetrics = "127.0.0.1:23793"
 	pageMembers       = "a:2379,b:2379,c:2379"
 )
 
@@ -46,7 +47,7 @@ type stage struct {
 	cluster *cluster.Cluster
 	admin   *clientv3.Client // It is root, opens no stream, and fails over.
 
-	// Only Patroni uses the second gateway.
+	// Only Patroni and kube-apiserver use the second gateway.
 	gateway, secondGateway *gateway
 }
 
@@ -170,7 +171,7 @@ func replace(t testing.TB, text string, pairs ...string) string {
 	t.Helper()
 	for pair := range slices.Chunk(pairs, 2) {
 		if !strings.Contains(text, pair[0]) {
-			t.Fatalf("this block of docs/programs.md lacks %q:\n%s", pair[0], text)
+			t.Fatalf("this recipe lacks %q:\n%s", pair[0], text)
 		}
 	}
 	return strings.NewReplacer(pairs...).Replace(text)
