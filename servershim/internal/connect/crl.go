@@ -58,7 +58,6 @@ func isDER(data []byte) bool {
 // a second list.
 func (r *revocations) add(der []byte) error {
 	for len(bytes.TrimSpace(der)) > 0 {
-		//lint:ignore SA1019 See above.
 		var list pkix.CertificateList
 		rest, err := asn1.Unmarshal(der, &list)
 		if err != nil {
