@@ -167,6 +167,7 @@ func testUnreadLists(t *testing.T, newLister func(*testing.T, string, *tls.Confi
 	c := start(t, cluster.Config{Members: 1})
 	storeListedKeys(t, c, unreadListMegabytes)
 	flags, config := issueServerCertificate(t)
+	t.Setenv("GOGC", "") // CI raises it for the compiler, and the gateway would follow that instead of its own setting.
 	g := grpcGatewayStart(t, c, flags...)
 	if err := cgroup.LimitMemory(t, g.Pid(), sidecarMemoryLimit); err != nil {
 		t.Logf("the gateway has no memory limit, so only its peak RSS is judged: %v", err)
