@@ -42,7 +42,7 @@ archives:
   - {src: servershim/deploy/quorumshim.env, dst: systemd, strip_parent: true}
   - {src: servershim/deploy/quorumshim.service, dst: systemd, strip_parent: true}
 
-# The packages have scripts only for their removal, so they start, enable and restart nothing.
+# The packages start, enable and restart nothing.
 nfpms:
 - formats: [deb, rpm]
   description: |-
@@ -57,6 +57,7 @@ nfpms:
 
     The package includes systemd units, and enables none of them.
   scripts:
+    postinstall: .ci/release/postinstall
     preremove: .ci/release/preremove
     postremove: .ci/release/postremove
   license: Apache-2.0
@@ -80,10 +81,12 @@ nfpms:
   - {src: bin/stage/completions/quorumshim.fish, dst: /usr/share/fish/vendor_completions.d/quorumshim.fish}
   - {src: bin/stage/completions/quorumshim.zsh, dst: /usr/share/zsh/vendor-completions/_quorumshim, packager: deb}
   - {src: bin/stage/completions/quorumshim.zsh, dst: /usr/share/zsh/site-functions/_quorumshim, packager: rpm}
-  # If this file changes, dpkg stops an upgrade with a question wherever it has been edited. That needs a step in the changelog.
+  - {src: servershim/deploy/quorumshim-gateway.env, dst: /usr/share/quorumshim/quorumshim-gateway.env, file_info: {mode: 0644}}
+  # rpm asks no question, but replaces this file wherever it has not been edited. A changed setting needs a step in the changelog.
   - src: servershim/deploy/quorumshim-gateway.env
     dst: /etc/quorumshim-gateway.env
     type: config|noreplace
+    packager: rpm
     file_info: {mode: 0600} # It can hold a password.
 
 checksum:

@@ -93,7 +93,12 @@ func (i *installation) run(program string, args ...string) string {
 
 func (i *installation) installDeb() {
 	i.units = "usr/lib/systemd/system"
-	i.run("dpkg", "--root", i.root, "--log", i.path("dpkg.log"), "--force-not-root", "--force-script-chrootless", "--install", i.deb)
+	i.dpkg("--install", i.deb)
+}
+
+func (i *installation) dpkg(action, operand string) {
+	i.t.Helper()
+	i.run("dpkg", "--root", i.root, "--log", i.path("dpkg.log"), "--force-not-root", "--force-script-chrootless", action, operand)
 }
 
 // installArchive follows docs/install.md.
@@ -238,13 +243,20 @@ func TestInstalledSettingsArePrivateAndSurviveAnUpgrade(t *testing.T) {
 	if got := contentOf(t, i.path(gatewaySettings)); got != edited {
 		t.Errorf("the settings have become:\n%s", got)
 	}
+	i.dpkg("--purge", "quorumshim")
+	if left := i.run("find", ".", "-name", "quorumshim-gateway.env"); left != "" {
+		t.Errorf("a purge leaves the file for the password:\n%s", left)
+	}
 }
 
 func TestInstalledPackageStartsNothing(t *testing.T) {
 	i := newInstallation(t)
 	i.run("dpkg-deb", "--control", i.deb, "control")
-	if got := i.run("ls", "control"); got != "conffiles\ncontrol\nmd5sums\npostrm\nprerm\n" {
-		t.Errorf("want no trigger, and scripts only for the removal, among:\n%s", got)
+	if got := i.run("ls", "control"); got != "conffiles\ncontrol\nmd5sums\npostinst\npostrm\nprerm\n" {
+		t.Errorf("want no trigger, and scripts only for the settings and the removal, among:\n%s", got)
+	}
+	if strings.Contains(contentOf(t, i.path("control/postinst")), "systemctl") {
+		t.Error("the installation calls systemctl")
 	}
 	i.installDeb()
 	if links := i.run("find", ".", "-type", "l"); links != "" {
