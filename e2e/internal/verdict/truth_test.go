@@ -63,3 +63,22 @@ func TestOnlyAClientThatNeverConnectsMayWarnOfFailingChecksWithoutAFault(t *test
 		}
 	}
 }
+
+func TestOnlyAGatewayWhoseCertificateExpiresMayWarnOfThat(t *testing.T) {
+	for name, c := range map[string]struct {
+		entry     draw.Entry
+		obstacle  draw.Obstacle
+		justified bool
+	}{
+		"the gateway's certificate expires": {draw.GRPCGateway, draw.CertificateExpired, true},
+		"the relay's certificate expires":   {draw.Gateway, draw.CertificateExpired, true},
+		"the library reads no files":        {draw.New, draw.CertificateExpired, false},
+		"the certificate stays valid":       {draw.GRPCGateway, draw.NoObstacle, false},
+		"connections fail for other causes": {draw.GRPCGateway, draw.ConnectionsRefused, false},
+	} {
+		plan := draw.Plan{Members: 3, TLS: true, Entry: c.entry, Obstacle: c.obstacle}
+		if got := slices.Contains(JustifiedWarnings(plan), "certificate_expiry"); got != c.justified {
+			t.Errorf("%s: the warning is justified: %t, want %t", name, got, c.justified)
+		}
+	}
+}

@@ -19,6 +19,9 @@ func JustifiedWarnings(plan draw.Plan) (causes []prober.Cause) {
 	if plan.Obstacle.PreventsConnections() {
 		causes = append(causes, "discovery_failed", "cannot_connect", "members_unreachable")
 	}
+	if plan.Obstacle == draw.CertificateExpired && (plan.Entry == draw.Gateway || plan.Entry == draw.GRPCGateway) {
+		causes = append(causes, "certificate_expiry") // The gateway's --cert is the one that expires.
+	}
 	if plan.Auth && plan.Topology.Shared() && plan.RTT > maxDiscoveryRTT {
 		causes = append(causes, "discovery_failed")
 	}
