@@ -95,6 +95,8 @@ func (s *show) moment(m scenario.Moment, stage *scenario.Stage) {
 		fmt.Fprintf(s.out, "--- Fault: %s\n", s.about)
 	case scenario.Healed:
 		fmt.Fprintf(s.out, "--- The fault is healed.\n")
+	case scenario.Stopping:
+		return // Workers that have been stopped would look stalled.
 	}
 	began, done, ended := time.Now(), make(chan struct{}), make(chan struct{})
 	s.stop = func() { close(done); <-ended; s.stop = nil }

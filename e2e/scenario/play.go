@@ -52,6 +52,8 @@ const (
 	Faulty
 	// Healed is the recovery after the fault.
 	Healed
+	// Stopping begins just before the applications are stopped.
+	Stopping
 )
 
 // run is one execution of a scenario.
@@ -147,5 +149,6 @@ func (r *run) applyFault(ctx context.Context) error {
 	r.announce(Healed)
 	clock.Sleep(ctx, max(r.scenario.After, 2*time.Second))
 	r.play.Elections = int(r.observer.term() - term)
+	r.announce(Stopping)
 	return nil
 }
