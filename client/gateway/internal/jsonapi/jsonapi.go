@@ -144,11 +144,21 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) passToMember(w http.ResponseWriter, r *http.Request, path string) {
 	if isMemberJob(path) {
 		if err := h.admitMemberJob(withToken(r)); err != nil {
-			etcd35.writeError(w, status.Convert(err)) // The errors of 3.5 have the fields of all dialects.
+			h.refuseJob(w, r, err)
 			return
 		}
 	}
 	h.toMember.ServeHTTP(w, r)
+}
+
+// refuseJob uses a member's dialect and headers if it can, because the error may be etcd's own, as for an invalid token.
+func (h *Handler) refuseJob(w http.ResponseWriter, r *http.Request, why error) {
+	d := etcd35 // Its errors have the fields of all dialects.
+	if access, err := h.access.of(r); err == nil && access.isAdmitted {
+		d = access.dialect
+		maps.Copy(w.Header(), access.cors)
+	}
+	d.writeError(w, status.Convert(why))
 }
 
 // withToken returns the context for a call on behalf of a request.
