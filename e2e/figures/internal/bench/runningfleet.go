@@ -17,9 +17,9 @@ const (
 	// settleTime is how long after its last client is ready a fleet is measured. Some searches for shims and some
 	// surveys are still to come then.
 	settleTime = 7 * time.Second
-	// clientsPerProcess keeps the heaps small. Collecting that of a thousand clients would stall them all together for
-	// seconds, which a real fleet does not suffer.
-	clientsPerProcess = 100
+	// clientsPerProcess spreads a fleet over several threads and heaps. A hundred clients that start on one thread can
+	// stall each other for seconds and lose their sessions, which a real fleet does not suffer.
+	clientsPerProcess = 25
 )
 
 // runningFleet is the processes of a fleet.
