@@ -50,7 +50,9 @@ func eventFlags(p draw.Plan, dir string) (flags []string, err error) {
 	}
 	if p.JWT {
 		key := filepath.Join(dir, "jwt.key")
-		flags, err = append(flags, "--auth-token", "jwt,sign-method=HS256,priv-key="+key), os.WriteFile(key, []byte("not a secret"), 0o600)
+		// etcd rounds a JWT's expiry down to a whole second. With one second more, no token lasts less than the plan says.
+		flags = append(flags, "--auth-token", fmt.Sprintf("jwt,sign-method=HS256,priv-key=%s,ttl=%v", key, draw.TokenTTL+time.Second))
+		err = os.WriteFile(key, []byte("not a secret"), 0o600)
 	}
 	return flags, err
 }
